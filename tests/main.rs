@@ -15,5 +15,3 @@ mod testkit;
 
 // Shared by the folders above. It has no tests.
 mod surface;
-
-use picored_testkit::{executable, ports, proxy, script_engine, shelf, support, wait};

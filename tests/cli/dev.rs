@@ -3,11 +3,11 @@
 use std::fs::{self, File};
 use std::path::Path;
 
+use picored_testkit::executable::write_script;
 use picored_testkit::process::Process;
+use picored_testkit::wait;
 
 use super::command;
-use crate::executable::write_script;
-use crate::wait;
 
 /// It also writes into the project, and saves the source again when that says so.
 const MAKE: &str = "#!/bin/sh

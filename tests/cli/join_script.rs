@@ -5,9 +5,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use picored_testkit::executable::write_script;
+
 use super::check::Site;
 use super::{command, complaint};
-use crate::executable::write_script;
 
 /// Runs commands for the first server as they are. For the new one, `$NEW` takes the place of the root directory.
 const SSH: &str = r#"#!/bin/sh

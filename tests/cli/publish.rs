@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::sync::Mutex;
 
+use picored_testkit::shelf::{MANIFEST, Reply, Server, digest, file, reply};
 use serde_json::{Value, json};
 
 use super::command;
-use crate::shelf::{MANIFEST, Reply, Server, digest, file, reply};
 
 fn refusal(detail: &str) -> Reply {
     let errors = json!({ "errors": [{ "message": "manifest invalid", "detail": detail }] });

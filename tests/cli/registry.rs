@@ -9,13 +9,13 @@ use std::process::Output;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use ed25519_dalek::{Digest as _, Sha512, Signature, Signer as _, SigningKey};
+use picored_testkit::shelf::{COMPONENT, MANIFEST, Reply, Server, Shelf, WASM_CONFIG, digest, file, reply};
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::json;
 
 use super::check::Site;
 use super::{command, complaint, names, said};
-use crate::shelf::{COMPONENT, MANIFEST, Reply, Server, Shelf, WASM_CONFIG, digest, file, reply};
 
 /// Runs `picored handler verify` against a registry. `rules` are further lines of its `[[registry]]`.
 pub(super) trait Verify {

@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use picored_testkit::proxy::Proxy;
+use picored_testkit::shelf::{MANIFEST, Reply, Server, Shelf, digest, reply};
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::json;
 
 use super::registry::{Verify, pem};
-use crate::proxy::Proxy;
-use crate::shelf::{MANIFEST, Reply, Server, Shelf, digest, reply};
 
 /// Lets in the user `me` with the password `secret`.
 fn with_password() -> Server {
@@ -177,8 +177,13 @@ fn signatures_are_looked_for_to_the_last_page() {
     fs::write(&public, pem(key.public_key().as_ref())).unwrap();
 
     let mut shelf = Shelf::new();
-    let artifact =
-        shelf.artifact("1.0", crate::shelf::WASM_CONFIG, "application/wasm", b"\0asm\x0d\0\x01\0", &json!({}));
+    let artifact = shelf.artifact(
+        "1.0",
+        picored_testkit::shelf::WASM_CONFIG,
+        "application/wasm",
+        b"\0asm\x0d\0\x01\0",
+        &json!({}),
+    );
     let kind = "application/vnd.in-toto+json";
     let statement = json!({
         "_type": "https://in-toto.io/Statement/v1", "predicateType": "https://sigstore.dev/cosign/sign/v1",

@@ -2,9 +2,10 @@
 
 use std::fs;
 
-use super::node::Node;
+use picored_testkit::node::Node;
+use picored_testkit::site::Site;
+
 use super::scripts::setup;
-use super::site::Site;
 use super::upgrade::{runs, stop};
 
 async fn output(node: &Node<'_>, arguments: &[&str]) -> String {

@@ -8,12 +8,11 @@ use std::process::Command;
 use std::time::Duration;
 
 use picored::handler::Limits;
+use picored_testkit::node::{Line, has_ended, program};
+use picored_testkit::site::{Setup, Site, fixture};
+use picored_testkit::support::{done, handler, host_in, run};
+use picored_testkit::website::{Answer, Website};
 use rustix::process::Signal;
-
-use super::node::{Line, has_ended, program};
-use super::site::{Setup, Site, fixture};
-use super::website::{Answer, Website};
-use crate::support::{done, handler, host_in, run};
 
 /// The only entry of the cache.
 fn entry(setup: &Setup) -> PathBuf {

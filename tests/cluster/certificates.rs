@@ -10,17 +10,16 @@ use base64::prelude::BASE64_STANDARD;
 use picored::daemon::driver::wall;
 use picored_core::types::status::CertificateStatus;
 use picored_core::types::time::Wall;
+use picored_testkit::chat::Chat;
 use picored_testkit::http::{read, response};
+use picored_testkit::node::Line;
+use picored_testkit::site::{Site, fixture};
 use picored_testkit::tcp::Listener;
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::io::AsyncWriteExt;
 use tokio_rustls::TlsAcceptor;
-
-use super::chat::Chat;
-use super::node::Line;
-use super::site::{Site, fixture};
 
 const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
 

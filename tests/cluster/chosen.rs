@@ -4,14 +4,13 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use picored_core::node::MIN_JOB_GAP;
+use picored_testkit::node::Node;
+use picored_testkit::site::{Site, free_address};
+use picored_testkit::wait::found;
+use picored_testkit::website::Website;
 use rustix::process::Signal;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-
-use super::node::Node;
-use super::site::{Site, free_address};
-use super::website::Website;
-use crate::wait::found;
 
 const QUICK: &str = "interval = \"200ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
 /// How often each server's job is due.

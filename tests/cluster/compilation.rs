@@ -3,11 +3,10 @@
 use std::fs;
 use std::process::Stdio;
 
+use picored_testkit::node::is;
+use picored_testkit::site::{Site, fixture};
 use rustix::process::{Pid, Signal, getpriority_process, kill_process};
 use tokio::io::{AsyncBufReadExt, BufReader};
-
-use super::node::is;
-use super::site::{Site, fixture};
 
 #[tokio::test]
 async fn dns_and_floating_handlers_are_compiled_first() {

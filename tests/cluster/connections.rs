@@ -13,11 +13,10 @@ use picored_core::protocol::envelope::{Cluster, ClusterKey, Sealer};
 use picored_core::protocol::message::Message;
 use picored_core::types::name::{ClusterName, NodeName};
 use picored_core::types::status::Status;
+use picored_testkit::node::{Node, is, is_event};
+use picored_testkit::site::{KEY, Site, free_address};
 use picored_testkit::tcp::Listener;
 use rustix::process::Signal;
-
-use super::node::{Node, is, is_event};
-use super::site::{KEY, Site, free_address};
 
 /// The allowed growth of memory under attack, in bytes.
 const MORE: u64 = 4 << 20;

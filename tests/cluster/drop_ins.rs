@@ -3,8 +3,7 @@
 use std::fs;
 
 use picored_core::types::status::Status;
-
-use super::site::Site;
+use picored_testkit::site::Site;
 
 #[tokio::test]
 async fn start_and_reload_read_the_drop_ins() {

@@ -11,13 +11,12 @@ use picored_core::dispatcher::ledger::DEAD_LETTERS;
 use picored_core::types::event::EventKind;
 use picored_core::types::name::{AppName, HandlerName};
 use picored_core::types::status::DeliveryStatus;
+use picored_testkit::site::{Setup, Site, fixture};
+use picored_testkit::wait::found;
+use picored_testkit::website::{Answer, Website};
 use rustix::process::Signal;
 use tokio::sync::watch;
 use tokio::time::timeout;
-
-use super::site::{Setup, Site, fixture};
-use super::website::{Answer, Website};
-use crate::wait::found;
 
 const APPS: [&str; 3] = ["a0", "a1", "a2"];
 const APP: &str = "interval = \"100ms\"\nrise = 1";

@@ -4,11 +4,10 @@ use std::fs;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use picored_core::types::status::{HandlerStatus, Status};
+use picored_testkit::node::{Node, alive, is, is_event};
+use picored_testkit::site::{Setup, Site, fixture, free_address};
+use picored_testkit::website::Website;
 use rustix::process::Signal;
-
-use super::node::{Node, alive, is, is_event};
-use super::site::{Setup, Site, fixture, free_address};
-use super::website::Website;
 
 /// Starts three nodes that see each other. The seed of n2 and n3 is n1.
 async fn three<'s>(site: &'s Site, prepare: impl Fn(Setup) -> Setup) -> [Node<'s>; 3] {

@@ -3,14 +3,13 @@
 use std::path::Path;
 use std::time::Duration;
 
+use picored_testkit::node::{Line, Node, has_ended};
+use picored_testkit::site::Site;
 use picored_testkit::tcp::Listener;
+use picored_testkit::website::Website;
 use rustix::process::Signal;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-
-use super::node::{Line, Node, has_ended};
-use super::site::Site;
-use super::website::Website;
 
 /// Starts n1, whose runs update a record at `provider` and may take `timeout`.
 fn start<'s>(site: &'s Site, website: &Website, provider: &Listener, timeout: Duration) -> Node<'s> {

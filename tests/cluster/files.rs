@@ -2,12 +2,11 @@
 
 use std::fs;
 
+use picored_testkit::node::{Line, Node, has_ended};
+use picored_testkit::site::{Setup, Site, fixture};
+use picored_testkit::wait::found;
+use picored_testkit::website::{Answer, Website};
 use rustix::process::Signal;
-
-use super::node::{Line, Node, has_ended};
-use super::site::{Setup, Site, fixture};
-use super::website::{Answer, Website};
-use crate::wait::found;
 
 /// The node n1 with the endpoint `192.0.2.1:8080`. `FOLDER` in `lines` stands for the site's folder.
 fn setup(site: &Site, website: &Website, lines: &str) -> Setup {

@@ -6,12 +6,11 @@ use std::sync::atomic::Ordering;
 
 use picored_core::dispatcher::rendezvous;
 use picored_core::types::name::{HandlerName, NodeName};
+use picored_testkit::node::{has_ended, is, is_event};
+use picored_testkit::site::{Site, fixture};
+use picored_testkit::website::{Answer, Website};
 use rustix::process::Signal;
 use serde_json::Value;
-
-use super::node::{has_ended, is, is_event};
-use super::site::{Site, fixture};
-use super::website::{Answer, Website};
 
 const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
 const APP_EVENTS: &str = "on = [\"app-up\", \"app-down\"]";

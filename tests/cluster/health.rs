@@ -6,14 +6,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use picored_core::types::status::Status;
+use picored_testkit::node::program;
+use picored_testkit::site::{Site, free_address};
+use picored_testkit::wait::found;
+use picored_testkit::website::{Answer, Website};
 use rustix::process::Signal;
 use serde_json::Value;
 use tokio::net::TcpListener;
-
-use super::node::program;
-use super::site::{Site, free_address};
-use super::website::{Answer, Website};
-use crate::wait::found;
 
 #[tokio::test]
 async fn an_application_that_accepts_and_hangs_goes_down_within_fall_checks() {
@@ -164,7 +163,8 @@ async fn an_application_that_beats_can_report_its_failure() {
     let answer: Value = serde_json::from_str(&text).unwrap();
     assert_eq!((code, answer), (Some(0), serde_json::json!({ "app": "www", "state": "down" })));
     node.shows("www down", is("down")).await;
-    let told = |line: &super::node::Line| line["reason"].as_str().is_some_and(|reason| reason.starts_with("a b&"));
+    let told =
+        |line: &picored_testkit::node::Line| line["reason"].as_str().is_some_and(|reason| reason.starts_with("a b&"));
     let failed = node.logs("why", 1, told).await;
     assert!(!failed[0]["reason"].as_str().unwrap().contains('\u{1b}'), "{failed:?}");
 

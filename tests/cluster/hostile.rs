@@ -10,10 +10,9 @@ use std::thread;
 use picored_core::protocol::envelope::{Cluster, ClusterKey, MAX_DATAGRAM, Sealer, UNDERSTOOD, VERSION};
 use picored_core::protocol::message::Message;
 use picored_core::types::name::{ClusterName, NodeName};
+use picored_testkit::node::{Node, alive, is, is_event};
+use picored_testkit::site::{KEY, Site, free_address};
 use rustix::process::Signal;
-
-use super::node::{Node, alive, is, is_event};
-use super::site::{KEY, Site, free_address};
 
 /// The size of a buffer for any datagram.
 const BUFFER: usize = 65_536;

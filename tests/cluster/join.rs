@@ -1,11 +1,10 @@
 //! Nodes find each other with IPv4 and IPv6, by the address or the name of a seed.
 
 use picored_testkit::needs::has_ipv6;
+use picored_testkit::node::Node;
+use picored_testkit::site::Site;
+use picored_testkit::website::{Answer, Website};
 use serde_json::Value;
-
-use super::node::Node;
-use super::site::Site;
-use super::website::{Answer, Website};
 
 async fn join_three(ips: [&str; 3]) {
     let site = Site::new();

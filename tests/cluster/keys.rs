@@ -8,13 +8,13 @@ use picored::demo::{client, dns};
 use picored::storage::state_dir::encode_key;
 use picored_core::protocol::keys::ClusterKey;
 use picored_core::types::status::Status;
+use picored_testkit::node::{Node, is_event};
+use picored_testkit::site::{KEY as OLD, Site, free_address};
+use picored_testkit::wait::found;
+use picored_testkit::website::Website;
 use rustix::process::Signal;
 
-use super::node::{Node, is_event};
 use super::record::{self, APP, RECORD, handlers, provider, secret};
-use super::site::{KEY as OLD, Site, free_address};
-use super::website::Website;
-use crate::wait::found;
 
 const NEW: [u8; 32] = [8; 32];
 const NAMES: [&str; 5] = ["n1", "n2", "n3", "n4", "n5"];

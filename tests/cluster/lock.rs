@@ -11,14 +11,14 @@ use picored::admin::Provenance;
 use picored::admin::client;
 use picored_core::types::name::HandlerName;
 use picored_core::types::status::HandlerStatus;
+use picored_testkit::components::{marked, variant, version};
+use picored_testkit::node::is;
+use picored_testkit::site::{Site, fixture};
+use picored_testkit::warm_cache::precompile;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::components::{marked, variant, version};
-use super::node::is;
-use super::site::{Site, fixture};
 use super::upgrade::{runs, said, setup, stop, upgrade};
-use super::warm_cache::precompile;
 
 /// The entry of the handler `told`.
 fn locked(site: &Site) -> Value {

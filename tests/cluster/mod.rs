@@ -48,5 +48,3 @@ mod values;
 mod why;
 mod witness;
 mod zone_writes;
-
-pub(crate) use picored_testkit::{chat, components, handler_command, laptop, node, site, warm_cache, website};

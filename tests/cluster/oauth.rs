@@ -5,12 +5,12 @@ use std::fs;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use picored_testkit::node::has_ended;
+use picored_testkit::script_engine;
+use picored_testkit::site::Site;
+use picored_testkit::warm_cache;
 
-use super::node::has_ended;
-use super::site::Site;
-use super::warm_cache;
 use crate::handlers::oauth::{CLIENT_SECRET, Servers, TOKEN};
-use crate::script_engine;
 
 const SCRIPT: &str = r#"
 import { config, warn } from "picored";

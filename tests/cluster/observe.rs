@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::node::{Node, holds, is};
-use super::site::{Site, fixture};
-use super::website::Website;
-use crate::wait::found;
+use picored_testkit::node::{Node, holds, is};
+use picored_testkit::site::{Site, fixture};
+use picored_testkit::wait::found;
+use picored_testkit::website::Website;
 
 /// Starts websites at three public addresses with the same port, each with its switch.
 async fn public() -> Vec<(Website, Arc<AtomicBool>)> {
@@ -42,7 +42,7 @@ async fn a_server_that_observers_cannot_reach_is_removed() {
     let n3 = site.start(&of(2).seed(seed));
     holds(&n1, &["n1", "n2", "n3"]).await;
     let sees = async |node: &Node<'_>, what: &'static str, times| {
-        let about_n1 = |line: &super::node::Line| is(line, "picored::health", what) && line["member"] == "n1";
+        let about_n1 = |line: &picored_testkit::node::Line| is(line, "picored::health", what) && line["member"] == "n1";
         node.logs(what, times, about_n1).await
     };
     for observer in [&n2, &n3] {

@@ -10,11 +10,10 @@ use picored::admin::client::{self, ClientError};
 use picored::telemetry::events::{Happening, Wanted};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::HandlerName;
-
-use super::node::is;
-use super::site::{Setup, Site, fixture};
-use super::website::{Answer, Website};
-use crate::wait::found;
+use picored_testkit::node::is;
+use picored_testkit::site::{Setup, Site, fixture};
+use picored_testkit::wait::found;
+use picored_testkit::website::{Answer, Website};
 
 const APP: &str = "interval = \"100ms\"\nrise = 1";
 /// No such events come, so the handler only runs on command.

@@ -2,12 +2,13 @@
 
 use std::fs;
 
-use super::components::marked;
-use super::handler_command::{handler, refused, runs};
-use super::laptop::Laptop;
-use super::node::{Node, has_ended};
-use super::site::{Site, fixture};
-use super::website::{Answer, Website};
+use picored_testkit::components::marked;
+use picored_testkit::handler_command::{handler, refused, runs};
+use picored_testkit::laptop::Laptop;
+use picored_testkit::node::{Node, has_ended};
+use picored_testkit::site::{Site, fixture};
+use picored_testkit::website::{Answer, Website};
+
 use crate::cli::terminal::Terminal;
 
 /// Two nodes with the handler `own` in their configs, and with more lines of `[operator]` on each.

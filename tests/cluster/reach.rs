@@ -1,7 +1,7 @@
 //! A node that the others cannot reach reports it.
 
-use super::node::is;
-use super::site::{Site, free_address};
+use picored_testkit::node::is;
+use picored_testkit::site::{Site, free_address};
 
 #[tokio::test]
 async fn a_node_with_a_wrong_advertise_reports_it() {

@@ -15,13 +15,12 @@ use picored::demo::zone::{Zone, absolute};
 use picored_core::dispatcher::rendezvous;
 use picored_core::types::name::{HandlerName, NodeName};
 use picored_core::types::status::{MismatchStatus, Status};
+use picored_testkit::node::{Line, holds, is, on_a_full_disk};
+use picored_testkit::site::{Setup, Site, fixture, free_address};
+use picored_testkit::website::Website;
 use rustix::process::Signal;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
-
-use super::node::{Line, holds, is, on_a_full_disk};
-use super::site::{Setup, Site, fixture, free_address};
-use super::website::Website;
 
 pub(crate) const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
 pub(crate) const KEY: &str = "the-api-key-of-the-zone";
@@ -221,7 +220,11 @@ async fn another_node_writes_the_record_if_the_provider_refuses_one() {
         assert!(text.contains(&said), "{text}");
         let is_clear =
             async || node.told(&["status"]).await.1.contains("\nNothing else needs attention.\n").then_some(());
-        site.until("status omits the failure that another server has made up for", crate::wait::found(is_clear)).await;
+        site.until(
+            "status omits the failure that another server has made up for",
+            picored_testkit::wait::found(is_clear),
+        )
+        .await;
     }
 }
 

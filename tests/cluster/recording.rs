@@ -9,12 +9,11 @@ use hyper::body::{Bytes, Incoming};
 use hyper::{Request, Response};
 use picored::storage::state_dir::create_key_file;
 use picored_testkit::http;
-
-use super::node::{Node, has_ended, on_a_full_disk};
-use super::site::{Setup, Site, fixture};
-use super::warm_cache;
-use super::website::{Answer, Website};
-use crate::script_engine;
+use picored_testkit::node::{Node, has_ended, on_a_full_disk};
+use picored_testkit::script_engine;
+use picored_testkit::site::{Setup, Site, fixture};
+use picored_testkit::warm_cache;
+use picored_testkit::website::{Answer, Website};
 
 /// In `[secrets]`, in the config under a harmless name, in the config as credentials, from a login, and in the script.
 const SECRETS: [&str; 6] = [

@@ -6,10 +6,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use picored_core::types::status::MemberStatus;
+use picored_testkit::node::{Ended, alive, is, is_event};
+use picored_testkit::site::Site;
 use rustix::process::Signal;
-
-use super::node::{Ended, alive, is, is_event};
-use super::site::Site;
 
 /// The last message of a daemon, which is the same on standard error and in the log.
 fn complaint(ended: &Ended) -> &str {

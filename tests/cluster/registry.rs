@@ -5,12 +5,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
+use picored_testkit::components::marked;
+use picored_testkit::handler_command::{handler, refused, runs};
+use picored_testkit::shelf::{Reply, Server, Shelf, WASM_CONFIG, digest, reply};
+use picored_testkit::site::Site;
 use serde_json::json;
-
-use super::components::marked;
-use super::handler_command::{handler, refused, runs};
-use super::site::Site;
-use crate::shelf::{Reply, Server, Shelf, WASM_CONFIG, digest, reply};
 
 /// All files in a folder and below it, with their contents.
 fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {

@@ -12,15 +12,15 @@ use picored::storage::journal::Journal;
 use picored::storage::state_dir::read_key;
 use picored_core::protocol::restart::RestartNote;
 use picored_core::types::status::{Status, TurnPhase};
+use picored_testkit::node::{Line, Node, has_ended, program};
+use picored_testkit::script_engine;
+use picored_testkit::site::{Setup, Site};
+use picored_testkit::wait::found;
+use picored_testkit::warm_cache;
+use picored_testkit::website::{Answer, Website};
 use serde_json::Value;
 
-use super::node::{Line, Node, has_ended, program};
 use super::record::{KEY, RECORD, provider, secret};
-use super::site::{Setup, Site};
-use super::warm_cache;
-use super::website::{Answer, Website};
-use crate::script_engine;
-use crate::wait::found;
 
 const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released");
 /// An event that does not come: a handler does what it owes, and nothing else.

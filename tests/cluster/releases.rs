@@ -7,14 +7,14 @@ use std::sync::atomic::Ordering;
 use picored::demo::zone::absolute;
 use picored::demo::{client, dns};
 use picored_core::types::status::Status;
+use picored_testkit::node::{alive, program};
+use picored_testkit::site::{Site, free_address};
+use picored_testkit::wait::found;
+use picored_testkit::website::Website;
 use rustix::process::Signal;
 
-use super::node::{alive, program};
 use super::record::{APP, KEY, RECORD, provider, secret};
-use super::site::{Site, free_address};
 use super::upgrade::stop;
-use super::website::Website;
-use crate::wait::found;
 
 #[tokio::test]
 async fn releases_run_side_by_side() {

@@ -5,15 +5,15 @@ use std::fs;
 use std::path::Path;
 
 use picored_core::types::status::{HandlerStatus, Status};
+use picored_testkit::components::{variant, version};
+use picored_testkit::node::{Line, Node, has_ended, is, is_event};
+use picored_testkit::site::{Setup, Site, fixture};
+use picored_testkit::warm_cache::precompile;
+use picored_testkit::website::{Answer, Website};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::components::{variant, version};
-use super::node::{Line, Node, has_ended, is, is_event};
-use super::site::{Setup, Site, fixture};
 use super::upgrade::{rollback, upgrade};
-use super::warm_cache::precompile;
-use super::website::{Answer, Website};
 
 const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
 

@@ -5,10 +5,10 @@ use std::fs;
 use std::process::Command;
 
 use picored_core::types::status::Status;
+use picored_testkit::node::{Line, alive, is, is_event, on_a_full_disk};
+use picored_testkit::site::{Setup, Site, fixture};
 use rustix::process::Signal;
 
-use super::node::{Line, alive, is, is_event, on_a_full_disk};
-use super::site::{Setup, Site, fixture};
 use super::upgrade::stop;
 
 /// The setup of a node that has run once.

@@ -3,14 +3,14 @@
 use std::fs;
 
 use picored_core::types::status::HandlerStatus;
+use picored_testkit::components::version;
+use picored_testkit::node::{Line, Node};
+use picored_testkit::script_engine;
+use picored_testkit::site::{Setup, Site};
+use picored_testkit::warm_cache;
 use serde_json::{Value, json};
 
-use super::components::version;
-use super::node::{Line, Node};
-use super::site::{Setup, Site};
 use super::upgrade::{rollback, runs, said, stop};
-use super::warm_cache;
-use crate::script_engine;
 
 fn saying(text: &str) -> Vec<u8> {
     format!("export default () => {text:?};\n").into_bytes()

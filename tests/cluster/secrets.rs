@@ -12,12 +12,10 @@ use std::process::{Command, Stdio};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use picored_testkit::http::Recorder;
-use picored_testkit::process::Process;
+use picored_testkit::process::{Process, isolate};
+use picored_testkit::site::{Site, fixture};
+use picored_testkit::wait::found;
 use tokio::io::AsyncReadExt;
-
-use super::node::isolate;
-use super::site::{Site, fixture};
-use crate::wait::found;
 
 /// A secret, how it is sent, and how its handler's run ends.
 struct Case {

@@ -3,11 +3,11 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use super::chat::Chat;
-use super::node::has_ended;
-use super::site::{Setup, Site, fixture, free_address};
-use super::website::{Answer, Website};
-use crate::wait::found;
+use picored_testkit::chat::Chat;
+use picored_testkit::node::has_ended;
+use picored_testkit::site::{Setup, Site, fixture, free_address};
+use picored_testkit::wait::found;
+use picored_testkit::website::{Answer, Website};
 
 /// From the first failed reload until `status` on another server names the proxy.
 const MAX_REPORT_TIME: Duration = Duration::from_secs(15);

@@ -3,11 +3,11 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use super::node::Node;
-use super::site::{Site, fixture, free_address};
-use super::website::Website;
-use crate::support::guest;
-use crate::wait::found;
+use picored_testkit::node::Node;
+use picored_testkit::site::{Site, fixture, free_address};
+use picored_testkit::support::guest;
+use picored_testkit::wait::found;
+use picored_testkit::website::Website;
 
 const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
 

@@ -9,15 +9,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use picored::admin::client;
+use picored_testkit::components::{exporting_another, marked, variant, version};
+use picored_testkit::node::{Line, Node, is};
+use picored_testkit::site::{Site, fixture};
+use picored_testkit::wait::found;
+use picored_testkit::warm_cache::precompile;
+use picored_testkit::website::{Answer, Website};
 use rustix::process::Signal;
 
-use super::components::{exporting_another, marked, variant, version};
-use super::node::{Line, Node, is};
-use super::site::{Site, fixture};
 use super::upgrade::{rollback, upgrade};
-use super::warm_cache::precompile;
-use super::website::{Answer, Website};
-use crate::wait::found;
 
 const HANDLERS: [&str; 3] = ["left", "middle", "right"];
 /// The number of applications that fit into a record.

@@ -4,14 +4,14 @@
 use std::fs;
 use std::path::Path;
 
+use picored_testkit::components::{marked, version};
+use picored_testkit::handler_command::{handler, runs};
+use picored_testkit::node::Node;
+use picored_testkit::shelf::{Server, Shelf, WASM_CONFIG};
+use picored_testkit::site::{Setup, Site, fixture};
 use serde_json::{Value, json};
 
-use super::components::{marked, version};
-use super::handler_command::{handler, runs};
-use super::node::Node;
-use super::site::{Setup, Site, fixture};
 use super::upgrade::{rollback, stop, upgrade};
-use crate::shelf::{Server, Shelf, WASM_CONFIG};
 
 fn registry(tags: &[(&str, &[u8])]) -> Server {
     let mut shelf = Shelf::default();

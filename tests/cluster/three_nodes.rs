@@ -11,11 +11,9 @@ use std::process::{ChildStdout, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 
-use picored_testkit::process::Process;
-
-use super::node::isolate;
-use crate::ports;
-use crate::wait::CEILING;
+use picored_testkit::ports;
+use picored_testkit::process::{Process, isolate};
+use picored_testkit::wait::CEILING;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/three-nodes");
 

@@ -6,16 +6,15 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::Stdio;
 
 use picored_core::types::status::TurnPhase;
+use picored_testkit::node::Node;
+use picored_testkit::site::{Setup, Site, fixture, free_address};
+use picored_testkit::wait::found;
+use picored_testkit::website::{Answer, Website};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::process::Child;
-
-use super::node::Node;
-use super::site::{Setup, Site, fixture, free_address};
-use super::website::{Answer, Website};
-use crate::wait::found;
 
 /// The end of `[[app]]`, with which one check decides, and a turn ends as soon as it is good.
 const QUICK: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1\n[turns]\nhealthy_for = \"0s\"";
@@ -123,7 +122,7 @@ async fn a_run_fails_with_its_command_or_a_signal_and_the_next_one_repairs_the_t
     assert!(code == 1 && error.contains("sh was killed by signal 15."), "{error}");
 
     // A script that the system cannot start leaves the failed turn as it is.
-    crate::executable::write_script(&site.path("script"), "#!/no/such/shell\n");
+    picored_testkit::executable::write_script(&site.path("script"), "#!/no/such/shell\n");
     let (code, _, error) = node.told(&["maintenance", "run", "--", site.path("script").to_str().unwrap()]).await;
     assert!(code == Some(1) && error.contains("error: cannot run /"), "{error}");
     until_phase(&node, "web1", TurnPhase::Failed).await;

@@ -7,11 +7,10 @@ use picored::admin::client::{self, ClientError};
 use picored::admin::{HandlerChange, Provenance};
 use picored_core::types::name::HandlerName;
 use picored_core::types::status::HandlerStatus;
+use picored_testkit::components::{exporting_another, marked, variant, version};
+use picored_testkit::node::{Line, Node, is};
+use picored_testkit::site::{Setup, Site, fixture};
 use rustix::process::Signal;
-
-use super::components::{exporting_another, marked, variant, version};
-use super::node::{Line, Node, is};
-use super::site::{Setup, Site, fixture};
 
 pub(crate) async fn upgrade(node: &Node<'_>, handler: &str, component: Vec<u8>) -> Result<HandlerChange, String> {
     refusal(

@@ -3,10 +3,9 @@
 use std::net::SocketAddr;
 
 use picored_core::types::status::Status;
+use picored_testkit::node::{Line, has_ended, is};
+use picored_testkit::site::{Setup, Site, fixture, free_address};
 use serde_json::Value;
-
-use super::node::{Line, has_ended, is};
-use super::site::{Setup, Site, fixture, free_address};
 
 const READS_RELEASE: &str = "run_on = \"every\"\nvalues = [\"release\"]";
 

@@ -1,10 +1,9 @@
 //! Every node can explain a DNS record: which node wrote it, and why a member is not in it.
 
+use picored_testkit::site::{Site, fixture};
+use picored_testkit::wait::found;
+use picored_testkit::website::Website;
 use serde_json::Value;
-
-use super::site::{Site, fixture};
-use super::website::Website;
-use crate::wait::found;
 
 const APP: &str = "interval = \"100ms\"\nrise = 1\nfall = 1";
 const HANDLER: &str = "on = [\"app-*\", \"reconcile\"]\nconfig = { record = \"www.example.org\" }\n\

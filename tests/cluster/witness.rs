@@ -1,11 +1,10 @@
 //! One of two nodes dies. The witness decides what the other one does.
 
+use picored_testkit::node::{holds, is};
+use picored_testkit::site::{Site, fixture, free_address};
 use picored_testkit::tcp::Listener;
+use picored_testkit::website::Website;
 use rustix::process::Signal;
-
-use super::node::{holds, is};
-use super::site::{Site, fixture, free_address};
-use super::website::Website;
 
 const APP: &str = "interval = \"100ms\"\nrise = 1\nfall = 1";
 const HANDLER: &str = "on = [\"app-*\", \"reconcile\"]";

@@ -9,11 +9,10 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Request, Response};
 use picored_testkit::http;
+use picored_testkit::site::Site;
+use picored_testkit::wait::{CEILING, found};
+use picored_testkit::website::{Answer, Website};
 use tokio::sync::{Barrier, Mutex};
-
-use super::site::Site;
-use super::website::{Answer, Website};
-use crate::wait::{CEILING, found};
 
 const RECORDS: [&str; 3] = ["www", "@", "*"];
 

@@ -10,12 +10,11 @@ use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use picored_testkit::process::isolate;
+use picored_testkit::wait;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
-
-use crate::cluster::node::isolate;
-use crate::wait;
 
 /// The longest wait in these tests. A demo takes less than a minute.
 const TIMEOUT: Duration = Duration::from_secs(420);

@@ -399,7 +399,7 @@ async fn api_refuses_with_the_codes_of_powerdns() {
 #[tokio::test]
 async fn a_visitor_finds_the_site_by_its_name_and_only_while_it_is_up() {
     let mut fixture = Fixture::new().await;
-    let listener = TcpListener::bind(("127.0.0.1", crate::ports::free_port())).await.unwrap();
+    let listener = TcpListener::bind(("127.0.0.1", picored_testkit::ports::free_port())).await.unwrap();
     let address = listener.local_addr().unwrap();
     let site = fixture.servers.spawn(async move { panic!("{:?}", web::serve(listener, "web1", None).await) });
     fixture.set("www.example.org.", "A", &["127.0.0.1"]);

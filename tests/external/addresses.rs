@@ -2,13 +2,13 @@
 
 use std::net::SocketAddr;
 
+use picored_testkit::namespaces::Namespace;
+use picored_testkit::node::{Node, is, program};
+use picored_testkit::site::Setup;
 use picored_testkit::tcp::Listener;
+use picored_testkit::website::Website;
 
-use crate::namespaces::Namespace;
-use crate::node::{Node, is, program};
-use crate::site::Setup;
 use crate::trio::{QUICK, Trio};
-use crate::website::Website;
 
 /// The test's own address on the public network.
 const HUB: &str = "203.0.113.254";
@@ -110,7 +110,7 @@ async fn the_record_follows_an_interface_and_a_nat() {
 fn check_explains_sources_that_yield_no_address() {
     let machine = Namespace::new();
     machine.run("ip link add eth0 type veth peer name eth1; ip address add 10.0.0.5/24 dev eth0");
-    let site = crate::site::Site::cold();
+    let site = picored_testkit::site::Site::cold();
     let check = |node: &str, publish: &str| {
         let config = site.path("picored.toml");
         let text = format!(

@@ -1,10 +1,9 @@
 //! `dns-powerdns` against Debian's PowerDNS, and all tests of the component in Python. That one is too large to be
 //! committed: `PICORED_PYTHON_GUEST` names its file.
 
+use picored_testkit::powerdns::Kind;
+use picored_testkit::powerdns_suite::{Component, Scene, component_tests, server_tests};
 use serde_json::json;
-
-use crate::powerdns::Kind;
-use crate::powerdns_suite::{Component, Scene, component_tests, server_tests};
 
 component_tests!(python, Python);
 server_tests!(python_at_embedded, Python, Embedded);

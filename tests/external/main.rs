@@ -25,8 +25,3 @@ mod several_names;
 mod short;
 mod standby;
 mod trio;
-
-use picored_testkit::{
-    cases, chat, components, executable, handler_command, laptop, namespaces, node, ports, powerdns, powerdns_suite,
-    site, support, wait, website,
-};

@@ -1,9 +1,9 @@
 //! `picored maintenance --server` on three real nodes with PowerDNS.
 
+use picored_testkit::site::free_address;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::site::free_address;
 use crate::trio::Trio;
 
 const NOTE: &str = "new disk & <b>\"RAM\"</b>";
@@ -46,7 +46,8 @@ async fn maintenance_is_ordered_shown_and_ended_on_different_servers() {
     };
     assert_eq!(web3.shows("its maintenance after a crash", own).await.note.as_deref(), Some(NOTE));
     let generation = web3.generation().await;
-    web2.shows("web3 again", |status| crate::node::alive(status, "web3").filter(|it| *it >= generation)).await;
+    web2.shows("web3 again", |status| picored_testkit::node::alive(status, "web3").filter(|it| *it >= generation))
+        .await;
 
     let (code, _, error) = web2.told(&["maintenance", "off", "--server", "web9"]).await;
     assert!(code == Some(1) && error.contains("no server is named web9"), "{error}");

@@ -10,16 +10,15 @@ use std::sync::atomic::Ordering;
 
 use picored_core::types::status::all;
 use picored_testkit::http::{read, response};
+use picored_testkit::node::Node;
+use picored_testkit::powerdns::{KEY, Kind, NAME, Server};
+use picored_testkit::site::{Site, free_address};
 use picored_testkit::tcp::Listener;
+use picored_testkit::website::Website;
 use rustix::process::Signal;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
-
-use crate::node::Node;
-use crate::powerdns::{KEY, Kind, NAME, Server};
-use crate::site::{Site, free_address};
-use crate::website::Website;
 
 const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
 
@@ -82,7 +81,8 @@ async fn kills_and_a_revoked_token_are_reported_truthfully() {
     }
     let mut nodes: Vec<_> = setups.iter().map(|setup| site.start(setup)).collect();
     let everyone = ["web1", "web2", "web3"].map(str::to_owned).to_vec();
-    site.until("all are in DNS", crate::wait::found(async || (record(&dns).await == everyone).then_some(()))).await;
+    site.until("all are in DNS", picored_testkit::wait::found(async || (record(&dns).await == everyone).then_some(())))
+        .await;
     let mut next = async || site.until("a message", messages.recv()).await.unwrap();
 
     for kill in 0..kills {

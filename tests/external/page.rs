@@ -17,14 +17,13 @@ use picored::telemetry::status::StatusReader;
 use picored::web::{self, Sources};
 use picored_core::node::Notice;
 use picored_core::types::status::{AppStatus, CertificateStatus, HandlerStatus, MemberStatus, ReceiptStatus, Status};
+use picored_testkit::ports::free_port;
+use picored_testkit::wait::{found, until};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
 use tokio::sync::watch;
-
-use crate::ports::free_port;
-use crate::wait::{found, until};
 
 /// A name that would run a script if it ever became markup.
 const HOSTILE: &str = "<img src=x onerror=document.title='hostile'>";

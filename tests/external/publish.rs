@@ -6,12 +6,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+use picored_testkit::components::{marked, version};
+use picored_testkit::handler_command::{handler, refused, runs};
+use picored_testkit::site::Site;
 use serde_json::Value;
 
-use crate::components::{marked, version};
-use crate::handler_command::{handler, refused, runs};
 use crate::registry::{Registry, file};
-use crate::site::Site;
 
 const CASES: &str = "[[case]]\nname = \"it works\"\nexpect = { done = \"unchanged\", text = \"old.\" }\n";
 

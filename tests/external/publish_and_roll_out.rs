@@ -2,11 +2,12 @@
 
 use std::fs;
 
-use crate::components::marked;
-use crate::handler_command::{refused, runs};
-use crate::laptop::Laptop;
+use picored_testkit::components::marked;
+use picored_testkit::handler_command::{refused, runs};
+use picored_testkit::laptop::Laptop;
+use picored_testkit::site::{Setup, Site, free_address};
+
 use crate::registry::{Registry, file};
-use crate::site::{Setup, Site, free_address};
 
 const NAMES: [&str; 5] = ["web1", "web2", "web3", "web4", "web5"];
 

@@ -14,7 +14,10 @@ use http_body_util::{BodyExt, Full};
 use hyper::header::LOCATION;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use picored_testkit::process::Process;
+use picored_testkit::components::{marked, version};
+use picored_testkit::handler_command::{handler, refused, runs};
+use picored_testkit::process::{Process, die_with_test};
+use picored_testkit::site::{Site, fixture};
 use rustix::process::Signal;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -24,10 +27,6 @@ use tempfile::TempDir;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::components::{marked, version};
-use crate::handler_command::{handler, refused, runs};
-use crate::node::die_with_test;
-use crate::site::{Site, fixture};
 use crate::trio::Trio;
 
 const PROGRAM: &str = "/usr/bin/docker-registry";
@@ -191,7 +190,8 @@ fn patched(mut bytes: Vec<u8>, from: &str, to: &str) -> Vec<u8> {
 #[tokio::test]
 async fn copy_of_a_dns_handler_works_with_a_short_section_once_it_is_approved() {
     let (registry, trio) = (Registry::start(), Trio::new(91).await);
-    let copy = patched(fs::read(crate::support::guest("dns-powerdns")).unwrap(), "dns-powerdns", "dns-acmecorp");
+    let copy =
+        patched(fs::read(picored_testkit::support::guest("dns-powerdns")).unwrap(), "dns-powerdns", "dns-acmecorp");
     registry.push("1.0", &copy).await;
     let (provider, api, key) = (registry.reference("1.0"), trio.dns.origin(), trio.site.path("token"));
     let section = format!(

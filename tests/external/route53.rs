@@ -13,14 +13,13 @@ use picored_core::config::Handler;
 use picored_core::permissions::policy::AuthScheme;
 use picored_core::types::event::RunEnd;
 use picored_testkit::http::read;
+use picored_testkit::powerdns::own_addresses;
 use picored_testkit::process::Process;
+use picored_testkit::support::{cluster, grant, guest, handler, host_with_secret, run_in};
 use picored_testkit::tcp::Listener;
+use picored_testkit::wait::{found, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-
-use crate::powerdns::own_addresses;
-use crate::support::{cluster, grant, guest, handler, host_with_secret, run_in};
-use crate::wait::{found, until};
 
 const KEY_ID: &str = "AKIDEXAMPLE";
 const KEY: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";

@@ -1,10 +1,10 @@
 //! One handler keeps several names at Debian's PowerDNS, on three nodes.
 
 use picored_core::types::status::Status;
+use picored_testkit::node::holds;
+use picored_testkit::wait::found;
 
-use crate::node::holds;
 use crate::trio::Trio;
-use crate::wait::found;
 
 const NAMES: [&str; 4] = ["example.org", "blog.example.org", "www.example.org", "*.example.org"];
 

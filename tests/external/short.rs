@@ -4,10 +4,10 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
 use picored_testkit::http::{Recorder, response};
+use picored_testkit::wait::found;
 use tokio::io::AsyncWriteExt;
 
 use crate::trio::Trio;
-use crate::wait::found;
 
 #[tokio::test]
 async fn short_sections_keep_the_record_and_notify_each_service() {

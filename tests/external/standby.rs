@@ -1,10 +1,10 @@
 //! Priorities, the single-server mode and the fallback, on three nodes with Debian's PowerDNS.
 
+use picored_testkit::node::{Node, is};
+use picored_testkit::wait::found;
 use rustix::process::Signal;
 
-use crate::node::{Node, is};
 use crate::trio::Trio;
-use crate::wait::found;
 
 const WEB1: &str = "192.0.2.1";
 const WEB2: &str = "192.0.2.2";

@@ -7,11 +7,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::node::Node;
-use crate::powerdns::{KEY, Kind, NAME, Server};
-use crate::site::{Setup, Site, free_address};
-use crate::wait::found;
-use crate::website::Website;
+use picored_testkit::node::Node;
+use picored_testkit::powerdns::{KEY, Kind, NAME, Server};
+use picored_testkit::site::{Setup, Site, free_address};
+use picored_testkit::wait::found;
+use picored_testkit::website::Website;
 
 /// Keys of `[[app]]` with which one check decides at once, and a slow machine fails none.
 pub(crate) const QUICK: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";

@@ -1,8 +1,8 @@
 //! What the stock handlers for DNS ask for and what they call usual, as `picored check` holds it against a config.
 
-use crate::support::{configured, grant, guest, handler, host};
 use picored::handler::Limits;
 use picored_core::config::Handler;
+use picored_testkit::support::{configured, grant, guest, handler, host};
 
 const API: &str = "http://127.0.0.1:9";
 

@@ -9,9 +9,9 @@ use picored::handler::Loaded;
 use picored_core::config::Handler;
 use picored_core::permissions::policy::AuthScheme;
 use picored_core::types::event::RunEnd;
+use picored_testkit::support::{addresses, cluster, event, grant, guest, handler, host_with_secret, run_in};
 
 use super::cloudflare::{Cloudflare, Record, TOKEN, ZONE_ID};
-use crate::support::{addresses, cluster, event, grant, guest, handler, host_with_secret, run_in};
 
 const NAME: &str = "www.example.org";
 const OURS: [&str; 4] = ["192.0.2.1", "192.0.2.2", "192.0.2.3", "2001:db8::1"];

@@ -6,9 +6,8 @@ use picored::handler::Limits;
 use picored_core::config::Handler;
 use picored_core::types::event::RunEnd;
 use picored_testkit::http::{Recorder, path, response};
+use picored_testkit::support::{cluster, event, grant, guest, handler, host};
 use serde_json::{Value, json};
-
-use crate::support::{cluster, event, grant, guest, handler, host};
 
 /// Runs a second try against a zone that already lists the right address, while action 7 is still applying it and later
 /// ends with `status`. Returns the end of the run and the actions that it polled.

@@ -1,6 +1,6 @@
 //! The committed `dns-powerdns` components in the real host, alone and against the embedded server.
 
-use super::powerdns_suite::{component_tests, server_tests};
+use picored_testkit::powerdns_suite::{component_tests, server_tests};
 
 component_tests!(rust, Rust);
 component_tests!(javascript, JavaScript);

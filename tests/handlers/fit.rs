@@ -7,9 +7,8 @@ use std::path::Path;
 use picored::handler::Limits;
 use picored_core::config::Handler;
 use picored_core::types::event::{RunEnd, StopReason};
+use picored_testkit::support::{configured, done, event, fixture, handler, host, run, snapshot};
 use tempfile::TempDir;
-
-use crate::support::{configured, done, event, fixture, handler, host, run, snapshot};
 
 /// A copy of `component` in which `old` stands as `new`. Both have one length, so that it stays well formed.
 fn renamed(directory: &TempDir, component: &Path, names: &[(&str, &str)]) -> Handler {

@@ -8,8 +8,7 @@ use std::path::{Path, PathBuf};
 
 use picored::handler::Limits;
 use picored_core::config::case::Cases;
-
-use crate::support::{handler, host_in};
+use picored_testkit::support::{handler, host_in};
 
 fn contract() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("wit")

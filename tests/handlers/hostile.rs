@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use picored::handler::{Limits, Loaded};
 use picored_core::types::event::{RunEnd, StopReason};
-
-use crate::support::{configured, done, event, fixture, handler, host, run, run_fixture, snapshot};
-use crate::wait::{found, until};
+use picored_testkit::support::{configured, done, event, fixture, handler, host, run, run_fixture, snapshot};
+use picored_testkit::wait::{found, until};
 
 /// A runtime like the daemon's: one thread for everything.
 macro_rules! one_thread {

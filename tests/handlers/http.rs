@@ -5,10 +5,9 @@ use std::time::Duration;
 use picored::handler::{HttpLimits, Limits};
 use picored_core::permissions::policy::Grant;
 use picored_core::types::event::{RunEnd, StopReason};
+use picored_testkit::server::Server;
+use picored_testkit::support::{configured, done, grant, host, run, run_fixture};
 use picored_testkit::tcp::closed_port;
-
-use super::server::Server;
-use crate::support::{configured, done, grant, host, run, run_fixture};
 
 /// Any address on this machine.
 const LOOPBACK: &[&str] = &["127.0.0.0/8", "::1/128"];

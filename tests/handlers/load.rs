@@ -7,11 +7,10 @@ use std::path::{Path, PathBuf};
 use picored::handler::{Limits, LoadError};
 use picored_core::config::{Handler, Source};
 use picored_core::types::event::{RunEnd, StopReason};
+use picored_testkit::executable::write_script;
+use picored_testkit::support::{done, fixture, handler, host, host_in, host_with, run};
+use picored_testkit::wait;
 use tempfile::TempDir;
-
-use crate::executable::write_script;
-use crate::support::{done, fixture, handler, host, host_in, host_with, run};
-use crate::wait;
 
 /// The error of loading a file of these bytes.
 async fn error_of(bytes: &[u8]) -> String {

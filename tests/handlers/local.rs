@@ -10,12 +10,11 @@ use picored::handler::{Host, Limits, Loaded, Managed, Secrets};
 use picored_core::config::Config;
 use picored_core::config::case::Cases;
 use picored_core::types::event::{RunEnd, StopReason};
+use picored_testkit::script_engine;
+use picored_testkit::support::{done, event, fixture, guest, handler, host, run, run_in, snapshot};
 use picored_testkit::tcp::Listener;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-
-use crate::script_engine;
-use crate::support::{done, event, fixture, guest, handler, host, run, run_in, snapshot};
 
 /// The fixture `local`, or another component, as the only handler of a config.
 struct Scene {

@@ -24,5 +24,3 @@ mod state;
 mod stock;
 mod webhook;
 mod weight;
-
-use picored_testkit::{cases, powerdns_suite, server};

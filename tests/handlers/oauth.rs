@@ -9,11 +9,10 @@ use base64::engine::general_purpose::STANDARD;
 use picored::handler::{Host, Loaded, Secrets};
 use picored_core::config::Config;
 use picored_testkit::http::{Recorder, response};
+use picored_testkit::proxy::Proxy;
+use picored_testkit::support::{done, event, fixture, host_of, run, snapshot};
 use serde_json::json;
 use tempfile::NamedTempFile;
-
-use crate::proxy::Proxy;
-use crate::support::{done, event, fixture, host_of, run, snapshot};
 
 pub(crate) const CLIENT_SECRET: &str = "c1ientS3cret/with+signs=";
 /// Each token is this text and a number.

@@ -10,13 +10,12 @@ use picored_core::config::case::Cases;
 use picored_core::permissions::policy::Grant;
 use picored_core::types::event::{RunEnd, StopReason};
 use picored_testkit::http::read;
+use picored_testkit::server::Server;
+use picored_testkit::support::{configured, done, fixture, grant, handler, host, run, run_fixture};
 use picored_testkit::tcp::Listener;
+use picored_testkit::wait::until;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-
-use super::server::Server;
-use crate::support::{configured, done, fixture, grant, handler, host, run, run_fixture};
-use crate::wait::until;
 
 const FIXTURES: [&str; 2] = ["fetch", "fetch-wasi"];
 

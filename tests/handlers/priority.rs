@@ -5,12 +5,11 @@ use std::path::Path;
 
 use picored::handler::{Host, Limits};
 use picored_core::config::Handler;
+use picored_testkit::executable::write_script;
+use picored_testkit::support::{fixture, handler, host, host_with};
+use picored_testkit::wait;
 use rustix::process::getpriority_process;
 use tempfile::TempDir;
-
-use crate::executable::write_script;
-use crate::support::{fixture, handler, host, host_with};
-use crate::wait;
 
 /// A host whose compiler records the last character of its input and its nice value, and then fails. If the file `hang`
 /// exists, the compiler removes it and hangs instead.

@@ -2,11 +2,10 @@
 
 use picored::handler::Limits;
 use picored_core::permissions::policy::Grant;
+use picored_testkit::proxy::Proxy;
+use picored_testkit::server::Server;
+use picored_testkit::support::{done, grant, run_fixture};
 use picored_testkit::tcp::closed_port;
-
-use super::server::Server;
-use crate::proxy::Proxy;
-use crate::support::{done, grant, run_fixture};
 
 /// A grant for `GET` on all of `origin` through the proxy.
 fn through(proxy: &Proxy, origin: &str, private: &[&str]) -> Grant {

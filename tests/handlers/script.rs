@@ -8,10 +8,9 @@ use picored::handler::{Host, Limits, Loaded, pack_script};
 use picored_core::config::Source;
 use picored_core::config::case::Cases;
 use picored_core::types::event::RunEnd;
+use picored_testkit::script_engine::{self, NODE_KEY};
+use picored_testkit::support::{done, fixture, guest, handler, host_with, run};
 use tempfile::TempDir;
-
-use crate::script_engine::{self, NODE_KEY};
-use crate::support::{done, fixture, guest, handler, host_with, run};
 
 /// Loads a file with this name and content, which is deleted before the handler runs.
 pub(crate) async fn load(host: &Host, name: &str, bytes: impl AsRef<[u8]>) -> Result<Arc<Loaded>, String> {

@@ -5,11 +5,11 @@ use std::time::Duration;
 use picored::handler::Limits;
 use picored_core::config::Handler;
 use picored_core::types::event::{RunEnd, StopReason};
+use picored_testkit::script_engine;
+use picored_testkit::server::Server;
+use picored_testkit::support::{done, grant, handler, run};
 
 use super::script::load;
-use super::server::Server;
-use crate::script_engine;
-use crate::support::{done, grant, handler, run};
 
 /// Little CPU time, so that the tests do not wait long.
 fn short() -> Limits {

@@ -9,11 +9,10 @@ use base64::engine::general_purpose::STANDARD;
 use picored::handler::{Host, Secrets};
 use picored_core::config::Config;
 use picored_core::types::event::RunEnd;
+use picored_testkit::proxy::Proxy;
+use picored_testkit::server::Server;
+use picored_testkit::support::{done, fixture, host_of, run};
 use tempfile::TempDir;
-
-use super::server::Server;
-use crate::proxy::Proxy;
-use crate::support::{done, fixture, host_of, run};
 
 const KEY: &str = "k3y/of+the~door";
 const DOORS: [&str; 2] = ["fetch", "fetch-wasi"];

@@ -8,9 +8,8 @@ use picored::handler::{Description, Limits, Want, digest, want_status};
 use picored_core::config::stock::{DESCRIPTIONS, Provider};
 use picored_core::config::{Config, Source};
 use picored_core::permissions::wants::{Need, WantStatus};
-
-use super::cases::sources;
-use crate::support::{guest, handler, host};
+use picored_testkit::cases::sources;
+use picored_testkit::support::{guest, handler, host};
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/core/config/stock/descriptions.txt");
 

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use picored::handler::Limits;
 use picored_core::types::event::RunEnd;
-
-use crate::support::{configured, done, event, fixture, handler, host, run, snapshot};
-use crate::wait::{found, until};
+use picored_testkit::support::{configured, done, event, fixture, handler, host, run, snapshot};
+use picored_testkit::wait::{found, until};
 
 #[tokio::test]
 async fn a_guest_sees_the_event_its_config_and_the_snapshot() {

@@ -7,9 +7,8 @@ use std::time::Duration;
 use picored::handler::Limits;
 use picored_core::config::Handler;
 use picored_core::config::case::Cases;
-
-use super::cases::{cases_in, pass_all, sources};
-use crate::support::{fixture, guest, handler, host};
+use picored_testkit::cases::{cases_in, pass_all, sources};
+use picored_testkit::support::{fixture, guest, handler, host};
 
 #[tokio::test]
 async fn every_stock_handler_passes_its_cases_and_would_miss_each_field() {

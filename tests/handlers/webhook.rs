@@ -4,11 +4,10 @@
 use picored_core::config::Handler;
 use picored_core::permissions::policy::AuthScheme;
 use picored_core::types::event::RunEnd;
+use picored_testkit::server::Server;
+use picored_testkit::support::{event, grant, guest, handler, host_with_secret, snapshot};
+use picored_testkit::wait;
 use ring::hmac;
-
-use super::server::Server;
-use crate::support::{event, grant, guest, handler, host_with_secret, snapshot};
-use crate::wait;
 
 const KEY: &str = "what-both-sides-know";
 

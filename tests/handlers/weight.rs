@@ -5,9 +5,8 @@
 use std::fs;
 
 use picored::handler::Limits;
+use picored_testkit::support::{fixture, handler, host_in};
 use tempfile::TempDir;
-
-use crate::support::{fixture, handler, host_in};
 
 const COMPONENT: &[u8] = b"\0asm\x0d\0\x01\0";
 const MODULE: &[u8] = b"\0asm\x01\0\0\0";

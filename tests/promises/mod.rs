@@ -15,12 +15,13 @@ use picored::admin::{
 use picored::telemetry::events::Happening;
 use picored_core::config::case::Cases;
 use picored_testkit::process::Process;
+use picored_testkit::wait;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::cli::node;
-use crate::{surface, wait};
+use crate::surface;
 
 const RELEASED: &str = include_str!("released.txt");
 

@@ -5,9 +5,9 @@ use std::os::unix::net::UnixStream;
 use std::process::Command;
 
 use picored::apply::ErrorKind::{Denied, Failed, Shape, Timeout};
+use picored_testkit::wait::{CEILING, until_done};
 
 use super::{Host, PAUSE, Server, action, is_root, process_state, run};
-use crate::wait::{CEILING, until_done};
 
 #[test]
 fn action_gets_its_arguments_without_a_shell_and_inherits_nothing() {

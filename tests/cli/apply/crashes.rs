@@ -7,12 +7,12 @@ use std::os::unix::process::ExitStatusExt;
 use std::time::{Duration, Instant};
 
 use picored::apply::ErrorKind;
+use picored_testkit::wait::CEILING;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::Value;
 
 use super::{Host, PAUSE, REJECTED, Server, included, put, recover};
-use crate::wait::CEILING;
 
 /// Has the server killed in the middle of its `check` or `reload`.
 fn crash_in(host: &Host, command: &str, request: &Value) {

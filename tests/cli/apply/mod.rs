@@ -26,12 +26,11 @@ use std::process::Command;
 use picored::apply::{Client, Error, ErrorKind};
 use picored_testkit::needs::is_root;
 use picored_testkit::process::Process;
+use picored_testkit::wait::{CEILING, until_done};
 use rustix::fs::{XattrFlags, setxattr};
 use rustix::process::Uid;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-
-use crate::wait::{CEILING, until_done};
 
 /// The user ID of `nobody`.
 const NOBODY: u32 = 65534;

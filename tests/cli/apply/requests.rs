@@ -130,7 +130,7 @@ fn action_outlives_the_client_and_its_runtime() {
     runtime().block_on(async {
         tokio::select! {
             result = client.run(&name, &[]) => panic!("the action ended early: {result:?}"),
-            () = crate::wait::found(async || host.path("started").exists().then_some(())) => {}
+            () = picored_testkit::wait::found(async || host.path("started").exists().then_some(())) => {}
         }
     });
     host.write("go", "");

@@ -15,15 +15,14 @@ use picored::demo::zone::{Zone, absolute};
 use picored::operator::{Goal, Order, OrderError, Target};
 use picored_core::types::digest::Digest;
 use picored_core::types::status::{Phase, RolloutStatus, Status, Step};
+use picored_testkit::components::version;
+use picored_testkit::node::{Line, Node};
+use picored_testkit::site::{Setup, Site, free_address};
+use picored_testkit::support::guest;
+use picored_testkit::wait::found;
+use picored_testkit::website::{Answer, Website};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
-
-use crate::cluster::components::version;
-use crate::cluster::node::{Line, Node};
-use crate::cluster::site::{Setup, Site, free_address};
-use crate::cluster::website::{Answer, Website};
-use crate::support::guest;
-use crate::wait::found;
 
 const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
 const API_KEY: &str = "the-api-key-of-the-zone";

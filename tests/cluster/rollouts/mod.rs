@@ -10,16 +10,16 @@ use std::time::Duration;
 
 use picored::operator::Goal;
 use picored_core::types::status::{Phase, Status, Step};
+use picored_testkit::components::{marked, version};
+use picored_testkit::node::{Line, has_ended, is, is_event, program};
+use picored_testkit::site::{Site, fixture};
+use picored_testkit::support::guest;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use rustix::process::Signal;
 
 use self::fleet::{Fleet, Operator, goal, has_quorum, runs};
-use crate::cluster::components::{marked, version};
-use crate::cluster::node::{Line, has_ended, is, is_event, program};
-use crate::cluster::site::{Site, fixture};
 use crate::cluster::upgrade::{said, setup, upgrade};
-use crate::support::guest;
 
 const IN_FORCE: [Phase; 2] = [Phase::Probation, Phase::Confirmed];
 
@@ -194,7 +194,10 @@ async fn every_node_checks_the_key_the_grants_and_the_component_itself() {
     runs(&nodes[3], "hook", &old).await;
     // A node finds its own damage at a reload, and repairs it.
     assert_eq!(nodes[0].reload(&[]).await.0, Some(0));
-    fleet.site.until("the repair", crate::wait::found(async || (fs::read(copy(0)).ok()? == old).then_some(()))).await;
+    fleet
+        .site
+        .until("the repair", picored_testkit::wait::found(async || (fs::read(copy(0)).ok()? == old).then_some(())))
+        .await;
     fleet.assert_stayed(&[0, 1, 2]);
 }
 
@@ -240,5 +243,5 @@ async fn signed_section_overrides_the_config_until_the_config_withdraws_its_trus
     operator.sign_goal("told", Goal::Config, None).roll_out(&node).await;
     said(&node, "old.").await;
     let files = async || (fs::read_dir(trusting.state_dir.join("signed")).unwrap().count() == 1).then_some(());
-    site.until("only the last order is kept", crate::wait::found(files)).await;
+    site.until("only the last order is kept", picored_testkit::wait::found(files)).await;
 }

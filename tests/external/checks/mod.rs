@@ -6,11 +6,11 @@ use std::fs;
 use std::process::Command;
 
 use picored::checks::Mistake;
+use picored_testkit::site::{Site, free_address};
 
 use self::servers::{
     CA, SECRET, assert_verdicts, client_certificate, config, grpc, haproxy, nginx, prober, write_private,
 };
-use crate::site::{Site, free_address};
 use crate::trio::{QUICK, Trio};
 
 const BASIC: &str = "auth = { scheme = 'basic', user = 'probe', secret = 'key' }";

@@ -9,11 +9,11 @@ use std::sync::Arc;
 
 use picored::checks::Prober;
 use picored_core::config::{App, Config};
+use picored_testkit::site::Site;
+use picored_testkit::wait::{found, until};
 use tokio::net::TcpStream;
 
 use crate::recipes::programs::{Program, output};
-use crate::site::Site;
-use crate::wait::{found, until};
 
 /// A root, and a certificate for `localhost` from it.
 pub(super) const CA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tls/ca.pem");

@@ -6,10 +6,9 @@ use std::process::Stdio;
 
 use picored::handler::Secrets;
 use picored_core::config::Config;
+use picored_testkit::support::{done, fixture, host_of, run};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
-
-use crate::support::{done, fixture, host_of, run};
 
 /// It has characters that a form and `Authorization: Basic` must encode.
 const CLIENT_SECRET: &str = "s3cret +/&=%41:~";

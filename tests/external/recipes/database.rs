@@ -5,13 +5,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use picored_core::types::status::Status;
+use picored_testkit::node::Node;
+use picored_testkit::powerdns::{self, KEY, Kind};
+use picored_testkit::site::Site;
 
 use super::programs::Program;
 use super::server::{Server, assert_no_failed_run, block, sections};
 use super::{becomes, enter_network};
-use crate::node::Node;
-use crate::powerdns::{self, KEY, Kind};
-use crate::site::Site;
 
 const PASSWORD: &str = "a-password";
 

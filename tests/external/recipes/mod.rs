@@ -14,13 +14,13 @@ mod turns;
 use std::io;
 use std::process::Command;
 
+use picored_testkit::node::program;
+use picored_testkit::site::Site;
+use picored_testkit::wait::found;
 use rustix::thread::{UnshareFlags, unshare_unsafe};
 
 use self::programs::output;
 use self::server::{Server, sections};
-use crate::node::program;
-use crate::site::Site;
-use crate::wait::found;
 
 /// Moves this thread, and the processes that it starts, into a network in which all of 10.0.0.0/24 is local.
 #[allow(unsafe_code)]

@@ -6,12 +6,10 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use picored_testkit::process::Process;
+use picored_testkit::process::{Process, die_with_test};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-
-use crate::node::die_with_test;
 
 /// A running program. It is killed with its workers when it is dropped.
 pub(crate) struct Program(Process);

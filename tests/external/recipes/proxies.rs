@@ -7,11 +7,12 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::Duration;
 
+use picored_testkit::site::Site;
+use picored_testkit::wait::found;
+
 use super::programs::{Program, get};
 use super::server::{Server, assert_no_failed_run, block, sections};
 use super::{becomes, enter_network};
-use crate::site::Site;
-use crate::wait::found;
 
 const NAMES: [&str; 3] = ["web1", "web2", "web3"];
 const PORTS: [u16; 2] = [80, 8000];

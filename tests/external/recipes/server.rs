@@ -8,13 +8,13 @@ use std::sync::OnceLock;
 
 use picored::handler::Limits;
 use picored::storage::state_dir::create_key_file;
+use picored_testkit::components::version;
+use picored_testkit::executable::write_script;
+use picored_testkit::node::{Line, Node, is};
+use picored_testkit::site::{Setup, Site};
+use picored_testkit::support::{guest, handler, host_with};
 
 use super::programs::Program;
-use crate::components::version;
-use crate::executable::write_script;
-use crate::node::{Line, Node, is};
-use crate::site::{Setup, Site};
-use crate::support::{guest, handler, host_with};
 
 const NODE_KEY: [u8; 32] = [9; 32];
 

@@ -5,16 +5,16 @@ use std::fs;
 use std::io::ErrorKind;
 use std::process::Command;
 
+use picored_testkit::node::{Line, Node, has_ended};
+use picored_testkit::site::Site;
 use picored_testkit::tcp::Listener;
+use picored_testkit::wait::found;
 use serde_json::Value;
 use tokio::net::TcpSocket;
 
 use super::programs::{Program, get, output};
 use super::server::{Server, assert_no_failed_run, block, sections};
 use super::{becomes, enter_network};
-use crate::node::{Line, Node, has_ended};
-use crate::site::Site;
-use crate::wait::found;
 
 const HOSTS: &str = "127.0.0.1 localhost\n192.0.2.9 printer\n";
 const NSD_CONF: &str = r#"server:

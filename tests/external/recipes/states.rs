@@ -2,12 +2,12 @@
 
 use std::fs;
 
+use picored_testkit::node::{Node, has_ended};
+use picored_testkit::site::Site;
 use rustix::process::Signal;
 
 use super::server::{Server, block, sections};
 use super::{becomes, enter_network};
-use crate::node::{Node, has_ended};
-use crate::site::Site;
 
 /// A file with the state of each server of `api`, and the servers of `blog`.
 const STATES: &str = r#"

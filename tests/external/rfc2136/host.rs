@@ -7,9 +7,9 @@ use std::sync::Arc;
 use picored::handler::{Loaded, Secrets};
 use picored_core::config::Config;
 use picored_core::types::event::RunEnd;
+use picored_testkit::support::{cluster, done, fixture, host_of, run, run_in};
 
 use super::primary::{Kind, Primary, new_key};
-use crate::support::{cluster, done, fixture, host_of, run, run_in};
 
 /// A handler with these lines in its section, and a grant for `names` of `zone`.
 async fn load(server: &Primary, key: &Path, lines: &str, zone: &str, names: &[&str]) -> Arc<Loaded> {

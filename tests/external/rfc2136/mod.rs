@@ -10,15 +10,15 @@ use std::process::Command;
 
 use picored::handler::Limits;
 use picored_core::config::case::Cases;
+use picored_testkit::cases::cases_in;
+use picored_testkit::node::{Line, has_ended, program};
+use picored_testkit::site::{Setup, Site, free_address};
+use picored_testkit::support::{guest, handler, host};
+use picored_testkit::wait::{found, until};
+use picored_testkit::website::Website;
 use rustix::process::Signal;
 
 use self::primary::Primary;
-use crate::cases::cases_in;
-use crate::node::{Line, has_ended, program};
-use crate::site::{Setup, Site, free_address};
-use crate::support::{guest, handler, host};
-use crate::wait::{found, until};
-use crate::website::Website;
 
 const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
 const HANDLERS: [&str; 2] = ["bind", "knot"];

@@ -9,12 +9,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 
-use picored_testkit::process::Process;
+use picored_testkit::process::{Process, die_with_test};
+use picored_testkit::site::free_address;
+use picored_testkit::wait::{found, until};
 use tempfile::TempDir;
-
-use crate::node::die_with_test;
-use crate::site::free_address;
-use crate::wait::{found, until};
 
 const PAGE: &str = include_str!("../../../docs/rfc2136.md");
 const NEEDED: &str = "apt-get install bind9 bind9-dnsutils knot";

@@ -8,6 +8,8 @@ use percent_encoding::percent_decode_str;
 use picored::handler::{Limits, Loaded};
 use picored_core::config::Handler;
 use picored_testkit::http::{read, response};
+use picored_testkit::script_engine;
+use picored_testkit::support::{grant, guest, handler, host};
 use picored_testkit::tcp::Listener;
 use serde_json::Value;
 use tokio::io::AsyncWriteExt;
@@ -15,8 +17,6 @@ use tokio::net::TcpStream;
 
 use super::zone::{Provider, Refused, Zone};
 use super::{CONFIG, Writes, check, check_duplicates};
-use crate::script_engine;
-use crate::support::{grant, guest, handler, host};
 
 /// Records on a page, few enough that every listing has several.
 const PAGE_SIZE: usize = 5;

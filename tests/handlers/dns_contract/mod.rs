@@ -15,9 +15,9 @@ use std::sync::Arc;
 
 use picored::handler::Loaded;
 use picored_core::types::event::RunEnd;
+use picored_testkit::support::{cluster, run_in};
 
 use self::zone::{Provider, Record, Zone, full};
-use crate::support::{cluster, run_in};
 
 /// The config that the contract expects of the handler.
 pub(crate) const CONFIG: [(&str, &str); 3] = [("zone", "example.org"), ("record", "@ www *"), ("ttl", "3600")];

@@ -12,6 +12,7 @@ use hickory_proto::serialize::binary::BinEncoder;
 use picored::handler::{Host, Loaded, Secrets};
 use picored_core::config::Config;
 use picored_core::types::event::{RunEnd, StopReason};
+use picored_testkit::support::{done, fixture, guest, host_of, run};
 use picored_testkit::tcp::Listener;
 use ring::hmac;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -19,7 +20,6 @@ use tokio::net::TcpStream;
 
 use super::zone::{Provider, Refused, Zone, relative};
 use super::{CONFIG, Writes, check};
-use crate::support::{done, fixture, guest, host_of, run};
 
 const KEY: &[u8] = b"0123456789abcdef";
 const KEY_IN_BASE64: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";

@@ -16,8 +16,7 @@ use tokio::sync::watch;
 
 use crate::environment::like_a_desktop;
 use crate::paths;
-use crate::process::Process;
-pub use crate::process::{die_with_test, isolate};
+use crate::process::{Process, isolate};
 use crate::site::{Setup, Site};
 use crate::wait::{found, until_ignoring};
 

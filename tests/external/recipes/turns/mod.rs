@@ -9,13 +9,13 @@ use std::time::Instant;
 
 use picored::admin::client;
 use picored_core::types::status::TurnPhase;
+use picored_testkit::node::Node;
+use picored_testkit::site::Site;
+use picored_testkit::wait::found;
 use tokio::process::Command;
 
 use self::world::{Machine, World};
 use super::enter_network;
-use crate::node::Node;
-use crate::site::Site;
-use crate::wait::found;
 
 fn setting(name: &str) -> u32 {
     std::env::var(name).map_or(1, |text| text.parse().unwrap())

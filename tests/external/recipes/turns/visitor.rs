@@ -8,10 +8,10 @@ use std::time::Duration;
 use anyhow::ensure;
 use hickory_proto::op::{Message, Query};
 use hickory_proto::rr::RecordType;
+use picored_testkit::powerdns::NAME;
 use tokio::net::UdpSocket;
 use tokio::time::{interval, timeout};
 
-use crate::powerdns::NAME;
 use crate::recipes::programs::get;
 
 const INTERVAL: Duration = Duration::from_millis(50);

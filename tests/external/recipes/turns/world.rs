@@ -4,14 +4,15 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::process::Command;
 
+use picored_testkit::chat::Chat;
+use picored_testkit::node::{Node, program};
+use picored_testkit::powerdns::{self, KEY, Kind};
+use picored_testkit::site::{Setup, Site};
+
 use super::visitor::resolve;
-use crate::chat::Chat;
-use crate::node::{Node, program};
-use crate::powerdns::{self, KEY, Kind};
 use crate::recipes::becomes;
 use crate::recipes::programs::{Program, get};
 use crate::recipes::server::{Server, block, sections};
-use crate::site::{Setup, Site};
 
 /// Stands in for the service manager. The site needs a second to start again.
 const SUPERVISOR: &str = "#!/bin/sh
