@@ -122,7 +122,10 @@ impl Governor {
         for (app, governed) in &mut self.apps {
             let (state, published) = (&mut governed.shared, &governed.published);
             for member in state.leaving.extract_if(.., |member| !published.contains_key(member)) {
-                let remaining = published.keys().filter(|it| !state.failed.contains_key(*it)).cloned().collect();
+                // Failed members are about to leave too, unless there are no others.
+                let (failed, healthy): (Vec<_>, Vec<_>) =
+                    published.keys().cloned().partition(|it| state.failed.contains_key(it));
+                let remaining = if healthy.is_empty() { failed } else { healthy };
                 let until = now + ttl(app) + EFFECT_MARGIN;
                 state.removals.insert(member, Removal { remaining, until, is_up: false, is_back: false });
             }

@@ -97,11 +97,17 @@ fn errors_on_all_servers_cause_few_writes_and_messages() {
         simulation.run(secs(300));
         (0..3).for_each(|machine| simulation.set_errors(machine, 0.0));
         record_becomes(&mut simulation, &[0, 1, 2], 12);
+        let during = messages(&simulation).len();
         simulation.run(secs(200));
         simulation.judge_healed();
         nothing_is_wrong(&simulation);
         let (writes, sent) = (simulation.report().writes - before, messages(&simulation).len());
-        assert!(writes <= 6 && (2..=6).contains(&sent), "{writes} writes, {sent} messages\n{}", story(&simulation));
+        // If the first checks fail on all servers, each is reported, and gets an all-clear beside the shared one.
+        assert!(
+            writes <= 6 && (1..=6).contains(&during) && sent <= 8,
+            "{writes} writes, {sent} messages\n{}",
+            story(&simulation)
+        );
     });
 }
 
