@@ -136,7 +136,7 @@ def figures(delays: list[float]) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("picored", type=executable, help="the binary to measure, such as target/dist/picored")
+    parser.add_argument("picored", type=executable, help="the binary to measure, such as target/release/picored")
     parser.add_argument("--rounds", type=int, default=20, help="failures of each kind (default: 20)")
     parser.add_argument("--gdnsd-rounds", type=int, default=2, help="of these with gdnsd, 100 s each (default: 2)")
     args = parser.parse_args()

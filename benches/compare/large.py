@@ -251,7 +251,7 @@ def measure(agent: Agent, args: argparse.Namespace) -> tuple[dict[str, str], boo
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("picored", type=executable, help="the binary to measure, such as target/dist/picored")
+    parser.add_argument("picored", type=executable, help="the binary to measure, such as target/release/picored")
     parser.add_argument("--serf", type=executable, default="serf", help="the serf binary")
     parser.add_argument("--nodes", type=int, default=200, help="cluster size (default: 200)")
     parser.add_argument("--batch", type=int, default=10, help="nodes to start at once (default: 10)")

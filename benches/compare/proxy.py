@@ -201,7 +201,7 @@ def measure(agent: Agent, directory: Path, kills: int) -> dict[str, str]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("picored", type=executable, help="the binary to measure, such as target/dist/picored")
+    parser.add_argument("picored", type=executable, help="the binary to measure, such as target/release/picored")
     parser.add_argument("--serf", type=executable, default="serf", help="the serf binary")
     parser.add_argument("--kills", type=int, default=10, help="how many times to kill a server (default: 10)")
     args = parser.parse_args()

@@ -90,7 +90,7 @@ def executable(program: str) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("picored", type=executable, help="the binary to measure, such as target/dist/picored")
+    parser.add_argument("picored", type=executable, help="the binary to measure, such as target/release/picored")
     parser.add_argument("--serf", type=executable, default="serf", help="the serf binary")
     parser.add_argument("--nodes", type=int, default=3, help="cluster size (default: 3)")
     parser.add_argument("--profile", default="lan", help="picored's profile; serf always uses lan (default: lan)")
