@@ -10,6 +10,7 @@ use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use picored_testkit::environment::like_a_desktop;
 use picored_testkit::process::isolate;
 use picored_testkit::wait;
 use rustix::process::{Pid, Signal, kill_process};
@@ -48,7 +49,7 @@ impl Demo {
     fn start(arguments: &[&str]) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_picored"));
-        isolate(&mut command);
+        isolate(like_a_desktop(&mut command));
         let mut child = command
             .arg("demo")
             .args(arguments)

@@ -257,13 +257,14 @@ async fn unusable_program_is_reported_at_load_and_at_run() {
 #[tokio::test]
 async fn only_root_runs_a_command_as_another_user() {
     let mut check = check(&["/bin/sh", "-c", "echo $(id -u) $(id -g) $(id -G); exit 1"]);
-    check.user = Some("nobody".into());
     if rustix::process::geteuid().is_root() {
+        check.user = Some("nobody".into());
         let nobody = account::find("nobody").unwrap().expect("it is somebody else");
         assert_eq!(line(check).await, format!("{} {1} {1}", nobody.user, nobody.group));
     } else {
+        check.user = Some("root".into());
         let errors = Prober::new(&[app(Check::Exec(check.clone()), PATIENT)], Arc::default()).err().unwrap();
         let error = errors[0].to_string();
-        assert!(error.starts_with("the exec check of app www cannot be made as the user nobody: "), "{error}");
+        assert!(error.starts_with("the exec check of app www cannot be made as the user root: "), "{error}");
     }
 }
