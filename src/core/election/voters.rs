@@ -135,7 +135,10 @@ impl Election {
             let is_heard = facts.heard.get(&identity.name).copied().is_some_and(|heard| heard >= since);
             let timeout = if is_heard { shortest * 3 } else { shortest * 6 / 7 };
             let needs = known.membership.refutes_within(&identity.name, since);
-            let is_overdue = facts.answer_deadlines.get(&identity.name).is_some_and(|deadline| *deadline <= now);
+            // A suspicion from before a restart was this node's own, and does not wait for another question.
+            let is_recalled = since <= known.started && !is_heard;
+            let is_overdue =
+                is_recalled || facts.answer_deadlines.get(&identity.name).is_some_and(|deadline| *deadline <= now);
             is_overdue && now.since(since) >= timeout.max(needs) && !known.node_states.has_left(identity)
         });
         let mut silent: Vec<_> = silent.map(|(identity, _)| ShortDigest::of_node(&identity.name)).collect();
