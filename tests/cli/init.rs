@@ -2,7 +2,7 @@
 //! server of the test's own on a loopback address.
 
 use std::fs;
-use std::io::{BufRead, Write};
+use std::io::Write;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;

@@ -15,7 +15,6 @@ use picored_testkit::http::Recorder;
 use picored_testkit::process::{Process, isolate};
 use picored_testkit::site::{Site, fixture};
 use picored_testkit::wait::found;
-use tokio::io::AsyncReadExt;
 
 /// A secret, how it is sent, and how its handler's run ends.
 struct Case {

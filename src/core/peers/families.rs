@@ -31,7 +31,8 @@ impl Peers {
     /// problem and its remedy.
     pub(super) fn seeds_of_other_family(&mut self, known: &Known) -> Vec<(SocketAddr, (String, String))> {
         let own = Family::of(known.settings.advertise.ip());
-        let is_member = |address| known.view.members().values().any(|member| member.address == address);
+        let is_member =
+            |address| known.is_joined() && known.view.members().values().any(|member| member.address == address);
         self.families.advertised.retain(|seed, address| {
             Family::of(address.ip()) != own && self.exchange.is_seed(seed) && !is_member(*address)
         });

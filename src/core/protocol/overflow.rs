@@ -91,3 +91,48 @@ pub(crate) fn is_packed_out(entries: &[Out], state: &NodeState, app: &AppName) -
             packed.any(|entry| entry.member == member && (entry.since >> bit) & 1 == 1 && entry.app == digest_of(apps))
         })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::MAX_APPS;
+    use crate::protocol::node_state::AppState;
+
+    fn member(number: usize) -> NodeState {
+        let app = |number| AppReport {
+            name: format!("site{number}").parse().unwrap(),
+            state: AppState::Up,
+            symptom: Default::default(),
+            changed: 0,
+            port: 0,
+            publish: Vec::new(),
+            observers: 0,
+            maintenance: None,
+            tags: Default::default(),
+            selection: None,
+            certificate: Default::default(),
+            later: Default::default(),
+        };
+        NodeState {
+            apps: (0..MAX_APPS).map(app).collect(),
+            ..NodeState::nothing(format!("web{number}").parse().unwrap(), 1)
+        }
+    }
+
+    #[test]
+    fn packed_entries_have_exactly_the_removals() {
+        let members: Vec<_> = (0..20).map(member).collect();
+        let pairs =
+            || members.iter().flat_map(|state| state.apps.iter().map(move |app| (state, &app.name))).enumerate();
+        let out = |(_, (state, app)): (usize, (&NodeState, &AppName))| Out {
+            app: ShortDigest::of_held(app.as_str()),
+            member: ShortDigest::of_node(&state.node),
+            since: 0,
+            weight: 0,
+        };
+        let outs: Vec<_> = pairs().filter(|(index, _)| index % 3 > 0).map(out).collect();
+        let packed = pack(&outs, members.iter());
+        assert_eq!(packed.len(), 2 * members.len());
+        assert!(pairs().all(|(index, (state, app))| is_packed_out(&packed, state, app) == (index % 3 > 0)));
+    }
+}

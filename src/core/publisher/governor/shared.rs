@@ -7,6 +7,8 @@
 //! During a stay, a server that breaks looks like an overloaded one. So each stay ends, and removals test the failure
 //! again. That costs visits, which is why the next stay is twice as long.
 //!
+//! If the returning visitors change nobody's health, load was not the cause after all. A first stay then ends early.
+//!
 //! Every node follows the removals, because it may lead next. Only the leader changes the [`Episode`].
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,6 +60,10 @@ pub(super) struct State {
     removals: BTreeMap<NodeName, Removal>,
     /// Since when no published member has failed.
     calm_since: Option<Instant>,
+    /// How long a change of the record may take to show in the members' health.
+    effect_time: Duration,
+    /// When the stay ends, unless a member fails or recovers before.
+    needs_effect_by: Option<Instant>,
 }
 
 /// Whether a member fails in a way that load or a common dependency can cause.
@@ -100,7 +106,8 @@ impl Governor {
     /// Takes over the leader's episode.
     pub(crate) fn adopt_episode(&mut self, now: Instant, app: &AppName, episode: Option<Episode>) {
         if self.episode(app) != episode {
-            self.apps.entry(app.clone()).or_default().shared.episode = episode.map(|episode| (episode, now));
+            let state = &mut self.apps.entry(app.clone()).or_default().shared;
+            (state.episode, state.needs_effect_by) = (episode.map(|episode| (episode, now)), None);
         }
     }
 
@@ -126,7 +133,8 @@ impl Governor {
                 let (failed, healthy): (Vec<_>, Vec<_>) =
                     published.keys().cloned().partition(|it| state.failed.contains_key(it));
                 let remaining = if healthy.is_empty() { failed } else { healthy };
-                let until = now + ttl(app) + EFFECT_MARGIN;
+                state.effect_time = ttl(app) + EFFECT_MARGIN;
+                let until = now + state.effect_time;
                 state.removals.insert(member, Removal { remaining, until, is_up: false, is_back: false });
             }
         }
@@ -179,6 +187,9 @@ impl State {
     }
 
     fn record_health(&mut self, now: Instant, claims: &Claims, published: &Published) {
+        self.needs_effect_by.take_if(|_| {
+            claims.iter().any(|(member, it)| it.standing.has_failed() != self.failed.contains_key(member))
+        });
         track(&mut self.ailing, now, claims, is_ailing);
         track(&mut self.failed, now, claims, |claim| claim.standing.has_failed());
         self.leaving.retain(|member| self.failed.contains_key(member));
@@ -251,6 +262,8 @@ impl State {
         }
         let has_moved = self.has_failure_moved(claims, published);
         if has_moved || self.are_errors_everywhere(claims, published) {
+            self.needs_effect_by =
+                (has_moved && self.episode.is_none()).then(|| now + self.effect_time.min(FIRST_STAY));
             let (number, doublings) = self.episode.map_or((0, 0), |(last, _)| {
                 (last.number.wrapping_add(1), (last.doublings + u8::from(has_moved)).min(Episode::MAX_DOUBLINGS))
             });
@@ -263,7 +276,7 @@ impl State {
         let Some((episode, since)) = self.episode else { return [None; 2] };
         let calm = self.calm_since.map(|calm| calm + stay_length(episode) / CALM_DIVISOR);
         match episode.phase {
-            Phase::Stay => [Some(since + stay_length(episode)), calm],
+            Phase::Stay => [self.needs_effect_by.or(Some(since + stay_length(episode))), calm],
             Phase::Retest => [Some(since + RETEST_TIME), calm],
             Phase::Over => [Some(since + REPEAT_WINDOW), None],
         }

@@ -17,7 +17,7 @@ use crate::known::storms;
 use crate::setting::{
     are_in_time, nodes, perhaps_with_backups, secs, seeds, settle, settled, with_observers, without_holds,
 };
-use crate::troubles::{Troubles, is_right, nothing_is_wrong, publishes, were_judged, what_was_done};
+use crate::troubles::{Troubles, is_right, nothing_is_wrong, publishes, stays, were_judged, what_was_done};
 
 /// A member that fails repeatedly is kept out for at most ten minutes. The checks and a reconcile come on top.
 const HOLDS: u64 = 600 + 300 + 60;
@@ -135,6 +135,10 @@ fn the_less_certain_a_failure_the_fewer_members_it_removes() {
                     killed.insert(machine, second);
                 }
             }
+            failing
+                .iter_mut()
+                .filter(|(machine, _)| stays(&simulation, **machine))
+                .for_each(|(_, since)| *since = second);
             // Checks each change of the DNS record, as a member may be back in it for less than a second.
             let mut left = Some(secs(1));
             while let Some(limit) = left {

@@ -9,13 +9,18 @@ use rand::RngExt;
 
 use crate::files::with_file;
 use crate::known::{assert_none, storms};
-use crate::setting::{secs, settled, with_observers, without_holds};
+use crate::setting::{number, secs, settled, with_observers, without_holds};
 use crate::troubles::{Troubles, mistakes, what_was_done};
 
-/// The most applications, spread over this many DNS handlers.
-fn sites(template: &Template, handlers: usize) -> Template {
+/// With the most applications, a test that uses this takes minutes. `.ci/long` asks for them with `PICORED_SEEDS`.
+fn app_count() -> usize {
+    if number("PICORED_SEEDS").is_some() { MAX_APPS } else { 10 }
+}
+
+/// This many applications, spread over this many DNS handlers.
+fn sites(template: &Template, apps: usize, handlers: usize) -> Template {
     let app = |number| App { name: format!("site{number}").parse().unwrap(), ..template.apps[0].clone() };
-    let apps: Vec<_> = (0..MAX_APPS).map(app).collect();
+    let apps: Vec<_> = (0..apps).map(app).collect();
     let handler = |number| Handler {
         name: format!("zone{number}").parse().unwrap(),
         apps: apps.iter().skip(number).step_by(handlers).map(|app| Pattern::new(app.name.as_str())).collect(),
@@ -40,8 +45,8 @@ fn shows_overflow(simulation: &Simulation) -> bool {
 
 #[test]
 fn observers_take_servers_out_of_all_sites_and_bring_them_back() {
-    let mut simulation = settled(1, System::Picored, sites(&with_observers(), 1), 4);
-    for (healthy, overflows) in [(&[0, 1, 2][..], false), (&[0], true), (&[0, 1, 2, 3], false)] {
+    let mut simulation = settled(1, System::Picored, sites(&with_observers(), app_count(), 1), 4);
+    for (healthy, overflows) in [(&[0, 1, 2][..], false), (&[0], app_count() == MAX_APPS), (&[0, 1, 2, 3], false)] {
         (0..4).for_each(|machine| simulation.set_hidden(machine, !healthy.contains(&machine)));
         all_publish(&mut simulation, healthy, 30);
         simulation.run(secs(16));
@@ -52,16 +57,17 @@ fn observers_take_servers_out_of_all_sites_and_bring_them_back() {
 
 #[test]
 fn a_stand_in_covers_all_zones() {
-    let mut simulation = settled(1, System::Picored, sites(&Template::website(), MAX_HANDLERS), 3);
+    let mut simulation = settled(1, System::Picored, sites(&Template::website(), MAX_APPS, MAX_HANDLERS), 3);
     let leader = simulation.leader().unwrap();
     simulation.run_ends.insert(leader, RunEnd::Retry("status 403".into()));
     simulation.set_apps((leader + 1) % 3, false);
     all_publish(&mut simulation, &[leader, (leader + 2) % 3], 30);
 }
 
+/// With the most applications, these are more removals than a decision has entries.
 #[test]
-fn followers_learn_more_removals_than_a_decision_has_entries() {
-    let mut template = with_file(sites(&Template::website(), 1));
+fn followers_learn_all_removals() {
+    let mut template = with_file(sites(&Template::website(), app_count(), 1));
     template.apps.iter_mut().for_each(|app| app.rise = 1);
     let mut simulation = settled(1, System::Picored, template, 13);
     (2..13).for_each(|machine| simulation.set_apps(machine, false));
@@ -69,7 +75,7 @@ fn followers_learn_more_removals_than_a_decision_has_entries() {
     simulation.run(secs(16));
     for machine in 0..13 {
         let file = simulation.disk(machine).applied.values().next().unwrap();
-        assert_eq!(file.apps.values().map(|set| set.endpoints.len()).sum::<usize>(), 2 * MAX_APPS);
+        assert_eq!(file.apps.values().map(|set| set.endpoints.len()).sum::<usize>(), 2 * app_count());
     }
     assert!(!shows_overflow(&simulation));
 }
@@ -81,7 +87,7 @@ fn all_records_are_right_after_a_storm() {
         if seed % 20 != 1 {
             return;
         }
-        let mut simulation = settled(seed, System::Picored, sites(&with_observers(), MAX_HANDLERS), 3);
+        let mut simulation = settled(seed, System::Picored, sites(&with_observers(), MAX_APPS, MAX_HANDLERS), 3);
         let mut troubles = Troubles::default();
         for _ in 0..4 {
             troubles.stir_applications(&mut simulation);

@@ -78,7 +78,8 @@ fn broken_servers_leave_while_one_is_healthy() {
             simulation.run(secs(40));
         }
         (0..count).for_each(|machine| simulation.set_apps(machine, machine == healthy));
-        publishes(&mut simulation, &[healthy], 75);
+        record_becomes(&mut simulation, &[healthy], 75);
+        nothing_is_wrong(&simulation);
     }
 }
 

@@ -287,10 +287,26 @@ pub(crate) fn explained(simulation: &Simulation, healthy: &[usize]) -> String {
     format!("{record:?} is published and {healthy:?} are healthy; {config}\n{}", what_was_done(simulation))
 }
 
-/// Waits until the DNS record is right for these healthy machines. Without backups it then has exactly them.
+/// Whether the leader keeps `machine` published because removals have not helped.
+pub(crate) fn stays(simulation: &Simulation, machine: usize) -> bool {
+    let holds = simulation.leader().and_then(|leader| simulation.node(leader)).map(|node| node.status().holds);
+    holds.iter().flatten().any(|hold| hold.reason == "shared" && hold.member == node_name(machine).as_str())
+}
+
+/// Waits until the DNS record is right for these healthy machines. Without backups it then has exactly them. A stay may delay
+/// that by its length.
 #[track_caller]
 pub(crate) fn publishes(simulation: &mut Simulation, healthy: &[usize], within: u64) {
-    let took = simulation.run_until(secs(within), |simulation| is_right(simulation, healthy));
+    const LONGEST_STAY: u64 = 2400;
+    let mut took = simulation.run_until(secs(within), |simulation| is_right(simulation, healthy));
+    let has_stay = |simulation: &Simulation| (0..simulation.len()).any(|machine| stays(simulation, machine));
+    if took.is_none() && has_stay(simulation) {
+        let end = simulation.elapsed() + secs(LONGEST_STAY);
+        while has_stay(simulation) && simulation.elapsed() < end {
+            simulation.run(secs(1));
+        }
+        took = simulation.run_until(secs(within.max(1)), |simulation| is_right(simulation, healthy));
+    }
     let mut mistakes = mistakes(simulation);
     mistakes.extend(took.is_none().then(|| "wrong record".into()));
     assert_none(&mistakes, || explained(simulation, healthy));

@@ -166,6 +166,16 @@ fn a_server_that_breaks_during_a_stay_leaves_at_its_end_and_is_reported() {
 }
 
 #[test]
+fn two_servers_that_break_while_the_third_is_out_leave_once_its_return_has_changed_nothing() {
+    let mut simulation = three(2, 10);
+    simulation.set_apps(0, false);
+    record_becomes(&mut simulation, &[1, 2], 10);
+    (0..3).for_each(|machine| simulation.set_apps(machine, machine == 0));
+    record_becomes(&mut simulation, &[0], 85);
+    record_stays(&mut simulation, 400);
+}
+
+#[test]
 fn a_stay_ends_a_minute_after_the_overload() {
     let mut simulation = staying(2);
     simulation.set_demand(1.0);

@@ -104,6 +104,8 @@ fn a_server_without_a_public_address_leaves_but_the_record_is_never_emptied() {
     let seen = net.node(0).status().members.remove(2).apps.remove(0);
     assert_eq!(seen.check_failure.as_deref(), Some("eth0 has no public address"));
 
+    // Sooner, the others would seem to fail under its load.
+    net.run(120_000);
     net.set_eth0(2, &[("198.51.100.3", Lifetime::Leased)]);
     (0..2).for_each(|slot| net.set_apps(slot, false));
     net.run_until("it is the last one", 60_000, |net| net.has_only(&["198.51.100.3"]));

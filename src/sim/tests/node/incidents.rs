@@ -194,6 +194,8 @@ fn server_that_a_gate_keeps_is_reported_again_when_it_leaves_dns() {
     net.set_apps(0, true);
     let messages = net.messages(30);
     assert_eq!(messages[0], "All clear: www is up on web1. web1 is in DNS: www.example.org has web1, web2 and web3.");
+    assert!(messages.len() == 2 && messages[1].contains("share a failure"), "{messages:?}");
+    let messages = net.messages(200);
     assert!(messages.len() == 3 && messages[2].ends_with("is out of DNS: www.example.org has web1."), "{messages:?}");
 }
 

@@ -177,6 +177,8 @@ fn a_server_that_was_off_serves_the_old_release_if_no_other_is_healthy() {
     net.run(20_000);
     net.deploy("v2");
     net.finish("v2", 2);
+    // Sooner, the others would seem to fail under its load.
+    net.run(120_000);
     (0..2).for_each(|machine| net.set_apps(machine, false));
     net.run(30_000);
     net.start(2);
