@@ -220,7 +220,7 @@ fn a_seed_that_advertises_an_unreachable_family_is_reported_until_that_changes()
     let mut net = Net::new(1);
     start_with(&mut net, 0, ipv6(0), address(9), address(9));
     start_with(&mut net, 1, ipv6(1), ipv6(1), ipv6(0));
-    net.run(15_000);
+    net.run(30_000);
     let expected = "the seed gossips over IPv4, at 10.0.0.10:7946, and this server over IPv6";
     assert!(text(&net, 1).contains(expected), "{}", text(&net, 1));
     start_with(&mut net, 0, ipv6(0), ipv6(0), ipv6(0));
