@@ -53,7 +53,8 @@ fn completed(part: &str) -> String {
         ("[[app]]", &[("name", "\"www\""), ("publish", "[\"203.0.113.5\"]"), ("check", "{ tcp = \"127.0.0.1:80\" }")]),
         ("[[handler]]", &[("name", "\"dns\""), ("source", "\"builtin:dns-powerdns\"")]),
     ];
-    let mut text = part.to_owned();
+    // An example in a list is indented.
+    let mut text: String = part.lines().flat_map(|line| [line.trim_start(), "\n"]).collect();
     for (header, keys) in NEEDED {
         let name = header.trim_matches(['[', ']']);
         let has_a_part = text.contains(&format!("[{name}."));

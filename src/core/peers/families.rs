@@ -10,8 +10,8 @@ use super::Peers;
 use crate::cluster::known::Known;
 use crate::types::address::Family;
 
-const REMEDY: &str = "Set node.advertise on every server to an address of a family that all servers have, with \
-                      node.bind on `[::]` for IPv6, and list these addresses in cluster.seeds.";
+const REMEDY: &str = "All servers need one address family. For IPv6, first set node.bind to `[::]` on every server. Then \
+                      set node.advertise on each to an address of that family, and list these in cluster.seeds.";
 
 #[derive(Debug, Default)]
 pub(crate) struct State {

@@ -199,7 +199,7 @@ impl Publisher {
         self.unconfirmed.retain(|name, _| !self.given_up.contains(name));
         let conditions = Conditions { now, role, rules: known.settings.governor };
         let updates = self.governor.update(&conditions, seen.into_iter());
-        self.governor.record_removals(now, facts.ttl);
+        self.has_news |= self.governor.record_removals(now, facts.ttl);
         let mut changed = Vec::new();
         for (app, update) in updates {
             for (member, reason, standing) in update.delayed {

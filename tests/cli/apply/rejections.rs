@@ -81,7 +81,7 @@ fn rejection_outlasts_a_recovery_that_lacks_its_lines() {
     let host = fragile_service();
     assert_eq!(host.ok(&recovery("other")), true);
     host.fails(&put("a", "other\nfatal"), Failed, &["not tried again"]);
-    assert_eq!([host.read("etc/a.conf"), host.take_log()], ["other\n", "reload\n"]);
+    assert_eq!([host.read("etc/a.conf"), host.take_log()], ["other\n", "reload"]);
 }
 
 #[test]

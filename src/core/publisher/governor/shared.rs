@@ -125,7 +125,9 @@ impl Governor {
     }
 
     /// Records the removals of an update. `ttl` gives the time that an application's visitors take to follow.
-    pub(crate) fn record_removals(&mut self, now: Instant, ttl: &dyn Fn(&AppName) -> Duration) {
+    /// Returns whether the health of the remaining members must be watched again, because it may end a shared failure.
+    pub(crate) fn record_removals(&mut self, now: Instant, ttl: &dyn Fn(&AppName) -> Duration) -> bool {
+        let mut has_news = false;
         for (app, governed) in &mut self.apps {
             let (state, published) = (&mut governed.shared, &governed.published);
             for member in state.leaving.extract_if(.., |member| !published.contains_key(member)) {
@@ -136,8 +138,10 @@ impl Governor {
                 state.effect_time = ttl(app) + EFFECT_MARGIN;
                 let until = now + state.effect_time;
                 state.removals.insert(member, Removal { remaining, until, is_up: false, is_back: false });
+                has_news |= state.episode.is_some();
             }
         }
+        has_news
     }
 }
 
