@@ -76,7 +76,13 @@ impl Node {
             listed: self.dispatcher.listed_status(&self.known, &self.dispatcher_facts()),
             turns: self.turn_status(),
             absent_handlers: self.known.absent_handlers(),
-            problems: self.peers.problem_status().into_iter().chain(self.dispatcher.problems()).collect(),
+            problems: self
+                .peers
+                .problem_status()
+                .into_iter()
+                .chain(self.dispatcher.problems())
+                .chain(self.publisher.problems(self.known.seen))
+                .collect(),
             // The shell adds the certificates that handlers have seen, and the compilation.
             certificates: self.certificates(),
             compiling: None,

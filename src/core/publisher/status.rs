@@ -1,4 +1,4 @@
-//! The status of the applications that have a policy.
+//! The status of the applications that have a policy or a shared failure.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,9 +8,25 @@ use crate::cluster::known::Known;
 use crate::config::{Selection, Spoken};
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::MemberState;
-use crate::types::status::SelectionStatus;
+use crate::types::status::{ProblemStatus, SelectionStatus};
+use crate::types::time::Now;
 
 impl Publisher {
+    /// The shared failures. They need attention even at a moment when every check passes.
+    pub(crate) fn problems(&self, now: Now) -> impl Iterator<Item = ProblemStatus> {
+        self.governor.shared_failures().map(move |(app, since)| ProblemStatus {
+            kind: "shared".into(),
+            since: now.wall.before(now.at.since(since)).rfc3339(),
+            text: format!(
+                "the servers of {app} have shared a failure lately, so a failed check may not take a server out"
+            ),
+            remedy:
+                "Look for an overload, or a fault in something that they all use. This ends once they stay healthy. To \
+                     take out a broken server now, run `picored maintenance on` there."
+                    .into(),
+        })
+    }
+
     pub(crate) fn selection_status(&self, known: &Known, leader: Option<&NodeName>) -> Vec<SelectionStatus> {
         let leader = leader.and_then(|name| known.node_states.get(name));
         let status = |app: &AppName| {

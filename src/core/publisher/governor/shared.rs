@@ -95,6 +95,12 @@ impl Governor {
         self.episode(app).is_some_and(|episode| episode.phase != Phase::Over)
     }
 
+    /// The applications with a shared failure, and since when this node knows its current phase.
+    pub(crate) fn shared_failures(&self) -> impl Iterator<Item = (&AppName, Instant)> {
+        let episodes = self.apps.iter().filter_map(|(app, governed)| Some((app, governed.shared.episode?.1)));
+        episodes.filter(|(app, _)| self.has_shared_failure(app))
+    }
+
     /// Whether the failure of `member` may be the shared one: it has not gone on without visitors.
     pub(crate) fn may_share_failure(&self, now: Instant, app: &AppName, member: &NodeName) -> bool {
         self.apps.get(app).filter(|it| it.shared.ailing.contains_key(member)).is_some_and(|governed| {

@@ -281,7 +281,7 @@ pub struct ProblemStatus {
     /// `strangers` (only nodes of another cluster speak to this one), `no-handler` (all nodes with handlers are
     /// down), `one-handler` (a handler is on one node alone), `disk` (the state cannot be saved), `secret` (its file
     /// cannot be read), `key` (the cluster's key file does not hold the keys in use), `overflow` (a message has no
-    /// room for all applications) or `version` (a handler's new
+    /// room for all applications), `shared` (an application's servers share a failure) or `version` (a handler's new
     /// version fails and stays); expect others.
     pub kind: String,
     /// Since when this node reports it: RFC 3339, UTC.

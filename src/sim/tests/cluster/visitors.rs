@@ -179,7 +179,13 @@ fn two_servers_that_break_while_the_third_is_out_leave_once_its_return_has_chang
 fn a_stay_ends_a_minute_after_the_overload() {
     let mut simulation = staying(2);
     simulation.set_demand(1.0);
-    simulation.run(secs(80));
+    for (wait, expected) in [(30, &["shared"][..]), (50, &[])] {
+        simulation.run(secs(wait));
+        for machine in 0..3 {
+            let problems = simulation.node(machine).unwrap().status().problems;
+            assert_eq!(Vec::from_iter(problems.iter().map(|problem| problem.kind.as_str())), expected);
+        }
+    }
     simulation.set_apps(2, false);
     record_becomes(&mut simulation, &[0, 1], 8);
 }
