@@ -4,7 +4,6 @@
 //! `cargo bench --bench languages` prints one Markdown table; `-- script go` measures only these. A language whose
 //! tools are missing is listed with the build's error, and the command then fails.
 
-use std::io::BufRead;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};

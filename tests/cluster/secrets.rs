@@ -297,7 +297,7 @@ async fn a_handler_that_tries_to_leak_secrets_leaks_none() {
         told.push(("what another server got".into(), sent));
         // The secret was there and could have leaked.
         let got = |index: usize, text: &str| {
-            assert!(echoes[index].seen().join("\n").contains(text), "{}", echoes[index].seen().join("\n"))
+            assert!(echoes[index].seen().join("\n").contains(text), "{}", echoes[index].seen().join("\n"));
         };
         got(0, &format!("authorization: Bearer {}\r\n", CASES[0].value));
         got(1, &format!("authorization: Basic {}\r\n", STANDARD.encode(format!("web:{}", CASES[1].value))));

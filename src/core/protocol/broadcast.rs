@@ -49,6 +49,7 @@ impl Accusation {
 
 /// A broadcast. [`crate::protocol::wire`] has its bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "most news are node states, so a box would only add an allocation")]
 pub enum News {
     /// A node's own state.
     NodeState(Report),

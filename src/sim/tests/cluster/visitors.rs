@@ -145,9 +145,9 @@ fn a_dead_or_refusing_server_leaves_during_a_stay_and_is_reported() {
         simulation.set_demand(if seed & 2 == 0 { 2.85 } else { 6.0 });
         simulation.run(secs(40));
         if seed & 4 == 0 {
-            simulation.kill(2)
+            simulation.kill(2);
         } else {
-            simulation.set_refusing(2, true)
+            simulation.set_refusing(2, true);
         }
         record_becomes(&mut simulation, &[0, 1], 12);
         record_stays(&mut simulation, 60);
