@@ -5,7 +5,6 @@ use std::os::unix::fs::PermissionsExt;
 
 use picored_testkit::http::{Recorder, response};
 use picored_testkit::wait::found;
-use tokio::io::AsyncWriteExt;
 
 use crate::trio::Trio;
 

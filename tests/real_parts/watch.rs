@@ -75,7 +75,9 @@ impl Watch {
                     let _ = ready.send(Ok(()));
                     let visit = Visit { dns, name: name.clone(), port: 80, timeout: picored::demo::client::TIMEOUT };
                     let looks = look_all_along(dns, &name, &found, &known);
-                    runtime.block_on(async { tokio::join!(visit_repeatedly(visit, tally), looks) });
+                    // Without a fixed record, whose dead addresses would slow the visitor down.
+                    let visits = visit_repeatedly(visit, BTreeSet::new(), tally);
+                    runtime.block_on(async { tokio::join!(visits, looks).0 }).expect("the system has random numbers");
                 }
                 Err(error) => drop(ready.send(Err(error))),
             }
