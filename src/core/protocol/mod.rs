@@ -17,6 +17,7 @@ pub mod node_state;
 pub(crate) mod overflow;
 pub mod reasons;
 pub mod receipt;
+mod release;
 pub mod replay;
 pub mod reports;
 pub mod restart;

@@ -1,0 +1,71 @@
+//! The release that a node reports in its node state, and the features that other nodes may expect of it.
+
+use std::fmt;
+
+/// A release of picored, as its version says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Release {
+    /// The first number.
+    pub major: u16,
+    /// The second one.
+    pub minor: u16,
+    /// The third one.
+    pub patch: u16,
+}
+
+impl Release {
+    /// The release that this code belongs to.
+    pub const OWN: Self = Self {
+        major: number(env!("CARGO_PKG_VERSION_MAJOR")),
+        minor: number(env!("CARGO_PKG_VERSION_MINOR")),
+        patch: number(env!("CARGO_PKG_VERSION_PATCH")),
+    };
+
+    /// Whether nodes of this release elect a leader. Earlier ones each decide by themselves.
+    pub fn has_leader(self) -> bool {
+        (self.major, self.minor) >= (0, 2)
+    }
+
+    /// Whether nodes of this release report the symptoms of their applications.
+    pub fn reports_symptoms(self) -> bool {
+        (self.major, self.minor) >= (0, 5)
+    }
+
+    /// Whether nodes of this release record turns, and wait for their own.
+    pub fn has_turns(self) -> bool {
+        (self.major, self.minor) >= (0, 4)
+    }
+
+    /// Whether nodes of this release answer a list of incidents with their own.
+    pub fn exchanges_incidents(self) -> bool {
+        (self.major, self.minor) >= (0, 4)
+    }
+
+    /// Whether a leader of this release answers `picored chosen`.
+    pub fn chooses_for_jobs(self) -> bool {
+        (self.major, self.minor) >= (0, 4)
+    }
+
+    /// Whether nodes of this release know the primary mode. Earlier ones take it for the single mode.
+    pub fn has_primary_mode(self) -> bool {
+        (self.major, self.minor) >= (0, 4)
+    }
+
+    /// Whether nodes of this release answer requests for a fresh check, and report as observers that a verdict is over.
+    pub fn confirms_checks(self) -> bool {
+        (self.major, self.minor) >= (0, 4)
+    }
+}
+
+const fn number(text: &str) -> u16 {
+    match u16::from_str_radix(text, 10) {
+        Ok(number) => number,
+        Err(_) => panic!("a part of a version is a number"),
+    }
+}
+
+impl fmt::Display for Release {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}.{}", self.major, self.minor, self.patch)
+    }
+}
