@@ -182,12 +182,12 @@ def check_failover(site: Site) -> None:
     site.wait_until_skipped()
     report("a server without its application is unpublished, and still serves GET and POST")
 
-    fetch = "curl -sS -H 'Host: www.example.org' -o /root/page"
+    fetch = "curl -sS -H 'Host: www.example.org' -o /run/page"
     web1.run(f"picored maintenance run -- {fetch} http://{web1.ipv4}/")
-    assert web1.run("cat /root/page") in ("web2", "web3")
+    assert web1.run("cat /run/page") in ("web2", "web3")
     site.wait_until_skipped()
     web2.run(f"picored maintenance run -- {fetch}#1 'http://{web1.ipv4}/[1-4]?crash=web1'")
-    assert web2.run("cat /root/page?") == "web3" * 4
+    assert web2.run("cat /run/page?") == "web3" * 4
     site.wait_until_skipped()
     report("an application gets no requests during its turn, from its own nginx or as a backup")
 

@@ -29,7 +29,7 @@ const TO_READ: Duration = Duration::from_secs(1);
 /// Checks are intermittent if at least [`MIN_FAILURES`] of this many results have failed, and not all in a row.
 const HISTORY: u32 = 12;
 const MIN_FAILURES: u32 = 3;
-/// This many failures in a row are an outage, after which the results count anew.
+/// This many consecutive failures clear the history, so that an outage does not count as intermittent.
 const OUTAGE: u32 = 6;
 
 /// The health of one application.
