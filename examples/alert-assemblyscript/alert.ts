@@ -20,7 +20,7 @@ const body = quote(`{"text":${quote(text)}}`);
 console.log(`{"http":{"method":"POST","url":${url},"headers":{"content-type":"application/json"},"body":${body}}}`);
 const answer = readLine();
 if (!answer.includes('"ok":true')) {
-  console.error(`not sent: ${answer}`);
+  process.stderr.write(`not sent: ${answer}`);
   process.exit(1);
 }
 console.log('{"result":{"changed":true,"text":"sent"}}');
