@@ -19,6 +19,7 @@ use hyper_util::rt::TokioIo;
 use picored_core::types::event::EventKind;
 use picored_core::types::name::{AppName, HandlerName};
 use picored_core::types::status::{HandlerStatus, MemberStatus, RolloutStatus};
+use picored_core::types::uptime::{Query, Report};
 use serde::de::DeserializeOwned;
 use tokio::net::UnixStream;
 use tokio::task::JoinSet;
@@ -26,7 +27,7 @@ use tokio::time::Instant;
 
 use super::commands::COMMAND_TIMEOUT;
 use super::routes::command_target;
-use super::views::events_target;
+use super::views::{events_target, uptime_target};
 use super::{
     Command, Deliveries, HandlerChange, HandlerRun, NodeStatus, Provenance, Rollback, Run, Submit, Upgrade, Upload,
     View,
@@ -182,6 +183,14 @@ pub async fn run(
 ) -> Result<HandlerRun, ClientError> {
     send(socket, &Run { handler: handler.clone(), event, app: app.cloned(), member: None, dry_run, replay: false })
         .await
+}
+
+/// Reads an uptime report. `None` if the daemon is of a release that records none.
+pub async fn uptime(socket: &Path, query: &Query) -> Result<Option<Report>, ClientError> {
+    match call(socket, request(Method::GET, &uptime_target(query), Vec::new()), TIMEOUT).await {
+        Err(ClientError::Refused { status: 404, .. }) => Ok(None),
+        result => result.map(Some),
+    }
 }
 
 /// Passes each event line to `on_line` until the stream ends or `on_line` breaks. A followed stream ends only when the

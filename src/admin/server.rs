@@ -56,7 +56,7 @@ pub struct Server {
 /// The parts of the daemon that routes use. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Sources {
-    status: StatusReader,
+    pub(super) status: StatusReader,
     pub(super) metrics: Metrics,
     pub(super) events: Events,
     pub(super) event_streams: Arc<Semaphore>,

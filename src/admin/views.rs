@@ -1,10 +1,15 @@
 //! The `GET` routes: JSON views of the published status, the event stream and the metrics. None changes anything.
 
+use std::time::Duration;
+
 use http_body_util::{Either, Full};
 use hyper::StatusCode;
 use hyper::header::HeaderValue;
+use picored_core::config::parse_duration;
 use picored_core::types::status::{DeliveryStatus, HandlerStatus, MemberStatus, RolloutStatus, Status};
+use picored_core::types::uptime::Query;
 use picored_core::types::value_status::ValueStatus;
+use picored_core::uptime::RETENTION;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use url::form_urlencoded;
@@ -25,10 +30,12 @@ pub(super) const ROUTES: &[Route] = &[
     Route::view::<Deliveries>(),
     Route::view::<Vec<RolloutStatus>>(),
     Route::view::<Vec<ValueStatus>>(),
+    Route::get(UPTIME_PATH, |request| Box::pin(serve_uptime(request))),
     Route::get("/metrics", |request| Box::pin(serve_metrics(request))),
 ];
 
 const EVENTS_PATH: &str = "/v1/events";
+const UPTIME_PATH: &str = "/v1/uptime";
 
 /// A JSON response that is derived from the node's status.
 pub trait View: Serialize + DeserializeOwned + 'static {
@@ -124,6 +131,34 @@ impl View for Deliveries {
 async fn serve_metrics(Request { sources, .. }: Request) -> Result<Response, Refusal> {
     let status = sources.read_status().await?;
     Ok(response(metrics::CONTENT, Either::Left(Full::from(sources.metrics.text(&status)))))
+}
+
+async fn serve_uptime(Request { query, sources, .. }: Request) -> Result<Response, Refusal> {
+    let report = sources.status.uptime(uptime_query(&query)?).await;
+    let report = report.map_err(|reason| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, reason))?;
+    Ok(response(HeaderValue::from_static("application/json"), Either::Left(Full::from(report))))
+}
+
+/// The path and query that request an uptime report.
+pub(super) fn uptime_target(Query { app, since }: &Query) -> String {
+    let mut query = form_urlencoded::Serializer::new(String::new());
+    query.append_pair("since", &format!("{}s", since.as_secs().clamp(1, RETENTION.as_secs())));
+    query.extend_pairs(app.iter().map(|app| ("app", app)));
+    format!("{UPTIME_PATH}?{}", query.finish())
+}
+
+/// Parses `app=NAME` and `since=DURATION`, both optional.
+pub(crate) fn uptime_query(text: &str) -> Result<Query, Refusal> {
+    let mut query = Query { app: None, since: Duration::from_secs(30 * 86_400) };
+    for (key, value) in form_urlencoded::parse(text.as_bytes()) {
+        match (&*key, parse_duration(&value)) {
+            ("app", _) => query.app = Some(value.into_owned()),
+            ("since", Some(since)) => query.since = since,
+            ("since", None) => return Err(Refusal::bad_request("write `since` as a duration, such as 12h or 30d")),
+            _ => return Err(Refusal::bad_request("valid parameters: `app`, `since`")),
+        }
+    }
+    Ok(query)
 }
 
 async fn serve_events(Request { query, sources, timeout, .. }: Request) -> Result<Response, Refusal> {

@@ -31,6 +31,7 @@ mod sim;
 mod ssh;
 mod status;
 mod turn;
+mod uptime;
 mod usage;
 mod values;
 mod why;
@@ -86,6 +87,7 @@ enum Verb {
     Status(status::Args),
     Events(events::Args),
     Why(why::Args),
+    Uptime(uptime::Args),
     Deliveries(deliveries::Args),
     Redeliver(redeliver::Args),
     Forget(forget::Args),
@@ -154,6 +156,7 @@ fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
         Verb::Status(args) => status::run(&args),
         Verb::Events(args) => events::run(&args),
         Verb::Why(args) => why::run(&args),
+        Verb::Uptime(args) => uptime::run(&args),
         Verb::Deliveries(args) => deliveries::run(&args),
         Verb::Redeliver(args) => redeliver::run(&args),
         Verb::Leave(args) => leave::run(&args),

@@ -20,7 +20,7 @@ pub(super) const MAX_WIDTH: usize = 100;
 /// The verbs as `picored --help` lists them.
 const GROUPS: [(&str, &[&str]); 7] = [
     ("Set up a server", &["init", "join-script", "keygen", "check", "run", "reload"]),
-    ("Inspect the cluster", &["status", "why", "members", "events"]),
+    ("Inspect the cluster", &["status", "why", "uptime", "members", "events"]),
     ("Take servers out, or keep them in", &["maintenance", "hold", "release", "leave", "forget"]),
     ("Deploys and jobs", &["set", "get", "unset", "chosen", "beat"]),
     ("Handlers", &["handler", "deliveries", "redeliver", "notify"]),

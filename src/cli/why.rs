@@ -11,6 +11,7 @@ use picored_core::types::status::{
     ReceiptStatus, SelectionStatus, Status,
 };
 use picored_core::types::time::Wall;
+use picored_core::types::uptime::{Outage, Query, Report};
 use serde::Serialize;
 
 use super::client::Daemon;
@@ -19,6 +20,7 @@ use crate::daemon::driver::wall;
 use crate::diagnostics::explain::standing::Standing;
 use crate::diagnostics::explain::when::moment;
 use crate::diagnostics::explain::{self, attention, verdict};
+use crate::diagnostics::uptime;
 use crate::telemetry::events::{Happening, Wanted};
 use crate::telemetry::log::add_line;
 
@@ -36,7 +38,8 @@ const LONGEST: Duration = Duration::from_secs(7 * 24 * 3600);
 /// With --json: an object with `quorum`, `known_size`, `members` (each with `member`, `state`, `app`, `app_state`,
 /// `unreached_by`, `observed_down`, `check_failure`, `publish`, `wanted`, `standby`, `priority`, `published`, `reason`, `explanation`, `evidence` and `since`, when it came
 /// up or went down), `receipts` (what was written last, by which server, and the DNS `record`), `foreign` (addresses in the
-/// DNS record that belong to no server), `dns`, `selections`, `failing`, `deliveries` and `events`.
+/// DNS record that belong to no server), `dns`, `selections`, `failing`, `deliveries` and `events`. With --history also
+/// `outages`, as in `picored uptime`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  picored why www\n  picored why web3 --history\n  picored why www --json | jq '.members[] | \
@@ -49,7 +52,7 @@ pub(super) struct Args {
     /// List all servers, all addresses in the DNS record, and failures that a later run made up for
     #[arg(long, short)]
     verbose: bool,
-    /// Also show what happened to it in the last seven days, the newest 20 events
+    /// Also show the last seven days: its outages with cause and length, planned work, and the newest 20 events
     #[arg(long)]
     history: bool,
     #[command(flatten)]
@@ -79,6 +82,8 @@ struct Why {
     failing: BTreeMap<String, Vec<FailingStatus>>,
     deliveries: Vec<DeliveryStatus>,
     events: Vec<Happening>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    outages: Option<Vec<Outage>>,
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
@@ -105,16 +110,27 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
             nodes.join(", ")
         );
     }
+    let report = if args.history { outages(args)? } else { None };
     if args.daemon.json {
-        super::print_json(&why)?;
+        super::print_json(&Why { outages: report.map(|it| it.outages), ..why })?;
     } else {
         let mut text = text(&args.name, &status, &deliveries, args.verbose, wall());
         if args.history {
+            text.extend(report.as_ref().map(uptime::history));
             text += &why.history(&status.node);
         }
         super::print(&text)?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// The uptime report, with only the outages of the application or server.
+fn outages(Args { name, daemon, .. }: &Args) -> anyhow::Result<Option<Report>> {
+    let mut report = daemon.ask(async |socket| client::uptime(&socket, &Query { app: None, since: LONGEST }).await)?;
+    if let Some(report) = &mut report {
+        report.outages.retain(|it| it.server.as_ref() == Some(name) || it.apps.contains(name));
+    }
+    Ok(report)
 }
 
 impl Why {
@@ -164,6 +180,7 @@ impl Why {
             failing,
             deliveries: deliveries.cloned().collect(),
             events,
+            outages: None,
             members,
         }
     }

@@ -25,4 +25,5 @@ mod rollout;
 mod seeds;
 mod turns;
 pub mod types;
+pub mod uptime;
 mod values;

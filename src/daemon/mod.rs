@@ -19,7 +19,7 @@ use tokio::task::JoinHandle;
 use crate::admin::{self, Commands};
 use crate::apply::Client;
 use crate::checks::Prober;
-use crate::daemon::driver::{Audit, Clock, Driver, Parts, wall};
+use crate::daemon::driver::{Audit, Clock, Driver, Parts, UptimeHistory, wall};
 use crate::diagnostics::current_problems;
 use crate::handler::{Host, HostConfig, Limits, MAX_COMPONENT_BYTES, Managed, Secrets};
 use crate::net::gossip::{BindError, Socket, Streams, bind_both};
@@ -208,7 +208,8 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         config = %config_path.display(),
         "listening"
     );
-    let (reader, status) = StatusReader::channel();
+    let (mut reader, status) = StatusReader::channel();
+    let uptime = UptimeHistory::start(node.name.clone(), node.state_dir.clone(), reader.connect_uptime());
     let (sender, commands) = Commands::channel(state.uploads_dir().to_owned(), MAX_COMPONENT_BYTES);
     let history = History::new(&node.state_dir);
     let events = Events::new(Some(history.clone()));
@@ -244,6 +245,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         status,
         metrics,
         check_history,
+        uptime,
         commands,
         events,
         service,

@@ -186,11 +186,13 @@ fn what_to_try(testbed: &Testbed) -> String {
     let mut text = format!(
         "\nEverything keeps running until Ctrl-C. Try this in another terminal:\n\
          \n  see the site      {program} status --socket {}\
+         \n  see its outages   {program} uptime --socket {}\
          \n  ask DNS           dig @{} -p {} {RECORD} A +short\
          \n  use a browser     http://{}/\
          \n  see the members   {program} members --socket {}\
          \n  add a handler     put its section into web1.toml to web3.toml in {}, and have each node\
          \n                    read its own: {program} reload --config FILE",
+        socket.display(),
         socket.display(),
         dns.ip(),
         dns.port(),

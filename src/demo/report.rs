@@ -9,10 +9,12 @@ use std::io::{self, IsTerminal, Write};
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
+use picored_core::types::uptime::AppUptime;
 use serde::{Serialize, Serializer};
 
 use super::client::Tally;
 use super::logs::Run;
+use crate::diagnostics::uptime;
 
 /// The result of a step.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -45,6 +47,9 @@ pub struct Step {
     /// What a deploy did on each server.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub results: Vec<String>,
+    /// What `picored uptime` reports about the website.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub uptime: Option<AppUptime>,
     /// Why the step failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
@@ -181,6 +186,10 @@ impl Step {
             // The rest of the outcome explains how to add the grant.
             detail(denial.split(';').next().unwrap_or_default().into());
             detail(format!("the server there saw {connections} connections"));
+        }
+        if let Some(app) = &self.uptime {
+            detail("`picored uptime` shows the cluster's own estimate, for visitors who cache DNS for the TTL:".into());
+            uptime::table(app).lines().map(str::to_owned).for_each(&mut detail);
         }
         self.results.iter().cloned().for_each(&mut detail);
         if let Some(error) = &self.error {

@@ -9,6 +9,8 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, anyhow};
 use hickory_proto::rr::Name;
+use picored_core::types::uptime::Query;
+use picored_core::uptime::RETENTION;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
@@ -19,6 +21,7 @@ use super::deploy::Deploy;
 use super::report::{Split, Step, Timeline};
 use super::sandbox::Alert;
 use super::testbed::{RECORD, Testbed};
+use crate::admin::client;
 
 /// A step normally takes seconds, but much longer on an overloaded machine.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -173,7 +176,10 @@ async fn run_steps(
         visitor.shutdown().await;
         let seconds = visits_begin.elapsed();
         let visits = Some(tally.borrow().closed(seconds).into());
-        Ok(Step { seconds, visits, ..Step::default() })
+        // This node has run all the time.
+        let report = client::uptime(&testbed.socket_path(stopped), &Query { app: None, since: RETENTION }).await?;
+        let uptime = Some(report.and_then(|mut it| it.apps.pop()).context("the node has recorded no uptime")?);
+        Ok(Step { seconds, visits, uptime, ..Step::default() })
     })
     .await
 }

@@ -3,5 +3,6 @@
 pub(crate) mod config_lint;
 pub(crate) mod denial;
 pub(crate) mod explain;
+pub(crate) mod uptime;
 
 pub use self::explain::verdict::{Verdict, current_problems};

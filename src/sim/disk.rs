@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use picored_core::dispatcher::stored_delivery::StoredDelivery;
 use picored_core::node::{Held, Maintained, OwnedAddresses};
@@ -20,6 +21,7 @@ use picored_core::types::rejection::Rejection;
 use picored_core::types::role::StoredRoles;
 use picored_core::types::rollout;
 use picored_core::types::snapshot::Snapshot;
+use picored_core::uptime::Segment;
 
 /// The error of a write to a full disk.
 pub(crate) const NO_SPACE: &str = "no space left on device";
@@ -77,6 +79,10 @@ pub struct Disk {
     pub proven: ProvenByHandler,
     /// The text whose reload has failed, for each handler with a file.
     pub rejected: BTreeMap<HandlerName, Rejection>,
+    /// The history of outages.
+    pub uptime: Vec<Segment>,
+    /// How long programs have run with it. The history cannot cover more.
+    pub(crate) awake: Duration,
     /// The note that the last program has left for the next one.
     pub(crate) restart_note: Option<RestartNote>,
 }

@@ -10,6 +10,7 @@ use picored_core::types::address::InterfaceAddress;
 use picored_core::types::name::{HandlerName, NodeName};
 use picored_core::types::rollout::Store;
 use picored_core::types::time::{Instant, Now, Wall};
+use picored_core::uptime::Recorder;
 
 use crate::disk::{Disk, DiskState};
 use crate::network::{Datagram, GRACE, TOLERATED_OUTAGE, UNNOTICED};
@@ -77,6 +78,9 @@ pub(crate) struct Machine {
     /// Grows with each start and each end, so that an answer never reaches a later program than the one that asked.
     pub(crate) life: u32,
     pub(crate) disk: Disk,
+    pub(crate) recorder: Recorder,
+    /// When its program last had a timeout.
+    pub(crate) last_called: Instant,
     /// The writes that the disk has refused. The program repeats them until they work.
     pub(crate) refused: Vec<Write>,
     /// The answers to the writes that a stalled disk has not finished.
@@ -150,6 +154,8 @@ impl Machine {
             program: None,
             life: 0,
             disk: Disk::default(),
+            recorder: Recorder::default(),
+            last_called: Instant::default(),
             refused: Vec::new(),
             stalled: Vec::new(),
             writes_until: Instant::default(),

@@ -115,6 +115,11 @@ impl Visitors {
         (all > 0.0).then(|| Served { picored: picored / all, fixed: fixed / all })
     }
 
+    /// The visits that were not served, in seconds of the usual demand.
+    pub(crate) fn lost(&self) -> f64 {
+        (self.counts.all - self.counts.picored) * STEP.as_secs_f64()
+    }
+
     pub(crate) fn restart_count(&mut self) {
         (self.counts, self.counted_since) = (Counts::default(), self.counted_until);
     }

@@ -4,4 +4,5 @@ pub(crate) mod case_file;
 pub(crate) mod config_file;
 pub mod journal;
 pub mod state_dir;
+pub(crate) mod uptime;
 pub(crate) mod user_cache;

@@ -29,7 +29,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{sleep, timeout};
 
-use crate::admin::wanted_events;
+use crate::admin::{uptime_query, wanted_events};
 use crate::diagnostics::explain::Site;
 use crate::net::accept::each_connection;
 use crate::telemetry::check_history::CheckHistory;
@@ -199,6 +199,13 @@ async fn answer(request: &Request<Incoming>, sources: &Sources, pages: &Pages) -
                 whole("application/json", serde_json::to_vec(&found).expect("plain data has a JSON form"))
             }
             None => plain(StatusCode::SERVICE_UNAVAILABLE, "The daemon is being stopped.\n"),
+        },
+        "/v1/uptime" => match uptime_query(request.uri().query().unwrap_or_default()) {
+            Ok(query) => match sources.status.uptime(query).await {
+                Ok(report) => whole("application/json", report),
+                Err(reason) => plain(StatusCode::SERVICE_UNAVAILABLE, reason + "\n"),
+            },
+            Err(refusal) => plain(StatusCode::BAD_REQUEST, refusal.reason + "\n"),
         },
         "/v1/events" => match wanted_events(request.uri().query().unwrap_or_default()) {
             Ok(wanted) => {

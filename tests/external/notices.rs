@@ -101,7 +101,12 @@ async fn kills_and_a_revoked_token_are_reported_truthfully() {
         );
         nodes.insert(index, site.start(&setups[index]));
         let up = format!("All clear: www is up on {name}. {name} is in DNS: www.example.org has web1, web2 and web3.");
-        assert_eq!(next().await, (up, everyone.clone()));
+        let (text, published) = next().await;
+        assert!(
+            text.starts_with(&format!("{up} It was down for ")) && text.ends_with(" s: the server was unreachable."),
+            "{text}"
+        );
+        assert_eq!(published, everyone);
     }
 
     set_token("a-token-that-was-revoked");

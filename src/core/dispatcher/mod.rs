@@ -50,6 +50,7 @@ mod rollouts;
 mod runner;
 mod scope;
 mod served;
+pub(crate) mod shares;
 mod single_scope;
 mod snapshot;
 mod stand_in;

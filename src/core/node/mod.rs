@@ -35,6 +35,7 @@ mod rollouts;
 mod settle;
 mod status;
 mod turns;
+mod uptime;
 mod wiring;
 
 use std::collections::VecDeque;

@@ -32,9 +32,10 @@ const CORE: &[Layer] = &[
         "config::diff protocol::replay membership cluster::view local::health election::lease publisher::governor \
          dispatcher::agreement dispatcher::ledger dispatcher::mode dispatcher::rendezvous lifecycle",
     ),
-    together("shared by the owners", "cluster::known node::boundary node::effect"),
+    together("shared by the owners", "cluster::known node::boundary node::effect uptime::service"),
     separate("owners", "peers local election publisher dispatcher values rollout turns jobs"),
     separate("node", "node"),
+    separate("history", "uptime"),
 ];
 
 const SHELL: &[Layer] = &[

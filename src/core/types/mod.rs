@@ -19,4 +19,5 @@ pub mod status;
 pub mod tag;
 pub mod text;
 pub mod time;
+pub mod uptime;
 pub mod value_status;

@@ -20,6 +20,7 @@ mod rollout;
 mod runs;
 mod slot;
 mod status;
+mod uptime;
 mod versions;
 mod watch;
 
@@ -49,6 +50,7 @@ use self::next_start::NextStart;
 use self::reload::{Reload, Request};
 use self::rollout::Rollouts;
 pub use self::rollout::{Audit, Sections};
+pub use self::uptime::UptimeHistory;
 use self::versions::Found;
 use crate::admin::{AnyCall, Choice, HandlerRun, Maintained, Reply};
 use crate::checks::Prober;
@@ -147,6 +149,8 @@ pub struct Parts {
     pub metrics: Metrics,
     /// The results of checks. None without a status page.
     pub check_history: Option<CheckHistory>,
+    /// The history of outages.
+    pub uptime: UptimeHistory,
     /// Commands from the admin socket.
     pub commands: mpsc::Receiver<AnyCall>,
     /// The latest events.
@@ -172,6 +176,7 @@ pub struct Driver {
     status: StatusReaders,
     metrics: Metrics,
     check_history: Option<CheckHistory>,
+    uptime: UptimeHistory,
     commands: mpsc::Receiver<AnyCall>,
     events: Events,
     service: Service,
@@ -214,6 +219,7 @@ impl Driver {
             status,
             metrics,
             check_history,
+            uptime,
             commands,
             events,
             service,
@@ -236,6 +242,7 @@ impl Driver {
             status,
             metrics,
             check_history,
+            uptime,
             commands,
             events,
             service,
@@ -306,12 +313,14 @@ impl Driver {
                 ended = self.rollouts.next() => self.on_rollout_task(*ended),
                 Some(command) = self.commands.recv() => self.command(command),
                 Some(asked) = self.status.recv() => drop(asked.send(self.status())),
+                Some(asked) = self.uptime.requests.recv() => self.uptime.answer(&self.node, self.clock.now(), *asked),
                 () = sleep => {
                     // Inputs come before timers: after a stall, the answer to a suspicion may be in the socket although
                     // its deadline has passed.
                     self.take_datagrams();
                     self.take_frames();
                     self.node.handle_timeout(self.clock.now());
+                    self.uptime.observe(&self.node, self.clock.now());
                 }
                 prepared = self.reload.prepared() => self.take_in(prepared),
                 asked = self.signals.next() => match asked {
@@ -343,6 +352,7 @@ impl Driver {
             }
             self.deliveries.all_written().await;
             self.state.written().await;
+            self.uptime.finish().await;
         };
         if tokio::time::timeout(LAST_WRITES, written).await.is_err() {
             let text = "this server's latest state may be missing at its next start: repair the disk";

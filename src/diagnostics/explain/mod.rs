@@ -17,7 +17,8 @@ pub(crate) mod when;
 use std::collections::BTreeSet;
 
 use picored_core::types::status::{
-    HandlerStatus, MemberStatus, ProblemKind, ProblemStatus, ReceiptStatus, Status, state,
+    DeployStatus, HandlerStatus, MemberStatus, ProblemKind, ProblemStatus, ReceiptStatus, Status, TurnStatus, TurnWork,
+    state,
 };
 use picored_core::types::time::Wall;
 use serde::Serialize;
@@ -71,6 +72,8 @@ struct Server {
     place: &'static str,
     is_healthy: bool,
     is_well: bool,
+    /// Whether an operator has taken it out, and no turn has failed there.
+    is_planned: bool,
     /// Since when, and why.
     words: Option<String>,
     /// The two parts of these words.
@@ -92,17 +95,20 @@ impl Application {
             name: app.to_owned(),
             heading: heading(status, app, &standings, &receipts),
             notes: selection::notes(status, app).into_iter().chain(written).chain(foreign).collect(),
-            servers: standings.into_iter().map(|standing| Server::of(standing, now)).collect(),
+            servers: standings.into_iter().map(|standing| Server::of(standing, status, now)).collect(),
         }
     }
 }
 
 impl Server {
-    fn of(standing: Standing, now: Wall) -> Self {
+    fn of(standing: Standing, status: &Status, now: Wall) -> Self {
+        let turn = status.turns.iter().find(|turn| turn.node == standing.member);
+        let is_rebooting = turn.is_some_and(|it| it.work == TurnWork::Reboot && it.phase.is_maintenance());
         Self {
             place: standing.place(),
             is_healthy: standing.is_healthy(),
             is_well: standing.is_well(),
+            is_planned: (standing.is_planned() || is_rebooting) && turn.is_none_or(|it| it.failure.is_none()),
             words: standing.words(now),
             since_words: standing.since.as_ref().map(|since| moment(since, now)),
             why: standing.why(),
@@ -131,6 +137,8 @@ pub(crate) struct Site<'a> {
     notes: Vec<(String, String)>,
     members: Vec<&'a MemberStatus>,
     handlers: &'a [HandlerStatus],
+    deploys: &'a [DeployStatus],
+    turns: &'a [TurnStatus],
 }
 
 impl<'a> Site<'a> {
@@ -151,6 +159,8 @@ impl<'a> Site<'a> {
             notes: Section::Notes.select(&problems).map(words).collect(),
             members: order::problems_first(&status.members, order::has_problem),
             handlers: &status.handlers,
+            deploys: &status.deploys,
+            turns: &status.turns,
         }
     }
 }

@@ -53,11 +53,13 @@ pub enum Invariant {
     OneChosen,
     /// Over a fault of ten TTLs or more, at most 5% of all visits are lost that a fixed record would have served.
     NoWorseThanFixed,
+    /// An uptime report covers no more time than its node has run, and loses no more than it covers.
+    HonestUptime,
 }
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 25] = [
         Self::OneVersion,
         Self::RolloutMajority,
         Self::OneValue,
@@ -82,6 +84,7 @@ impl Invariant {
         Self::StandbyServes,
         Self::OneChosen,
         Self::NoWorseThanFixed,
+        Self::HonestUptime,
     ];
 
     pub(crate) fn broken(self, text: impl Into<String>) -> Violation {

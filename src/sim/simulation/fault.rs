@@ -26,6 +26,7 @@ impl Simulation {
     }
 
     pub(super) fn end(&mut self, machine: usize, crashed: bool) {
+        self.end_recorder(machine, crashed);
         let state = &mut self.machines[machine];
         if state.program.take().is_none() {
             return;
@@ -59,7 +60,7 @@ impl Simulation {
     pub fn lose_disk(&mut self, machine: usize) {
         self.fault(Some(machine), "loses its disk");
         let disk = &mut self.machines[machine].disk;
-        *disk = Disk { generation: disk.generation, ..Disk::default() };
+        *disk = Disk { generation: disk.generation, awake: disk.awake, ..Disk::default() };
         self.oracle.turns.free(machine);
         self.oracle.incidents.on_disk_fault(self.now, machine);
     }

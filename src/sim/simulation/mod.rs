@@ -16,6 +16,7 @@ mod runs;
 mod state;
 mod stream;
 mod turns;
+mod uptime;
 mod versions;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -331,6 +332,7 @@ impl Simulation {
                 Some(program.poll_timeout()).filter(|wake| wake.is_none_or(|at| at > now.at))
             });
             self.set_wake(machine, wake.expect("what is due was done, and time moves on"));
+            self.record_uptime(machine);
             self.carry_out(machine);
         }
     }

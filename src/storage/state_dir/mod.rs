@@ -412,7 +412,7 @@ fn read_at_most(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
 }
 
 /// Atomically and durably replaces `dir/name` (0600) with `bytes`.
-fn replace(dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+pub(super) fn replace(dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     let beside = dir.join(format!("{name}.new"));
     // A temporary file left by a crash may have a different mode.
     match fs::remove_file(&beside) {

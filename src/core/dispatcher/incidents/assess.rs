@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::condition::{Cause, Condition, Health, Obstacle, lasting_failure};
+use super::outages::Outages;
 use super::turns::is_part_of_turn;
 use super::wording::{self, Attributes};
 use crate::cluster::known::Known;
@@ -53,6 +54,7 @@ pub(super) struct Assessment<'a> {
     /// The servers that have lately stopped, or whose applications have lately gone down.
     pub(super) recent: BTreeSet<&'a NodeName>,
     pub(super) dead: &'a BTreeSet<NodeName>,
+    pub(super) outages: &'a Outages,
     /// Since when notices have waited: before and after this assessment.
     pub(super) waited: BTreeMap<Subject, Instant>,
     pub(super) waiting: BTreeMap<Subject, Instant>,
@@ -222,7 +224,10 @@ impl<'a> Assessment<'a> {
         let changes = over.iter().map(|it| (key(it), None)).collect();
         let is_clear = left.is_empty() && over.iter().all(|it| it.obstacle.is_none());
         let state = if left.is_empty() { "resolved" } else { "update" };
-        let text = wording::conditions(self.known, &[&over[..], &left].concat());
+        let mut text = wording::conditions(self.known, &[&over[..], &left].concat());
+        if left.is_empty() {
+            text += &self.outages.sentence(over.iter().map(|it| key(it)));
+        }
         Some(Self::notice(
             kind,
             state,

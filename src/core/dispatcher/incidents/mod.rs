@@ -10,6 +10,7 @@ mod certificates;
 mod condition;
 mod local;
 mod majority;
+mod outages;
 mod primary;
 mod replicate;
 mod served;
@@ -55,6 +56,7 @@ pub(crate) struct Incidents {
     notified: BTreeMap<ShortDigest, Notified>,
     notifiers: BTreeMap<HandlerName, Notifier>,
     majority: majority::Majority,
+    outages: outages::Outages,
 }
 
 /// What counts as reported when a run succeeds.
@@ -115,6 +117,8 @@ impl Incidents {
                 EventKind::AppUp | EventKind::Reconcile => {}
             }
         }
+        let is_open = |subject| self.notified.values().flat_map(|it| &it.open).any(|(open, _)| *open == subject);
+        self.outages.record(known, now, events, is_open);
         self.recent.retain(|_, time| now.since(*time) < RECENT);
         self.dead.retain(|name| known.view.members().contains_key(name));
     }
@@ -215,6 +219,7 @@ impl Dispatcher {
             open: notified.into_iter().flat_map(|it| it.open.iter().copied()).collect(),
             recent: self.incidents.recent.keys().collect(),
             dead: &self.incidents.dead,
+            outages: &self.incidents.outages,
             waited,
             waiting: BTreeMap::new(),
         };

@@ -420,6 +420,19 @@ fn a_follower_that_makes_no_dry_runs_hides_its_wrong_token() {
 }
 
 #[test]
+fn a_history_that_bridges_a_crash_reports_time_that_nobody_saw() {
+    control(Invariant::HonestUptime, |simulation, has_bug| {
+        simulation.run(secs(60));
+        simulation.kill(2);
+        simulation.run(secs(100));
+        if has_bug {
+            simulation.disk_mut(2).uptime.last_mut().unwrap().length += 130_000;
+        }
+        simulation.start(2);
+    });
+}
+
+#[test]
 fn every_invariant_has_its_control() {
     for invariant in Invariant::ALL {
         assert!(include_str!("invariants.rs").contains(&format!("control(Invariant::{invariant:?},")), "{invariant:?}");

@@ -38,5 +38,6 @@ mod takeover;
 mod troubles;
 mod turns;
 mod two;
+mod uptime;
 mod visitors;
 mod world;

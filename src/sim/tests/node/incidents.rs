@@ -37,13 +37,15 @@ impl Net {
     /// The messages of the next `seconds`.
     pub(crate) fn messages(&mut self, seconds: u64) -> Vec<String> {
         self.run(seconds * 1000);
-        self.handlers.chat.drain(..).map(|message| message.text).collect()
+        self.handlers.chat.drain(..).map(|message| without_length(&message.text)).collect()
     }
 
     /// The messages so far, each with the members that DNS had when it was sent.
     fn take_chat(&mut self) -> Vec<(String, Vec<String>)> {
         let messages = self.handlers.chat.drain(..);
-        messages.map(|it| (it.text, it.records[&www()].iter().map(ToString::to_string).collect())).collect()
+        messages
+            .map(|it| (without_length(&it.text), it.records[&www()].iter().map(ToString::to_string).collect()))
+            .collect()
     }
 
     fn refuse_writes(&mut self) {
@@ -55,6 +57,13 @@ impl Net {
     }
 }
 
+/// Replaces the length of an outage, which depends on the seed. The tests of the uptime history check it.
+pub(crate) fn without_length(message: &str) -> String {
+    let parts = message.split_once(" was down for ").and_then(|(start, rest)| Some((start, rest.split_once(": ")?.1)));
+    parts.map_or_else(|| message.to_owned(), |(start, cause)| format!("{start} was down for TIME: {cause}"))
+}
+
+const WAS_UNREACHABLE: &str = " It was down for TIME: the server was unreachable.";
 const CHECK_FAILED: &str = "www is down on web3: the check failed (timed out).";
 const OUT: &str = "web3 is out of DNS: www.example.org has web1 and web2.";
 const ALL_CLEAR: &str = "All clear: www is up on web3. web3 is in DNS: www.example.org has web1, web2 and web3.";
@@ -76,7 +85,7 @@ fn each_kill_has_one_true_message_and_one_all_clear() {
             assert_eq!(net.take_chat(), [(down, others)]);
             net.start_with_chat(slot, UNCHANGED);
             net.run(40_000);
-            let up = ALL_CLEAR.replacen("web3", name.as_str(), 2);
+            let up = ALL_CLEAR.replacen("web3", name.as_str(), 2) + WAS_UNREACHABLE;
             assert_eq!(net.take_chat(), [(up, names(0..3))]);
         }
     }
@@ -93,7 +102,7 @@ fn applications_of_one_server_share_their_messages() {
     net.kill(2);
     assert_eq!(net.messages(40), [format!("api and www are down on web3: the server is unreachable. {OUT}")]);
     net.start_with_chat(2, two_apps);
-    assert_eq!(net.messages(40), [ALL_CLEAR.replace("www is", "api and www are")]);
+    assert_eq!(net.messages(40), [ALL_CLEAR.replace("www is", "api and www are") + WAS_UNREACHABLE]);
 }
 
 #[test]
@@ -124,7 +133,7 @@ fn maintenance_with_a_reboot_is_one_incident() {
     net.start_with_chat(2, UNCHANGED);
     assert_eq!(net.messages(40), [""; 0]);
     maintain(&mut net, false);
-    assert_eq!(net.messages(20), [ALL_CLEAR]);
+    assert_eq!(net.messages(20), [format!("{ALL_CLEAR} It was down for TIME: maintenance.")]);
 }
 
 #[test]
@@ -193,7 +202,10 @@ fn server_that_a_gate_keeps_is_reported_again_when_it_leaves_dns() {
     assert_eq!(messages, expected);
     net.set_apps(0, true);
     let messages = net.messages(30);
-    assert_eq!(messages[0], "All clear: www is up on web1. web1 is in DNS: www.example.org has web1, web2 and web3.");
+    assert_eq!(
+        messages[0],
+        ALL_CLEAR.replacen("web3", "web1", 2) + " It was down for TIME: the check failed (timed out)."
+    );
     assert!(messages.len() == 2 && messages[1].contains("share a failure"), "{messages:?}");
     let messages = net.messages(200);
     assert!(messages.len() == 3 && messages[2].ends_with("is out of DNS: www.example.org has web1."), "{messages:?}");

@@ -353,11 +353,20 @@ fn standby_is_no_incident_but_a_fallback_is() {
     });
     let mut messages = |slot, is_healthy| {
         site.after(|site| site.net.set_apps(slot, is_healthy));
-        site.net.handlers.chat.drain(..).map(|message| message.text).collect::<Vec<_>>()
+        site.net
+            .handlers
+            .chat
+            .drain(..)
+            .map(|message| crate::incidents::without_length(&message.text))
+            .collect::<Vec<_>>()
     };
     let down = "www is down on web3: the check failed (timed out). web3 is out of DNS: www.example.org has web1.";
     assert_eq!(messages(2, false), [down]);
-    assert_eq!(messages(2, true), ["All clear: www is up on web3. web3 is on standby: www.example.org has web1."]);
+    assert_eq!(
+        messages(2, true),
+        ["All clear: www is up on web3. web3 is on standby: www.example.org has web1. \
+          It was down for TIME: the check failed (timed out)."]
+    );
     (0..3).for_each(|slot| drop(messages(slot, false)));
     let open =
         "www is healthy on no server, so its fallback (198.51.100.9) is in force: www.example.org has the fallback.";

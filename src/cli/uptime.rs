@@ -1,0 +1,60 @@
+//! `picored uptime`: the uptime of each server and of the site, and the outages, from one node's history.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use picored_core::types::name::AppName;
+use picored_core::types::uptime::Query;
+
+use super::client::Daemon;
+use super::maintenance::duration;
+use crate::admin::client;
+use crate::diagnostics::{explain, uptime};
+
+/// Show the uptime of each server and of the site, and the outages
+///
+/// The site's uptime is the share of visits that DNS sent to a healthy server, with the TTL counted. All figures are the
+/// cluster's own estimate, as the asked server recorded it. Time in which that server was off or had no majority is
+/// unknown, and is not counted.
+///
+/// With --json: an object with `node`, `from`, `until`, `recorded_since`, `seen_ms`, `apps` (each with `name`, `site`,
+/// `average` and `servers`), `outages` and `unknown`.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  picored uptime\n  picored uptime www --since 12h\n  picored uptime --json | jq '.apps[].site.uptime'"
+)]
+pub(super) struct Args {
+    /// Show only this application
+    #[arg(value_name = "APP")]
+    app: Option<AppName>,
+    /// How far to look back, such as 12h or 7d. The history has 90 days
+    #[arg(long, value_name = "TIME", value_parser = duration, default_value = "30d")]
+    since: Duration,
+    #[command(flatten)]
+    daemon: Daemon,
+}
+
+pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
+    let query = Query { app: args.app.as_ref().map(ToString::to_string), since: args.since };
+    let Some(report) = args.daemon.ask(async |socket| client::uptime(&socket, &query).await)? else {
+        anyhow::bail!(
+            "the running daemon is an earlier release, which records no uptime. Run `systemctl restart picored`"
+        );
+    };
+    if let Some(app) = query.app.filter(|_| report.apps.is_empty()) {
+        let status = args.daemon.ask(async |socket| client::status(&socket).await)?.status;
+        let apps = Vec::from_iter(explain::apps(&status));
+        anyhow::ensure!(
+            apps.contains(&app.as_str()),
+            "{} knows no application {app}. Applications: {}",
+            status.node,
+            apps.join(", ")
+        );
+    }
+    if args.daemon.json {
+        super::print_json(&report)?;
+    } else {
+        super::print(&uptime::text(&report))?;
+    }
+    Ok(ExitCode::SUCCESS)
+}

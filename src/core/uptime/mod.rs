@@ -1,0 +1,19 @@
+//! The history of outages, and the uptime that follows from it.
+//!
+//! A [`Recorder`] samples a node and cuts what it sees into [`Segment`]s, which the shell appends to a file. Time that no
+//! segment covers is unknown, so a lost write never turns an outage into uptime. The recorder only borrows the node, and
+//! therefore influences no decision, timer or random draw.
+
+mod compact;
+mod recorder;
+mod report;
+mod segment;
+pub(crate) mod service;
+#[cfg(test)]
+mod tests;
+mod traffic;
+
+pub use self::compact::{BASE_BUDGET, RETENTION, compact};
+pub use self::recorder::Recorder;
+pub use self::report::report;
+pub use self::segment::{Period, Segment, Watch, decode};

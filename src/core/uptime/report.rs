@@ -1,0 +1,176 @@
+//! The arithmetic of `picored uptime`: from segments to uptimes, days, outages and gaps.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use super::RETENTION;
+use super::segment::{DAY_MS, Period, Segment};
+use crate::types::name::{AppName, NodeName};
+use crate::types::time::Wall;
+use crate::types::uptime::{AppUptime, Gap, Outage, Query, Report, Times, Uptime};
+
+/// Times that differ by less count as the same: a shorter gap is not listed.
+const TOLERANCE_MS: u64 = 2000;
+/// Outages of several applications on one server are listed as one if their times differ by less.
+const SIMILAR_MS: u64 = 5000;
+/// The correction of a clock that was set back is looked for in this many later segments.
+const MAX_LOOKAHEAD: usize = 1000;
+
+/// The report of `node`, whose history has these segments in the order in which they were recorded.
+pub fn report(node: &str, mut segments: Vec<Segment>, query: &Query, now: Wall) -> Report {
+    align(&mut segments, now);
+    let window = now.before(query.since.min(RETENTION)).0..now.0;
+    let is_wanted = |app: &AppName| query.app.as_ref().is_none_or(|wanted| wanted == app.as_str());
+    let mut tallies = Tallies { window: window.clone(), has_server_days: query.app.is_some(), apps: BTreeMap::new() };
+    for Segment { start: Wall(start), watches, periods, .. } in segments.iter().filter(|it| it.end() > window.start) {
+        for watch in watches {
+            for app in watch.apps.iter().filter(|app| is_wanted(app)) {
+                for server in &watch.servers {
+                    let time = start + watch.from..start + watch.until;
+                    tallies.add(app, server.as_ref(), &time, watch.until - watch.from, |it| &mut it.seen_ms);
+                }
+            }
+        }
+        for period in periods.iter().filter(|it| is_wanted(&it.app)) {
+            let time = start + period.from..start + period.until;
+            let field: Field = if period.cause.is_planned() { |it| &mut it.planned_ms } else { |it| &mut it.failed_ms };
+            tallies.add(&period.app, None, &time, period.lost, field);
+            if let Some(server) = &period.server {
+                tallies.add(&period.app, Some(server), &time, period.down, field);
+            }
+        }
+    }
+    Report {
+        node: node.to_owned(),
+        from: Wall(window.start).rfc3339(),
+        until: now.rfc3339(),
+        recorded_since: segments.first().map(|it| it.start.rfc3339()),
+        seen_ms: segments.iter().map(|it| it.end().min(now.0).saturating_sub(it.start.0.max(window.start))).sum(),
+        apps: tallies.apps.into_iter().filter_map(|(name, tracks)| app_uptime(name, tracks)).collect(),
+        unknown: gaps(&segments, &window),
+        outages: outages(segments, is_wanted, &window),
+    }
+}
+
+/// Moves segments that overlap because the clock was set back, so that they follow each other and end by `now`.
+fn align(segments: &mut [Segment], now: Wall) {
+    // If the clock later jumps forward by as much, it was wrong in between, as after a boot without a battery.
+    for index in 1..segments.len() {
+        let overlap = segments[index - 1].end().saturating_sub(segments[index].start.0);
+        let has_room = |last: &usize| {
+            segments.get(last + 1).map_or(now, |next| next.start).0 + TOLERANCE_MS >= segments[*last].end() + overlap
+        };
+        if overlap > TOLERANCE_MS
+            && let Some(last) = (index..segments.len()).take(MAX_LOOKAHEAD).find(has_room)
+        {
+            segments[index..=last].iter_mut().for_each(|it| it.start.0 += overlap);
+        }
+    }
+    // Otherwise the later clock is right.
+    let mut limit = now.0;
+    for segment in segments.iter_mut().rev() {
+        limit = segment.start.0.min(limit.saturating_sub(segment.length));
+        segment.start = Wall(limit);
+    }
+}
+
+type Field = fn(&mut Times) -> &mut u64;
+/// The total and the days of each server, and of the site under `None`.
+type Tracks<'a> = BTreeMap<Option<&'a NodeName>, (Times, Vec<Times>)>;
+
+struct Tallies<'a> {
+    window: Range<u64>,
+    has_server_days: bool,
+    apps: BTreeMap<&'a AppName, Tracks<'a>>,
+}
+
+impl<'a> Tallies<'a> {
+    /// Spreads `amount` evenly over `time`, and counts the part that is in the window.
+    fn add(&mut self, app: &'a AppName, server: Option<&'a NodeName>, time: &Range<u64>, amount: u64, field: Field) {
+        let day = |time: u64| (time / DAY_MS - self.window.start / DAY_MS) as usize;
+        let (total, days) = self.apps.entry(app).or_default().entry(server).or_default();
+        if server.is_none() || self.has_server_days {
+            days.resize(day(self.window.end) + 1, Times::default());
+        }
+        let (mut from, end) = (time.start.max(self.window.start), time.end.min(self.window.end));
+        let amount_until =
+            |at: u64| (u128::from(amount) * u128::from(at - time.start) / u128::from(time.end - time.start)) as u64;
+        while from < end {
+            let until = end.min((from / DAY_MS + 1) * DAY_MS);
+            let part = amount_until(until) - amount_until(from);
+            days.get_mut(day(from)).into_iter().chain([&mut *total]).for_each(|times| *field(times) += part);
+            from = until;
+        }
+    }
+}
+
+fn app_uptime(name: &AppName, tracks: Tracks<'_>) -> Option<AppUptime> {
+    let all = tracks.into_iter().filter(|(_, (total, _))| total.seen_ms > 0).map(|(server, (total, days))| {
+        let uptime = total.seen_ms.saturating_sub(total.failed_ms + total.planned_ms) as f64 / total.seen_ms as f64;
+        Uptime { name: server.map(ToString::to_string).unwrap_or_default(), uptime, total, days }
+    });
+    let (mut site, servers): (Vec<_>, Vec<_>) = all.partition(|it| it.name.is_empty());
+    let seen: f64 = servers.iter().map(|it| it.total.seen_ms as f64).sum();
+    let average =
+        (seen > 0.0).then(|| servers.iter().map(|it| it.uptime * it.total.seen_ms as f64).sum::<f64>() / seen);
+    (site.len() + servers.len() > 0).then(|| AppUptime { name: name.to_string(), site: site.pop(), average, servers })
+}
+
+fn gaps(segments: &[Segment], window: &Range<u64>) -> Vec<Gap> {
+    let gap = |(index, before): (usize, &Segment)| {
+        let from = before.end().max(window.start);
+        let length_ms = segments.get(index + 1).map_or(window.end, |next| next.start.0).saturating_sub(from);
+        (length_ms > TOLERANCE_MS).then(|| Gap { from: Wall(from).rfc3339(), length_ms })
+    };
+    segments.iter().enumerate().rev().filter_map(gap).collect()
+}
+
+/// The outages that reach into the window, each with its whole length.
+fn outages(segments: Vec<Segment>, is_wanted: impl Fn(&AppName) -> bool, window: &Range<u64>) -> Vec<Outage> {
+    let mut tracks: BTreeMap<_, Vec<Period>> = BTreeMap::new();
+    for Segment { start, periods, .. } in segments {
+        for next in periods.into_iter().filter(|it| is_wanted(&it.app)).map(|it| it.shifted(start.0)) {
+            let track = tracks.entry((next.server.clone(), next.app.clone())).or_default();
+            match track.last_mut().filter(|last| last.continues_in(&next)) {
+                Some(last) => last.absorb(&next),
+                None => track.push(next),
+            }
+        }
+    }
+    let mut periods: Vec<_> = tracks.into_values().flatten().filter(|it| it.until > window.start).collect();
+    periods.sort_by(|a, b| (&a.server, a.from).cmp(&(&b.server, b.from)));
+    let mut groups: Vec<_> = periods.chunk_by(are_alike).collect();
+    groups.sort_by_key(|group| Reverse(group[0].from));
+    groups.into_iter().map(|group| outage(group, window.end)).collect()
+}
+
+fn are_alike(a: &Period, b: &Period) -> bool {
+    let kind = |it: &Period| (it.cause, it.starts, it.is_open, it.was_in_dns, it.dns_after.is_some());
+    let times = |it: &Period| [it.from, it.until, it.dns_after.unwrap_or(0)];
+    a.app != b.app
+        && (&a.server, &a.detail, kind(a)) == (&b.server, &b.detail, kind(b))
+        && times(a).into_iter().zip(times(b)).all(|(a, b)| a.abs_diff(b) < SIMILAR_MS)
+}
+
+fn outage(group: &[Period], now: u64) -> Outage {
+    let first = &group[0];
+    let is_ongoing = first.is_open && first.until + TOLERANCE_MS >= now;
+    let mut apps: Vec<_> = group.iter().map(|it| it.app.to_string()).collect();
+    apps.sort();
+    apps.dedup();
+    Outage {
+        server: first.server.as_ref().map(ToString::to_string),
+        apps,
+        from: Wall(first.from).rfc3339(),
+        until: (!is_ongoing).then(|| Wall(first.until).rfc3339()),
+        length_ms: first.down,
+        partial: first.starts == 0 || first.is_open && !is_ongoing,
+        count: first.starts.max(1),
+        cause: first.cause,
+        text: first.cause.describe(&first.detail),
+        planned: first.cause.is_planned(),
+        was_in_dns: first.was_in_dns,
+        dns_after_ms: first.dns_after,
+    }
+}

@@ -1,0 +1,137 @@
+//! An uptime report in words, for `picored uptime`, `picored why --history` and the demo.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use picored_core::types::text::list;
+use picored_core::types::uptime::{self, AppUptime, Outage, Report, Uptime};
+
+use crate::telemetry::log::add_line;
+
+/// The newest failures of each server are listed, so that a flapping server hides no other.
+const MAX_FAILURES: usize = 10;
+/// The same for planned work.
+const MAX_PLANNED: usize = 2;
+const MAX_GAPS: usize = 5;
+const MAX_APP_NAMES: usize = 3;
+
+fn length(ms: u64) -> String {
+    uptime::length(Duration::from_millis(ms))
+}
+
+/// Rounded down, so that 100% means no loss.
+pub(crate) fn percent(share: f64) -> String {
+    if share >= 1.0 { "100%".into() } else { format!("{:.3}%", (share * 1e5 + 1e-6).floor().min(99_999.0) / 1e3) }
+}
+
+/// `2026-01-31 03:01:30`
+fn time(rfc3339: &str) -> String {
+    rfc3339.get(..19).unwrap_or(rfc3339).replace('T', " ")
+}
+
+/// The whole report.
+pub(crate) fn text(report: &Report) -> String {
+    let Report { node, from, recorded_since, seen_ms, apps, .. } = report;
+    let Some(recorded_since) = recorded_since else {
+        return format!(
+            "{node} has no history yet. It records while it is part of a majority: see `picored status`.\n"
+        );
+    };
+    let (since, seen) = (time(from.max(recorded_since)), length(*seen_ms));
+    let mut text = format!("Since {since} UTC, {node} has watched the cluster for {seen}.\n");
+    apps.iter().for_each(|app| text += &format!("\n{}", table(app)));
+    if report.outages.iter().all(|it| it.planned) && !apps.is_empty() {
+        text += "\nNo outage in that time.\n";
+    }
+    text + &history(report)
+        + "\nThese figures are the cluster's own estimate, from its checks, its DNS updates and the TTL.\n"
+}
+
+/// The figures of one application.
+pub(crate) fn table(app: &AppUptime) -> String {
+    let lost = |ms| if ms == 0 { "-".to_owned() } else { length(ms) };
+    let row = |name: &str, it: &Uptime, note: &str| {
+        vec![
+            format!("  {name}"),
+            percent(it.uptime),
+            lost(it.total.failed_ms),
+            lost(it.total.planned_ms),
+            note.to_owned(),
+        ]
+    };
+    let longest = app.servers.iter().map(|it| it.total.seen_ms).max().unwrap_or(0);
+    let coverage =
+        |it: &Uptime| (it.total.seen_ms < longest / 10 * 9).then(|| format!("known for {}", length(it.total.seen_ms)));
+    let mut rows = vec![[app.name.as_str(), "uptime", "failures", "planned"].map(String::from).to_vec()];
+    rows.extend(app.servers.iter().map(|it| row(&it.name, it, &coverage(it).unwrap_or_default())));
+    rows.extend(app.average.map(|average| vec!["  server average".into(), percent(average)]));
+    rows.push(match &app.site {
+        Some(site) => {
+            let coverage = coverage(site).map(|text| format!("; {text}")).unwrap_or_default();
+            row("the site", site, &format!("visits sent to a healthy server{coverage}"))
+        }
+        None => ["  the site", "unknown", "", "", "no handler has confirmed a DNS record"].map(String::from).to_vec(),
+    });
+    columns(&rows)
+}
+
+/// The lists of failures, planned work and unknown times.
+pub(crate) fn history(report: &Report) -> String {
+    let mut text = String::new();
+    for (title, planned, max) in [("Outages", false, MAX_FAILURES), ("Planned work", true, MAX_PLANNED)] {
+        let (all, mut counts) = (report.outages.iter().filter(|it| it.planned == planned), BTreeMap::new());
+        let shown =
+            all.clone().filter(|it| *counts.entry(&it.server).and_modify(|count| *count += 1).or_insert(1) <= max);
+        text += &section(title, &Vec::from_iter(shown.map(outage)), all.count());
+    }
+    let mut gaps = Vec::from_iter(&report.unknown);
+    // The longest gaps can hide the most.
+    gaps.sort_by_key(|gap| std::cmp::Reverse(gap.length_ms));
+    gaps.truncate(MAX_GAPS);
+    gaps.sort_by_key(|gap| std::cmp::Reverse(&gap.from));
+    let rows = Vec::from_iter(gaps.iter().map(|gap| vec![format!("  {}", time(&gap.from)), length(gap.length_ms)]));
+    let title = format!("Unknown and not counted, because {} was off or had no majority", report.node);
+    text + &section(&title, &rows, report.unknown.len())
+}
+
+fn section(title: &str, rows: &[Vec<String>], total: usize) -> String {
+    match total - rows.len() {
+        _ if total == 0 => String::new(),
+        0 => format!("\n{title} (UTC):\n{}", columns(rows)),
+        more => format!("\n{title} (UTC):\n{}  and {more} more, which --json lists\n", columns(rows)),
+    }
+}
+
+fn outage(it: &Outage) -> Vec<String> {
+    let place = it.server.as_ref().map(|server| format!(" on {server}")).unwrap_or_default();
+    let length_text = match length(it.length_ms) {
+        text if it.count > 1 => format!("{text} in {} outages", it.count),
+        text if it.until.is_none() => format!("{text} so far"),
+        text if it.partial => format!("{text} or more"),
+        text => text,
+    };
+    let dns = match (it.dns_after_ms, it.was_in_dns) {
+        (Some(..1000), _) => "; left DNS at once".into(),
+        (Some(after), _) => format!("; left DNS after {}", length(after)),
+        (None, Some(true)) if it.until.is_none() => "; still in DNS".into(),
+        (None, Some(true)) => "; stayed in DNS".into(),
+        (None, Some(false)) => "; was not in DNS".into(),
+        (None, None) => String::new(),
+    };
+    vec![
+        format!("  {}", time(&it.from)),
+        list(&it.apps, MAX_APP_NAMES) + &place,
+        length_text,
+        format!("{}{dns}", it.text),
+    ]
+}
+
+fn columns(rows: &[Vec<String>]) -> String {
+    let width = |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|it| it.chars().count()).max();
+    let (widths, mut text) = (Vec::from_iter((0..).map_while(width)), String::new());
+    for row in rows {
+        let cells = Vec::from_iter(row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}")));
+        add_line(&mut text, cells.join("  ").trim_end());
+    }
+    text
+}
