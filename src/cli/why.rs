@@ -110,7 +110,8 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
             nodes.join(", ")
         );
     }
-    let report = if args.history { outages(args)? } else { None };
+    // The rest is useful even if the history cannot be read.
+    let report = if args.history { outages(args).inspect_err(super::print_error).unwrap_or_default() } else { None };
     if args.daemon.json {
         super::print_json(&Why { outages: report.map(|it| it.outages), ..why })?;
     } else {

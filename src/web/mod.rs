@@ -38,7 +38,8 @@ use crate::telemetry::log;
 use crate::telemetry::status::StatusReader;
 
 /// The whole page, with its script and its style.
-const PAGE: &str = include_str!("page.html");
+const PAGE: &str =
+    concat!(include_str!("page.html"), "<script>", include_str!("page.js"), "</script>\n</body>\n</html>\n");
 /// Connections that are served at a time; more wait.
 const CONNECTIONS: usize = 32;
 /// Pages that are open at a time. Each holds one connection.

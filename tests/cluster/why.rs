@@ -3,6 +3,7 @@
 use picored_testkit::site::{Site, fixture};
 use picored_testkit::wait::found;
 use picored_testkit::website::Website;
+use rustix::process::Signal;
 use serde_json::Value;
 
 const APP: &str = "interval = \"100ms\"\nrise = 1\nfall = 1";
@@ -13,6 +14,7 @@ const HANDLER: &str = "on = [\"app-*\", \"reconcile\"]\nconfig = { record = \"ww
 async fn every_node_explains_the_record() {
     let site = Site::new();
     let (mut nodes, mut websites, mut seed) = (Vec::new(), Vec::new(), None);
+    let mut setups = Vec::new();
     for number in 1..=3 {
         let (website, is_well) = Website::switched().await;
         let mut setup = site.setup(&format!("n{number}"), "127.0.0.1:0");
@@ -23,6 +25,7 @@ async fn every_node_explains_the_record() {
         let node = site.start(&setup);
         seed = Some(node.address().await);
         nodes.push(node);
+        setups.push(setup);
         websites.push((website, is_well));
     }
     let published = |why: &Value| -> Vec<String> {
@@ -53,7 +56,33 @@ async fn every_node_explains_the_record() {
     let (_, text, _) = nodes[2].told(&["why", "n2", "--history"]).await;
     assert!(text.starts_with("n2 (127.0.0.1:") && text.contains(" is alive\n  www  not in DNS  192.0.2.2  "), "{text}");
     assert!(text.contains("app-down    www on n2"), "{text}");
+    let has_outage = async |arguments: &[&str]| {
+        let is_outage = |line: &str| line.contains("www on n2") && line.contains("the check failed (status 503");
+        site.until(
+            "the outage is listed",
+            found(async || nodes[2].told(arguments).await.1.lines().any(is_outage).then_some(())),
+        )
+        .await;
+    };
+    has_outage(&["why", "n2", "--history"]).await;
+    has_outage(&["uptime", "www", "--since", "1h"]).await;
+    assert!(!nodes[2].told(&["why", "n1", "--history"]).await.1.contains("www on n2"));
+    let (code, _, error) = nodes[0].told(&["uptime", "shop"]).await;
+    assert_eq!((code, error.as_str()), (Some(1), "error: n1 knows no application shop. Applications: www\n"));
     let (code, _, error) = nodes[0].told(&["why", "shop"]).await;
     let expected = "error: n1 knows no application and no server shop. Applications: www. Servers: n1, n2, n3\n";
     assert_eq!((code, error.as_str()), (Some(1), expected));
+
+    // The history outlasts the daemon, also if the outage ends meanwhile.
+    let node = nodes.remove(2);
+    node.signal(Signal::USR1);
+    node.end().await;
+    websites[1].1.store(true, std::sync::atomic::Ordering::SeqCst);
+    let node = site.start(&setups[2]);
+    let read = async || serde_json::from_str::<Value>(&node.told(&["uptime", "--json"]).await.1).ok();
+    let report = site.until("the daemon answers", found(read)).await;
+    assert!(
+        report["outages"].as_array().unwrap().iter().any(|it| it["server"] == "n2" && it["cause"] == "check"),
+        "{report}"
+    );
 }

@@ -196,6 +196,9 @@ fn two_demos_at_once_complete_and_clean_up() {
         let [requests, failures, fixed] =
             ["requests", "failures", "fixed_record_failures"].map(|key| client[key].as_u64().unwrap());
         assert!(requests > fixed && fixed > failures, "{client}");
+        let [site, servers] =
+            [&client["uptime"]["site"]["uptime"], &client["uptime"]["average"]].map(|it| it.as_f64().unwrap());
+        assert!(servers < site && site < 1.0, "{client}");
         assert_eq!(seconds(client, "longest_outage_seconds") > 0.0, failures > 0, "{client}");
         demo.assert_nothing_is_left();
     }

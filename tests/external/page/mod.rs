@@ -1,8 +1,10 @@
 //! The status page in Chromium: what people see when a server dies, returns or a handler fails, and that names from the
 //! cluster stay text.
 //!
-//! The test makes up the states, so that each lasts until the page was looked at. `PICORED_SCREENSHOT` names a file for
-//! a picture of the page.
+//! The test makes up the states, so that each lasts until the page was looked at. `PICORED_SCREENSHOTS` names a folder for
+//! pictures of the page.
+
+mod uptime;
 
 use std::net::SocketAddr;
 use std::process::Stdio;
@@ -89,14 +91,34 @@ impl Browser {
         until(&format!("{id} says {text:?}"), String::new, look).await;
     }
 
-    /// Shows the page in this width, light or dark.
-    async fn show_as(&self, width: u32, scheme: &str) {
+    /// Shows the page in this width, light or dark, and with `forced` colours or its own.
+    async fn show_as(&self, width: u32, scheme: &str, forced: &str) {
         let metrics = json!({ "width": width, "height": 1400, "deviceScaleFactor": 1, "mobile": false });
-        let features = json!({ "features": [{ "name": "prefers-color-scheme", "value": scheme }] });
+        let features = json!({ "features": [{ "name": "prefers-color-scheme", "value": scheme },
+            { "name": "forced-colors", "value": forced }] });
         for (command, parameters) in
             [("Emulation.setDeviceMetricsOverride", metrics), ("Emulation.setEmulatedMedia", features)]
         {
             self.call("goog/cdp/execute", json!({ "cmd": command, "params": parameters })).await;
+        }
+    }
+
+    /// Checks the page on a desktop, on a phone, in the dark and without colours, and saves pictures if asked to.
+    async fn inspect(&self, name: &str) {
+        for (width, scheme, forced) in
+            [(380, "light", "none"), (380, "dark", "none"), (380, "light", "active"), (1000, "light", "none")]
+        {
+            self.show_as(width, scheme, forced).await;
+            let fits = "const page = document.documentElement; return page.scrollWidth <= page.clientWidth";
+            assert_eq!(self.run(fits).await, true, "all fits into {width} pixels");
+            let color = self.run("return getComputedStyle(document.body).backgroundColor").await;
+            assert_eq!(color == "rgb(18, 22, 28)", scheme == "dark", "{color}");
+            if let Ok(folder) = std::env::var("PICORED_SCREENSHOTS") {
+                let picture =
+                    request(self.driver, "GET", &format!("/session/{}/screenshot", self.session), &json!({})).await;
+                let picture = BASE64_STANDARD.decode(picture.as_str().unwrap()).unwrap();
+                std::fs::write(format!("{folder}/{name}-{width}-{scheme}-{forced}.png"), picture).unwrap();
+            }
         }
     }
 
@@ -183,7 +205,8 @@ async fn people_see_which_server_is_out_and_why() {
     let browser = Browser::start().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let (reader, mut asked) = StatusReader::channel();
+    let (mut reader, mut asked) = StatusReader::channel();
+    uptime::serve_history(&mut reader, Vec::new(), wall());
     let events = Events::default();
     let (now, states) = watch::channel(site());
     tokio::spawn(async move {
@@ -227,18 +250,7 @@ async fn people_see_which_server_is_out_and_why() {
         status.receipts[0].published.remove(1);
     });
     browser.reads("summary", "web2 is not in DNS: the server does not answer").await;
-    if let Ok(file) = std::env::var("PICORED_SCREENSHOT") {
-        let picture =
-            request(browser.driver, "GET", &format!("/session/{}/screenshot", browser.session), &json!({})).await;
-        std::fs::write(file, BASE64_STANDARD.decode(picture.as_str().unwrap()).unwrap()).unwrap();
-    }
-    for (width, scheme) in [(1000, "light"), (380, "light"), (380, "dark")] {
-        browser.show_as(width, scheme).await;
-        let fits = "const page = document.documentElement; return page.scrollWidth <= page.clientWidth";
-        assert_eq!(browser.run(fits).await, true, "all fits into {width} pixels");
-        let color = browser.run("return getComputedStyle(document.body).backgroundColor").await;
-        assert_eq!(color == "rgb(18, 22, 28)", scheme == "dark", "{color}");
-    }
+    browser.inspect("server-down").await;
 
     changes(&|_| {});
     browser.reads("summary", "All servers are healthy").await;
