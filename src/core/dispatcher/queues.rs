@@ -234,12 +234,12 @@ impl Dispatcher {
         let own = self.ledger.queues().find(|key| tag(key) == *scope).cloned();
         if let Some(key) = own.filter(|key| known.scope_mode(key).is_some_and(Mode::has_one_runner)) {
             let is_runner = self.runner(known, facts, &key) == Some(&sender);
-            if let Some(shared) = self.queues.shared.get_mut(&key).filter(|_| is_runner && owed_for.is_some()) {
-                shared.runner_owed_at = Some(now);
-            }
             let ended = self.ledger.remove_queued(now, &key, |it| has_ended(event_hash(&key, &it.event)));
             if let Some(shared) = self.queues.shared.get_mut(&key) {
                 shared.others.extend(owed_for.map(|_| (sender.clone(), now)));
+                if is_runner && owed_for.is_some() {
+                    shared.runner_owed_at = Some(now);
+                }
                 if ended.len() > 1 {
                     (shared.report_at, shared.outdated_at) = (now, Some(now));
                 }

@@ -221,7 +221,8 @@ impl Known {
         let name = node_state.node.clone();
         let held = self.node_states.get(&name);
         let has_other_reports = held.map_or(&[][..], |it| &it.sees_down) != node_state.sees_down;
-        let is_about_values = held.is_some_and(|held| changes_only_values(held, &node_state));
+        // A node that has just started needs several passes to take over the published sets.
+        let is_about_values = self.has_settled_in && held.is_some_and(|held| changes_only_values(held, &node_state));
         if !self.node_states.take(node_state) {
             return;
         }
