@@ -57,6 +57,10 @@ fn neighbours(value: &str) -> Option<(Option<String>, String)> {
         let step = Duration::from_millis(1);
         return Some((duration.checked_sub(step).map(quoted), quoted(duration + step)));
     }
+    if let Some(number) = value.trim_matches('"').strip_suffix("MiB") {
+        let number: i64 = number.parse().ok()?;
+        return Some((Some(format!("\"{}MiB\"", number - 1)), format!("\"{}MiB\"", number + 1)));
+    }
     if value.contains('.') {
         let number: f64 = value.parse().ok()?;
         return Some((Some(format!("{:?}", number - 0.01)), format!("{:?}", number + 0.01)));

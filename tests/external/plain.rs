@@ -44,6 +44,13 @@ async fn start(site: &Site, configure: impl Fn(Setup) -> Setup) -> Vec<Node<'_>>
     nodes
 }
 
+/// The command waits for a first run, so it must not block the thread that serves the chat.
+async fn roll_out(laptop: &Laptop, node: &Node<'_>, words: &str, more: &[&str]) {
+    let mut command = laptop.through(node, &format!("handler {words} --cluster=test/prod --yes"));
+    command.args(more);
+    tokio::task::spawn_blocking(move || succeed(&mut command)).await.unwrap();
+}
+
 async fn all_run(nodes: &[Node<'_>], program: &[u8]) {
     for node in nodes {
         runs(node, program).await;
@@ -106,13 +113,12 @@ async fn assemblyscript_program_is_published_rolled_out_broken_and_rolled_back()
         laptop.section()
     );
     let mut nodes = start(&site, |setup| setup.in_cluster(&rules)).await;
-    let add =
-        format!("handler add told {first} --on member-down --on reconcile --set url={url} --cluster=test/prod --yes");
-    succeed(laptop.through(&nodes[0], &add).args(["--allow", &format!("POST {url}/")]));
+    let add = format!("add told {first} --on member-down --on reconcile --set url={url}");
+    roll_out(&laptop, &nodes[0], &add, &["--allow", &format!("POST {url}/")]).await;
     all_run(&nodes, &good).await;
     alerted(&site, &chat, "reconcile").await;
 
-    laptop.changes(&site, &nodes[1], &format!("upgrade told {second}"));
+    roll_out(&laptop, &nodes[1], &format!("upgrade told {second}"), &[]).await;
     all_run(&nodes, &broken).await;
     drop(nodes.pop());
     all_run(&nodes, &good).await;

@@ -21,10 +21,12 @@ impl MemoryLimit {
         usize::from(self.0) << 20
     }
 
+    /// `None` unless the table raises the limit.
     pub(super) fn read(table: &Table<'_>, findings: &mut Findings) -> Result<Option<Self>, Reported> {
         let Some(text) = table.text("memory_limit", findings)? else { return Ok(None) };
         let limit = text.get_ref().strip_suffix("MiB").and_then(|number| number.trim_end().parse().ok()).map(Self);
-        limit.filter(|limit| (Self::MIN..=Self::MAX).contains(limit)).map(Some).ok_or_else(|| {
+        let valid = limit.filter(|limit| (Self::MIN..=Self::MAX).contains(limit));
+        valid.map(|limit| (limit > Self::MIN).then_some(limit)).ok_or_else(|| {
             let message = format!("`memory_limit` cannot be \"{}\"", quoted(text.get_ref()));
             let help =
                 format!("write \"{}\" to \"{}\", which is all that the daemon's budget has", Self::MIN, Self::MAX);
