@@ -226,7 +226,9 @@ impl<'a> Assessment<'a> {
         let state = if left.is_empty() { "resolved" } else { "update" };
         let mut text = wording::conditions(self.known, &[&over[..], &left].concat());
         if left.is_empty() {
-            text += &self.outages.sentence(over.iter().map(|it| key(it)));
+            // The time as a replica would count as an outage.
+            let timed = over.iter().filter(|it| it.app.is_some_and(|app| !self.facts.governor.follows_primary(app)));
+            text += &self.outages.sentence(timed.map(|it| key(it)));
         }
         Some(Self::notice(
             kind,
