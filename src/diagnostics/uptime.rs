@@ -39,9 +39,13 @@ pub(crate) fn text(report: &Report) -> String {
     };
     let (since, seen) = (time(from.max(recorded_since)), length(*seen_ms));
     let mut text = format!("Since {since} UTC, {node} has watched the cluster for {seen}.\n");
+    if !report.unknown.is_empty() {
+        let missed = length(report.unknown.iter().map(|gap| gap.length_ms).sum());
+        text += &format!("It has missed {missed}, and the figures lack any outage in that time.\n");
+    }
     apps.iter().for_each(|app| text += &format!("\n{}", table(app)));
     if report.outages.iter().all(|it| it.planned) && !apps.is_empty() {
-        text += "\nNo outage in that time.\n";
+        text += "\nNo outage in the time that this server has seen.\n";
     }
     text + &history(report)
         + "\nThese figures are the cluster's own estimate, from its checks, its DNS updates and the TTL.\n"
@@ -90,7 +94,7 @@ pub(crate) fn history(report: &Report) -> String {
     gaps.truncate(MAX_GAPS);
     gaps.sort_by_key(|gap| std::cmp::Reverse(&gap.from));
     let rows = Vec::from_iter(gaps.iter().map(|gap| vec![format!("  {}", time(&gap.from)), length(gap.length_ms)]));
-    let title = format!("Unknown and not counted, because {} was off or had no majority", report.node);
+    let title = format!("Unknown and not counted, such as when {} was off or had no majority", report.node);
     text + &section(&title, &rows, report.unknown.len())
 }
 

@@ -272,7 +272,7 @@ function outage_lists(report) {
   const behind = (key, title, items, build) => items.length ? folded(key, `${title} (${items.length})`, () => shortened(`all ${key}`, items, 100, 'earlier', build)) : '';
   return [first.length ? make('ul', '', ...first.map(outage)) : make('p', '', 'No outage in the time that this server has seen.'),
     behind('outages', 'More outages', failures.filter(it => !first.includes(it)), outage), behind('planned', 'Planned work', planned, outage),
-    behind('gaps', `Unknown, because ${report.node} was off or had no majority`, report.unknown, gap)];
+    behind('gaps', `Unknown, such as when ${report.node} was off or had no majority`, report.unknown, gap)];
 }
 
 // The outage that an event belongs to. Its ends are estimates.

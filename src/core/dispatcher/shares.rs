@@ -8,7 +8,7 @@ use super::records::Records;
 use crate::cluster::known::Known;
 use crate::protocol::receipt::Members;
 use crate::types::name::{AppName, NodeName};
-use crate::types::time::Wall;
+use crate::types::time::Instant;
 
 /// Assumed for a DNS handler that neither reports a TTL nor has one in its config.
 const USUAL_TTL: Duration = Duration::from_secs(60);
@@ -19,8 +19,8 @@ pub(crate) struct Shares {
     /// They add up to 1. `None` is the fallback.
     pub(crate) by_server: BTreeMap<Option<NodeName>, f64>,
     pub(crate) ttl: Duration,
-    /// The start of the last write, by its runner's clock.
-    pub(crate) written: Wall,
+    /// When this node learned that the last write had succeeded.
+    pub(crate) written: Instant,
 }
 
 impl Dispatcher {
@@ -52,7 +52,7 @@ fn shares(known: &Known, mut all: Vec<Records<'_>>) -> Option<Shares> {
         let each = weight(records) / total / targets.len() as f64;
         targets.into_iter().for_each(|target| *shares.by_server.entry(target).or_default() += each);
         shares.ttl = shares.ttl.max(records.ttl.unwrap_or(if has_dns { USUAL_TTL } else { Duration::ZERO }));
-        shares.written = shares.written.max(Wall(records.receipt.map_or(0, |it| it.epoch)));
+        shares.written = shares.written.max(known.receipts.arrival(&records.scope).unwrap_or_default());
     }
     (!shares.by_server.is_empty()).then_some(shares)
 }

@@ -215,6 +215,11 @@ impl Receipts {
         self.by_scope.get(scope).map(|(_, receipt)| receipt)
     }
 
+    /// When the newest receipt of a scope arrived here.
+    pub fn arrival(&self, scope: &Scope) -> Option<Instant> {
+        self.by_scope.get(scope).map(|(arrival, _)| *arrival)
+    }
+
     /// The number of receipts.
     #[expect(clippy::len_without_is_empty, reason = "never needed")]
     pub fn len(&self) -> usize {

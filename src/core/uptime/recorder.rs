@@ -137,7 +137,7 @@ impl Recording {
         }
         for (name, App { traffic, tracks }) in &mut self.apps {
             let shares = shares.remove(name);
-            let written = shares.as_ref().and_then(|it| instant(it.written)).unwrap_or(now.at);
+            let written = shares.as_ref().map(|it| it.written).filter(|at| *at >= before).unwrap_or(now.at);
             let mut is_site_known = shares.is_some();
             if let Some(shares) = shares {
                 traffic.record(written, shares.ttl, shares.by_server.into_iter().collect());

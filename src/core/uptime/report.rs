@@ -159,18 +159,21 @@ fn outage(group: &[Period], now: u64) -> Outage {
     let mut apps: Vec<_> = group.iter().map(|it| it.app.to_string()).collect();
     apps.sort();
     apps.dedup();
+    let partial = first.starts == 0 || first.is_open && !is_ongoing;
+    let dns_after_ms = first.dns_after.filter(|_| first.starts > 0);
     Outage {
         server: first.server.as_ref().map(ToString::to_string),
         apps,
         from: Wall(first.from).rfc3339(),
         until: (!is_ongoing).then(|| Wall(first.until).rfc3339()),
         length_ms: first.down,
-        partial: first.starts == 0 || first.is_open && !is_ongoing,
+        partial,
         count: first.starts.max(1),
         cause: first.cause,
         text: first.cause.describe(&first.detail),
         planned: first.cause.is_planned(),
-        was_in_dns: first.was_in_dns,
-        dns_after_ms: first.dns_after,
+        // The server may have left DNS in the part that this node has missed.
+        was_in_dns: first.was_in_dns.filter(|_| !partial || dns_after_ms.is_some()),
+        dns_after_ms,
     }
 }

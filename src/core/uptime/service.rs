@@ -59,6 +59,8 @@ impl Service {
             (_, AppState::Down, _) => (Cause::Check, reason(), false),
             (_, AppState::Up, _) => (Cause::Observers, reason(), false),
         };
+        // Checks go on during planned work.
+        let is_serving = is_serving && known.check_failure(app, server).is_none();
         Self::Down(Downtime { cause, detail: shorten(detail, MAX_DETAIL), is_serving })
     }
 }

@@ -155,3 +155,29 @@ fn collect<T, E: de::Error>(mut next: impl FnMut() -> Result<Option<T>, E>) -> R
     }
     Ok(List(items))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::mutations::mutations;
+
+    #[test]
+    fn a_mutated_request_is_refused_or_read_as_its_json_says() {
+        let sample =
+            br#"{"http": {"method": "PUT", "url": "https://a.example/", "headers": {"a": "b"}, "body": "c\n"}}"#;
+        let pieces = ["\"", "\\", "\\ud800", "[", "}", "é", "null", r#", "body_base64": "AA==""#, r#", "url": "x""#];
+        let mut accepted = 0;
+        for (seed, line) in mutations(sample, &pieces, 2000) {
+            match Message::parse(&line) {
+                Ok(Message::Http(Request(request))) => {
+                    let json = &serde_json::from_slice::<Value>(line.trim_ascii_end()).unwrap()["http"];
+                    assert_eq!(json["url"], request.url, "seed {seed}");
+                    assert!(json["body"].as_str().is_none_or(|body| body.as_bytes() == request.body), "seed {seed}");
+                    accepted += 1;
+                }
+                other => assert!(other.is_err_and(|reason| reason.len() < SHORT), "seed {seed}"),
+            }
+        }
+        assert!(accepted > 2000, "{accepted}");
+    }
+}

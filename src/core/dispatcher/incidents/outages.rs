@@ -10,12 +10,15 @@ use super::assess::subject;
 use crate::cluster::known::Known;
 use crate::protocol::node_state::ShortDigest;
 use crate::types::event::{Event, EventKind};
+use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
 use crate::types::uptime::length;
 use crate::uptime::service::{Downtime, Service};
 
 #[derive(Debug)]
 struct Outage {
+    server: NodeName,
+    app: AppName,
     downtime: Downtime,
     /// Set while the application is down.
     since: Option<Instant>,
@@ -44,6 +47,14 @@ impl Outages {
         if !events.is_empty() {
             self.0.retain(|key, outage| outage.since.is_some() || is_open(*key));
         }
+        // Planned work that turns into a failure causes no event.
+        for outage in self.0.values_mut().filter(|it| it.since.is_some() && it.downtime.cause.is_planned()) {
+            if let Service::Down(downtime) = Service::of(known, &outage.server, &outage.app, false)
+                && !downtime.cause.is_planned()
+            {
+                (outage.downtime, outage.since) = (downtime, Some(now));
+            }
+        }
         for (kind, server, app) in events.iter().filter_map(|it| Some((it.kind, it.member.as_ref()?, it.app.as_ref()?)))
         {
             let key = subject(server, Some(app));
@@ -51,7 +62,10 @@ impl Outages {
                 (EventKind::AppDown, Service::Down(downtime), earlier) => {
                     let since = Some(now - downtime.detection_time(known, server, app));
                     let (total, count) = earlier.map(|it| (it.total, it.count)).unwrap_or_default();
-                    self.0.insert(key, Outage { downtime, since, total, count });
+                    self.0.insert(
+                        key,
+                        Outage { server: server.clone(), app: app.clone(), downtime, since, total, count },
+                    );
                 }
                 (EventKind::AppUp, _, Some(outage)) => {
                     if let Some(since) = outage.since.take() {

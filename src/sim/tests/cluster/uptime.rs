@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use picored_core::config::Mode;
+use picored_core::protocol::message::MaintenanceOrder;
 use picored_core::types::event::RunEnd;
 use picored_core::types::uptime::{Cause, Outage, Report};
 use picored_core::uptime::compact;
@@ -214,6 +215,34 @@ fn visits_are_lost_while_the_provider_refuses_the_removal() {
     let outage = only_outage(&simulation);
     assert_eq!((outage.was_in_dns, outage.dns_after_ms), (Some(true), None));
     loss_matches(&simulation);
+}
+
+#[test]
+fn visits_are_lost_until_a_slow_provider_has_confirmed_the_removal() {
+    let mut simulation = site();
+    simulation.run_takes = secs(8);
+    break_app(&mut simulation, 2, 200);
+    is_about(only_outage(&simulation).dns_after_ms.unwrap(), 18);
+}
+
+#[test]
+fn maintenance_hides_no_failure() {
+    let mut simulation = site();
+    let maintain = |it: &mut Simulation, on| it.maintain(2, &MaintenanceOrder { on, ..Default::default() }).unwrap();
+    simulation.run_ends = (0..3).map(|machine| (machine, RunEnd::Permanent("status 403".into()))).collect();
+    maintain(&mut simulation, true);
+    simulation.run(secs(60));
+    assert_eq!(reported_loss(&simulation.uptime(0)), 0.0);
+    break_app(&mut simulation, 2, 300);
+    loss_matches(&simulation);
+
+    simulation.run_ends.clear();
+    simulation.set_apps(2, false);
+    simulation.run(secs(30));
+    maintain(&mut simulation, false);
+    break_app(&mut simulation, 2, 40);
+    let chat = Vec::from_iter(simulation.handlers.chat.iter().map(|it| &it.text));
+    assert!(chat.iter().any(|text| text.ends_with(" s: the check failed (timed out).")), "{chat:#?}");
 }
 
 #[test]
