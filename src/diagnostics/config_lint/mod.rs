@@ -6,6 +6,7 @@
 
 mod addresses;
 mod checks;
+mod events;
 mod fallback;
 mod managed;
 pub(crate) mod named_files;
@@ -67,6 +68,7 @@ pub(crate) fn without_asking(config: &Config, known: Option<usize>) -> Vec<Strin
         .chain(fallback::warnings(config, size))
         .chain(addresses::warnings(config, size))
         .chain(managed::warnings(config))
+        .chain(config.handlers.iter().filter_map(events::warning))
         .chain(size::warnings(config, size))
         .collect()
 }

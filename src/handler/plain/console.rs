@@ -9,6 +9,7 @@ use wasmtime_wasi::WasiCtxBuilder;
 use super::input::Input;
 use super::pipe::Pipe;
 use super::protocol::{self, Details, Message};
+use super::{EXIT_FAILURE, EXIT_SUCCESS};
 use crate::handler::capabilities::{Capabilities, Run};
 use crate::handler::runtime::bindings::exports::picored::handler::guest::Event;
 use crate::handler::runtime::bindings::picored::handler::http::Host as _;
@@ -25,6 +26,8 @@ pub(crate) struct Console {
     details: Details,
     last_output: Option<String>,
     last_error: Option<String>,
+    /// The last failed call, and the number of bytes that stdin has got from the start of its answer on.
+    failed_call: Option<(String, usize)>,
 }
 
 impl Console {
@@ -41,7 +44,16 @@ impl Console {
         stdin.push_line(&input.line);
         wasi.arg(run.handler.as_str()).envs(&input.environment);
         wasi.stdin(stdin.clone()).stdout(stdout.clone()).stderr(stderr.clone());
-        Self { stdin, stdout, stderr, lines: 0, details: Details::default(), last_output: None, last_error: None }
+        Self {
+            stdin,
+            stdout,
+            stderr,
+            lines: 0,
+            details: Details::default(),
+            last_output: None,
+            last_error: None,
+            failed_call: None,
+        }
     }
 
     async fn serve(&mut self, capabilities: &mut Capabilities) -> wasmtime::Result<()> {
@@ -85,7 +97,14 @@ impl Console {
                 return Ok(());
             }
         };
-        self.stdin.push_line(&answer.to_string());
+        if answer["ok"] != true {
+            let reason =
+                answer["reason"].as_str().map_or_else(|| format!("status {}", answer["status"]), str::to_owned);
+            self.failed_call = Some((format!("the call in line {} of its output failed: {reason}", self.lines), 0));
+        }
+        let answer = answer.to_string();
+        self.failed_call.iter_mut().for_each(|(_, bytes)| *bytes += answer.len() + "\n".len());
+        self.stdin.push_line(&answer);
         Ok(())
     }
 }
@@ -95,13 +114,21 @@ pub(super) async fn serve(state: &mut State) -> wasmtime::Result<()> {
     state.console.as_mut().expect("a program has a console").serve(&mut state.capabilities).await
 }
 
-/// Handles the unterminated lines of a program that has exited, and returns the details of its result.
-pub(super) async fn close(state: &mut State, is_failure: bool) -> wasmtime::Result<Details> {
+/// Handles the unterminated lines of a program that has exited, and returns the code that counts and the details of its
+/// result. A program cannot have dealt with a failure whose answer it has not read, so that fails the run.
+pub(super) async fn close(state: &mut State, code: i32) -> wasmtime::Result<(i32, Details)> {
     let mut console = state.console.take().expect("a program has a console");
     console.stdout.push_line("");
     console.stderr.push_line("");
     console.serve(&mut state.capabilities).await?;
-    let Console { details, last_output, last_error, .. } = *console;
-    let last_line = if is_failure { last_error } else { last_output };
-    Ok(Details { text: details.text.or(last_line), ..details })
+    let Console { stdin, details, last_output, last_error, failed_call, .. } = *console;
+    let last_line = match failed_call.filter(|(_, bytes)| stdin.unread() >= *bytes) {
+        // Some runtimes print their errors on standard output.
+        _ if code != EXIT_SUCCESS => {
+            last_error.or(last_output.map(|line| format!("exited with code {code} after: {line}")))
+        }
+        Some((reason, _)) => return Ok((EXIT_FAILURE, Details { text: Some(reason), ..Details::default() })),
+        None => last_output,
+    };
+    Ok((code, Details { text: details.text.or(last_line), ..details }))
 }

@@ -22,9 +22,11 @@ impl Input {
         let Capabilities { cluster, config, values, .. } = capabilities;
         let (node, config) = (cluster.node()?.name, config.get_all()?.unwrap_or_default());
         let (mut apps, mut set_values, mut addresses) = (Map::new(), Map::new(), Vec::new());
-        for app in cluster.apps()? {
+        let visible = cluster.apps()?;
+        let is_only_app = visible.len() == 1;
+        for app in visible {
             let Ok(set) = cluster.endpoints(app.clone())? else { continue };
-            if event.app.as_ref() == Some(&app) {
+            if event.app.as_ref().map_or(is_only_app, |subject| *subject == app) {
                 addresses = set.endpoints.iter().map(|endpoint| endpoint.address.clone()).collect();
             }
             apps.insert(app, published(&set));

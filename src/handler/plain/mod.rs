@@ -65,7 +65,7 @@ pub(crate) async fn run(
         if code != EXIT_SUCCESS && !is_failure {
             return Err(I32Exit(code).into());
         }
-        let details = console::close(store.data_mut(), is_failure).await?;
+        let (code, details) = console::close(store.data_mut(), code).await?;
         wasmtime::Result::Ok(outcome(code, details))
     };
     let ended = bounded(work, &egress, ticker, bounds).await?;

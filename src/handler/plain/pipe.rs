@@ -38,9 +38,13 @@ impl Pipe {
         self.buffer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(super) fn unread(&self) -> usize {
+        self.buffer().bytes.len()
+    }
+
     /// Fails if the program has left too much unread.
     pub(super) fn check_room(&self) -> Result<(), Overrun> {
-        let has_room = self.buffer().bytes.len() <= self.limit;
+        let has_room = self.unread() <= self.limit;
         if has_room { Ok(()) } else { Err(Overrun::new("bytes of unread answers", self.limit)) }
     }
 

@@ -40,7 +40,11 @@ impl Message {
     pub(super) fn parse(line: &[u8]) -> Result<Self, String> {
         serde_json::from_slice(line.trim_ascii_end()).map_err(|error| {
             let why = abridge(&error.to_string(), SHORT / 4).replace(" at line 1 column ", " at column ");
-            format!("{why}; print each call as one line with one key, and other JSON on standard error")
+            let remedy = match why.contains("expected a string") {
+                true => "bodies, headers and arguments are strings, so encode other values first",
+                false => "print each call as one line with one key, and other JSON on standard error",
+            };
+            format!("{why}; {remedy}")
         })
     }
 }

@@ -5,12 +5,12 @@ use std::time::Duration;
 use picored::handler::Limits;
 use picored_core::config::Handler;
 use picored_core::config::case::Cases;
-use picored_core::types::event::{RunEnd, StopReason};
+use picored_core::types::event::{Event, RunEnd, StopReason};
 use picored_testkit::http::{Recorder, response};
 use picored_testkit::support::{done, event, grant, run, run_fixture, snapshot};
 use serde_json::json;
 
-use super::{FAIL_WITH_LINE, Program, assert_stopped, line};
+use super::{FAIL_WITH_LINE, Program, READ_TO_END, assert_stopped, line};
 
 fn granting(server: &Recorder, program: &Program) -> Handler {
     Handler { http: vec![grant(&server.origin(), &["POST"], &["/"], &["127.0.0.1/32"])], ..program.section() }
@@ -53,6 +53,24 @@ async fn environment_has_the_main_fields_and_nothing_else() {
         done(run(&program.load(section).await).await),
         expected.map(|it| format!("PICORED_{it}\\u{{0}}")).concat()
     );
+
+    let without_app = Event { app: None, ..event() };
+    let (end, _) = program.load(program.section()).await.dry_run(without_app, snapshot()).await;
+    assert!(end.text().contains("PICORED_ADDRESSES=192.0.2.1"), "{end:?}");
+}
+
+#[tokio::test]
+async fn failed_call_fails_the_run_unless_its_answer_was_read() {
+    let server = Recorder::start(|_| response(503, "", ""));
+    let call = format!("{}\n", json!({ "http": { "method": "POST", "url": server.origin() } }));
+    let end_of = async |steps: &str| {
+        let program = Program::new(&call, steps);
+        run(&program.load(granting(&server, &program)).await).await
+    };
+    for steps in ["PRINT", &format!("{READ_TO_END} PRINT")] {
+        assert_eq!(end_of(steps).await, RunEnd::Retry("the call in line 1 of its output failed: status 503".into()));
+    }
+    done(end_of(&format!("PRINT {READ_TO_END}")).await);
 }
 
 #[tokio::test]
@@ -62,7 +80,7 @@ async fn exit_code_is_the_outcome() {
     for (output, code, expected) in [
         ("first\r\nlast\r\n\n", 0, success(false, "last", vec![])),
         (details, 0, success(true, "t", vec![("a".into(), "b".into())])),
-        ("fine\n", 1, RunEnd::Retry("exited with code 1".into())),
+        ("fine\n", 1, RunEnd::Retry("exited with code 1 after: fine".into())),
         (details, 1, RunEnd::RetryAfter(Duration::from_millis(5), "t".into())),
         (details, 78, RunEnd::Permanent("t".into())),
         (details, 2, RunEnd::Stopped(StopReason::Trap, "exited with code 2".into())),
@@ -130,6 +148,7 @@ async fn malformed_call_names_its_line_and_its_mistake() {
         (r#"{"level": "info"}"#, "`level`, expected one of `http`, `file`, `action`, `result`"),
         (r#"{"http": {"url": "x", "bdy": ""}}"#, "unknown field `bdy`"),
         (r#"{"http": {"url": "x", "body": "", "body_base64": ""}}"#, "both"),
+        (r#"{"http": {"url": "x", "body": {}}}"#, "encode other values first"),
         (r#"{"file": {"name": "x"}}"#, "missing field `text`"),
         (&json!({ "action": { "name": "x", "arguments": vec![""; 1025] } }).to_string(), "more than 1024 items"),
     ] {
