@@ -92,7 +92,7 @@ fn is_suspicious(node: &Membership) -> bool {
 #[test]
 fn a_silent_member_is_suspected_and_then_down() {
     let mut a = node("a");
-    a.apply(at(0), vec![alive("b", 1)]);
+    a.apply(at(0), vec![alive("b", 1)], true);
     let suspected = pass_until(&mut a, 0, is_suspicious);
     let down = pass_until(&mut a, suspected, |a| a.active().count() == 0);
     assert!((3500..4000).contains(&(down - suspected)), "{suspected} {down}");
@@ -129,7 +129,7 @@ fn a_round_of_gossip_waits_for_something_to_tell() {
     // All updates were sent often enough, so only one probe a period is left, with its timers.
     let (wakes, gossip) = pass(&mut a, &mut b, at(40_000));
     assert!(wakes <= 30 && gossip == 0, "{wakes} {gossip}");
-    a.apply(at(40_000), vec![alive("c", 1)]);
+    a.apply(at(40_000), vec![alive("c", 1)], true);
     let (_, gossip) = pass(&mut a, &mut b, at(40_000) + timing(Profile::Lan).gossip_period);
     assert!(gossip > 0, "news wait no longer than a round");
 }
@@ -137,7 +137,7 @@ fn a_round_of_gossip_waits_for_something_to_tell() {
 #[test]
 fn a_suspect_has_more_time_in_a_larger_cluster() {
     let mut a = node("a");
-    a.apply(at(0), (0..99).map(|i| alive(&format!("n{i}"), 1)).collect());
+    a.apply(at(0), (0..99).map(|i| alive(&format!("n{i}"), 1)).collect(), true);
     let ms = pass_until(&mut a, 0, is_suspicious);
     (ms..ms + 7900).step_by(50).for_each(|ms| a.handle_timeout(at(ms), &NodeStates::default()));
     assert_eq!(a.active().count(), 99);
@@ -146,7 +146,7 @@ fn a_suspect_has_more_time_in_a_larger_cluster() {
 #[test]
 fn a_process_that_stood_still_gives_no_verdict_at_once() {
     let mut a = node("a");
-    a.apply(at(0), vec![alive("b", 1), alive("c", 1)]);
+    a.apply(at(0), vec![alive("b", 1), alive("c", 1)], true);
     let ms = pass_until(&mut a, 0, is_suspicious);
     // The process slept for ten minutes; the first thing it does must not be a verdict.
     let woken = ms + 600_000;
@@ -163,7 +163,7 @@ fn a_late_node_waits_longer_for_others() {
     // How patient a node is whose timers always ran `late` milliseconds late.
     let timeout = |late: u64| {
         let mut a = node("a");
-        a.apply(at(0), vec![alive("b", 1)]);
+        a.apply(at(0), vec![alive("b", 1)], true);
         let mut now = at(0);
         while a.active().count() == 1 {
             now = a.poll_timeout().unwrap().max(now) + Duration::from_millis(late);
@@ -178,7 +178,7 @@ fn a_late_node_waits_longer_for_others() {
 #[test]
 fn members_asked_late_for_a_probe_get_time_to_answer() {
     let mut a = node("a");
-    a.apply(at(0), vec![alive("b", 1), alive("c", 1)]);
+    a.apply(at(0), vec![alive("b", 1), alive("c", 1)], true);
     let begins = a.poll_timeout().unwrap().max(at(1000));
     a.handle_timeout(begins, &NodeStates::default());
     let Timing { probe_period: period, probe_rtt, .. } = timing(Profile::Lan);
@@ -194,11 +194,11 @@ fn members_asked_late_for_a_probe_get_time_to_answer() {
 #[test]
 fn no_down_notice_goes_to_a_member_that_refuted() {
     let mut a = node("a");
-    a.apply(at(0), vec![alive("b", 1)]);
+    a.apply(at(0), vec![alive("b", 1)], true);
     let ms = pass_until(&mut a, 0, is_suspicious);
     let (_, mut refuted) = alive("b", 1);
     refuted.incarnation = 1;
-    a.apply(at(ms), vec![(identity("b", 1), refuted)]);
+    a.apply(at(ms), vec![(identity("b", 1), refuted)], true);
     assert_eq!(a.suspects().count(), 0);
     a.take_sends();
     // The old suspicion's timer fires. No packet may tell b that it is dead while a knows that it is alive.
@@ -211,7 +211,7 @@ fn no_down_notice_goes_to_a_member_that_refuted() {
 #[test]
 fn a_suspected_node_refutes() {
     let mut a = node("a");
-    a.apply(at(0), vec![alive("b", 1)]);
+    a.apply(at(0), vec![alive("b", 1)], true);
     a.take_sends();
     a.refute(at(1), &identity("a", 1), 0, &identity("b", 1).name);
     assert!(!a.take_sends().is_empty(), "the refutal is spread at once");
@@ -224,14 +224,14 @@ fn a_refutal_goes_straight_to_the_asking_node() {
     let names = ["b", "c", "d", "e", "f", "g", "h"];
     for asker in names {
         let mut a = node("a");
-        a.apply(at(0), names.map(|name| alive(name, 1)).into());
+        a.apply(at(0), names.map(|name| alive(name, 1)).into(), true);
         a.take_sends();
         a.refute(at(1), &identity("a", 1), 0, &identity(asker, 1).name);
         let answers: Vec<_> = a.take_sends().into_iter().filter(|(to, _)| to.name.as_str() == asker).collect();
         let [(_, data)] = &answers[..] else { panic!("one answer: {answers:?}") };
         let mut b = node(asker);
-        b.apply(at(0), vec![alive("a", 1)]);
-        b.apply(at(0), vec![(identity("a", 1), Standing { suspect: true, ..own_standing(&identity("a", 1)) })]);
+        b.apply(at(0), vec![alive("a", 1)], true);
+        b.apply(at(0), vec![(identity("a", 1), Standing { suspect: true, ..own_standing(&identity("a", 1)) })], true);
         assert_eq!(b.suspects().count(), 1);
         b.handle_data(at(2), data).unwrap();
         assert_eq!(b.suspects().count(), 0);
@@ -241,12 +241,12 @@ fn a_refutal_goes_straight_to_the_asking_node() {
 #[test]
 fn a_restart_is_a_new_life_of_the_same_member() {
     let mut a = node("a");
-    a.apply(at(0), vec![alive("b", 1)]);
+    a.apply(at(0), vec![alive("b", 1)], true);
     a.take_changes();
-    a.apply(at(1), vec![alive("b", 2)]);
+    a.apply(at(1), vec![alive("b", 2)], true);
     assert_eq!(a.take_changes().returned, [identity("b", 2)]);
     assert_eq!(a.active().collect::<Vec<_>>(), [&identity("b", 2)]);
-    a.apply(at(2), vec![alive("b", 1)]);
+    a.apply(at(2), vec![alive("b", 1)], true);
     assert_eq!(a.active().collect::<Vec<_>>(), [&identity("b", 2)], "the earlier generation is over");
 }
 
@@ -255,8 +255,8 @@ fn nodes_agree_on_a_death_that_they_heard_of_differently() {
     let standings = [0, 7].map(|incarnation| {
         let mut a = node("a");
         let dead = Standing { generation: 1, down: true, incarnation, suspect: false };
-        a.apply(at(0), vec![alive("b", 1)]);
-        a.apply(at(1), vec![(identity("b", 1), dead)]);
+        a.apply(at(0), vec![alive("b", 1)], true);
+        a.apply(at(1), vec![(identity("b", 1), dead)], true);
         a.members().map(|(_, standing)| standing).collect::<Vec<_>>()
     });
     assert_eq!(standings[0], standings[1]);
@@ -265,18 +265,18 @@ fn nodes_agree_on_a_death_that_they_heard_of_differently() {
 #[test]
 fn an_earlier_generation_of_this_node_is_no_member() {
     let mut a = Membership::new(identity("a", 5), Profile::Lan, 1000, StdRng::seed_from_u64(1));
-    a.apply(at(0), vec![alive("b", 1), alive("a", 4)]);
+    a.apply(at(0), vec![alive("b", 1), alive("a", 4)], true);
     assert_eq!(a.members().map(|(identity, _)| identity.name.as_str()).collect::<Vec<_>>(), ["b"]);
 }
 
 #[test]
 fn a_node_taken_for_dead_takes_a_new_identity() {
     let mut a = node("a");
-    a.apply(at(0), vec![alive("b", 1)]);
+    a.apply(at(0), vec![alive("b", 1)], true);
     a.take_changes();
     let (own, mut standing) = (identity("a", 1), own_standing(&identity("a", 1)));
     standing.down = true;
-    a.apply(at(1), vec![(own, standing)]);
+    a.apply(at(1), vec![(own, standing)], true);
     assert!(a.take_changes().rejoined);
     assert_eq!(a.identity().generation, 2);
 }
@@ -284,9 +284,9 @@ fn a_node_taken_for_dead_takes_a_new_identity() {
 #[test]
 fn dead_members_are_forgotten_unless_most_are_dead() {
     let mut a = node("a");
-    a.apply(at(0), vec![alive("b", 1), alive("c", 1)]);
+    a.apply(at(0), vec![alive("b", 1), alive("c", 1)], true);
     let down = |(identity, standing)| (identity, Standing { down: true, ..standing });
-    a.apply(at(0), vec![down(alive("b", 1)), down(alive("c", 1))]);
+    a.apply(at(0), vec![down(alive("b", 1)), down(alive("c", 1))], true);
     let count = |a: &Membership| a.members().filter(|(_, standing)| standing.down).count();
     let mut now = at(0);
     let mut run = |a: &mut Membership, time: Duration| {
@@ -310,7 +310,7 @@ fn dead_members_are_forgotten_unless_most_are_dead() {
 fn a_later_version_still_reads_gossip() {
     let (mut a, mut b) = (node("a"), node("b"));
     let suspect = (identity("c", 1), Standing { generation: 1, down: false, incarnation: 2, suspect: true });
-    a.apply(at(0), vec![alive("b", 1), suspect]);
+    a.apply(at(0), vec![alive("b", 1), suspect], true);
     let release = Release { major: 0, minor: 1, patch: 0 };
     let node_state = NodeState { release, ..NodeState::nothing(NodeName::new("a").unwrap(), 1) };
     a.broadcast(at(0), &node_state);
