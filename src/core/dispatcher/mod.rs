@@ -88,7 +88,7 @@ pub use self::compat::is_failover_handler;
 pub use self::manual::{ManualError, ManualEvent};
 pub use self::stand_in::MAX_FAILING_NODES;
 
-/// What the dispatcher needs from the other owners.
+/// The dispatcher's inputs from the other owners.
 pub(crate) struct Facts<'a> {
     /// The published sets.
     pub(crate) governor: &'a Governor,

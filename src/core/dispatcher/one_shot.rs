@@ -51,7 +51,7 @@ pub(super) struct Undelivered {
 }
 
 impl Undelivered {
-    /// Takes a report about the event's scope. Nodes may differ in the id of an event, so its time counts too.
+    /// Records a report about the event's scope. Nodes may differ in the id of an event, so its time counts too.
     pub(super) fn record_claim(&mut self, now: Instant, owed_for: Duration, owed: &[u64]) {
         if owed.contains(&self.hash)
             || !self.is_doubtful && now.since(self.since) <= owed_for.saturating_add(KNOWN_BY_ALL)

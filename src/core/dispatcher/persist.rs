@@ -57,7 +57,7 @@ impl Dispatcher {
         self.end(delivery, Outcome::Dead, Some(end), Duration::ZERO);
     }
 
-    /// Has the disk keep the delivery if the end of its run leaves anything to do.
+    /// Persists the delivery if its run has left work to do.
     pub(super) fn keep(&mut self, now: Now, delivery: &Delivery, outcome: Outcome, end: &RunEnd) {
         let stored = match outcome {
             Outcome::Retry => self.ledger.stored(now, &delivery.key, &delivery.id).map(Arc::new),
@@ -71,20 +71,20 @@ impl Dispatcher {
         self.expire_dead_letters(now.wall);
     }
 
-    /// Has the disk keep the delivery that waits in a scope, although it was never tried.
+    /// Persists the delivery that waits in a scope, although it was never tried.
     pub(super) fn persist_waiting(&mut self, now: Now, key: &ScopeKey) {
         self.ledger.persist_waiting(key);
         self.out.outputs(self.ledger.stored_retry(now, key).map(Arc::new).map(Output::Keep));
     }
 
-    /// Ends a delivery that a newer one has replaced. What was left to do passes to the newer one.
+    /// Ends a delivery that a newer one has replaced. Its remaining work passes to the newer one.
     pub(super) fn supersede(&mut self, now: Now, before: Delivery) {
         let newer = self.ledger.stored_retry(now, &before.key).map(Arc::new);
         self.out.outputs(newer.map(Output::Keep));
         self.end(before, Outcome::Superseded, None, Duration::ZERO);
     }
 
-    /// Has the disk forget a kept delivery that is settled.
+    /// Deletes a persisted delivery once it is settled.
     pub(super) fn settle_stored(&mut self, delivery: &Delivery, outcome: Outcome) {
         let is_kept = matches!(outcome, Outcome::Retry | Outcome::Dead | Outcome::Permanent);
         if delivery.last.is_some() && !is_kept {

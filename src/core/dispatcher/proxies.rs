@@ -53,7 +53,7 @@ fn maintained(known: &Known, member: &NodeName) -> Maintained {
     apps.map(|app| (app.name.clone(), (state.boot, app.changed))).collect()
 }
 
-/// The running proxies. One that is down gets no visitors, and must not prevent maintenance.
+/// The running proxies. A proxy that is down gets no visitors, and must not prevent maintenance.
 pub(super) fn proxies(known: &Known) -> impl Iterator<Item = &NodeName> {
     let active = known.view.members().iter().filter(|(_, member)| member.state.is_active()).map(|(name, _)| name);
     active.filter(|name| known.node_states.get(name).is_some_and(|state| state.has_files))

@@ -38,7 +38,7 @@ impl Dispatcher {
         is_for_one && facts.is_one_of_two && (others.is_empty() || !is_first())
     }
 
-    /// Has the handlers reconcile these applications, in the scopes that this node runs.
+    /// Queues a `reconcile` for these applications, in the scopes that this node runs.
     pub(crate) fn reconcile_apps(&mut self, known: &Known, facts: &Facts<'_>, now: Now, apps: &[AppName]) {
         let is_one = |key: &&ScopeKey| key.app.as_ref().is_some_and(|app| apps.contains(app));
         let keys: Vec<_> = self.scopes.own().filter(is_one).cloned().collect();
@@ -64,8 +64,8 @@ impl Dispatcher {
         }
     }
 
-    /// Has a scope reconciled when everything that was requested before `at` must have been carried out: after the
-    /// longest run and a little more.
+    /// Schedules a `reconcile` for when all requests sent before `at` must have taken effect: after the
+    /// longest run plus a margin.
     pub(super) fn await_late_writes(&mut self, known: &Known, at: Instant, key: &ScopeKey) {
         if let Some(handler) = known.handler(key).filter(|handler| !known.mode(handler).is_per_node()) {
             let over = at + handler.timeout + LATE_WRITE_MARGIN;
@@ -105,7 +105,7 @@ impl Dispatcher {
         self.books.entry(handler.name.clone()).or_default().reconcile_at = now + wait;
     }
 
-    /// Has the handlers reconcile whose interval is over.
+    /// Queues a `reconcile` for each handler whose interval has elapsed.
     pub(super) fn reconcile_due(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
         let is_due = |handler: &Handler| self.books.get(&handler.name).is_some_and(|book| book.reconcile_at <= now.at);
         let due: Vec<_> = known.settings.handlers.iter().filter(|handler| is_due(handler)).cloned().collect();
@@ -122,7 +122,7 @@ impl Dispatcher {
         }
     }
 
-    /// Has a handler reconcile every scope of its own that this node runs.
+    /// Queues a `reconcile` in each of the handler's scopes that this node runs.
     pub(super) fn reconcile(&mut self, known: &Known, facts: &Facts<'_>, now: Now, handler: &HandlerName) {
         self.reconcile_where(known, facts, now, |_, key| key.handler == *handler);
     }

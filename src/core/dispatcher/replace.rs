@@ -8,7 +8,7 @@ use crate::dispatcher::ledger::ScopeKey;
 use crate::types::time::Now;
 
 impl Dispatcher {
-    /// Follows a change of the handlers from `old`. What stays is found by its name.
+    /// Follows a change of the handlers from `old`. Handlers are matched by name.
     pub(crate) fn replace_handlers(&mut self, known: &Known, facts: &Facts<'_>, now: Now, old: &[Handler]) {
         let handlers = &known.settings.handlers;
         self.scopes.retain(|key| has_place(known, key));

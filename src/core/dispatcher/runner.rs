@@ -182,7 +182,7 @@ impl Dispatcher {
         concerns && self.runner(known, facts, key) == Some(own)
     }
 
-    /// Notes whether nodes of an earlier release are members. They follow no leader.
+    /// Records whether nodes of an earlier release are members. They follow no leader.
     pub(crate) fn record_releases(&mut self, known: &Known, has_had_leader: bool) {
         let mut members = known.view.members().iter();
         let has_earlier = members.any(|(name, member)| member.state.is_active() && !known.can_answer(name));
@@ -192,7 +192,7 @@ impl Dispatcher {
         }
     }
 
-    /// What this node says of its handlers. Those that work for this node alone concern no other.
+    /// The handler tags that this node gossips. Per-node handlers are omitted, since they need no agreement.
     pub(crate) fn handler_tags(&self, known: &Known) -> Vec<HandlerTag> {
         let tags = known.settings.handlers.iter().filter(|handler| !known.mode(handler).is_per_node()).map(|handler| {
             let book = self.books.get(&handler.name);

@@ -1,4 +1,4 @@
-//! What the status says of the handlers and their deliveries.
+//! Builds the status of the handlers and their deliveries.
 
 use std::sync::Arc;
 

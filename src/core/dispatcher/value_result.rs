@@ -1,4 +1,4 @@
-//! What this node's handlers have made of the current value of a key, for `picored set --wait`.
+//! The results of this node's handlers for the current value of a key, for `picored set --wait`.
 
 use super::single_scope::Ended;
 use super::{Dispatcher, Facts};

@@ -62,7 +62,7 @@ pub(super) fn refused<'a>(known: &'a Known, handler: &HandlerName) -> impl Itera
 }
 
 impl Dispatcher {
-    /// Has the shell look for changed token files.
+    /// Asks the shell to look for changed token files.
     pub(crate) fn watch_tokens(&mut self, known: &Known) {
         let handlers = known.settings.handlers.iter().filter(|it| needs_proof(known, it));
         self.out.outputs(handlers.map(|it| Output::ReadAccess(it.name.clone())));
@@ -166,7 +166,7 @@ impl Dispatcher {
         }
     }
 
-    /// Takes a real run as proof.
+    /// Counts a real run as a verification.
     pub(super) fn record_live_run(&mut self, known: &Known, now: Now, key: &ScopeKey, end: &RunEnd) {
         let handler = known.handler(key).filter(|it| needs_proof(known, it) && !it.dry_run);
         let (Some(Handler { name, .. }), RunEnd::Done { changed, .. }) = (handler, end) else { return };

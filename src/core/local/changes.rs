@@ -1,4 +1,4 @@
-//! What has changed in the cluster: the view is brought up to date from the membership, the node states and the
+//! Detects changes in the cluster: the view is brought up to date from the membership, the node states and the
 //! observers, and compared with what it was before.
 
 use super::Local;

@@ -231,7 +231,7 @@ impl Health {
         due
     }
 
-    /// Takes in the result of check `number`, if it is running. Returns whether the state changed.
+    /// Records the result of check `number`, if it is running. Returns whether the state changed.
     pub fn finish_check(
         &mut self,
         now: Instant,
@@ -265,7 +265,7 @@ impl Health {
         changed
     }
 
-    /// Takes in a beat of the application, which has this `ttl`. Returns whether the state changed.
+    /// Records a beat of the application, which has this `ttl`. Returns whether the state changed.
     pub fn beat(&mut self, now: Instant, app: &App, ttl: Duration, result: &Result<(), String>) -> bool {
         (self.turn, self.last_started) = (Turn::Beat(now + ttl), Some(now));
         self.count(result, app.rise, 1)

@@ -2,7 +2,7 @@
 //!
 //! This helps when an operator knows better for a while, because checks are wrong or the provider is under maintenance.
 //! The node where the hold was ordered has it in its node state, so that every member acts on it. It lasts while that
-//! node is down, and survives a restart. What operators remove is removed all the same: by maintenance, a leave or
+//! node is down, and survives a restart. It does not prevent an operator's removal by maintenance, a leave or
 //! `picored forget`.
 
 use std::time::Duration;

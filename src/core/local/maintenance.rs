@@ -27,7 +27,7 @@ pub struct NoSuchApp(AppName, String);
 pub struct Maintenance {
     /// The applications that are in maintenance now.
     pub apps: Vec<Maintained>,
-    /// Those of them that stay published because they are up nowhere else.
+    /// The applications that stay published because they are up nowhere else.
     pub kept: Vec<AppName>,
 }
 

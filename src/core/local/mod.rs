@@ -1,4 +1,4 @@
-//! What this node says of itself and hears of the others: checks, node states, and the orders of operators.
+//! This node's own state and its view of the others: checks, node states, and the orders of operators.
 
 mod beat;
 mod certificates;

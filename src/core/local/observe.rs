@@ -136,7 +136,7 @@ impl Local {
         }
     }
 
-    /// Takes the result of a check that may have been an observer's.
+    /// Handles a check's result if it belongs to an observer's probe.
     pub(super) fn on_observed(&mut self, known: &Known, now: Instant, number: u64, result: &Result<(), String>) {
         let is_its = |sight: &Sight| sight.probes.iter().any(|probe| probe.health.running() == Some(number));
         let Some(((app, member), sight)) = self.observe.sights.iter_mut().find(|(_, it)| is_its(it)) else { return };
@@ -185,7 +185,7 @@ impl Local {
         self.observe.sights.iter().filter_map(|((app, member), sight)| Some((app, member, sight.failure()?)))
     }
 
-    /// What this node has found as an observer, for its next life.
+    /// This node's results as an observer, to be persisted across a restart.
     pub(crate) fn observed(&self) -> Vec<((AppName, NodeName), Checked)> {
         let mut observed = self.observe.recalled.clone();
         for (key, sight) in &self.observe.sights {
@@ -194,7 +194,7 @@ impl Local {
         observed.into_iter().flat_map(|(key, results)| results.into_iter().map(move |it| (key.clone(), it))).collect()
     }
 
-    /// Takes over the verdicts of the leader's last decision. Returns whether they have changed.
+    /// Adopts the verdicts of the leader's last decision. Returns whether they have changed.
     pub(crate) fn adopt_verdicts(known: &mut Known, decision: &[Out]) -> bool {
         known.has_cut_decision = decision.last() == Some(&overflow::OVERFLOW_ENTRY);
         let verdicts = Verdicts::find(decision);

@@ -168,7 +168,7 @@ impl Local {
         all.filter(|(app, it)| apps.contains(&app.name) && it.is_settled()).for_each(|(_, it)| it.hurry(known.seen.at));
     }
 
-    /// What the checks have found so far.
+    /// The current results of the checks.
     pub(crate) fn checked(&self, known: &Known) -> Vec<Checked> {
         known.settings.apps.iter().zip(&self.health).map(|(app, health)| health.checked(app)).collect()
     }

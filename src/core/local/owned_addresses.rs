@@ -19,7 +19,7 @@ const MAX_CLAIMED: usize = 4096;
 const PERSIST_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Local {
-    /// Has the claims of members kept for the next start if there are new ones. A member that is back at a new address
+    /// Persists the members' claimed addresses if there are new ones. A member that is back at a new address
     /// leaves the old one in the DNS record, so the handlers reconcile.
     pub(crate) fn persist_owned_addresses(&mut self, known: &mut Known, now: Now) {
         let is_over = |kept: Instant| now.at.since(kept) >= PERSIST_INTERVAL;
@@ -44,7 +44,7 @@ impl Local {
         }
     }
 
-    /// Takes the claims that others know of, including those of members that were gone before this node started.
+    /// Merges the claims that others know of, including those of members that were gone before this node started.
     pub(crate) fn on_claims(&mut self, known: &mut Known, claims: Vec<(AppName, IpAddr)>) {
         let kept = &known.claims;
         let is_known =

@@ -85,7 +85,7 @@ impl Local {
         self.witness.as_ref().is_some_and(|witness| witness.attests(now))
     }
 
-    /// Takes over another witness, or none.
+    /// Replaces or removes the witness.
     pub(crate) fn replace_witness(&mut self, known: &mut Known, now: Instant, witness: Option<TcpCheck>) {
         if known.settings.witness != witness {
             let before = std::mem::replace(&mut self.witness, witness.clone().map(|check| Witness::new(now, check)));
@@ -113,7 +113,7 @@ impl Local {
         }
     }
 
-    /// Takes the result of a check that may have been the witness's.
+    /// Handles a check's result if it belongs to the witness.
     pub(super) fn on_witness_done(
         &mut self,
         known: &mut Known,

@@ -1,19 +1,20 @@
-//! The timeouts and grants that a handler's running version has from its description.
+//! Applies the timeout and the grants that are derived from the description of a handler's running version.
 //!
-//! The owners read them in the handler's section like any other. A reload that leaves the section unchanged keeps them.
+//! They are written into the handler's section, so the owners treat them like configured values. They survive a reload
+//! that does not change the section.
 
 use super::Node;
 use crate::config::Handler;
 
 impl Node {
-    /// Completes a handler's section with the result of [`Handler::described`] for the version that runs next. Nothing that
-    /// nodes compare depends on it.
+    /// Completes a handler's section with the result of [`Handler::described`] for the version that runs next. This does not
+    /// affect whether nodes agree on the handler.
     pub fn apply_description(&mut self, described: &Handler) {
         self.originals.apply(&mut self.known.settings.handlers, described);
     }
 }
 
-/// The sections as the config has them, of the handlers whose description has changed theirs.
+/// The configured form of each section that a description has modified. A reload compares against these.
 #[derive(Debug, Default)]
 pub(super) struct Originals(Vec<Handler>);
 
@@ -34,7 +35,7 @@ impl Originals {
         }
     }
 
-    /// The `new` handlers of a reload, with the `current` section for each one whose original is unchanged.
+    /// Returns the handlers to use after a reload: the `current` section if its config is unchanged, else the `new` one.
     pub(super) fn carry_over(&mut self, current: &[Handler], mut new: Vec<Handler>) -> Vec<Handler> {
         self.0.retain(|original| new.contains(original));
         for handler in new.iter_mut().filter(|handler| self.0.contains(handler)) {

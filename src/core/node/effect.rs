@@ -1,4 +1,4 @@
-//! What the owners give back. No owner calls another one: it puts an [`Effect`] into its [`Outbox`], and the node
+//! The owners' side effects. No owner calls another one: it puts an [`Effect`] into its [`Outbox`], and the node
 //! carries that out when the owner has returned.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +25,7 @@ use crate::types::value_status::ValueResult;
 /// Members that are given up, each with the voters that it does not answer.
 pub(crate) type GivenUp = BTreeMap<ShortDigest, BTreeSet<ShortDigest>>;
 
-/// What this node makes of a version on probation.
+/// This node's verdict on a version on probation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Judgement {
     pub(crate) verdict: Verdict,
@@ -85,7 +85,7 @@ pub(crate) struct Rolling {
     pub(crate) failure: Option<String>,
 }
 
-/// What the dispatcher has to know about turns.
+/// The state of turns, as the dispatcher needs it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TurnNews {
     /// The job for which rolling actions may run now.
@@ -99,7 +99,7 @@ pub(crate) struct TurnNews {
     pub(crate) holders: BTreeMap<NodeName, TurnStatus>,
 }
 
-/// What the dispatcher has to know about rollouts.
+/// The state of rollouts, as the dispatcher needs it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RolloutNews {
     /// The handlers whose version the nodes are changing.
@@ -123,7 +123,7 @@ pub(crate) struct FailedRollout {
 /// An entry in the node's table of timers.
 #[derive(Debug)]
 pub(crate) enum Tick {
-    /// The regular look at everything that nobody reports, about once a second.
+    /// Polls for changes that cause no input, about once a second.
     Look,
     Exchange,
     SpreadLeave,
@@ -208,7 +208,7 @@ pub(crate) enum Effect {
 
     /// This node leaves now.
     Leave,
-    /// Tells a member so.
+    /// Announces this node's departure to a member.
     Goodbye(SocketAddr),
     KnowsOfLeave(NodeName),
 }

@@ -1,4 +1,4 @@
-//! What passes between jobs and the other owners.
+//! Connects `jobs` to the other owners.
 
 use super::Node;
 use crate::cluster::known::Known;

@@ -183,13 +183,13 @@ impl Node {
         self.dispatcher.run_serially(handler);
     }
 
-    /// Takes one input.
+    /// Handles one input.
     pub fn handle(&mut self, now: Now, input: Input) {
         self.handle_all(now, [input]);
     }
 
-    /// Takes inputs that arrived together, in order, and acts on them once. A node that gets little processor time has
-    /// more of them at a time.
+    /// Handles inputs that arrived together, in order, and acts on them once. A node that is short of CPU time gets
+    /// larger batches.
     pub fn handle_all(&mut self, now: Now, inputs: impl IntoIterator<Item = Input>) {
         let mut inputs = inputs.into_iter().peekable();
         if inputs.peek().is_some() {

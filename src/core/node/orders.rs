@@ -1,4 +1,4 @@
-//! What operators and applications ask of a node. An owner takes the order, and the node acts on it at once.
+//! Commands from operators and applications. An owner handles each command, and the node acts on it at once.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +25,7 @@ use crate::types::time::Now;
 use crate::types::value_status::{ValueResults, ValueStatus};
 
 impl Node {
-    /// Takes a report of `app` that it is well, or why not, and returns its state from now on.
+    /// Records a beat of `app`, or its reported failure, and returns its new state.
     ///
     /// # Errors
     /// If this node has no such application, or does not expect beats from it.
@@ -110,13 +110,13 @@ impl Node {
         rules.wait_for(self.own_listing().ttl)
     }
 
-    /// Those of `apps` for which this node stays published because they are up nowhere else.
+    /// The subset of `apps` for which this node stays published because they are up nowhere else.
     fn kept<'a>(&self, apps: impl Iterator<Item = &'a AppName>) -> Vec<AppName> {
         let own = (&self.known.settings.name, Gate::NeverEmpty);
         apps.filter(|app| self.publisher.governor().delays(app).any(|delay| delay == own)).cloned().collect()
     }
 
-    /// Has the cluster forget a member that is down or stopped. It no longer counts for any majority. Its addresses leave every
+    /// Makes the cluster forget a member that is down or stopped. It no longer counts for any majority. Its addresses leave every
     /// published set, and the holds ordered there end. If it returns, it is a member again. A member that has left, or was
     /// forgotten before, stays as it is, except that such holds end.
     ///

@@ -50,7 +50,7 @@ impl Node {
         self.known.node_states.get(name)
     }
 
-    /// Takes a state as if its member had sent it.
+    /// Merges a state as if its member had sent it.
     pub fn merge_state(&mut self, state: NodeState) {
         self.known.merge_state(state);
     }
@@ -90,7 +90,7 @@ impl Node {
         self.peers(now, |it, _| it.send(to, message));
     }
 
-    /// Takes an order as if a member had sent it with this id. Returns whether it is acknowledged.
+    /// Handles an order as if a member had sent it with this id. Returns whether it is acknowledged.
     pub fn take_maintenance_request(&mut self, now: Now, id: u64, order: &MaintenanceOrder) -> bool {
         self.local(now, |it, known| it.on_maintenance_request(known, now, id, order))
     }

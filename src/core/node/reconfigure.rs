@@ -1,7 +1,7 @@
 //! Taking another config while the node runs, all at once: tags, applications, handlers and seeds.
 //!
-//! What stays is found by its name, never by its position: an application keeps its verdict, and a handler keeps its
-//! queue. An application that goes counts as removed by the operator. The node state no longer has it, and all members
+//! Sections are matched by name, never by position: an application keeps its verdict, and a handler keeps its
+//! queue. A missing application counts as removed by the operator. The node state no longer has it, and all members
 //! act on that as usual, so no published set becomes empty here either. The driver calls this with what it has loaded.
 //! [`crate::config::diff`] decides what a reload means for people.
 
@@ -38,7 +38,7 @@ pub struct Reconfiguration {
 }
 
 impl Node {
-    /// Takes another config, entirely or not at all. Changes have an effect at once: an application with a changed
+    /// Applies a new config atomically. Changes take effect at once: an application with a changed
     /// check is checked, and a changed handler reconciles its scopes.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! What the shell asks of a node about signed orders, beside the ends of its tasks.
+//! The node's interface for signed orders, except for the results of the shell's tasks.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use crate::types::snapshot::Snapshot;
 use crate::types::time::Now;
 
 impl Node {
-    /// Takes the stored orders, before the node's first input. Its settings must have the handlers as `store` has
-    /// applied them.
+    /// Restores the stored orders. Call it before the first input, on a node whose handler settings already reflect
+    /// the orders in `store`.
     pub fn restore_orders(&mut self, now: Now, store: Store, trust: Trust) {
         self.rollouts.restore(store);
         self.trust_orders(now, trust);
@@ -41,7 +41,7 @@ impl Node {
         self.rollouts.store()
     }
 
-    /// Those of them that an operator key of the config has signed.
+    /// The orders that are signed by a configured operator key.
     pub fn trusted_orders(&self) -> Vec<(Terms, Record)> {
         self.rollouts.trusted()
     }

@@ -1,4 +1,4 @@
-//! What passes between turns and the other owners.
+//! Connects `turns` to the other owners.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

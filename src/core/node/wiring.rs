@@ -337,7 +337,7 @@ impl Node {
         message
     }
 
-    /// What this node says of itself.
+    /// Builds the state that this node gossips about itself.
     pub(super) fn own_state(&self, sequence: u64) -> NodeState {
         let name = &self.known.settings.name;
         let turn = self.turns.trouble().map(|reason| (ShortDigest::of_turn(name), reason.to_owned()));

@@ -38,7 +38,7 @@ pub struct TurnRequest {
 #[derive(Debug)]
 struct Caller {
     id: u64,
-    /// What it waits to do. `None` once it was told to start.
+    /// The pending work. `None` once the command was allowed to start.
     work: Option<Work>,
     heard: Instant,
 }

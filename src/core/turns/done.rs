@@ -69,7 +69,7 @@ impl Done {
             let is_in_turn = known.turn(name).is_some_and(|turn| turn.phase.is_open())
                 || known.work(name).is_some_and(|report| report.is_held_back);
             let now = (!is_in_turn).then(|| fingerprint(known, facts, name, member));
-            // What a release does to its server is no reason to deploy it again.
+            // A change that the release itself causes must not deploy it again.
             let is_watched = !facts.rolling.deployed.is_empty()
                 && known.work(name).is_some_and(|it| it.watched == Some(facts.rolling.job));
             let differs =

@@ -57,7 +57,7 @@ const TICK: Duration = Duration::from_millis(250);
 /// The pause before a failed write to the disk is repeated.
 const DISK_RETRY: Duration = Duration::from_secs(5);
 
-/// What turns need from the other owners.
+/// The inputs that turns need from the other owners.
 pub(crate) struct Facts<'a> {
     /// The leader, if a majority follows it.
     pub(crate) leader: Option<&'a NodeName>,
@@ -140,9 +140,9 @@ pub(crate) struct Turns {
     /// When turns were last advanced, and whether anything has happened to them since.
     advanced: Instant,
     has_news: bool,
-    /// What the disk is known to have.
+    /// The state that is known to be persisted.
     durable: StoredTurns,
-    /// What is being written. One write is in progress at a time.
+    /// The state that is being persisted. One write is in progress at a time.
     writing: Option<Box<StoredTurns>>,
     /// Set after a write has failed: when to try again.
     write_at: Option<Instant>,

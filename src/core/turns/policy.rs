@@ -129,7 +129,7 @@ impl Turns {
             .or_else(|| self.danger(known, facts, member, work, apps))
     }
 
-    /// What stops the work of `member` even after its claim. Failed turns do not stop each other's repairs, but those go
+    /// The reason to stop the work of `member` after its claim. Failed turns do not stop each other's repairs, but those go
     /// one at a time: the first by name, unless another is at work already.
     pub(super) fn stop(
         &self,

@@ -47,7 +47,7 @@ pub(super) type Restrictions = BTreeMap<AppName, Restriction>;
 pub(super) type Stays = BTreeMap<AppName, (Instant, Duration)>;
 
 impl Turns {
-    /// What applies to the applications that do not need this node, and whether it may serve those that do.
+    /// The restriction on applications that do not need this node, and whether it may serve those that do.
     fn restriction(&self) -> Option<(Restriction, bool)> {
         match self.own.as_ref().map(|own| (own.turn, own.ended.is_some())) {
             Some((turn, _)) if matches!(turn.phase, TurnPhase::Draining | TurnPhase::Working) => {

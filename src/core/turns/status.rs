@@ -1,4 +1,4 @@
-//! What people and the dispatcher are told about turns.
+//! Reports the state of turns to operators and to the dispatcher.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::types::name::NodeName;
 use crate::types::status::{DeployStatus, TurnPhase, TurnStatus, TurnWork};
 use crate::types::value_status::{ResultState, ValueResult};
 
-/// What a node in this phase does.
+/// Describes a node's activity in this phase.
 fn activity(phase: TurnPhase, work: TurnWork) -> String {
     match phase {
         TurnPhase::Waiting | TurnPhase::Claiming => "waits for its turn".into(),
@@ -27,7 +27,7 @@ fn activity(phase: TurnPhase, work: TurnWork) -> String {
     }
 }
 
-/// What an operator can do about a turn that makes no progress.
+/// The remedy for a turn that makes no progress.
 fn stuck_remedy(node: &NodeName, phase: TurnPhase, work: TurnWork) -> String {
     let off = format!("`picored maintenance off --server {node}`");
     match phase {

@@ -98,7 +98,7 @@ impl Handlers {
                 (Origin::File(known), ..) => versions::of_file(host, components, config, running, known).await,
                 (Origin::Held(held), ..) => versions::of_held(host, components, config, running, held).await.map(Some),
                 (Origin::Before | Origin::Kept, ..) => {
-                    versions::of_before(host, components, config, running).await.map(Some)
+                    versions::of_previous(host, components, config, running).await.map(Some)
                 }
                 (.., Some(upload)) => versions::of_upload(host, components, config, running, upload).await.map(Some),
                 (_, Some(signed), _) => signed.load(&host, None).await.map(Some).map_err(lifecycle::Refusal::Unfit),

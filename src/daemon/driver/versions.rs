@@ -128,7 +128,7 @@ async fn of_earlier_source(
     before: Option<Arc<Loaded>>,
 ) -> Option<Found> {
     let (kept, wanted) = (components.clone(), config.clone());
-    let found = apart(move || {
+    let found = run_blocking(move || {
         let earlier = kept.locked().ok()?.filter(|locked| !locked.is_of(&wanted) && !locked.is_lost)?;
         let (place, provenance) = match earlier.pinned.clone() {
             Some(pin) => (intact(&kept, &pin).ok()?, Provenance { reference: pin.reference, signer: pin.signer }),
@@ -154,13 +154,13 @@ async fn of_source(
     before: Option<Arc<Loaded>>,
 ) -> Result<Found, String> {
     let (kept, wanted) = (components.clone(), config.clone());
-    let Choice { place, pin: pinned, locked, source, is_kept } = apart(move || choose(&kept, &wanted)).await??;
+    let Choice { place, pin: pinned, locked, source, is_kept } = run_blocking(move || choose(&kept, &wanted)).await??;
     let own = before.as_ref().map(|before| pin(before, Provenance::default()));
     let origin = origin(config, pinned.as_ref().and_then(|pin| pin.reference.as_deref()));
     let mut section = at(config, &place);
     section.derived.is_failover = pinned.as_ref().is_some_and(|pin| pin.is_failover);
     let loaded = host.load_copy(&section, &origin, before).await;
-    let loaded = loaded.map_err(|error| told(&error, &place, &config.source.to_string()))?;
+    let loaded = loaded.map_err(|error| error_text(&error, &place, &config.source.to_string()))?;
     pinned.iter().try_for_each(|stored| check_pin(stored, &loaded))?;
     let pin = match pinned {
         None if needs_pin(config) && is_kept => {
@@ -275,10 +275,10 @@ pub(super) async fn of_upload(
 ) -> Result<Found, Refusal> {
     const NAME: &str = "the component";
     let (source, provenance) = (config.source.clone(), sent.1.clone());
-    let kept = apart(move || {
+    let kept = run_blocking(move || {
         let upload = &sent.0;
         let sent = Source::File(upload.path().to_owned());
-        handler::digest(&sent).map_err(|error| Refusal::Unfit(told(&error, &sent, NAME)))?;
+        handler::digest(&sent).map_err(|error| Refusal::Unfit(error_text(&error, &sent, NAME)))?;
         let digest = keep(&components, upload.path()).map_err(Refusal::Disk)?;
         let held = handler::digest(&source).ok();
         Ok((digest, Source::File(components.path(&digest)), held))
@@ -289,7 +289,7 @@ pub(super) async fn of_upload(
         before => {
             let origin = origin(&config, provenance.reference.as_deref());
             let loaded = host.load_copy(&at(&config, &place), &origin, before).await;
-            loaded.map_err(|error| Refusal::Unfit(told(&error, &place, NAME)))?
+            loaded.map_err(|error| Refusal::Unfit(error_text(&error, &place, NAME)))?
         }
     };
     // The built-in component is not pinned, so that the next release of picored replaces it.
@@ -317,7 +317,7 @@ pub(super) async fn of_held(
 }
 
 /// The version for a rollback: the one that was pinned before, or else picored's own.
-pub(super) async fn of_before(
+pub(super) async fn of_previous(
     host: Host,
     components: Components,
     config: Handler,
@@ -343,7 +343,7 @@ pub(super) async fn of_before(
 /// The handler's present entry in the lock.
 async fn locked(components: &Components, config: &Handler) -> Result<Option<Locked>, Refusal> {
     let components = components.clone();
-    let locked = apart(move || components.locked()).await.map_err(Refusal::Fault)?;
+    let locked = run_blocking(move || components.locked()).await.map_err(Refusal::Fault)?;
     Ok(locked.map_err(|error| Refusal::Fault(error.to_string()))?.filter(|locked| locked.is_of(config)))
 }
 
@@ -355,10 +355,10 @@ async fn of_pin(
     before: Option<Arc<Loaded>>,
     pin: Pin,
 ) -> Result<Found, Refusal> {
-    let looked = apart(move || intact(&components, &pin).map(|place| (place, pin)));
+    let looked = run_blocking(move || intact(&components, &pin).map(|place| (place, pin)));
     let (place, pin) = looked.await.map_err(Refusal::Fault)?.map_err(Refusal::Unfit)?;
     let loaded = host.load_copy(&at(config, &place), &origin(config, pin.reference.as_deref()), before).await;
-    let loaded = loaded.map_err(|error| Refusal::Unfit(told(&error, &place, "the component")))?;
+    let loaded = loaded.map_err(|error| Refusal::Unfit(error_text(&error, &place, "the component")))?;
     check_pin(&pin, &loaded).map_err(Refusal::Unfit)?;
     Ok(Found { pin: Some(pin), ..Found::unpinned(loaded) })
 }
@@ -372,20 +372,21 @@ pub(super) async fn of_file(
     known: Option<Digest>,
 ) -> Result<Option<Found>, Refusal> {
     let source = config.source.clone();
-    let digest = apart(move || handler::digest(&source)).await.map_err(Refusal::Fault)?;
+    let digest = run_blocking(move || handler::digest(&source)).await.map_err(Refusal::Fault)?;
     if known == Some(digest.map_err(|error| Refusal::Unfit(error.to_string()))?) {
         return Ok(None);
     }
     let place = match &config.source {
         Source::File(path) if needs_pin(&config) => {
             let path = path.clone();
-            let kept = apart(move || keep(&components, &path).map(|digest| Source::File(components.path(&digest))));
+            let kept =
+                run_blocking(move || keep(&components, &path).map(|digest| Source::File(components.path(&digest))));
             kept.await.map_err(Refusal::Fault)?.map_err(Refusal::Fault)?
         }
         source => source.clone(),
     };
     let loaded = host.load_copy(&at(&config, &place), &config.source, before).await;
-    let loaded = loaded.map_err(|error| Refusal::Unfit(told(&error, &place, &config.source.to_string())))?;
+    let loaded = loaded.map_err(|error| Refusal::Unfit(error_text(&error, &place, &config.source.to_string())))?;
     let pin = needs_pin(&config).then(|| pin(&loaded, Provenance::default()));
     let source = Some(loaded.digest());
     Ok(Some(Found { pin, source, ..Found::unpinned(loaded) }))
@@ -403,11 +404,11 @@ fn origin(config: &Handler, reference: Option<&str>) -> Source {
 }
 
 /// Why a component cannot run. The text has the `name` that the operator knows, not the path of the copy.
-fn told(error: &LoadError, place: &Source, name: &str) -> String {
+fn error_text(error: &LoadError, place: &Source, name: &str) -> String {
     error.to_string().replace(&place.to_string(), name)
 }
 
 /// Runs `work`, which reads files, on a blocking thread.
-async fn apart<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, String> {
+async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, String> {
     tokio::task::spawn_blocking(work).await.map_err(|fault| fault.to_string())
 }

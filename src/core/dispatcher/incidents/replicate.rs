@@ -85,7 +85,7 @@ impl Dispatcher {
         }
     }
 
-    /// Has the notices assessed again.
+    /// Schedules a new assessment of the notices.
     pub(crate) const fn review_incidents(&mut self) {
         self.incidents.mark_changed();
     }
@@ -130,14 +130,14 @@ impl Dispatcher {
         list
     }
 
-    /// Takes the runner's list, and answers with the newer one of the two.
+    /// Handles the runner's list, and answers with the newer one of the two.
     pub(crate) fn on_exchange_notified(&mut self, known: &Known, from: Route, theirs: Notified) {
         self.adopt_list(known, &theirs);
         let own = self.list(theirs.handler);
         self.out.send(from, Message::Notified(if own.epoch > theirs.epoch { own } else { theirs }));
     }
 
-    /// Takes a member's answer, or the list of a runner that expects no answer.
+    /// Handles a member's answer, or the list of a runner that expects no answer.
     pub(crate) fn on_notified(&mut self, known: &Known, (from, sender): (Route, &NodeName), theirs: &Notified) {
         self.out.push(Effect::Close(from));
         self.adopt_list(known, theirs);

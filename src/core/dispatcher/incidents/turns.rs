@@ -1,4 +1,4 @@
-//! Notices about turns. One that succeeds has none, and one that fails or is stuck is the only incident of its server.
+//! Notices about turns. A successful turn has none, and a failed or stuck turn is its server's only incident.
 
 use super::assess::{Assessment, Notice};
 use super::condition::Cause;

@@ -416,7 +416,7 @@ impl Ledger {
         self.next_number = self.next_number.max(number);
     }
 
-    /// Takes over a delivery that was kept on disk before a restart. A retry waits for its time again, and replaces the
+    /// Restores a delivery that was persisted before a restart. A retry waits for its time again, and replaces the
     /// waiting delivery, which is returned. Its time is a time of day, and the clock may have been set. So a retry
     /// never waits longer than the longest pause of its kind.
     pub fn restore(&mut self, now: Now, stored: StoredDelivery, backoff: Backoff) -> Option<Delivery> {

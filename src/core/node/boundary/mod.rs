@@ -320,9 +320,9 @@ pub enum Output {
 /// Whether a node is chosen for the jobs of an application.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JobVerdict {
-    /// It is, and no other node is before its lease has ended.
+    /// This node is chosen, and no other one can be until its lease ends.
     Chosen,
-    /// This other node is.
+    /// The named node is chosen instead.
     Other(NodeName),
     /// No node is, because the choice is moving to another one.
     Changing,

@@ -1,4 +1,4 @@
-//! What a node starts with, and why it may refuse that.
+//! A node's initial settings, and the errors for invalid ones.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
