@@ -1,9 +1,10 @@
 # shellcheck shell=bash
 # `picored init --service` installs a service that can read its files, and no other user can. Runs in .ci/boot.
 install /mnt/picored /usr/local/bin/
-init() { picored init --yes --service --try no --check 127.0.0.1:80 --dns hetzner --record www.example.org "$@" > /dev/null; }
+init() { picored init --yes --service --try no --check 127.0.0.1:80 --dns hetzner --record www.example.org "$@" > /tmp/init.out; }
 
 init --publish 203.0.113.5 --expect 3
+grep -q 'picored join-script ADDRESS --name NAME > join.sh' /tmp/init.out || fail "init does not say how to add a server"
 [ -z "$(systemd-analyze verify --man=no --recursive-errors=no /etc/systemd/system/picored* 2>&1)" ] ||
     fail "systemd warns about the units"
 echo "not to be guessed" | install -m 640 -g picored /dev/stdin /etc/picored/hetzner-token

@@ -52,8 +52,36 @@ pub(super) fn here(args: &Args, answers: &Answers, here: &Here) -> String {
     text
 }
 
-/// The lines for the other servers, which have the cluster's key from this one.
+/// The lines that add the other servers.
 pub(super) fn others(args: &Args, answers: &Answers, program: &Path, here: &Here) -> String {
+    // `join-script` makes a full copy at a fixed address, and installs the program only as part of a service.
+    if here.has_service && !answers.has_small_node && !answers.publish.is_empty() {
+        by_join_script(args, answers, here)
+    } else {
+        by_init(args, answers, program, here)
+    }
+}
+
+/// The `join-script` command that copies this server's setup to another one.
+fn by_join_script(args: &Args, answers: &Answers, here: &Here) -> String {
+    let mut command = format!("{}picored join-script ADDRESS --name NAME", here.sudo());
+    if answers.publish.len() > 1 {
+        command += " --publish ADDRESS --publish SECOND_ADDRESS";
+    }
+    if args.out != Path::new(USUAL) {
+        // Both the local and the remote shell remove quotes.
+        let config = shell_word(Path::new(&absolute(&args.out)));
+        command += &format!(" --config {}", shell_word(Path::new(&config)));
+    }
+    let login = here.login(answers);
+    format!(
+        "\nthen add each other server from your own computer, with its ADDRESS and NAME. If picored came from a package, \
+         install that there first:\n  ssh {login} {command} > join.sh && sh join.sh\n"
+    )
+}
+
+/// The lines that copy the cluster's key and the secrets to another server, and run `init` there.
+fn by_init(args: &Args, answers: &Answers, program: &Path, here: &Here) -> String {
     let own = answers.host();
     let host = if own.contains(':') { format!("root@[{own}]") } else { format!("root@{own}") };
     let from = |file: &Path| shell_word(Path::new(&format!("{host}:{}", absolute(file))));
