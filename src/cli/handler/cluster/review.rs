@@ -66,7 +66,7 @@ impl Review {
         let old = base.section.as_ref().map(Handler::to_section).unwrap_or_default();
         text += &diff(&old, target.map_or("", |target| &target.section));
         if let Some(inherited) = order.fallback.as_ref().filter(|it| **it != base.current).and_then(Goal::target) {
-            text += "\nthe present version is not proven, so the fallback has this section:";
+            text += "\nthe present version is not proven, so the previous version has this section:";
             text += &diff(&inherited.section, &inherited.section);
         }
         text += &list("new rights", &gains);
