@@ -82,7 +82,13 @@ impl Fixture {
 
     /// A reader of the published status.
     fn reader(&self) -> StatusReader {
-        let (reader, mut asked) = StatusReader::channel();
+        let (mut reader, mut asked) = StatusReader::channel();
+        let mut uptime = reader.connect_uptime();
+        tokio::spawn(async move {
+            while let Some(request) = uptime.recv().await {
+                let _ = request.reply.send(Ok(b"{}".into()));
+            }
+        });
         let published = self.publish.subscribe();
         tokio::spawn(async move {
             while let Some(reply) = asked.recv().await {
