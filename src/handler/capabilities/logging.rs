@@ -5,6 +5,8 @@
 //! logged line by line. Lines beyond the handler's rate are left out of the log, but an operator who waits for the run
 //! sees them.
 
+mod trace;
+
 use std::sync::Arc;
 
 use picored_core::types::name::HandlerName;
@@ -135,18 +137,18 @@ impl Logging {
         let message = clean(&self.secrets.scrub(message), MAX_LINE_BYTES);
         let Some(lines) = &mut self.lines else { return };
         lines.push(format!("{}: {message}", level.as_str().to_lowercase()));
+        let size = handler.len() + topic.len() + message.len();
         // `tracing` needs the level at compile time.
         macro_rules! line {
             ($level:ident) => {
-                if tracing::event_enabled!(target: "picored::guest", Level::$level)
-                    && self.is_within_rate(handler.len() + topic.len() + message.len())
-                {
+                if tracing::event_enabled!(target: "picored::guest", Level::$level) && self.is_within_rate(size) {
                     tracing::event!(target: "picored::guest", Level::$level, handler, topic, "{message}")
                 }
             };
         }
         match level {
-            Level::TRACE => line!(TRACE),
+            Level::TRACE if trace::is_enabled() && self.is_within_rate(size) => trace::log(handler, &topic, &message),
+            Level::TRACE => {}
             Level::DEBUG => line!(DEBUG),
             Level::INFO => line!(INFO),
             Level::WARN => line!(WARN),
