@@ -269,7 +269,7 @@ async fn a_node_with_another_config_never_writes_the_record() {
     let said = Command::new(env!("CARGO_BIN_EXE_picored")).args(["status", "--socket"]).arg(&setup.socket).output();
     let text = String::from_utf8(said.unwrap().stdout).unwrap();
     for line in ["dns: its config differs", "other: its component differs"] {
-        let line = format!("\n- {n2_name} does not run {line} from that of most servers\n");
+        let line = format!("\n- {n2_name} does not run {line} from that of most servers");
         assert!(text.contains(&line), "{text}");
     }
 

@@ -183,8 +183,9 @@ struct Books {
     current: BTreeMap<String, String>,
     /// The running delivery and its version in each scope.
     running: BTreeMap<(String, String), (u64, String)>,
-    /// The last started delivery in each scope, and its attempt.
-    last: BTreeMap<(String, String), (u64, u64)>,
+    /// The last started delivery in each scope, and its attempt. A `reconcile` is not queued and may pass a retry, so those
+    /// have their own order.
+    last: BTreeMap<((String, String), bool), (u64, u64)>,
     outcomes: BTreeMap<u64, String>,
     seen: BTreeSet<String>,
     sum: Sum,
@@ -237,7 +238,7 @@ impl Books {
         assert_eq!(version, self.current[&handler], "a run of another version than the current one: {line}");
         let scope = (handler, text(line, "scope"));
         let this = (number(line), line["attempt"].as_u64().unwrap());
-        let last = self.last.insert(scope.clone(), this).unwrap_or_default();
+        let last = self.last.insert((scope.clone(), line["event"] == "reconcile"), this).unwrap_or_default();
         assert!(this > last && (this.0 > last.0 || this.1 == last.1 + 1), "out of order after {last:?}: {line}");
         self.seen.insert(version.clone());
         let overlapping = self.running.insert(scope, (this.0, version));

@@ -13,8 +13,8 @@ pub struct MemoryLimit(u8);
 impl MemoryLimit {
     /// The limit of a section that sets none.
     pub const MIN: Self = Self(64);
-    /// The part of the daemon's budget that is not reserved for publishers.
-    pub const MAX: Self = Self(96);
+    /// The part of the daemon's budget that is not reserved for publishers, less some room for small runs.
+    pub const MAX: Self = Self(88);
 
     /// The limit in bytes.
     pub fn bytes(self) -> usize {

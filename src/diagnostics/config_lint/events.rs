@@ -1,4 +1,4 @@
-//! Warns about a publisher whose `on` has no event for a change of the published set.
+//! Warns about a publisher that may get no run for a change of a published set.
 
 use picored_core::config::Handler;
 use picored_core::types::event::EventKind;
@@ -14,9 +14,35 @@ pub(super) fn warning(handler: &Handler) -> Option<String> {
     })
 }
 
+/// Warns about a publisher of records that has one queue for `apps` applications.
+pub(super) fn shared_queue(handler: &Handler, apps: usize) -> Option<String> {
+    let has_one_queue = handler.files.is_empty() && !(handler.values.is_empty() && handler.actions.is_empty());
+    (handler.publishes_by_section() == Some(true) && has_one_queue && apps > 1).then(|| {
+        format!(
+            "handler {} has values or actions, so the event of one application can replace that of another, whose record may \
+             then keep a dead server: write one [[handler]] with `apps` for each application",
+            handler.name
+        )
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_publisher_with_one_queue_for_several_applications_is_reported() {
+        let both = "publishes = true\nvalues = ['ttl']";
+        for (keys, apps, is_reported) in
+            [(both, 2, true), (both, 1, false), ("publishes = true", 2, false), ("values = ['ttl']", 2, false)]
+        {
+            assert_eq!(shared_queue(&section(keys), apps).is_some(), is_reported, "{keys}");
+        }
+    }
+
+    fn section(keys: &str) -> Handler {
+        Handler::parse_section(&format!("[[handler]]\nname = 'a'\nsource = 'builtin:a'\n{keys}")).unwrap()
+    }
 
     #[test]
     fn only_a_publisher_that_misses_removals_is_reported() {
@@ -27,9 +53,7 @@ mod tests {
             ("publishes = true", false),
             ("on = ['member-*']", false),
         ] {
-            let handler =
-                Handler::parse_section(&format!("[[handler]]\nname = 'a'\nsource = 'builtin:a'\n{keys}")).unwrap();
-            assert_eq!(warning(&handler).is_some(), is_reported, "{keys}");
+            assert_eq!(warning(&section(keys)).is_some(), is_reported, "{keys}");
         }
     }
 }

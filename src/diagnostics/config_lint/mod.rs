@@ -191,6 +191,7 @@ pub(crate) async fn of_handler(
         ));
     }
     let seen: BTreeSet<&AppName> = own.into_iter().chain(&named).filter(|app| handler.sees(app)).collect();
+    doubts.extend(events::shared_queue(handler, if named.is_empty() { seen.len() } else { named.len() }));
     if let Some(warning) = script::warning(loaded, config).await {
         doubts.push(warning);
     } else if let Some((event, snapshot)) = scene(config, handler, &seen)

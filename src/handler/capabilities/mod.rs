@@ -154,6 +154,8 @@ pub(crate) struct Report {
     pub(crate) actions: Vec<ShortDigest>,
     /// Why one of them has failed.
     pub(crate) failed_action: Option<String>,
+    /// A file that a live run has only failed to write.
+    pub(crate) unwritten_file: Option<String>,
     /// Where the guest's calls differ from the case.
     pub(crate) call_differences: Vec<Difference>,
     /// Where the state after the run differs from the case.

@@ -68,7 +68,20 @@ pub(super) async fn invoke(
     let mut report = state.capabilities.finish(matches!(end, RunEnd::Done { .. })).await;
     report.trace.script_error = script_error;
     append_output(&mut end, &report.output);
+    if let Some(file) = &report.unwritten_file {
+        mark_stale(&mut end, file);
+    }
     (end, report)
+}
+
+/// A handler that has ignored a failed write must not confirm a drain. One that warns has dealt with it.
+fn mark_stale(end: &mut RunEnd, file: &str) {
+    if end.attribute("warning").is_none()
+        && let RunEnd::Done { attributes, .. } = end
+    {
+        let warning = format!("the file `{file}` was not written, but the handler has reported success");
+        attributes.extend([("warning".to_owned(), warning), ("stale".to_owned(), "true".to_owned())]);
+    }
 }
 
 /// Adds the output of commands to the run's line in the event log, unless the guest has quoted it.

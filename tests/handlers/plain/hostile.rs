@@ -104,18 +104,18 @@ async fn memory_limit_is_raised_only_within_the_budget() {
     let parse = |limit| {
         Handler::parse_section(&format!("[[handler]]\nname = 'a'\nsource = 'builtin:a'\nmemory_limit = '{limit}'"))
     };
-    for invalid in ["97MiB", "63MiB", "1GiB", "96"] {
-        assert!(parse(invalid).unwrap_err().to_string().contains(r#"write "64MiB" to "96MiB""#));
+    for invalid in ["89MiB", "63MiB", "1GiB", "96"] {
+        assert!(parse(invalid).unwrap_err().to_string().contains(r#"write "64MiB" to "88MiB""#));
     }
-    // 94 MiB in all.
-    let program = Program::new("", "(call $grow (i32.const 1440))");
-    let raised = Handler { memory_limit: parse("96MiB").unwrap().memory_limit, ..program.section() };
+    // 86 MiB in all.
+    let program = Program::new("", "(call $grow (i32.const 1312))");
+    let raised = Handler { memory_limit: parse("88MiB").unwrap().memory_limit, ..program.section() };
     done(run(&program.load(raised.clone()).await).await);
     let publisher = Handler { publishes: Some(true), ..raised };
     assert_stopped(&run(&program.load(publisher).await).await, StopReason::Memory, "the limit is 83886080");
 
     let usual = program.load(program.section()).await;
     assert_stopped(&run(&usual).await, StopReason::Memory, "the limit is 67108864");
-    let cases = Cases::parse("[[case]]\nname = 'a'\nmemory_limit = '96MiB'\nexpect.done = 'unchanged'").unwrap();
+    let cases = Cases::parse("[[case]]\nname = 'a'\nmemory_limit = '88MiB'\nexpect.done = 'unchanged'").unwrap();
     assert_eq!(usual.test(&cases.cases[0]).await, []);
 }

@@ -1,5 +1,6 @@
 //! The protocol of `docs/languages/other.md`, and the host's features through it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use picored::handler::Limits;
@@ -54,9 +55,12 @@ async fn environment_has_the_main_fields_and_nothing_else() {
         expected.map(|it| format!("PICORED_{it}\\u{{0}}")).concat()
     );
 
-    let without_app = Event { app: None, ..event() };
-    let (end, _) = program.load(program.section()).await.dry_run(without_app, snapshot()).await;
-    assert!(end.text().contains("PICORED_ADDRESSES=192.0.2.1"), "{end:?}");
+    let (loaded, mut one_app) = (program.load(program.section()).await, snapshot());
+    Arc::make_mut(&mut one_app).apps.remove("none");
+    for (snapshot, has_addresses) in [(one_app, true), (snapshot(), false)] {
+        let (end, _) = loaded.dry_run(Event { app: None, ..event() }, snapshot).await;
+        assert_eq!(end.text().contains("PICORED_ADDRESSES=192.0.2.1"), has_addresses, "{end:?}");
+    }
 }
 
 #[tokio::test]
@@ -71,6 +75,16 @@ async fn failed_call_fails_the_run_unless_its_answer_was_read() {
         assert_eq!(end_of(steps).await, RunEnd::Retry("the call in line 1 of its output failed: status 503".into()));
     }
     done(end_of(&format!("PRINT {READ_TO_END}")).await);
+}
+
+#[tokio::test]
+async fn success_without_the_write_of_a_file_is_marked_as_stale() {
+    // The config has no such file, so the write fails.
+    for (output, stale) in [("{\"file\": {\"name\": \"list\", \"text\": \"\"}}\n", Some("true")), ("\n", None)] {
+        let program = Program::new(output, &format!("PRINT {READ_TO_END}"));
+        let end = run(&program.load(Handler { files: vec!["list".parse().unwrap()], ..program.section() }).await).await;
+        assert_eq!((end.word(), end.attribute("stale")), ("done", stale), "{end:?}");
+    }
 }
 
 #[tokio::test]

@@ -96,6 +96,8 @@ pub(crate) struct Local {
     managed: Option<Arc<Managed>>,
     calls: usize,
     writes: BTreeMap<FileName, usize>,
+    /// The granted files that a live run has tried to write, each with whether any try has succeeded.
+    written: BTreeMap<String, bool>,
     /// What commands have printed or failed with, for the event log.
     output: Vec<(String, String)>,
     /// The rolling actions that were made, each with the failure of its last try.
@@ -120,6 +122,7 @@ impl Capability for Local {
             managed: run.host.managed(),
             calls: 0,
             writes: BTreeMap::new(),
+            written: BTreeMap::new(),
             output: Vec::new(),
             rolling_calls: BTreeMap::new(),
             dry_run: dry_run::Transcript::default(),
@@ -130,6 +133,7 @@ impl Capability for Local {
     }
 
     async fn finish(self, _: bool, report: &mut Report) {
+        report.unwritten_file = self.written.into_iter().find(|(_, is_written)| !is_written).map(|(file, _)| file);
         report.output = self.output;
         report.actions = self.rolling_calls.keys().copied().collect();
         report.failed_action = self.rolling_calls.into_values().flatten().next();
@@ -174,7 +178,14 @@ impl Local {
         self.calls += 1;
         let result = self.check_and_make(&call).await;
         match self.egress.mode() {
-            Mode::Live { .. } => self.trace(call, &result),
+            Mode::Live { .. } => {
+                if let Call::Put { file, .. } = &call
+                    && self.names(Named::File).contains(file)
+                {
+                    *self.written.entry(file.clone()).or_default() |= result.is_ok();
+                }
+                self.trace(call, &result);
+            }
             Mode::DryRun => {
                 self.dry_run.record(&call, &result, self.egress.secrets());
                 self.trace(call, &result);
