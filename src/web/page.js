@@ -8,8 +8,8 @@ const make = (tag, name, ...content) => {
   element.append(...content.filter(it => it !== null && it !== undefined && it !== ''));
   return element;
 };
-// Screen readers speak what has changed, and a selection survives what has not. Times that passed are no change.
-const lasting = value => JSON.stringify(value).replace(/\((in )?\d+ \w+( ago)?\)/g, '');
+// Screen readers speak what has changed, and a selection survives what has not. So those parts omit "(5 s ago)".
+const lasting = value => JSON.stringify(value).replace(/ ?\((in )?\d+ \w+( ago)?\)/g, '');
 const update = (element, value, build) => {
   const key = lasting(value);
   if (element.dataset.shown === key) return;
@@ -66,29 +66,32 @@ function applications(apps) {
   return [...apps.filter(app => !well.includes(app)).map(application), well.length ? folded('apps', title, () => well.map(application)) : ''];
 }
 
+const is_repairing = turn => ['claiming', 'draining', 'working', 'recovering', 'returning'].includes(turn.phase);
 function deploy(it, turns) {
   const servers = Object.entries(it.servers).map(([name, release]) => {
     const turn = turns.find(turn => turn.node === name && turn.work === 'action' && turn.phase !== 'done');
-    const [rank, tone, state] = turn?.failure ? [0, 'bad', 'failed'] : turn && turn.phase !== 'waiting' ? [1, 'planned', 'deploying']
-      : release === it.value ? [3, 'good', 'done'] : [2, '', it.under_way ? 'waiting' : 'unchanged'];
-    return { name, release, rank, tone, state, text: turn?.failure ?? turn?.text };
+    const [rank, tone, state] = turn?.failure && !is_repairing(turn) ? [0, 'bad', 'failed'] : turn && turn.phase !== 'waiting' ? [1, 'planned', 'deploying']
+      : it.value === null ? [2, '', 'idle'] : release === it.value ? [3, 'good', 'done'] : [2, '', it.under_way ? 'waiting' : 'unchanged'];
+    return { name, release, rank, tone, state, text: state === 'failed' ? turn.failure : turn?.text };
   });
   if (servers.length > MANY) servers.sort((a, b) => a.rank - b.rank);
   const done = servers.filter(server => server.state === 'done').length, has_failed = servers.some(server => server.state === 'failed');
-  const release = `${it.key} ${it.value ?? '(not set)'}`, count = `${done} of ${plural(servers.length, 'server')}`;
-  if (done === servers.length) return it.value === null ? '' : make('p', 'soft', `${release} runs on ${count}.`);
+  const rows = shortened(`deploy ${it.key}`, servers, MANY, 'more', server =>
+    make('li', `server ${server.tone}`, make('span', 'tag', server.state), make('strong', '', server.name),
+      make('span', '', server.release ?? 'no release recorded', server.text && make('span', 'soft', ` · ${server.text}`))));
+  if (it.value === null) return make('section', '', make('h2', '', `${it.key} is not set`), ...rows);
+  const release = `${it.key} ${it.value}`, count = `${done} of ${plural(servers.length, 'server')}`;
+  if (done === servers.length) return make('p', 'soft', `${release} runs on ${count}.`);
   const title = has_failed ? `The deploy of ${release} has stopped` : it.under_way ? `Deploying ${release}` : release;
   const progress = Object.assign(make('progress', ''), { max: servers.length, value: done, ariaLabel: title });
-  return make('section', '', make('h2', '', `${title}: ${count} done`), progress, ...shortened(`deploy ${it.key}`, servers, MANY, 'more', server =>
-    make('li', `server ${server.tone}`, make('span', 'tag', server.state), make('strong', '', server.name),
-      make('span', '', server.release ?? 'no release recorded', server.text && make('span', 'soft', ` · ${server.text}`)))));
+  return make('section', '', make('h2', '', `${title}: ${count} done`), progress, ...rows);
 }
 
 function summary(site) {
   // One line for each server and reason, however many applications it has.
-  const odd = new Map();
+  const odd = new Map(), stopped = new Set(site.members.filter(it => it.departure === 'stopped').map(it => it.name));
   for (const app of site.apps) {
-    for (const it of app.servers.filter(it => !it.is_well && it.state !== 'left')) {
+    for (const it of app.servers.filter(it => !it.is_well && (it.state !== 'left' || stopped.has(it.member)))) {
       const key = [it.member, it.place, it.why].join('\n');
       odd.set(key, { ...it, apps: [...(odd.get(key)?.apps ?? []), app.name] });
     }
@@ -142,6 +145,7 @@ $('all-members').addEventListener('click', () => { max_members = Infinity; refre
 function show(site) {
   say('cluster', site.cluster);
   say('node', `seen from ${site.node}; ${site.leader || 'no majority of the servers has a leader'}`);
+  for (const part of ['apps', 'alarms', 'attention', 'notes']) site[part] = JSON.parse(lasting(site[part]));
   summary(site);
   for (const section of ['attention', 'notes']) {
     $(section).hidden = !site[section].length;
@@ -231,7 +235,9 @@ function track(name, it, report) {
     const facts = [times.seen_ms && percent(Math.max(0, 1 - (times.failed_ms + times.planned_ms) / times.seen_ms)),
       times.failed_ms && `failures ${duration(times.failed_ms)}`, times.planned_ms && `planned ${duration(times.planned_ms)}`,
       whole - times.seen_ms > 2000 && `unknown for ${duration(whole - times.seen_ms)}`];
-    const shape = day(x, times, whole), title = draw('title', {});
+    // Visits that the site has lost are a failure, also in planned work.
+    const shown = it === report.apps[0].site ? { ...times, failed_ms: times.failed_ms + times.planned_ms } : times;
+    const shape = day(x, shown, whole), title = draw('title', {});
     title.textContent = `${date(start)}: ${facts.filter(Boolean).join(', ')}`;
     shape.append(title);
     // A touch screen shows no tooltip.

@@ -208,7 +208,8 @@ mod tests {
         use picored_core::config::MemoryLimit;
         let Limits { memory_bytes, total_memory_bytes, publisher_memory_bytes, .. } = Limits::default();
         assert_eq!(MemoryLimit::MIN.bytes(), memory_bytes);
-        assert_eq!(MemoryLimit::MAX.bytes(), total_memory_bytes - publisher_memory_bytes);
+        let room_for_small_runs = 8 << 20;
+        assert_eq!(MemoryLimit::MAX.bytes() + room_for_small_runs, total_memory_bytes - publisher_memory_bytes);
     }
 
     #[test]

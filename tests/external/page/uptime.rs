@@ -157,9 +157,25 @@ async fn a_deploy_is_progress_and_red_only_if_it_fails(browser: &Browser) {
     browser.inspect("deploy").await;
 
     (status.turns[0].phase, status.turns[0].failure) = (TurnPhase::Failed, Some("its check fails".into()));
-    browser.open(status, Vec::new()).await;
+    browser.open(status.clone(), Vec::new()).await;
     browser.reads("deploys", "The deploy of release v2 has stopped").await;
     assert_eq!(browser.count("#summary.bad, #deploys .bad").await, 2);
+
+    status.deploys[0].value = None;
+    status.deploys[0].servers.insert("web3".into(), None);
+    browser.open(status, Vec::new()).await;
+    browser.reads("deploys", "release is not set").await;
+    assert_eq!(browser.count("#deploys .good, #deploys progress").await, 0);
+}
+
+async fn a_stopped_server_is_named_and_one_that_has_left_is_not(browser: &Browser) {
+    for (departure, summary) in [("stopped", "web2 is not in DNS"), ("left", "All servers are healthy")] {
+        let mut status = without_web2("maintenance");
+        status.members[1].state = "left".into();
+        status.members[1].departure = serde_json::from_value(json!(departure)).unwrap();
+        browser.open(status, Vec::new()).await;
+        browser.reads("summary", summary).await;
+    }
 }
 
 async fn a_large_site_stays_short(browser: &Browser) {
@@ -193,6 +209,7 @@ async fn people_see_uptime_outages_and_deploys() {
     an_empty_history_claims_nothing(&browser).await;
     an_outage_has_its_cause_and_length(&browser).await;
     a_deploy_is_progress_and_red_only_if_it_fails(&browser).await;
+    a_stopped_server_is_named_and_one_that_has_left_is_not(&browser).await;
     a_large_site_stays_short(&browser).await;
     assert_eq!(browser.call("se/log", json!({ "type": "browser" })).await, json!([]));
     browser.end().await;
