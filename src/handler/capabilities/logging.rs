@@ -5,8 +5,6 @@
 //! logged line by line. Lines beyond the handler's rate are left out of the log, but an operator who waits for the run
 //! sees them.
 
-mod trace;
-
 use std::sync::Arc;
 
 use picored_core::types::name::HandlerName;
@@ -23,6 +21,7 @@ use crate::handler::runtime::output::{Budget, Tail};
 use crate::handler::runtime::store::{Overrun, State};
 use crate::handler::runtime::text::clean;
 use crate::sys::uptime::uptime;
+use crate::telemetry::log::trace;
 
 /// Log lines, stdout and stderr of one run together.
 const MAX_RUN_BYTES: usize = 64 << 10;

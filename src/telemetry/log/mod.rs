@@ -6,6 +6,7 @@
 //! line that fits says how many. Lines for systemd's journal start with their level.
 
 mod journald;
+pub(crate) mod trace;
 
 use std::borrow::Cow;
 use std::fmt::{self, Write as _};
@@ -436,7 +437,9 @@ mod tests {
                 tracing::warn!("w");
                 tracing::info!("i");
                 tracing::debug!("d");
-                tracing::trace!("t");
+                if trace::is_enabled() {
+                    trace::log("handler", "topic", "t");
+                }
             });
             assert_eq!(text.lines().count(), index + 1, "{text}");
         }

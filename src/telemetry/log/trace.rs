@@ -1,6 +1,6 @@
 //! Logs a guest's line at the level `trace`.
 //!
-//! The server build removes all `trace!` calls, because the metadata of the thousand in its libraries is private memory of
+//! The build removes all `trace!` calls, because the metadata of the thousand in its libraries is private memory of
 //! each daemon. So this one event is made without the macro.
 
 use tracing::callsite::{DefaultCallsite, Identifier};
@@ -22,11 +22,11 @@ static METADATA: Metadata<'static> = Metadata::new(
     Kind::EVENT,
 );
 
-pub(super) fn is_enabled() -> bool {
+pub(crate) fn is_enabled() -> bool {
     tracing::dispatcher::get_default(|subscriber| subscriber.enabled(&METADATA))
 }
 
-pub(super) fn log(handler: &str, topic: &str, message: &str) {
+pub(crate) fn log(handler: &str, topic: &str, message: &str) {
     let fields = METADATA.fields();
     let keys = FIELDS.map(|name| fields.field(name).expect("the set has these names"));
     let values: [&dyn Value; 3] = [&tracing::field::display(message), &handler, &topic];
