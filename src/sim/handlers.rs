@@ -78,7 +78,7 @@ pub(crate) struct Slot {
     pub(crate) current: Option<Digest>,
     pub(crate) kept: Option<Digest>,
     pub(crate) offered: Option<Digest>,
-    /// The job whose compilation does not end.
+    /// The task whose compilation does not end.
     pub(crate) hanging: Option<u64>,
 }
 

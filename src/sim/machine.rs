@@ -16,7 +16,7 @@ use crate::disk::{Disk, DiskState};
 use crate::network::{Datagram, GRACE, TOLERATED_OUTAGE, UNNOTICED};
 use crate::program::Program;
 use crate::provider::Asked;
-use crate::simulation::{CallerStep, EPOCH_MS, Run, Turn};
+use crate::simulation::{CallerStep, EPOCH_MS, Run, StreamStep};
 use crate::template::{address, node_name};
 use crate::visitors::Load;
 
@@ -47,7 +47,7 @@ pub(crate) enum Arrival {
     /// The next step of a connection.
     Stream {
         id: u64,
-        turn: Turn,
+        step: StreamStep,
     },
     /// A run of a handler ends.
     RunDone {

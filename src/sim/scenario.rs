@@ -81,7 +81,7 @@ pub struct Progress {
 }
 
 /// The start or the end of a fault.
-enum Turn {
+enum Transition {
     Begin(usize),
     End(usize),
 }
@@ -132,14 +132,14 @@ impl Scenario {
         self.check()?;
         let mut simulation = Simulation::new(self.seed, self.system, self.template.clone(), self.nodes);
         simulation.network.conditions = self.conditions.clone();
-        let mut turns: Vec<(Duration, Turn)> = Vec::new();
+        let mut transitions: Vec<(Duration, Transition)> = Vec::new();
         for (index, fault) in self.faults.iter().enumerate() {
-            turns.push((fault.from, Turn::Begin(index)));
-            turns.extend(fault.until.map(|until| (until, Turn::End(index))));
+            transitions.push((fault.from, Transition::Begin(index)));
+            transitions.extend(fault.until.map(|until| (until, Transition::End(index))));
         }
         // The sort is stable: of two faults at the same time, the first one in the list happens first.
-        turns.sort_by_key(|(at, _)| *at);
-        let mut turns = turns.into_iter().peekable();
+        transitions.sort_by_key(|(at, _)| *at);
+        let mut transitions = transitions.into_iter().peekable();
         let mut cuts: Vec<Vec<CutId>> = vec![Vec::new(); self.faults.len()];
         // The steps are small, since a large cluster takes long for each.
         let step = Duration::from_secs((600 / self.nodes as u64).clamp(1, 60));
@@ -150,15 +150,15 @@ impl Scenario {
                     simulation.admit_visitors();
                 }
             }
-            while let Some((_, turn)) = turns.next_if(|(at, _)| *at <= elapsed) {
-                self.turn(&mut simulation, &turn, &mut cuts);
+            while let Some((_, transition)) = transitions.next_if(|(at, _)| *at <= elapsed) {
+                self.apply(&mut simulation, &transition, &mut cuts);
             }
             if elapsed >= self.length {
                 break;
             }
             let start = Some(self.starts(simulation.len())).filter(|_| simulation.len() < self.nodes);
-            let turn = turns.peek().map(|(at, _)| *at);
-            let next = [start, turn].into_iter().flatten().fold(self.length.min(elapsed + step), Duration::min);
+            let transition = transitions.peek().map(|(at, _)| *at);
+            let next = [start, transition].into_iter().flatten().fold(self.length.min(elapsed + step), Duration::min);
             simulation.run(next - elapsed);
             let (elapsed, false_downs) = (simulation.elapsed(), simulation.false_downs());
             progress(Progress { elapsed, length: self.length, false_downs });
@@ -166,10 +166,10 @@ impl Scenario {
         Ok((simulation.report(), simulation))
     }
 
-    fn turn(&self, simulation: &mut Simulation, turn: &Turn, cuts: &mut [Vec<CutId>]) {
-        let (index, begins) = match turn {
-            Turn::Begin(index) => (*index, true),
-            Turn::End(index) => (*index, false),
+    fn apply(&self, simulation: &mut Simulation, transition: &Transition, cuts: &mut [Vec<CutId>]) {
+        let (index, begins) = match transition {
+            Transition::Begin(index) => (*index, true),
+            Transition::End(index) => (*index, false),
         };
         match (&self.faults[index].kind, begins) {
             // A machine that has not started yet cannot fail.

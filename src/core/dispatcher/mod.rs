@@ -162,7 +162,7 @@ pub(crate) struct Dispatcher {
     proven: ProvenByHandler,
     next_local_event: u64,
     /// How many versions the shell was asked to prepare.
-    jobs: u64,
+    last_task: u64,
     reports: reports::Reports,
     pub(crate) served: served::Served,
     pub(crate) incidents: incidents::Incidents,
@@ -188,7 +188,7 @@ impl Dispatcher {
             inquiries: BTreeMap::new(),
             proven,
             next_local_event: 0,
-            jobs: 0,
+            last_task: 0,
             reports: reports::Reports::new(),
             served: served::Served::default(),
             incidents: incidents::Incidents::new(notified),

@@ -136,7 +136,7 @@ impl Dispatcher {
         let Some(handler) = known.settings.handlers.iter().find(|handler| handler.name == *name) else { return };
         let Some(HandlerBook { lifecycle, .. }) = self.books.get_mut(name) else { return };
         let announced = (lifecycle.version(), lifecycle.rejected());
-        let mut cx = Context { handler, now, jobs: &mut self.jobs, out: Vec::new() };
+        let mut cx = Context { handler, now, last_task: &mut self.last_task, out: Vec::new() };
         call(lifecycle, &mut cx);
         // They decide whether this node may run the handler, here and for the other nodes.
         if announced != (lifecycle.version(), lifecycle.rejected()) {

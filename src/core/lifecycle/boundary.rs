@@ -94,7 +94,7 @@ pub enum Event {
     /// The end of a [`Task::Prepare`].
     Prepared {
         /// The task's number.
-        job: u64,
+        number: u64,
         /// The version; `None` if the handler's file has not changed.
         found: Result<Option<Candidate>, Refusal>,
         /// What allows it to run.
@@ -137,7 +137,7 @@ pub enum Task {
     /// Start to compile a version, and answer with [`Event::Prepared`]. Earlier such tasks no longer count.
     Prepare {
         /// No other task has this number.
-        job: u64,
+        number: u64,
         /// Where the version is.
         origin: Origin,
     },

@@ -37,7 +37,7 @@ pub struct Context<'a> {
     /// The time.
     pub now: Now,
     /// The number of the node's last [`Task::Prepare`].
-    pub jobs: &'a mut u64,
+    pub last_task: &'a mut u64,
     /// The results, in order.
     pub out: Vec<Output>,
 }
@@ -204,8 +204,8 @@ impl Lifecycle {
     pub fn handle(&mut self, cx: &mut Context<'_>, event: Event) {
         match event {
             Event::Request(request) => self.enqueue(cx, request),
-            Event::Prepared { job, found, authority } => {
-                match self.work.take_if(|work| matches!(work, Work::Preparing(awaited, _) if *awaited == job)) {
+            Event::Prepared { number, found, authority } => {
+                match self.work.take_if(|work| matches!(work, Work::Preparing(awaited, _) if *awaited == number)) {
                     Some(Work::Preparing(_, request)) => self.on_prepared(cx, request, found, authority),
                     _ => cx.start(Task::Release { tidy: false }),
                 }
@@ -310,9 +310,9 @@ impl Lifecycle {
             let Some(request) = (if is_early { Some(Request::Load) } else { self.queue.pop_front() }) else { return };
             match self.origin(cx.handler, &request) {
                 Ok(Some(origin)) => {
-                    *cx.jobs += 1;
-                    self.work = Some(Work::Preparing(*cx.jobs, request));
-                    cx.start(Task::Prepare { job: *cx.jobs, origin });
+                    *cx.last_task += 1;
+                    self.work = Some(Work::Preparing(*cx.last_task, request));
+                    cx.start(Task::Prepare { number: *cx.last_task, origin });
                 }
                 Ok(None) => {}
                 Err(refusal) => answer(cx, &request, Err(refusal)),

@@ -63,7 +63,7 @@ struct World {
     lifecycle: Lifecycle,
     history: Vec<Step>,
     millis: u64,
-    jobs: u64,
+    last_task: u64,
     section: usize,
     lock: Locked,
     file: u8,
@@ -92,12 +92,12 @@ impl World {
 
     fn call(&mut self, sections: &[Handler], call: impl FnOnce(&mut Lifecycle, &mut Context<'_>)) {
         let (handler, now) = (&sections[self.section], self.now());
-        let mut cx = Context { handler, now, jobs: &mut self.jobs, out: Vec::new() };
+        let mut cx = Context { handler, now, last_task: &mut self.last_task, out: Vec::new() };
         call(&mut self.lifecycle, &mut cx);
         let mut stored = None;
         for output in cx.out {
             match output {
-                Output::Task(Task::Prepare { job, origin }) => self.compiling.push((job, origin)),
+                Output::Task(Task::Prepare { number, origin }) => self.compiling.push((number, origin)),
                 Output::Task(Task::Store(locked, _)) => {
                     self.has_lost_a_write |= self.is_full;
                     stored = Some(if self.is_full { Err("full".into()) } else { Ok(()) });
@@ -237,9 +237,9 @@ impl World {
         }
         // A version in memory needs no compiler.
         while let Some(at) = self.compiling.iter().position(|(_, origin)| !self.is_hanging || *origin == Origin::Kept) {
-            let (job, origin) = self.compiling.remove(at);
+            let (number, origin) = self.compiling.remove(at);
             let found = self.find(&sections[self.section], origin);
-            self.send(sections, Event::Prepared { job, found, authority: self.authority() });
+            self.send(sections, Event::Prepared { number, found, authority: self.authority() });
         }
     }
 

@@ -47,7 +47,7 @@ pub struct Health {
     reason: String,
     /// When the latest check started.
     started: Instant,
-    turn: Turn,
+    schedule: Schedule,
     /// The numbers of the running checks, and when each started.
     running: Vec<(u64, Instant)>,
     /// Set while checks may overlap.
@@ -65,7 +65,7 @@ struct Overlap {
 
 /// What happens next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Turn {
+enum Schedule {
     /// The next check starts at this time.
     Due(Instant),
     /// Checks are running, and another one starts at this time, if any.
@@ -80,7 +80,7 @@ enum Turn {
     Late,
 }
 
-impl Turn {
+impl Schedule {
     fn first(now: Instant, check: &Check) -> Self {
         match check {
             Check::Http(_) | Check::Tcp(_) | Check::Exec(_) => Self::Due(now),
@@ -101,7 +101,7 @@ impl Health {
             passed_at: None,
             reason: String::new(),
             started: now,
-            turn: Turn::first(now, check),
+            schedule: Schedule::first(now, check),
             running: Vec::new(),
             overlap: None,
         }
@@ -132,20 +132,20 @@ impl Health {
     /// results to change it, because a wrong removal is worse than a late one. Results of the old check no longer
     /// count, even if one is still running.
     pub fn start_over(&mut self, now: Instant, check: &Check) {
-        (self.in_a_row, self.last_was_good, self.turn) = (0, None, Turn::first(now, check));
+        (self.in_a_row, self.last_was_good, self.schedule) = (0, None, Schedule::first(now, check));
         (self.running, self.overlap, self.history) = (Vec::new(), None, 0);
     }
 
     /// Makes an application that is up unknown after this node was paused, until one good result. A beat cannot be asked
     /// for, so it stands until its `ttl` ends. Returns whether the state changed.
     pub fn expire_result(&mut self, now: Instant) -> bool {
-        match self.turn {
+        match self.schedule {
             _ if self.state != AppState::Up => return false,
-            Turn::Beat(by) | Turn::LastCall(by) if now < by => return false,
-            Turn::Beat(_) | Turn::LastCall(_) | Turn::Late => {}
+            Schedule::Beat(by) | Schedule::LastCall(by) if now < by => return false,
+            Schedule::Beat(_) | Schedule::LastCall(_) | Schedule::Late => {}
             // The answers of running checks may be from before the pause.
-            Turn::Due(_) | Turn::Running(_) | Turn::Passed => {
-                (self.running, self.overlap, self.turn) = (Vec::new(), None, Turn::Due(now));
+            Schedule::Due(_) | Schedule::Running(_) | Schedule::Passed => {
+                (self.running, self.overlap, self.schedule) = (Vec::new(), None, Schedule::Due(now));
             }
         }
         self.state = AppState::Unknown;
@@ -194,16 +194,16 @@ impl Health {
     /// When the next check is due, or a beat will be late. `None` if a running check must end first, or when the beat is
     /// already late.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        match self.turn {
-            Turn::Due(next) | Turn::Beat(next) | Turn::LastCall(next) => Some(next),
-            Turn::Running(next) => next,
-            Turn::Passed | Turn::Late => None,
+        match self.schedule {
+            Schedule::Due(next) | Schedule::Beat(next) | Schedule::LastCall(next) => Some(next),
+            Schedule::Running(next) => next,
+            Schedule::Passed | Schedule::Late => None,
         }
     }
 
     /// Makes the next check due now, if none is running.
     pub fn hurry(&mut self, now: Instant) {
-        if let Turn::Due(next) = &mut self.turn {
+        if let Schedule::Due(next) = &mut self.schedule {
             *next = now.min(*next);
         }
     }
@@ -213,20 +213,20 @@ impl Health {
     pub fn abandon_check(&mut self, now: Instant, since: Instant) -> Option<u64> {
         let (number, _) = self.running.pop_if(|(_, started)| self.state == AppState::Down && *started < since)?;
         if self.running.is_empty() {
-            self.turn = Turn::Due(now);
+            self.schedule = Schedule::Due(now);
         }
         Some(number)
     }
 
     /// Starts the due check as `number`, which must be new. Returns false if none is due.
     pub fn start_check(&mut self, now: Instant, number: u64) -> bool {
-        let due = matches!(self.turn, Turn::Due(next) | Turn::Running(Some(next)) if next <= now);
+        let due = matches!(self.schedule, Schedule::Due(next) | Schedule::Running(Some(next)) if next <= now);
         if due {
             self.running.push((number, now));
             self.started = now;
             let possible_failures = self.failures() as usize + self.running.len();
             let overlap = self.overlap.filter(|overlap| possible_failures < overlap.fall as usize);
-            self.turn = Turn::Running(overlap.map(|overlap| now + overlap.delay));
+            self.schedule = Schedule::Running(overlap.map(|overlap| now + overlap.delay));
         }
         due
     }
@@ -243,7 +243,7 @@ impl Health {
         let Some(index) = self.running.iter().position(|(running, _)| *running == number) else { return false };
         let (_, started) = self.running.remove(index);
         let mut changed = false;
-        if self.turn != Turn::Passed {
+        if self.schedule != Schedule::Passed {
             self.last_started = Some(started);
             changed = self.count(result, app.rise, app.fall);
             if self.state != AppState::Up || !app.check.may_overlap() {
@@ -251,7 +251,7 @@ impl Health {
             } else if result.is_ok() {
                 // An application that is always slow must not get extra requests for that.
                 let delay = app.retry_interval().max(now.since(started) * 2);
-                (self.overlap, self.turn) = (Some(Overlap { delay, fall: app.fall }), Turn::Passed);
+                (self.overlap, self.schedule) = (Some(Overlap { delay, fall: app.fall }), Schedule::Passed);
             }
         }
         if self.running.is_empty() {
@@ -260,14 +260,14 @@ impl Health {
             } else {
                 app.retry_interval()
             };
-            self.turn = Turn::Due(Instant::max(now, self.started + wait));
+            self.schedule = Schedule::Due(Instant::max(now, self.started + wait));
         }
         changed
     }
 
     /// Records a beat of the application, which has this `ttl`. Returns whether the state changed.
     pub fn beat(&mut self, now: Instant, app: &App, ttl: Duration, result: &Result<(), String>) -> bool {
-        (self.turn, self.last_started) = (Turn::Beat(now + ttl), Some(now));
+        (self.schedule, self.last_started) = (Schedule::Beat(now + ttl), Some(now));
         self.count(result, app.rise, 1)
     }
 
@@ -275,13 +275,13 @@ impl Health {
     /// deadline, the application's machine may have been too. Then the application gets that time again, once. Returns
     /// whether the state changed.
     pub fn expire_beat(&mut self, now: Instant, app: &App, ttl: Duration) -> bool {
-        match self.turn {
-            Turn::Beat(by) if now.since(by) > STALL_THRESHOLD => {
-                self.turn = Turn::LastCall(now + Duration::min(now.since(by) + TO_READ, ttl));
+        match self.schedule {
+            Schedule::Beat(by) if now.since(by) > STALL_THRESHOLD => {
+                self.schedule = Schedule::LastCall(now + Duration::min(now.since(by) + TO_READ, ttl));
                 false
             }
-            Turn::Beat(by) | Turn::LastCall(by) if by <= now => {
-                self.turn = Turn::Late;
+            Schedule::Beat(by) | Schedule::LastCall(by) if by <= now => {
+                self.schedule = Schedule::Late;
                 self.count(&Err(format!("no beat within {}", Spoken(ttl))), app.rise, 1)
             }
             _ => false,

@@ -20,7 +20,7 @@ impl Node {
         self.trust_orders(now, trust);
     }
 
-    /// Follows a config that may trust other orders than before. The node starts all unfinished jobs again.
+    /// Follows a config that may trust other orders than before. The node starts all unfinished operations again.
     pub fn trust_orders(&mut self, now: Now, trust: Trust) {
         self.rollouts.trust(now.at, trust);
         self.advance_rollouts(now);

@@ -1,4 +1,4 @@
-//! Decides what happens next: the phase of each order, and this node's next job for it.
+//! Decides what happens next: the phase of each order, and this node's next operation for it.
 //!
 //! An order is committed when a majority and every other node that is up are ready, and one of them has tried the new
 //! version. If one of them refuses, the order is refused for all. Nodes that are down, or cannot take part, are not
@@ -15,7 +15,7 @@ use crate::node::boundary::Notice;
 use crate::node::effect::{Effect, FailedRollout, RolloutNews};
 use crate::protocol::rollout::{MAX_REASON, Record, Vote};
 use crate::types::name::{HandlerName, NodeName};
-use crate::types::rollout::{Job, JobEnd, Probation, Task, Version};
+use crate::types::rollout::{Operation, OperationEnd, Probation, Task, Version};
 use crate::types::status::{Phase, Step};
 use crate::types::text::{list, shorten};
 use crate::types::time::{Instant, Now, Wall};
@@ -57,7 +57,7 @@ impl Rollouts {
             }
         }
         for key in self.rollouts.keys().cloned().collect::<Vec<_>>() {
-            self.start_next_job(known, facts, now.at, &key);
+            self.start_next_operation(known, facts, now.at, &key);
         }
         if std::mem::take(&mut self.is_unsaved) {
             let store = self.store();
@@ -164,56 +164,63 @@ impl Rollouts {
         others.chain([&known.settings.name]).min_by_key(|name| (*name != leader, *name))
     }
 
-    fn start_next_job(&mut self, known: &Known, facts: &Facts<'_>, now: Instant, key: &Key) {
+    fn start_next_operation(&mut self, known: &Known, facts: &Facts<'_>, now: Instant, key: &Key) {
         let Some(rollout) = self.rollouts.get(key) else { return };
         let ((handler, is_committed), version) = (key, rollout.version());
         let is_applied = self.applied.get(handler) == Some(&version) && !self.damaged.contains(handler);
         let may_retry = rollout.refusal.as_ref().is_some_and(|(at, _)| now.since(*at) >= RETRY_AFTER_REFUSAL);
         let is_tester = || known.is_ready() && self.tester(known, facts, now, rollout) == Some(&known.settings.name);
-        let (step, job) = match rollout.step {
+        let (step, operation) = match rollout.step {
             Step::Refused if !(*is_committed && may_retry) => return,
             _ if rollout.record.phase == Phase::Refused => (Step::Unchanged, None),
             _ if *is_committed && is_applied => (Step::Done, None),
-            Step::Waiting | Step::Done | Step::Refused => (Step::Compiling, Some(Job::Prepare)),
+            Step::Waiting | Step::Done | Step::Refused => (Step::Compiling, Some(Operation::Prepare)),
             Step::Ready | Step::Trying | Step::Tried if *is_committed && !rollout.is_applying => {
-                (Step::Ready, Some(Job::Apply))
+                (Step::Ready, Some(Operation::Apply))
             }
-            Step::Ready if !is_committed && is_tester() => (Step::Trying, Some(Job::Try)),
+            Step::Ready if !is_committed && is_tester() => (Step::Trying, Some(Operation::Try)),
             _ => return,
         };
         let Some(rollout) = self.rollouts.get_mut(key) else { return };
         rollout.set_step(step);
-        rollout.is_applying = job == Some(Job::Apply);
-        if let Some(job) = job {
-            self.start(Task::Job(handler.clone(), version, job));
+        rollout.is_applying = operation == Some(Operation::Apply);
+        if let Some(operation) = operation {
+            self.start(Task::Operation(handler.clone(), version, operation));
         }
     }
 
-    pub(super) fn on_job_end(&mut self, now: Instant, handler: &HandlerName, version: Version, job: Job, end: JobEnd) {
+    pub(super) fn on_operation_end(
+        &mut self,
+        now: Instant,
+        handler: &HandlerName,
+        version: Version,
+        operation: Operation,
+        end: OperationEnd,
+    ) {
         // The shell has switched, even if another version is wanted by now.
-        if (job, &end) == (Job::Apply, &JobEnd::Done) {
+        if (operation, &end) == (Operation::Apply, &OperationEnd::Done) {
             self.applied.insert(handler.clone(), version);
             self.damaged.remove(handler);
             self.unsaved_switches.insert(handler.clone());
             self.is_unsaved = true;
         }
-        let is_awaited = |rollout: &&mut Rollout| match job {
+        let is_awaited = |rollout: &&mut Rollout| match operation {
             _ if rollout.version() != version => false,
-            Job::Prepare => rollout.step == Step::Compiling,
-            Job::Try => rollout.step == Step::Trying,
-            Job::Apply => rollout.is_applying,
+            Operation::Prepare => rollout.step == Step::Compiling,
+            Operation::Try => rollout.step == Step::Trying,
+            Operation::Apply => rollout.is_applying,
         };
         let Some(rollout) = self.rollouts.values_mut().find(is_awaited) else { return };
-        match (end, job) {
-            (JobEnd::Done, Job::Prepare) => rollout.set_step(Step::Ready),
-            (JobEnd::Done, Job::Try) => rollout.set_step(Step::Tried),
-            (JobEnd::Done, Job::Apply) => rollout.set_step(Step::Done),
-            (JobEnd::Unprepared, _) => rollout.set_step(Step::Waiting),
-            (JobEnd::Missing { file, max_bytes }, _) => {
+        match (end, operation) {
+            (OperationEnd::Done, Operation::Prepare) => rollout.set_step(Step::Ready),
+            (OperationEnd::Done, Operation::Try) => rollout.set_step(Step::Tried),
+            (OperationEnd::Done, Operation::Apply) => rollout.set_step(Step::Done),
+            (OperationEnd::Unprepared, _) => rollout.set_step(Step::Waiting),
+            (OperationEnd::Missing { file, max_bytes }, _) => {
                 rollout.set_step(Step::Fetching);
                 rollout.missing = Some((file, max_bytes));
             }
-            (JobEnd::Refused(reason), _) => self.out.notice(rollout.refuse(now, &reason)),
+            (OperationEnd::Refused(reason), _) => self.out.notice(rollout.refuse(now, &reason)),
         }
     }
 

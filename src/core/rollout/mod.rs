@@ -170,7 +170,7 @@ impl Rollouts {
         (self.distrusted, self.applied, self.without_way_back) = (store.orders, store.applied, store.without_way_back);
     }
 
-    /// Follows a new config. The shell has dropped all jobs, so they are started again.
+    /// Follows a new config. The shell has dropped all operations, so they are started again.
     pub(crate) fn trust(&mut self, now: Instant, trust: Trust) {
         let is_trusted = |record: &Record| trust.is_enabled && !trust.distrusted.contains(&record.order);
         let lost = self.rollouts.extract_if(.., |_, rollout| !is_trusted(&rollout.record));
@@ -223,7 +223,9 @@ impl Rollouts {
                 self.unsaved_switches.retain(|_| self.saving > 0 || self.is_unsaved);
             }
             TaskEnd::Verified(order, terms) => self.on_verified(order, terms),
-            TaskEnd::Job(handler, version, job, end) => self.on_job_end(now, &handler, version, job, end),
+            TaskEnd::Operation(handler, version, operation, end) => {
+                self.on_operation_end(now, &handler, version, operation, end)
+            }
             TaskEnd::Written(file, written) => self.on_written(known, now, file, written),
         }
         self.due = Some(now);

@@ -76,7 +76,7 @@ pub struct Trust {
 
 /// Work on one version of a handler.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Job {
+pub enum Operation {
     /// Check it against the config, and compile it. Nothing that runs is affected.
     Prepare,
     /// Do a dry run of the prepared version.
@@ -85,9 +85,9 @@ pub enum Job {
     Apply,
 }
 
-/// How a [`Job`] has ended.
+/// How an [`Operation`] has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum JobEnd {
+pub enum OperationEnd {
     /// It has succeeded.
     Done,
     /// It needs a file that this node does not have.
@@ -132,8 +132,8 @@ pub enum Task {
     Persist(Store),
     /// Verify the stored order with this digest, and answer with [`TaskEnd::Verified`].
     Verify(Digest),
-    /// Do a job, and answer with [`TaskEnd::Job`]. Jobs are done in order.
-    Job(HandlerName, Version, Job),
+    /// Do an operation, and answer with [`TaskEnd::Operation`]. Operations are done in order.
+    Operation(HandlerName, Version, Operation),
     /// Read a part of a file, and answer with [`TaskEnd::Read`]. A busy shell need not answer.
     Read(Read),
     /// Store a part of a file, and answer with [`TaskEnd::Written`].
@@ -156,8 +156,8 @@ pub enum TaskEnd {
     Persisted,
     /// An order's terms, or why it is not valid here.
     Verified(Digest, Result<Terms, String>),
-    /// The end of a job.
-    Job(HandlerName, Version, Job, JobEnd),
+    /// The end of an operation.
+    Operation(HandlerName, Version, Operation, OperationEnd),
     /// The size of the file and the part that was asked for; `None` if there is no such file.
     Read(Read, Option<(u64, Vec<u8>)>),
     /// The part of this file is stored, or not.

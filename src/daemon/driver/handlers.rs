@@ -89,7 +89,7 @@ impl Handlers {
     }
 
     /// Starts to compile the version at `origin`.
-    fn prepare(&self, slot: &Slot, job: u64, origin: Origin) {
+    fn prepare(&self, slot: &Slot, number: u64, origin: Origin) {
         let (host, components, config) = (self.host.clone(), slot.components.clone(), slot.config.clone());
         let (handler, running) = (config.name.clone(), slot.current.clone());
         let (signed, upload) = (self.sections.get(&handler).cloned().map(Box::new), slot.upload(origin));
@@ -107,7 +107,7 @@ impl Handlers {
                     found.map(Some).map_err(lifecycle::Refusal::Unfit)
                 }
             };
-            Report::Prepared { handler, job, found }
+            Report::Prepared { handler, number, found }
         });
     }
 
@@ -196,13 +196,13 @@ impl Driver {
     pub(super) fn on_prepared(
         &mut self,
         name: HandlerName,
-        job: u64,
+        number: u64,
         found: Result<Option<Found>, lifecycle::Refusal>,
     ) {
         let Some(slot) = self.handlers.slots.get_mut(&name) else { return };
         let found = found.map(|found| found.map(|found| slot.offer(found)));
         let authority = self.handlers.authority(&self.handlers.slots[&name]);
-        self.tell(Input::Version(name, Box::new(Event::Prepared { job, found, authority })));
+        self.tell(Input::Version(name, Box::new(Event::Prepared { number, found, authority })));
     }
 
     /// Gives a handler the section that the node has just got, and the version for it.
@@ -312,9 +312,9 @@ impl Driver {
     pub(super) fn do_version_task(&mut self, name: HandlerName, task: Task) {
         let Some(slot) = self.handlers.slots.get_mut(&name) else { return };
         match task {
-            Task::Prepare { job, origin } => match slot.kept.clone().filter(|_| origin == Origin::Kept) {
-                Some(kept) => self.on_prepared(name, job, Ok(Some(Found::unpinned(kept)))),
-                None => self.handlers.prepare(&self.handlers.slots[&name], job, origin),
+            Task::Prepare { number, origin } => match slot.kept.clone().filter(|_| origin == Origin::Kept) {
+                Some(kept) => self.on_prepared(name, number, Ok(Some(Found::unpinned(kept)))),
+                None => self.handlers.prepare(&self.handlers.slots[&name], number, origin),
             },
             Task::Store(locked, pinning) => {
                 let stored = slot.store(*locked, pinning);

@@ -112,7 +112,7 @@ enum Report {
     /// An input for the node.
     Node(Input),
     /// A handler's new version, if there is one.
-    Prepared { handler: HandlerName, job: u64, found: Result<Option<Found>, lifecycle::Refusal> },
+    Prepared { handler: HandlerName, number: u64, found: Result<Option<Found>, lifecycle::Refusal> },
     /// The end of a run, with the guest's log.
     Ran { id: DeliveryId, input: Input, log: Vec<String>, calls: Vec<ShortDigest> },
     /// The requests of a version that its grants would refuse.
@@ -270,7 +270,7 @@ impl Driver {
         let mut told_to_stop = 0;
         loop {
             self.do_outputs();
-            while self.start_next_job() {
+            while self.start_next_operation() {
                 self.do_outputs();
             }
             if let Some(ended) = self.ended.take() {
@@ -292,7 +292,7 @@ impl Driver {
                 input = self.streams.next() => self.node.handle(self.clock.now(), input),
                 Some(report) = self.reports.1.recv() => match report {
                     Report::Node(input) => self.tell(input),
-                    Report::Prepared { handler, job, found } => self.on_prepared(handler, job, found),
+                    Report::Prepared { handler, number, found } => self.on_prepared(handler, number, found),
                     Report::Ran { id, input, log, calls } => {
                         if !calls.is_empty() {
                             self.tell(Input::RollingCallsDone { handler: id.handler.clone(), calls });

@@ -17,7 +17,7 @@ use crate::handler::load::cache::{Cache, Entry};
 use crate::handler::load::compile::compile;
 use crate::handler::load::engine::Layout;
 use crate::handler::load::link::{self, Linked};
-use crate::handler::load::queue::{Priority, Turn};
+use crate::handler::load::queue::{Permit, Priority};
 use crate::handler::load::source::Wasm;
 use crate::handler::plain::{self, Command};
 use crate::handler::runtime::bindings::SandboxPre;
@@ -87,11 +87,11 @@ impl Code {
         if let Some(entry) = cached {
             return Ok(Self::share(host, digest, entry));
         }
-        let mut turn = host.compilations.turn(&handler.name, priority).await;
+        let mut permit = host.compilations.acquire(&handler.name, priority).await;
         // Another handler may have compiled it while this one waited.
         match host.codes.get(&digest) {
             Some(code) => Ok(code),
-            None => Ok(Self::share(host, digest, compiled(host, &mut turn, handler, wasm).await?)),
+            None => Ok(Self::share(host, digest, compiled(host, &mut permit, handler, wasm).await?)),
         }
     }
 
@@ -112,13 +112,13 @@ impl Code {
         if let Ok(mapped) = map() {
             return Ok(mapped);
         }
-        let mut turn = self.host.compilations.turn(&handler.name, priority).await;
+        let mut permit = self.host.compilations.acquire(&handler.name, priority).await;
         // Another run may have replaced the entry while this one waited.
         match map() {
             Ok(mapped) => return Ok(mapped),
             Err(why) => self.host.cache.remove(&wasm.digest, &why),
         }
-        let entry = compiled(&self.host, &mut turn, handler, wasm).await?;
+        let entry = compiled(&self.host, &mut permit, handler, wasm).await?;
         self.usage().entry = entry;
         map().map_err(|why| code_error(handler, why))
     }
@@ -209,20 +209,25 @@ impl Drop for Using {
 }
 
 /// Compiles the component into the cache. A preempted compilation starts again.
-async fn compiled(host: &Arc<Shared>, turn: &mut Turn<'_>, handler: &Handler, wasm: &Wasm) -> Result<Entry, LoadError> {
+async fn compiled(
+    host: &Arc<Shared>,
+    permit: &mut Permit<'_>,
+    handler: &Handler,
+    wasm: &Wasm,
+) -> Result<Entry, LoadError> {
     let failed = |error| code_error(handler, error);
     let (code, started) = loop {
         let code = Cache::draft().map_err(|error| failed(error.to_string()))?;
         let output = code.try_clone().map_err(|error| failed(error.to_string()))?;
         let started = Instant::now();
         tokio::select! {
-            result = compile(&host.compiler, Layout::of(&host.engine), wasm, output, turn.is_background()) => {
+            result = compile(&host.compiler, Layout::of(&host.engine), wasm, output, permit.is_background()) => {
                 result.map_err(|error| LoadError::Compile { source_text: handler.source.to_string(), error })?;
                 break (code, started);
             }
-            () = turn.preempted() => {}
+            () = permit.preempted() => {}
         }
-        turn.requeue(&handler.name).await;
+        permit.requeue(&handler.name).await;
     };
     tracing::info!(target: "picored::handler::loaded", handler = handler.name.as_str(), seconds = started.elapsed().as_secs_f64(), "handler compiled");
     let (shared, digest) = (host.clone(), wasm.digest);

@@ -52,20 +52,20 @@ impl State {
 
 impl Queue {
     /// Waits until the caller may run a compiler for `handler`.
-    pub(crate) async fn turn(&self, handler: &HandlerName, priority: Priority) -> Turn<'_> {
-        let turn = self.enter(handler, priority);
-        turn.begin().await;
-        turn
+    pub(crate) async fn acquire(&self, handler: &HandlerName, priority: Priority) -> Permit<'_> {
+        let permit = self.enter(handler, priority);
+        permit.begin().await;
+        permit
     }
 
-    fn enter(&self, handler: &HandlerName, priority: Priority) -> Turn<'_> {
+    fn enter(&self, handler: &HandlerName, priority: Priority) -> Permit<'_> {
         let mut position = (priority, 0);
         self.0.send_modify(|state| {
             state.arrivals += 1;
             position.1 = state.arrivals;
             state.entries.insert(position, handler.clone());
         });
-        Turn { queue: self, position }
+        Permit { queue: self, position }
     }
 
     /// The handler whose component is being compiled.
@@ -80,22 +80,22 @@ impl Queue {
 }
 
 /// The exclusive right to run a compiler. Dropping it lets the next compilation begin.
-pub(crate) struct Turn<'q> {
+pub(crate) struct Permit<'q> {
     queue: &'q Queue,
     position: Position,
 }
 
-impl Turn<'_> {
+impl Permit<'_> {
     async fn begin(&self) {
         let is_next = |state: &State| state.running.is_none() && state.first() == Some(self.position);
-        let claim = |state: &mut State| {
-            let is_claimed = is_next(state);
-            if is_claimed {
+        let acquire = |state: &mut State| {
+            let is_acquired = is_next(state);
+            if is_acquired {
                 state.running = Some(self.position);
             }
-            is_claimed
+            is_acquired
         };
-        while !self.queue.0.send_if_modified(claim) {
+        while !self.queue.0.send_if_modified(acquire) {
             self.queue.until(is_next).await;
         }
     }
@@ -109,7 +109,7 @@ impl Turn<'_> {
         self.queue.until(|state| self.is_background() && state.first() != Some(self.position)).await;
     }
 
-    /// Lets the more urgent compilations run, and waits for another turn. That turn has normal priority, so a handler that
+    /// Lets the more urgent compilations run, and waits for another permit. That one has normal priority, so a handler that
     /// keeps failing to compile cannot preempt this one for ever.
     pub(crate) async fn requeue(&mut self, handler: &HandlerName) {
         *self = self.queue.enter(handler, Priority::Normal);
@@ -117,7 +117,7 @@ impl Turn<'_> {
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for Permit<'_> {
     fn drop(&mut self) {
         self.queue.0.send_modify(|state| {
             state.entries.remove(&self.position);
@@ -150,14 +150,14 @@ mod tests {
         let queue = Queue::default();
         let entries = [("upgrade", Background), ("hook", Normal), ("dns", Failover), ("chat", Normal)];
         let entries = entries.map(|(handler, priority)| (name(handler), priority));
-        let mut turn = poll(pin!(queue.turn(&name("first"), Normal)));
+        let mut permit = poll(pin!(queue.acquire(&name("first"), Normal)));
         let mut waiting: Vec<_> =
-            entries.iter().map(|(name, priority)| Box::pin(queue.turn(name, *priority))).collect();
+            entries.iter().map(|(name, priority)| Box::pin(queue.acquire(name, *priority))).collect();
         let mut order = Vec::new();
         while !waiting.is_empty() {
             assert!(waiting.iter_mut().all(|it| poll(it.as_mut()).is_none()));
-            drop(turn.take());
-            waiting.retain_mut(|it| poll(it.as_mut()).map(|next| turn = Some(next)).is_none());
+            drop(permit.take());
+            waiting.retain_mut(|it| poll(it.as_mut()).map(|next| permit = Some(next)).is_none());
             order.push(queue.running().unwrap().to_string());
         }
         assert_eq!(order, ["dns", "hook", "chat", "upgrade"]);
@@ -166,30 +166,30 @@ mod tests {
     #[test]
     fn cancelled_compilation_leaves_the_queue() {
         let queue = Queue::default();
-        let first = poll(pin!(queue.turn(&name("first"), Priority::Normal)));
-        assert!(poll(pin!(queue.turn(&name("cancelled"), Priority::Failover))).is_none());
+        let first = poll(pin!(queue.acquire(&name("first"), Priority::Normal)));
+        assert!(poll(pin!(queue.acquire(&name("cancelled"), Priority::Failover))).is_none());
         assert_eq!(queue.running(), Some(name("first")));
         drop(first);
         assert_eq!(queue.running(), None);
-        assert!(poll(pin!(queue.turn(&name("next"), Priority::Background))).is_some());
+        assert!(poll(pin!(queue.acquire(&name("next"), Priority::Background))).is_some());
     }
 
     #[test]
     fn background_compilation_is_preempted_at_most_once() {
         let (queue, [upgrade, other, dns]) = (Queue::default(), ["upgrade", "other", "dns"].map(name));
-        let mut turn = poll(pin!(queue.turn(&upgrade, Priority::Background))).unwrap();
-        let mut background = pin!(queue.turn(&other, Priority::Background));
-        assert!(poll(background.as_mut()).is_none() && poll(pin!(turn.preempted())).is_none());
+        let mut permit = poll(pin!(queue.acquire(&upgrade, Priority::Background))).unwrap();
+        let mut background = pin!(queue.acquire(&other, Priority::Background));
+        assert!(poll(background.as_mut()).is_none() && poll(pin!(permit.preempted())).is_none());
 
-        let mut urgent = pin!(queue.turn(&dns, Priority::Failover));
-        assert!(poll(urgent.as_mut()).is_none() && poll(pin!(turn.preempted())).is_some());
-        let mut requeued = Box::pin(turn.requeue(&upgrade));
+        let mut urgent = pin!(queue.acquire(&dns, Priority::Failover));
+        assert!(poll(urgent.as_mut()).is_none() && poll(pin!(permit.preempted())).is_some());
+        let mut requeued = Box::pin(permit.requeue(&upgrade));
         assert!(poll(requeued.as_mut()).is_none());
         drop(poll(urgent).unwrap());
         assert!(poll(requeued.as_mut()).is_some());
         drop(requeued);
 
-        let mut again = pin!(queue.turn(&dns, Priority::Failover));
-        assert!(poll(again.as_mut()).is_none() && poll(pin!(turn.preempted())).is_none());
+        let mut again = pin!(queue.acquire(&dns, Priority::Failover));
+        assert!(poll(again.as_mut()).is_none() && poll(pin!(permit.preempted())).is_none());
     }
 }

@@ -46,7 +46,7 @@ pub use self::checks::Checks;
 pub use self::jobs::Jobs;
 pub use self::rollouts::{Order, Rollouts, component};
 pub(crate) use self::runs::Run;
-pub(crate) use self::stream::Turn;
+pub(crate) use self::stream::StreamStep;
 pub(crate) use self::turns::CallerStep;
 pub use self::turns::{Caller, Calls, Command, Turns};
 
@@ -350,7 +350,7 @@ impl Simulation {
             | Arrival::Resume { machine, life }
             | Arrival::OrdersWritten { machine, life, .. }
             | Arrival::RunDone { machine, life, .. } => (*machine, *life),
-            Arrival::Stream { id, turn } => return self.on_turn(*id, *turn),
+            Arrival::Stream { id, step } => return self.on_stream_step(*id, *step),
             Arrival::Caller(caller, step) => return self.advance_caller(*caller, step),
             Arrival::Jobs(period) => return self.schedule_jobs(*period),
             Arrival::Late(asked) => {

@@ -9,7 +9,9 @@ use picored_core::lifecycle::{Authority, Takeover};
 use picored_core::node::{Input, SubmitError};
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
-use picored_core::types::rollout::{Job, JobEnd, Probation, Store, Task, TaskEnd, Terms, Version, WriteError};
+use picored_core::types::rollout::{
+    Operation, OperationEnd, Probation, Store, Task, TaskEnd, Terms, Version, WriteError,
+};
 use rand::RngExt;
 
 use super::Simulation;
@@ -58,12 +60,12 @@ pub struct Rollouts {
     pub other_key: BTreeSet<usize>,
     /// The machines whose config delegates too little.
     pub refusing: BTreeSet<usize>,
-    /// The machines whose jobs never end.
+    /// The machines whose operations never end.
     pub hanging: BTreeSet<usize>,
     /// The mark whose dry run fails.
     pub fails_trial: Option<u8>,
-    /// Each job so far, with its machine.
-    pub jobs: Vec<(usize, Job)>,
+    /// Each operation so far, with its machine.
+    pub operations: Vec<(usize, Operation)>,
 }
 
 impl Rollouts {
@@ -103,13 +105,17 @@ impl Simulation {
                 let signed = rollouts.signed.get(&order).filter(|_| !rollouts.other_key.contains(&machine));
                 (TaskEnd::Verified(order, signed.map(Order::terms).ok_or("unknown key".into())), 1)
             }
-            Task::Job(_, version, _) if !rollouts.signed.contains_key(&version.order) => return,
-            Task::Job(..) if rollouts.hanging.contains(&machine) => return,
-            Task::Job(handler, version, job) => {
-                rollouts.jobs.push((machine, job));
-                let end = self.do_job(machine, &handler, version, job);
-                let ms = if (job, &end) == (Job::Prepare, &JobEnd::Done) { self.rng.random_range(5..400) } else { 0 };
-                (TaskEnd::Job(handler, version, job, end), ms)
+            Task::Operation(_, version, _) if !rollouts.signed.contains_key(&version.order) => return,
+            Task::Operation(..) if rollouts.hanging.contains(&machine) => return,
+            Task::Operation(handler, version, operation) => {
+                rollouts.operations.push((machine, operation));
+                let end = self.do_operation(machine, &handler, version, operation);
+                let ms = if (operation, &end) == (Operation::Prepare, &OperationEnd::Done) {
+                    self.rng.random_range(5..400)
+                } else {
+                    0
+                };
+                (TaskEnd::Operation(handler, version, operation, end), ms)
             }
             Task::Read(read) => {
                 let part = disk.blobs.get(&read.file).map(|bytes| {
@@ -136,20 +142,30 @@ impl Simulation {
         self.tell(machine, Input::Rollout(Box::new(TaskEnd::Persisted)));
     }
 
-    fn do_job(&mut self, machine: usize, handler: &HandlerName, ordered: Version, job: Job) -> JobEnd {
+    fn do_operation(
+        &mut self,
+        machine: usize,
+        handler: &HandlerName,
+        ordered: Version,
+        operation: Operation,
+    ) -> OperationEnd {
         let mark = self.rollouts.mark(ordered);
         let file = Digest::of(&component(mark));
-        match job {
-            Job::Prepare if self.rollouts.refusing.contains(&machine) => JobEnd::Refused("not delegated".into()),
-            Job::Prepare if mark != 1 && !self.machines[machine].disk.blobs.contains_key(&file) => {
-                JobEnd::Missing { file, max_bytes: COMPONENT_BYTES as u64 }
+        match operation {
+            Operation::Prepare if self.rollouts.refusing.contains(&machine) => {
+                OperationEnd::Refused("not delegated".into())
             }
-            Job::Try if self.rollouts.fails_trial == Some(mark) => JobEnd::Refused("the dry run failed".into()),
-            Job::Prepare | Job::Try => JobEnd::Done,
-            Job::Apply => {
+            Operation::Prepare if mark != 1 && !self.machines[machine].disk.blobs.contains_key(&file) => {
+                OperationEnd::Missing { file, max_bytes: COMPONENT_BYTES as u64 }
+            }
+            Operation::Try if self.rollouts.fails_trial == Some(mark) => {
+                OperationEnd::Refused("the dry run failed".into())
+            }
+            Operation::Prepare | Operation::Try => OperationEnd::Done,
+            Operation::Apply => {
                 let takeover = if ordered.is_fallback { Takeover::Rollback } else { Takeover::Rollout };
                 self.replace(machine, handler, mark, (takeover, Authority::Order));
-                JobEnd::Done
+                OperationEnd::Done
             }
         }
     }

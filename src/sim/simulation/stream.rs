@@ -37,7 +37,7 @@ const ACCEPTOR: usize = 1;
 
 /// The next step of a connection.
 #[derive(Clone, Copy)]
-pub(crate) enum Turn {
+pub(crate) enum StreamStep {
     /// Request the connection again.
     Knock,
     /// The connection is made, or refused.
@@ -139,17 +139,17 @@ impl Simulation {
             is_over: false,
         };
         self.streams.links.insert(id, link);
-        self.arrivals.push(self.now + MAX_DURATION, Arrival::Stream { id, turn: Turn::Over });
+        self.arrivals.push(self.now + MAX_DURATION, Arrival::Stream { id, step: StreamStep::Over });
         self.knock(id);
     }
 
-    pub(super) fn on_turn(&mut self, id: u64, turn: Turn) {
+    pub(super) fn on_stream_step(&mut self, id: u64, step: StreamStep) {
         let Some(link) = self.streams.links.get_mut(&id) else { return };
-        match turn {
-            Turn::Knock if self.now.since(link.since) >= CONNECT => self.disconnect(id, true),
-            Turn::Knock => self.knock(id),
-            Turn::Over | Turn::Answer(false) => self.disconnect(id, true),
-            Turn::Answer(true) => {
+        match step {
+            StreamStep::Knock if self.now.since(link.since) >= CONNECT => self.disconnect(id, true),
+            StreamStep::Knock => self.knock(id),
+            StreamStep::Over | StreamStep::Answer(false) => self.disconnect(id, true),
+            StreamStep::Answer(true) => {
                 link.is_made = true;
                 let (dialer, connection) = (link.ends[DIALER], Connection::Dialed(link.number));
                 self.hand(dialer, Input::Connected { connection });
@@ -157,8 +157,8 @@ impl Simulation {
                     self.transmit(id, end, 0);
                 }
             }
-            Turn::Again(end, times) => self.transmit(id, end, times),
-            Turn::Arrived(end) => {
+            StreamStep::Again(end, times) => self.transmit(id, end, times),
+            StreamStep::Arrived(end) => {
                 let frame = link.queues[end].pop_front();
                 link.arrived[1 - end].extend(frame);
                 let is_last = link.queues[end].is_empty() && link.closes[end];
@@ -180,11 +180,11 @@ impl Simulation {
         let there =
             (acceptor != usize::MAX && tcp != Tcp::Dropped).then(|| self.carry_piece(dialer, acceptor, 0)).flatten();
         let back = there.and_then(|there| Some(self.carry_piece(acceptor, dialer, 0)? + (there - self.now)));
-        let (at, turn) = match back {
-            Some(at) => (at, Turn::Answer(tcp == Tcp::Open && self.machines[acceptor].runs())),
-            None => (self.now + CONNECT_RETRY, Turn::Knock),
+        let (at, step) = match back {
+            Some(at) => (at, StreamStep::Answer(tcp == Tcp::Open && self.machines[acceptor].runs())),
+            None => (self.now + CONNECT_RETRY, StreamStep::Knock),
         };
-        self.arrivals.push(at, Arrival::Stream { id, turn });
+        self.arrivals.push(at, Arrival::Stream { id, step });
     }
 
     /// Sends the first frame of this end, if there is one.
@@ -197,11 +197,11 @@ impl Simulation {
             let arrival = self.carry_piece(from, to, PIECE.min(len - start));
             last = last.and_then(|last| Some(arrival?.max(last)));
         }
-        let (at, turn) = match last {
-            Some(at) => (at, Turn::Arrived(end)),
-            None => (self.now + AGAIN * 2_u32.pow(times.min(5)), Turn::Again(end, times + 1)),
+        let (at, step) = match last {
+            Some(at) => (at, StreamStep::Arrived(end)),
+            None => (self.now + AGAIN * 2_u32.pow(times.min(5)), StreamStep::Again(end, times + 1)),
         };
-        self.arrivals.push(at, Arrival::Stream { id, turn });
+        self.arrivals.push(at, Arrival::Stream { id, step });
     }
 
     /// When a piece that is sent now arrives, if it does.

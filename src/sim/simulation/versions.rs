@@ -31,7 +31,7 @@ impl Simulation {
     /// Ends a compilation that was hanging, with the machine's present component.
     pub fn finish_loading(&mut self, machine: usize, handler: &HandlerName) {
         match self.slot(machine, handler).hanging.take() {
-            Some(job) => self.prepare(machine, handler, job, Origin::Section),
+            Some(number) => self.prepare(machine, handler, number, Origin::Section),
             None => self.send_version_event(machine, handler, Event::Request(Request::Load)),
         }
     }
@@ -60,7 +60,7 @@ impl Simulation {
         let (slot, disk) =
             (self.handlers.slots.entry((machine, handler.clone())).or_default(), &mut self.machines[machine].disk);
         match task {
-            Task::Prepare { job, origin } => self.prepare(machine, &handler, job, origin),
+            Task::Prepare { number, origin } => self.prepare(machine, &handler, number, origin),
             Task::Store(locked, _) => {
                 let is_written = disk.state == DiskState::Working;
                 if is_written {
@@ -80,7 +80,7 @@ impl Simulation {
         }
     }
 
-    fn prepare(&mut self, machine: usize, handler: &HandlerName, job: u64, origin: Origin) {
+    fn prepare(&mut self, machine: usize, handler: &HandlerName, number: u64, origin: Origin) {
         let disk = &self.machines[machine].disk;
         let ordered = disk.orders.applied.get(handler).map(|it| self.rollouts.mark(*it));
         let Locked { pinned, before, .. } = disk.locks.get(handler).cloned().unwrap_or_default();
@@ -95,10 +95,10 @@ impl Simulation {
             (Origin::Before, ..) if pinned.is_none() => Err(Refusal::Conflict("there is nothing to go back to".into())),
             (.., Component::Marked(mark)) => Ok((version(mark), false)),
             (.., Component::Broken) => Err(Refusal::Unfit("broken".into())),
-            (.., Component::Hanging) => return self.slot(machine, handler).hanging = Some(job),
+            (.., Component::Hanging) => return self.slot(machine, handler).hanging = Some(number),
         };
         let found = found.map(|(version, is_pinned)| Some(self.offer(machine, handler, version, is_pinned)));
-        self.send_version_event(machine, handler, Event::Prepared { job, found, authority });
+        self.send_version_event(machine, handler, Event::Prepared { number, found, authority });
     }
 
     fn offer(&mut self, machine: usize, handler: &HandlerName, version: Digest, is_pinned: bool) -> Candidate {

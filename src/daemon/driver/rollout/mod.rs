@@ -1,10 +1,10 @@
 //! Carries out the node's tasks for rollouts, and the commands that start one.
 //!
-//! Jobs run one at a time, so that none removes a file or a secret that another has just added. Parts of files are read
-//! and written beside them. A switch to a prepared version waits for neither: it happens between two inputs, as a
+//! Operations run one at a time, so that none removes a file or a secret that another has just added. Parts of files
+//! are read and written beside them. A switch to a prepared version waits for neither: it happens between two inputs, as a
 //! reload does.
 
-mod jobs;
+mod operations;
 mod sections;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -16,11 +16,11 @@ use picored_core::lifecycle::{Lifecycle, Takeover};
 use picored_core::node::Input;
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
-use picored_core::types::rollout::{Job, JobEnd, Store, Task, TaskEnd, Terms, Trust, Version, WriteError};
+use picored_core::types::rollout::{Operation, OperationEnd, Store, Task, TaskEnd, Terms, Trust, Version, WriteError};
 use picored_core::types::status::{Phase, RolloutStatus};
 use tokio::task::JoinSet;
 
-use self::jobs::{Context, Credentials, Staged};
+use self::operations::{Context, Credentials, Staged};
 pub(super) use self::sections::Signed;
 pub use self::sections::{Audit, Sections};
 use super::{Driver, reload};
@@ -33,7 +33,7 @@ const MAX_IO: usize = 16;
 /// The maximum number of queued orders from operators.
 const MAX_SUBMITTED: usize = 8;
 
-/// A queued job.
+/// A queued operation.
 enum Queued {
     Submit(Call<Submit>),
     Verify(Digest),
@@ -48,8 +48,8 @@ enum Queued {
 pub(super) enum Ended {
     Task(TaskEnd),
     Accepted(Result<(Digest, Terms), Refusal>, Reply<RolloutStatus>),
-    Prepared(HandlerName, Version, Result<(Staged, Credentials), JobEnd>),
-    /// The files that were not needed when the job started.
+    Prepared(HandlerName, Version, Result<(Staged, Credentials), OperationEnd>),
+    /// The files that were not needed when the operation started.
     Listed(BTreeSet<Digest>),
     Nothing,
 }
@@ -57,9 +57,9 @@ pub(super) enum Ended {
 #[derive(Default)]
 pub(super) struct Rollouts {
     queue: VecDeque<Queued>,
-    job: JoinSet<Box<Ended>>,
-    /// Whether that job started under an earlier config, so that its result does not count.
-    is_job_stale: bool,
+    operation: JoinSet<Box<Ended>>,
+    /// Whether that operation started under an earlier config, so that its result does not count.
+    is_operation_stale: bool,
     /// File reads and writes in progress.
     io: JoinSet<Box<Ended>>,
     switches: VecDeque<(HandlerName, Version)>,
@@ -73,7 +73,7 @@ impl Rollouts {
     pub(super) async fn next(&mut self) -> Box<Ended> {
         let ended = tokio::select! {
             Some(ended) = self.io.join_next() => ended,
-            Some(ended) = self.job.join_next() => match std::mem::take(&mut self.is_job_stale) {
+            Some(ended) = self.operation.join_next() => match std::mem::take(&mut self.is_operation_stale) {
                 true => ended.map(|ended| discard(*ended)),
                 false => ended,
             },
@@ -91,7 +91,7 @@ impl Rollouts {
 
     /// Whether a component may be about to be pinned.
     pub(super) fn is_busy(&self) -> bool {
-        !(self.job.is_empty() && self.staged.is_empty())
+        !(self.operation.is_empty() && self.staged.is_empty())
     }
 
     fn tidy_later(&mut self) {
@@ -162,9 +162,11 @@ impl Driver {
         match task {
             Task::Persist(store) => self.persist_orders(&store),
             Task::Verify(order) => self.rollouts.queue.push_back(Queued::Verify(order)),
-            Task::Job(name, version, Job::Prepare) => self.rollouts.queue.push_back(Queued::Prepare(name, version)),
-            Task::Job(name, version, Job::Try) => self.rollouts.queue.push_back(Queued::Try(name, version)),
-            Task::Job(name, version, Job::Apply) => self.rollouts.switches.push_back((name, version)),
+            Task::Operation(name, version, Operation::Prepare) => {
+                self.rollouts.queue.push_back(Queued::Prepare(name, version))
+            }
+            Task::Operation(name, version, Operation::Try) => self.rollouts.queue.push_back(Queued::Try(name, version)),
+            Task::Operation(name, version, Operation::Apply) => self.rollouts.switches.push_back((name, version)),
             Task::Read(_) if self.rollouts.io.len() >= MAX_IO => {}
             Task::Read(read) => {
                 let part = move || TaskEnd::Read(read, files.read(&read.file, read.offset, read.length).ok());
@@ -199,33 +201,33 @@ impl Driver {
         self.rollouts.tidy_later();
     }
 
-    /// Starts the next job if it can run. Returns whether the node may have new outputs, or another job is due.
-    pub(super) fn start_next_job(&mut self) -> bool {
+    /// Starts the next operation if it can run. Returns whether the node may have new outputs, or another one is due.
+    pub(super) fn start_next_operation(&mut self) -> bool {
         if let Some((name, version)) = self.rollouts.switches.pop_front() {
             let end = self.switch(&name, version);
-            self.end_task(TaskEnd::Job(name, version, Job::Apply, end));
+            self.end_task(TaskEnd::Operation(name, version, Operation::Apply, end));
             return true;
         }
-        let Some(queued) = self.rollouts.job.is_empty().then(|| self.rollouts.queue.pop_front()).flatten() else {
+        let Some(queued) = self.rollouts.operation.is_empty().then(|| self.rollouts.queue.pop_front()).flatten() else {
             return false;
         };
         let context = self.context();
         match queued {
             Queued::Submit(Call { args, body, reply }) => {
                 self.rollouts
-                    .job
+                    .operation
                     .spawn_blocking(move || Box::new(Ended::Accepted(context.accept(&args, &body), reply)));
             }
             Queued::Verify(order) => {
                 let verified = move || TaskEnd::Verified(order, context.verify(order));
-                self.rollouts.job.spawn_blocking(move || Box::new(Ended::Task(verified())));
+                self.rollouts.operation.spawn_blocking(move || Box::new(Ended::Task(verified())));
                 self.rollouts.tidy_later();
             }
             Queued::Prepare(name, version) => {
                 let mut others = self.handlers.sections().beside(&context.config.handlers);
                 others.extend(self.rollouts.staged.values().filter_map(|it| Some(it.loaded()?.handler().clone())));
                 let prepared = Box::pin(context.prepare(version, self.handlers.current(&name), others));
-                self.rollouts.job.spawn(async move { Box::new(Ended::Prepared(name, version, prepared.await)) });
+                self.rollouts.operation.spawn(async move { Box::new(Ended::Prepared(name, version, prepared.await)) });
             }
             Queued::Try(name, version) => self.try_out(name, version),
             Queued::Tidy => self.tidy(),
@@ -236,16 +238,18 @@ impl Driver {
     fn try_out(&mut self, name: HandlerName, version: Version) {
         let staged = self.rollouts.staged.get(&version).map(|staged| staged.loaded().cloned());
         let Some(Some(new)) = staged else {
-            let end = if staged.is_some() { JobEnd::Done } else { JobEnd::Unprepared };
-            return self.end_task(TaskEnd::Job(name, version, Job::Try, end));
+            let end = if staged.is_some() { OperationEnd::Done } else { OperationEnd::Unprepared };
+            return self.end_task(TaskEnd::Operation(name, version, Operation::Try, end));
         };
         let old = self.handlers.current(&name);
         let mut trial = |loaded: Arc<Loaded>| {
             let input = self.node.trial(self.clock.now(), loaded.handler(), loaded.description().is_notifier);
             (loaded, input)
         };
-        let end = Box::pin(jobs::try_out(trial(new), old.map(trial)));
-        self.rollouts.job.spawn(async move { Box::new(Ended::Task(TaskEnd::Job(name, version, Job::Try, end.await))) });
+        let end = Box::pin(operations::try_out(trial(new), old.map(trial)));
+        self.rollouts
+            .operation
+            .spawn(async move { Box::new(Ended::Task(TaskEnd::Operation(name, version, Operation::Try, end.await))) });
     }
 
     /// Drops the versions that no order needs, and removes their files once the persisted state no longer refers to
@@ -256,7 +260,7 @@ impl Driver {
         let wanted: Vec<_> = open.map(|record| record.version()).collect();
         self.rollouts.staged.retain(|version, _| wanted.contains(version));
         let (needed, files, written) = (self.needed_files(), SignedFiles::new(self.state.path()), self.state.written());
-        self.rollouts.job.spawn(async move {
+        self.rollouts.operation.spawn(async move {
             let is_written = written.await;
             let listed = tokio::task::spawn_blocking(move || files.list()).await.ok().filter(|_| is_written);
             Box::new(Ended::Listed(&listed.unwrap_or_default() - &needed))
@@ -278,13 +282,13 @@ impl Driver {
             }
             Ended::Prepared(name, version, prepared) => {
                 let end = prepared.map_or_else(|end| end, |prepared| self.stage(&name, version, prepared));
-                self.end_task(TaskEnd::Job(name, version, Job::Prepare, end));
+                self.end_task(TaskEnd::Operation(name, version, Operation::Prepare, end));
                 self.rollouts.tidy_later();
             }
             Ended::Listed(unneeded) => {
-                // Transfers may have added files since the job started.
+                // Transfers may have added files since the operation started.
                 let (unneeded, files) = (&unneeded - &self.needed_files(), SignedFiles::new(self.state.path()));
-                self.rollouts.job.spawn_blocking(move || {
+                self.rollouts.operation.spawn_blocking(move || {
                     unneeded.iter().for_each(|file| files.remove(file));
                     Box::new(Ended::Nothing)
                 });
@@ -305,10 +309,15 @@ impl Driver {
         status.ok_or_else(|| conflict("a newer order has replaced this one".into()))
     }
 
-    fn stage(&mut self, name: &HandlerName, version: Version, (staged, credentials): (Staged, Credentials)) -> JobEnd {
+    fn stage(
+        &mut self,
+        name: &HandlerName,
+        version: Version,
+        (staged, credentials): (Staged, Credentials),
+    ) -> OperationEnd {
         let running = self.handlers.sections().apply_to(&self.reload.config().handlers);
         if staged.loaded().is_some() && running.iter().filter(|it| it.name != *name).count() >= MAX_HANDLERS {
-            return JobEnd::Refused(format!("a server can have at most {MAX_HANDLERS} handlers"));
+            return OperationEnd::Refused(format!("a server can have at most {MAX_HANDLERS} handlers"));
         }
         if let Some((secrets, tls)) = credentials {
             self.handlers.host().replace_secrets(secrets);
@@ -316,15 +325,15 @@ impl Driver {
         }
         self.rollouts.staged.insert(version, Box::new(staged));
         self.rollouts.generation += 1;
-        JobEnd::Done
+        OperationEnd::Done
     }
 
     /// Lets a staged version take over.
-    fn switch(&mut self, name: &HandlerName, version: Version) -> JobEnd {
-        let Some(staged) = self.rollouts.staged.remove(&version) else { return JobEnd::Unprepared };
+    fn switch(&mut self, name: &HandlerName, version: Version) -> OperationEnd {
+        let Some(staged) = self.rollouts.staged.remove(&version) else { return OperationEnd::Unprepared };
         let mut sections = self.handlers.sections().clone();
         let next = match *staged {
-            Staged::Config(_) if !sections.overrides(name) => return JobEnd::Done,
+            Staged::Config(_) if !sections.overrides(name) => return OperationEnd::Done,
             Staged::Config(own) => {
                 sections.remove(name);
                 own
@@ -342,22 +351,22 @@ impl Driver {
         let config = self.reload.config();
         let new = reload::reconfiguration(config, sections.apply_to(&config.handlers));
         if let Err(error) = self.node.reconfigure(self.clock.now(), new) {
-            return JobEnd::Refused(error.to_string());
+            return OperationEnd::Refused(error.to_string());
         }
         let takeover = if version.is_fallback { Takeover::Rollback } else { Takeover::Rollout };
         self.switch_handler(sections, name, next, takeover);
-        JobEnd::Done
+        OperationEnd::Done
     }
 
-    /// Makes the node restart its jobs under the config that was just loaded.
+    /// Makes the node restart its operations under the config that was just loaded.
     pub(super) fn trust_orders(&mut self, trust: Trust) {
-        // Jobs that the node has asked for under the old config must not start either.
+        // Operations that the node has asked for under the old config must not start either.
         self.do_outputs();
-        let Rollouts { queue, job, is_job_stale, switches, staged, .. } = &mut self.rollouts;
+        let Rollouts { queue, operation, is_operation_stale, switches, staged, .. } = &mut self.rollouts;
         queue.retain(|queued| matches!(queued, Queued::Submit(_)));
         switches.clear();
         staged.clear();
-        *is_job_stale = !job.is_empty();
+        *is_operation_stale = !operation.is_empty();
         self.node.trust_orders(self.clock.now(), trust);
     }
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use picored_core::config::{Config, Handler, Source};
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
-use picored_core::types::rollout::{JobEnd, Probation, Store, Terms, Trust, Version};
+use picored_core::types::rollout::{OperationEnd, Probation, Store, Terms, Trust, Version};
 
 use super::super::versions::Found;
 use crate::handler::{Host, Loaded, MAX_COMPONENT_BYTES};
@@ -103,10 +103,10 @@ impl Signed {
 }
 
 /// Reads and verifies a stored order.
-pub(super) fn read_order(files: &SignedFiles, config: &Config, order: Digest) -> Result<Order, JobEnd> {
+pub(super) fn read_order(files: &SignedFiles, config: &Config, order: Digest) -> Result<Order, OperationEnd> {
     let bytes = files.read(&order, 0, MAX_ORDER_BYTES + 1).map(|(_, bytes)| bytes).unwrap_or_default();
     if bytes.len() <= MAX_ORDER_BYTES && Digest::of(&bytes) != order {
-        return Err(JobEnd::Missing { file: order, max_bytes: MAX_ORDER_BYTES as u64 });
+        return Err(OperationEnd::Missing { file: order, max_bytes: MAX_ORDER_BYTES as u64 });
     }
     SignedOrder::from_bytes(&bytes).and_then(|signed| signed.verify(config)).map_err(refused)
 }
@@ -130,7 +130,12 @@ pub(super) fn goal(order: &Order, version: Version) -> &Goal {
 }
 
 /// Checks a target against the config. If its component is missing or damaged, the result has no provenance.
-pub(super) fn admit(files: &SignedFiles, config: &Config, sequence: u64, target: &Target) -> Result<Signed, JobEnd> {
+pub(super) fn admit(
+    files: &SignedFiles,
+    config: &Config,
+    sequence: u64,
+    target: &Target,
+) -> Result<Signed, OperationEnd> {
     let handler = admit::section(target, config).map_err(refused)?;
     if target.size > MAX_COMPONENT_BYTES {
         return Err(refused(format!("the component is larger than {} MiB", MAX_COMPONENT_BYTES >> 20)));
@@ -148,8 +153,8 @@ pub(super) fn admit(files: &SignedFiles, config: &Config, sequence: u64, target:
     Ok(Signed { handler, sequence, component, provenance })
 }
 
-pub(super) fn refused(reason: impl ToString) -> JobEnd {
-    JobEnd::Refused(reason.to_string())
+pub(super) fn refused(reason: impl ToString) -> OperationEnd {
+    OperationEnd::Refused(reason.to_string())
 }
 
 /// The result of checking the stored orders against a config.
@@ -177,7 +182,8 @@ impl Audit {
         let mut audit = Self { trust, ..Self::default() };
         for (name, version) in &store.applied {
             if let Err(end) = audit.restore(files, config, name, *version) {
-                let reason = if let JobEnd::Refused(reason) = end { reason } else { "its file is damaged".into() };
+                let reason =
+                    if let OperationEnd::Refused(reason) = end { reason } else { "its file is damaged".into() };
                 audit.warnings.push(format!("the signed order for handler {name} no longer applies here: {reason}"));
                 audit.trust.withdrawn.insert(name.clone());
             }
@@ -191,7 +197,7 @@ impl Audit {
         config: &Config,
         name: &HandlerName,
         version: Version,
-    ) -> Result<(), JobEnd> {
+    ) -> Result<(), OperationEnd> {
         let order = read_order(files, config, version.order)?;
         match goal(&order, version) {
             _ if order.handler != *name => return Err(refused(format!("it is for {}", order.handler))),

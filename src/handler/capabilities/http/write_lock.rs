@@ -42,10 +42,10 @@ static LOCKS: Mutex<Vec<(Origin, Weak<Lock>)>> = Mutex::new(Vec::new());
 
 /// The locks that one run holds or waits for.
 #[derive(Default)]
-pub(super) struct WriteLocks(Mutex<Vec<Weak<Claim>>>);
+pub(super) struct WriteLocks(Mutex<Vec<Weak<Reservation>>>);
 
-/// A run's claim to one origin's lock. Its parallel writes share the claim, and the last one releases it.
-pub(super) struct Claim {
+/// A run's reservation of one origin's lock. Its parallel writes share the reservation, and the last one releases it.
+pub(super) struct Reservation {
     lock: Arc<Lock>,
     /// `None` if the run gave up waiting.
     guard: OnceCell<Option<OwnedSemaphorePermit>>,
@@ -53,28 +53,32 @@ pub(super) struct Claim {
 
 impl WriteLocks {
     /// Waits for the earlier writes of other runs to `origin`, but leaves time for the write before `deadline`.
-    pub(super) async fn acquire(&self, origin: Origin, deadline: Instant) -> Arc<Claim> {
-        let claim = self.claim(lock_of(origin));
-        claim.guard.get_or_init(|| claim.lock.acquire(deadline)).await;
-        claim
+    pub(super) async fn acquire(&self, origin: Origin, deadline: Instant) -> Arc<Reservation> {
+        let reservation = self.reserve(lock_of(origin));
+        reservation.guard.get_or_init(|| reservation.lock.acquire(deadline)).await;
+        reservation
     }
 
-    fn claim(&self, lock: Arc<Lock>) -> Arc<Claim> {
-        let mut claims = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        claims.retain(|claim| claim.strong_count() > 0);
-        let latest = claims.iter().rev().filter_map(Weak::upgrade).find(|claim| Arc::ptr_eq(&claim.lock, &lock));
-        // A held lock is referenced by its claim and by `lock`. Any other reference is a run that waits or has waited,
-        // and a new write queues behind that run, so that overlapping writes cannot starve it.
-        let is_contended = |claim: &Claim| claim.is_held() && Arc::strong_count(&lock) > 2;
-        latest.filter(|claim| !is_contended(claim)).unwrap_or_else(|| {
-            let claim = Arc::new(Claim { lock, guard: OnceCell::new() });
-            claims.push(Arc::downgrade(&claim));
-            claim
+    fn reserve(&self, lock: Arc<Lock>) -> Arc<Reservation> {
+        let mut reservations = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        reservations.retain(|reservation| reservation.strong_count() > 0);
+        let latest = reservations
+            .iter()
+            .rev()
+            .filter_map(Weak::upgrade)
+            .find(|reservation| Arc::ptr_eq(&reservation.lock, &lock));
+        // A held lock is referenced by its reservation and by `lock`. Any other reference is a run that waits or has
+        // waited, and a new write queues behind that run, so that overlapping writes cannot starve it.
+        let is_contended = |reservation: &Reservation| reservation.is_held() && Arc::strong_count(&lock) > 2;
+        latest.filter(|reservation| !is_contended(reservation)).unwrap_or_else(|| {
+            let reservation = Arc::new(Reservation { lock, guard: OnceCell::new() });
+            reservations.push(Arc::downgrade(&reservation));
+            reservation
         })
     }
 }
 
-impl Claim {
+impl Reservation {
     fn is_held(&self) -> bool {
         self.guard
             .get()
@@ -119,12 +123,12 @@ mod tests {
     async fn runs_that_cannot_wait_for_the_lock_get_a_few_slots() {
         let acquire =
             async || WriteLocks::default().acquire("https://d.example".parse().unwrap(), Instant::now()).await;
-        let has_slot = |claim: &Claim| claim.guard.get().unwrap().is_some();
+        let has_slot = |reservation: &Reservation| reservation.guard.get().unwrap().is_some();
         let mut writing = Vec::new();
         for _ in 0..=OVERFLOW_SLOTS {
             writing.push(acquire().await);
         }
-        assert!(writing.iter().all(|claim| has_slot(claim)) && !has_slot(&*acquire().await));
+        assert!(writing.iter().all(|reservation| has_slot(reservation)) && !has_slot(&*acquire().await));
         writing.pop();
         assert!(has_slot(&*acquire().await));
     }
@@ -138,7 +142,7 @@ mod tests {
         let deadline = Instant::now() + Duration::from_secs(120);
         let acquire = async |run: &WriteLocks| run.acquire("https://c.example".parse().unwrap(), deadline).await;
         let parallel = [acquire(&one).await, acquire(&one).await];
-        assert!(parallel.iter().all(|claim| claim.is_held()));
+        assert!(parallel.iter().all(|reservation| reservation.is_held()));
 
         let (mut waiting, mut later) = (pin!(acquire(&other)), pin!(acquire(&one)));
         assert!(is_pending(waiting.as_mut()) && is_pending(later.as_mut()));

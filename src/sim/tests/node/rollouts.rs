@@ -4,7 +4,7 @@ use picored_core::config::RunOn;
 use picored_core::node::{Notice, Settings, SubmitError};
 use picored_core::types::digest::Digest;
 use picored_core::types::event::EventKind;
-use picored_core::types::rollout::{Job, Probation, Trust};
+use picored_core::types::rollout::{Operation, Probation, Trust};
 use picored_core::types::status::{Phase, RolloutStatus, Step};
 use picored_sim::{DiskState, Order, Tcp, What, component};
 use rand::RngExt;
@@ -69,9 +69,9 @@ fn all_nodes_prepare_and_one_tries_before_any_switches() {
         net.roll_out(3, 10, [2, 1]);
         assert_eq!(net.settles(3, Phase::Probation, 5000), [Step::Done; 5]);
         assert_eq!(net.marks(), [2; 5]);
-        let jobs: Vec<_> = net.rollouts.jobs.iter().map(|(_, job)| *job).collect();
-        assert_eq!(jobs.iter().filter(|job| **job == Job::Try).count(), 1);
-        assert_eq!(jobs[jobs.len() - 5..], [Job::Apply; 5]);
+        let operations: Vec<_> = net.rollouts.operations.iter().map(|(_, operation)| *operation).collect();
+        assert_eq!(operations.iter().filter(|operation| **operation == Operation::Try).count(), 1);
+        assert_eq!(operations[operations.len() - 5..], [Operation::Apply; 5]);
         net.run(5000);
         assert!(net.rollout(0).unwrap().has_succeeded && !net.has_mismatches());
     }
@@ -292,15 +292,15 @@ fn old_and_unsigned_orders_change_nothing() {
     net.settles(0, Phase::Probation, 20_000);
     assert_eq!(net.submit(1, &order(10, [2, 1])), Err(SubmitError::Outdated { sequence: 10, highest: 11 }));
     // This node reports the old order until it has caught up.
-    net.rollouts.jobs.clear();
+    net.rollouts.operations.clear();
     net.start(4);
     net.run(20_000);
-    assert!(net.rollouts.jobs.iter().all(|(slot, _)| *slot == 4) && net.marks() == [3; 5]);
+    assert!(net.rollouts.operations.iter().all(|(slot, _)| *slot == 4) && net.marks() == [3; 5]);
 
-    net.rollouts.jobs.clear();
+    net.rollouts.operations.clear();
     net.submit(4, &order(99, [9, 3])).unwrap();
     net.run(60_000);
-    assert_eq!((net.marks(), &net.rollouts.jobs[..]), (vec![3; 5], &[][..]));
+    assert_eq!((net.marks(), &net.rollouts.operations[..]), (vec![3; 5], &[][..]));
     assert_eq!(net.rollout(0).unwrap().sequence, 11, "it does not even use up its number");
 }
 

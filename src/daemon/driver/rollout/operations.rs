@@ -13,7 +13,7 @@ use picored_core::types::digest::Digest;
 use picored_core::types::dry_run::RecordedRequest;
 use picored_core::types::event::{Event, RunEnd, StopReason};
 use picored_core::types::name::HandlerName;
-use picored_core::types::rollout::{JobEnd, Terms, Version};
+use picored_core::types::rollout::{OperationEnd, Terms, Version};
 use picored_core::types::snapshot::Snapshot;
 
 use super::super::versions::{self, Found};
@@ -24,7 +24,7 @@ use crate::net::tls::Tls;
 use crate::operator::{Goal, MAX_ORDER_BYTES, OrderError, SignedOrder, Target};
 use crate::storage::state_dir::{Components, SignedFiles};
 
-/// The context that all jobs share.
+/// The context that all operations share.
 #[derive(Clone)]
 pub(super) struct Context {
     pub(super) host: Host,
@@ -89,7 +89,7 @@ impl Context {
                 return Err(invalid(format!("the component was altered: the operator signed sha256:{digest}")));
             }
         }
-        if let Some(Err(JobEnd::Refused(reason))) =
+        if let Some(Err(OperationEnd::Refused(reason))) =
             order.goal.target().map(|target| self.admit(&order.handler, order.sequence, target))
         {
             return Err(invalid(reason));
@@ -105,13 +105,13 @@ impl Context {
     pub(super) fn verify(&self, order: Digest) -> Result<Terms, String> {
         match sections::read_order(&self.files(), &self.config, order) {
             Ok(order) => Ok(sections::terms(&order, &self.config)),
-            Err(JobEnd::Refused(reason)) => Err(reason),
+            Err(OperationEnd::Refused(reason)) => Err(reason),
             Err(_) => Err("the order cannot be read back from the disk".into()),
         }
     }
 
     /// Checks a target, whose component may also be one that the lock names. Blocks.
-    fn admit(&self, handler: &HandlerName, sequence: u64, target: &Target) -> Result<Signed, JobEnd> {
+    fn admit(&self, handler: &HandlerName, sequence: u64, target: &Target) -> Result<Signed, OperationEnd> {
         let files = self.files();
         if let Some(digest) = target.digest.filter(|digest| !files.path(digest).exists()) {
             // Usually there is no such copy, and the component is fetched.
@@ -119,7 +119,7 @@ impl Context {
         }
         match sections::admit(&files, &self.config, sequence, target)? {
             Signed { component: Some((file, _)), provenance: None, .. } => {
-                Err(JobEnd::Missing { file, max_bytes: target.size })
+                Err(OperationEnd::Missing { file, max_bytes: target.size })
             }
             signed => Ok(signed),
         }
@@ -131,7 +131,7 @@ impl Context {
         version: Version,
         before: Option<Arc<Loaded>>,
         mut others: Vec<Handler>,
-    ) -> Result<(Staged, Credentials), JobEnd> {
+    ) -> Result<(Staged, Credentials), OperationEnd> {
         let context = self.clone();
         let order = blocking(move || sections::read_order(&context.files(), &context.config, version.order)).await??;
         let target = match sections::goal(&order, version) {
@@ -156,11 +156,11 @@ impl Context {
         if let Some((_, tls)) = &credentials {
             tls.take_over(&self.host.tls()).await;
         }
-        let found = signed.load(&self.host, before).await.map_err(JobEnd::Refused)?;
+        let found = signed.load(&self.host, before).await.map_err(OperationEnd::Refused)?;
         Ok((Staged::Signed(signed, found), credentials))
     }
 
-    async fn prepare_own(&self, name: &HandlerName, must_run: bool) -> Result<Staged, JobEnd> {
+    async fn prepare_own(&self, name: &HandlerName, must_run: bool) -> Result<Staged, OperationEnd> {
         let Some(handler) = self.config.handlers.iter().find(|handler| handler.name == *name) else {
             return Ok(Staged::Config(None));
         };
@@ -196,10 +196,10 @@ impl Context {
 }
 
 /// Does a dry run of the new version. Its failure counts unless the old version fails as well.
-pub(super) async fn try_out(new: Trial, old: Option<Trial>) -> JobEnd {
-    let Some(failure) = dry_run(new).await else { return JobEnd::Done };
+pub(super) async fn try_out(new: Trial, old: Option<Trial>) -> OperationEnd {
+    let Some(failure) = dry_run(new).await else { return OperationEnd::Done };
     match old {
-        Some(old) if dry_run(old.clone()).await.is_some() => JobEnd::Done,
+        Some(old) if dry_run(old.clone()).await.is_some() => OperationEnd::Done,
         _ => refused(format!("the dry run of the new version failed: {failure}")),
     }
 }
@@ -215,10 +215,10 @@ async fn dry_run((loaded, (event, snapshot)): Trial) -> Option<String> {
     }
 }
 
-fn first(errors: &[impl ToString]) -> JobEnd {
-    JobEnd::Refused(errors.first().map(ToString::to_string).unwrap_or_default())
+fn first(errors: &[impl ToString]) -> OperationEnd {
+    OperationEnd::Refused(errors.first().map(ToString::to_string).unwrap_or_default())
 }
 
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JobEnd> {
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, OperationEnd> {
     tokio::task::spawn_blocking(work).await.map_err(refused)
 }
