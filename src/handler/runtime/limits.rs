@@ -147,7 +147,7 @@ impl Limiter {
 
     /// What was refused, if anything was.
     pub(crate) fn refusal(&self) -> Option<String> {
-        self.memory.refusal().or_else(|| self.tables.refusal())
+        self.memory.refusal().map(|text| text + " (see `memory_limit`)").or_else(|| self.tables.refusal())
     }
 }
 

@@ -115,7 +115,7 @@ async fn memory_limit_is_raised_only_within_the_budget() {
     assert_stopped(&run(&program.load(publisher).await).await, StopReason::Memory, "the limit is 83886080");
 
     let usual = program.load(program.section()).await;
-    assert_stopped(&run(&usual).await, StopReason::Memory, "the limit is 67108864");
+    assert_stopped(&run(&usual).await, StopReason::Memory, "the limit is 67108864 (see `memory_limit`)");
     let cases = Cases::parse("[[case]]\nname = 'a'\nmemory_limit = '88MiB'\nexpect.done = 'unchanged'").unwrap();
     assert_eq!(usual.test(&cases.cases[0]).await, []);
 }

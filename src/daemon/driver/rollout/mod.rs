@@ -1,8 +1,8 @@
 //! Carries out the node's tasks for rollouts, and the commands that start one.
 //!
 //! Operations run one at a time, so that none removes a file or a secret that another has just added. Parts of files
-//! are read and written beside them. A switch to a prepared version waits for neither: it happens between two inputs, as a
-//! reload does.
+//! are read and written beside them. A switch to a prepared version waits for neither: it happens between two inputs,
+//! as a reload does.
 
 mod operations;
 mod sections;
