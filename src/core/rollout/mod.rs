@@ -224,7 +224,7 @@ impl Rollouts {
             }
             TaskEnd::Verified(order, terms) => self.on_verified(order, terms),
             TaskEnd::Operation(handler, version, operation, end) => {
-                self.on_operation_end(now, &handler, version, operation, end)
+                self.on_operation_end(now, &handler, version, operation, end);
             }
             TaskEnd::Written(file, written) => self.on_written(known, now, file, written),
         }

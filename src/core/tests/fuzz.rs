@@ -219,9 +219,9 @@ impl Fuzz {
                 }
                 // Runs succeed, so the node gossips receipts.
                 Output::Version(handler, task) => {
-                    if let Task::Prepare { job, .. } = *task {
+                    if let Task::Prepare { number, .. } = *task {
                         let found = Ok(Some(Candidate::unpinned(digest::Digest::new([1; 32]))));
-                        let event = Box::new(Event::Prepared { job, found, authority: Authority::Order });
+                        let event = Box::new(Event::Prepared { number, found, authority: Authority::Order });
                         self.nodes[node].handle(now, Input::Version(handler, event));
                     }
                 }

@@ -163,7 +163,7 @@ impl Driver {
             Task::Persist(store) => self.persist_orders(&store),
             Task::Verify(order) => self.rollouts.queue.push_back(Queued::Verify(order)),
             Task::Operation(name, version, Operation::Prepare) => {
-                self.rollouts.queue.push_back(Queued::Prepare(name, version))
+                self.rollouts.queue.push_back(Queued::Prepare(name, version));
             }
             Task::Operation(name, version, Operation::Try) => self.rollouts.queue.push_back(Queued::Try(name, version)),
             Task::Operation(name, version, Operation::Apply) => self.rollouts.switches.push_back((name, version)),
