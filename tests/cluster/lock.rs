@@ -157,6 +157,37 @@ async fn a_file_needs_the_signature_of_the_component_it_replaces() {
 }
 
 #[tokio::test]
+async fn a_signature_that_is_required_later_applies_to_what_waits_and_runs() {
+    let (site, name) = (Site::new(), HandlerName::new("told").unwrap());
+    let node = site.start(&setup(&site, &marked("old."), ""));
+    runs(&node, &marked("old.")).await;
+    let upload = async |mark: &str, signer: Option<&str>| {
+        let origin =
+            Provenance { reference: Some(format!("oci://a.example/{mark}:1")), signer: signer.map(Into::into) };
+        client::upgrade(node.socket(), &name, marked(mark), &origin).await.unwrap();
+    };
+    let approve = async |mark: &str| node.told(&["handler", "approve", "told", &version(&marked(mark))]).await;
+    let warns = async || node.told(&["status"]).await.1.contains("without the verified signature");
+    upload("runs", None).await;
+    assert_eq!(approve("runs").await.0, Some(0));
+    upload("next", None).await;
+    assert!(!warns().await);
+
+    let key = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/signatures/acme.pub");
+    site.write(&setup(&site, &marked("old."), &format!("[[registry]]\nrequire = \"minisign\"\nkeys = [{key:?}]")));
+    assert_eq!(node.reload(&[]).await.0, Some(0));
+    let (code, _, error) = approve("next").await;
+    assert!(code == Some(1) && error.contains("upgrade told oci://a.example/next:1"), "{error}");
+    assert!(warns().await);
+
+    upload("runs", Some("minisign key 1")).await;
+    assert!(!warns().await);
+    upload("next", Some("minisign key 1")).await;
+    assert_eq!(approve("next").await.0, Some(0));
+    stop(node).await;
+}
+
+#[tokio::test]
 async fn a_changed_file_waits_for_approval_after_a_restart() {
     let site = Site::new();
     let (old, new) = (marked("old."), marked("new."));

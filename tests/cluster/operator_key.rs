@@ -128,7 +128,7 @@ async fn new_right_to_incidents_is_shown_and_needs_consent() {
     let again = laptop.handler(&web2, "upgrade own builtin:notify --rights current --set a=1");
     let review = String::from_utf8_lossy(&again.stderr);
     assert!(again.status.success() && review.contains("also gets    cluster incidents\n"), "{again:?}");
-    assert!(!review.contains("new rights"), "{review}");
+    assert!(!review.contains("new rights") && review.contains("asked for, and granted:\n  http POST"), "{review}");
 }
 
 #[tokio::test]

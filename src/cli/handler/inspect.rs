@@ -284,7 +284,8 @@ impl Report {
         // The structure of picored's own engine says nothing about a script file.
         let is_component = self.script.as_ref().is_none_or(|script| script.engine != "builtin");
         if is_component {
-            rows.push(("made by", listed(&self.producers.iter().map(maker).collect::<Vec<_>>())));
+            let makers: Vec<_> = self.producers.iter().map(maker).collect();
+            rows.push(("made by", if makers.is_empty() { "unknown".into() } else { listed(&makers) }));
             rows.push(("exports", listed(&self.exports)));
         }
         rows.extend(self.signer.iter().map(|signer| ("signed by", signer.clone())));

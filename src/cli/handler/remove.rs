@@ -20,7 +20,7 @@ use crate::storage::config_file::{Sources, USUAL};
 /// Remove a handler's section from the config
 ///
 /// The section may be in a drop-in. The rest of its file stays as it is. Run `picored reload` afterwards: the daemon then
-/// stops the handler and forgets its pinned component.
+/// stops the handler and forgets its pinned component and its storage.
 ///
 /// With --cluster, no config changes: all servers stop the handler, also those whose config has a section for it.
 #[derive(Debug, clap::Args)]
@@ -47,6 +47,9 @@ pub(super) fn run(Args { name, daemon, cluster }: &Args) -> anyhow::Result<ExitC
     let path = daemon.named_config().unwrap_or(Path::new(USUAL));
     let mut sources = Sources::read(path)?;
     let mut config = sources.config_without_templates()?;
+    if super::running::is_signed(&config, name) {
+        bail!("{name} runs by a signed order, whatever the config says: use `picored handler remove {name} --cluster`");
+    }
     let found = sources.files.iter().enumerate().find_map(|(file, it)| Some((file, position(it, name)?)));
     let Some((file, index)) = found else { bail!("{} has no handler {name}", path.display()) };
     config.handlers.retain(|handler| handler.name != *name);

@@ -1,4 +1,4 @@
-//! Finds the version and the grants of a handler that are in force, for `handler inspect`.
+//! Finds the version and the grants of a handler that are in force.
 //!
 //! After an upgrade, a signed order or an edit, the config's section and its file no longer say what runs.
 
@@ -39,6 +39,13 @@ pub(super) fn find(config: &Config, name: &HandlerName) -> Option<(Handler, Basi
     // A daemon in a container has other paths.
     let is_here = |(section, _): &(Handler, _)| !matches!(&section.source, Source::File(path) if !path.exists());
     running.filter(is_here).or_else(|| Some((read_lock(config, name)?, Basis::Pinned)).filter(is_here))
+}
+
+/// Whether the daemon answers, and runs `name` by a signed order.
+pub(super) fn is_signed(config: &Config, name: &HandlerName) -> bool {
+    let handlers =
+        crate::cli::runtime().ok().and_then(|it| it.block_on(client::handlers(&config.node.admin_socket)).ok());
+    handlers.iter().flatten().any(|handler| handler.name == name.as_str() && handler.signed.is_some())
 }
 
 fn ask_daemon(config: &Config, name: &HandlerName) -> Option<Handler> {

@@ -113,7 +113,8 @@ fn sync(args: &Args, config: &Config, handler: &Handler, status: Option<&Handler
 /// Installs the component that `handler` names, and returns its digest; `None` if it runs already.
 fn install(args: &Args, config: &Config, handler: &Handler, status: &HandlerStatus) -> anyhow::Result<Option<String>> {
     let (Handler { name, source, .. }, daemon) = (handler, &args.daemon);
-    if handler.watch || status.signed.is_some() || is_current(source, status) {
+    let is_unverified = status.pinned.as_ref().is_some_and(|pin| config.lacks_signature(&status.source, pin));
+    if handler.watch || status.signed.is_some() || is_current(source, status) && !is_unverified {
         return Ok(None);
     }
     let (component, bytes, provenance) = if let Source::Builtin(builtin) = source {

@@ -39,6 +39,7 @@ use crate::types::event::EventKind;
 use crate::types::name::{
     ActionName, AppName, ClusterName, FileName, HandlerName, NodeName, SecretName, TagKey, ValueKey,
 };
+use crate::types::status::PinStatus;
 use crate::types::tag::Tags;
 
 pub use self::validate::{CASE_SECTIONS, DEFAULT_ADMIN_SOCKET, MAX_FLAP_HOLD, SECTIONS, Spoken, parse_duration};
@@ -155,6 +156,13 @@ impl Config {
         fitting.sort_by_key(|registry| std::cmp::Reverse(registry.prefix.len()));
         let require = fitting.iter().find_map(|registry| registry.require.clone());
         fitting.first().map_or_else(Registry::unlisted, |narrowest| Registry { require, ..(*narrowest).clone() })
+    }
+
+    /// Whether a component was installed without a signature that is now required for its origin or the handler's `source`.
+    pub fn lacks_signature(&self, source: &str, PinStatus { reference, signer }: &PinStatus) -> bool {
+        let is_builtin = reference.as_ref().is_some_and(|it| it.starts_with("builtin:"));
+        let mut origins = reference.as_deref().into_iter().chain([source]).filter_map(|it| it.parse().ok());
+        signer.is_none() && !is_builtin && origins.any(|origin| self.registry(&origin).require.is_some())
     }
 }
 

@@ -131,10 +131,11 @@ impl Handlers {
         }
     }
 
-    /// Removes a handler, and ends the runs and commands that wait for it.
+    /// Removes a handler with its storage, and ends the runs and commands that wait for it.
     fn remove(&mut self, name: &HandlerName, reason: &str) -> Option<Slot> {
         self.start_waiting(name, reason);
         let mut slot = self.slots.remove(name)?;
+        self.host.delete_storage(name);
         for Command { reply, .. } in std::mem::take(&mut slot.commands).into_values() {
             let _ = reply.send(Err(Refusal::new(StatusCode::CONFLICT, reason)));
         }
@@ -188,8 +189,11 @@ impl Driver {
             return drop(reply.send(Err(removed.unwrap_or_else(|| Refusal::new(StatusCode::NOT_FOUND, reason)))));
         };
         *last_ticket += 1;
-        slot.commands.insert(*last_ticket, Command { upload: upload.map(Arc::new), reply });
         let request = request(*last_ticket);
+        if let Err(refusal) = slot.check_signature(self.reload.config(), &request) {
+            return drop(reply.send(Err(refusal)));
+        }
+        slot.commands.insert(*last_ticket, Command { upload: upload.map(Arc::new), reply });
         self.request_version(name, request);
     }
 

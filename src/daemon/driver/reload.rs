@@ -232,11 +232,11 @@ impl Driver {
             // Files that the config names may still have changed, such as a renewed `ca_file`.
             self.prober = prober;
             self.handlers.host().replace_tls(tls);
-            if config.operator.is_enabled() {
+            self.reload.config = Arc::new(config);
+            if self.reload.config.operator.is_enabled() {
                 // A signed section that overrides the config may have changed too, as may the reason why this node
                 // refused an order.
                 self.handlers.host().replace_secrets(secrets);
-                self.reload.config = Arc::new(config);
                 self.trust_orders(audit.trust);
             }
             return Ok(Reloaded { applied: true, plan, warnings, previews: Vec::new() });
@@ -300,6 +300,16 @@ fn with_changed_targets(old: &Config, new: &Config) -> Vec<HandlerName> {
     unchanged.filter(has_changed_target).map(|handler| handler.name.clone()).collect()
 }
 
+/// A warning for each section that was added, changed or removed while a signed order decides otherwise.
+fn ignored_changes(old: &Config, new: &Config, sections: &Sections) -> BTreeSet<String> {
+    let written = new.handlers.iter().filter(|it| sections.overrides(&it.name) && !old.handlers.contains(it));
+    let removed = old.handlers.iter().filter(|it| sections.get(&it.name).is_some() && !new.handlers.contains(it));
+    let warning = |Handler { name, .. }: &Handler| {
+        format!("the change to handler {name} has no effect, because a signed order overrides its section")
+    };
+    written.chain(removed).map(warning).collect()
+}
+
 fn answer(requests: Vec<Request>, done: &Result<Reloaded, Refusal>) {
     for reply in requests.into_iter().filter_map(|request| request.reply) {
         // The caller may be gone.
@@ -327,11 +337,7 @@ async fn prepare(
         let file = config_file::read(&path).map_err(|error| format!("{error:#}"))?;
         let mut audit = Audit::new(&files, &file, &orders);
         standing.retain(|name, _| !audit.trust.withdrawn.contains(name));
-        let ignored =
-            file.handlers.iter().filter(|it| audit.sections.overrides(&it.name) && !old_file.handlers.contains(it));
-        audit.warnings.extend(ignored.map(|Handler { name, .. }| {
-            format!("the change to handler {name} has no effect, because a signed order overrides its section")
-        }));
+        audit.warnings.extend(ignored_changes(&old_file, &file, &audit.sections));
         let (old, config) = (with_sections(&old_file, &old_sections), with_sections(&file, &audit.sections));
         let all = audit.sections.beside(&file.handlers);
         let replaced = replaced(&config, &standing)?;

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use hyper::StatusCode;
-use picored_core::config::{Handler, Source};
+use picored_core::config::{Config, Handler, Source};
 use picored_core::lifecycle::{self, Candidate, Change, Origin, Pinning, Ticket};
 use picored_core::node::{Input, Invocation};
 use picored_core::permissions::lock::{Locked, Pin, stated_version};
@@ -82,6 +82,26 @@ impl Slot {
             locked.record_incidents(&versions::pin(loaded, Provenance::default()));
         }
         Ok(locked)
+    }
+
+    /// Refuses to approve a component that arrived before `config` required a signature of it.
+    pub(super) fn check_signature(&self, config: &Config, request: &lifecycle::Request) -> Result<(), Refusal> {
+        let lifecycle::Request::Approve(_, digest) = *request else { return Ok(()) };
+        let held = self.locked().ok().and_then(|locked| locked.held).filter(|held| held.sha256 == digest);
+        let origin = held.map(|Pin { reference, signer, .. }| PinStatus { reference, signer });
+        let Handler { name, source, .. } = &self.config;
+        match origin.filter(|origin| config.lacks_signature(&source.to_string(), origin)) {
+            // A damaged lock does not say where a component came from, nor who signed it.
+            Some(PinStatus { reference: Some(reference), .. }) => {
+                let reason = format!(
+                    "{} was fetched before the config required a signature: verify it with `picored handler upgrade \
+                     {name} {reference}`",
+                    digest.short()
+                );
+                Err(Refusal::new(StatusCode::CONFLICT, reason))
+            }
+            _ => Ok(()),
+        }
     }
 
     pub(super) fn upload(&self, origin: Origin) -> Option<Arc<(Upload, Provenance)>> {

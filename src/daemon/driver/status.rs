@@ -1,6 +1,6 @@
 //! Completes the node's status with facts that only the shell has, such as the state of the disk.
 
-use picored_core::types::status::{ProblemKind, ProblemStatus, SignedStatus, Status};
+use picored_core::types::status::{HandlerStatus, ProblemKind, ProblemStatus, SignedStatus, Status};
 
 use super::Driver;
 
@@ -46,7 +46,17 @@ impl Driver {
                 "`picored check` shows the details. Correct it, and run `picored reload`.",
             )
         });
-        self.machine_problems = disk.into_iter().chain(secrets).chain(key).chain(config).collect();
+        let unsigned = status.handlers.iter().filter(|it| {
+            it.signed.is_none()
+                && it.pinned.as_ref().is_some_and(|pin| self.reload.config().lacks_signature(&it.source, pin))
+        });
+        let unsigned = unsigned.map(|HandlerStatus { name, .. }| {
+            let text =
+                format!("{name} runs on {} without the verified signature that the config requires", status.node);
+            let remedy = "`picored handler sync` fetches and verifies what the config names.";
+            ProblemStatus { subject: name.clone(), ..problem(ProblemKind::Component, text, remedy) }
+        });
+        self.machine_problems = disk.into_iter().chain(secrets).chain(key).chain(config).chain(unsigned).collect();
         status.problems.extend(self.machine_problems.iter().cloned());
         status
     }

@@ -332,7 +332,7 @@ pub(super) async fn of_previous(
         _ => {
             let name = &config.name;
             let reason = format!(
-                "there is nothing to go back to: one component before is kept. `picored handler upgrade {name} FILE` \
+                "there is nothing to go back to: no previous version is stored. `picored handler upgrade {name} FILE` \
                  installs any other"
             );
             Err(Refusal::Conflict(reason))

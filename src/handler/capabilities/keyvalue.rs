@@ -124,6 +124,13 @@ impl crate::handler::Host {
     pub fn has_used_storage(&self, handler: &HandlerName) -> bool {
         self.shared.stored(handler).is_used.load(Ordering::Relaxed)
     }
+
+    /// Deletes the storage of a removed handler, so that the next one of that name does not inherit it.
+    pub fn delete_storage(&self, handler: &HandlerName) {
+        if let Some(stores) = &mut *self.shared.stores.lock().unwrap_or_else(PoisonError::into_inner) {
+            stores.delete(handler);
+        }
+    }
 }
 
 /// The keys whose values do not match the patterns of a test case.
@@ -151,11 +158,13 @@ pub(crate) struct Stored {
     /// Held by the run that has the bucket open.
     lock: Arc<tokio::sync::Mutex<()>>,
     is_used: AtomicBool,
+    /// Whether the handler was removed. A run that ends after that persists nothing.
+    is_deleted: AtomicBool,
     /// The journal that persists the data, and its key there.
     durable: Option<(Journal, String)>,
 }
 
-/// The data of all handlers, including one that a reload has removed from the config for a while.
+/// The data of all handlers.
 #[derive(Debug)]
 pub(crate) struct Stores {
     journal: Journal,
@@ -187,6 +196,14 @@ impl Stores {
         let durable = || Some((self.journal.clone(), key(handler)));
         let new = || Arc::new(Stored { durable: durable(), ..Stored::default() });
         self.stored.entry(handler.clone()).or_insert_with(new).clone()
+    }
+
+    fn delete(&mut self, handler: &HandlerName) {
+        let Some(stored) = self.stored.remove(handler) else { return };
+        // The lock orders this write after that of a commit.
+        let _entries = stored.entries.lock().unwrap_or_else(PoisonError::into_inner);
+        stored.is_deleted.store(true, Ordering::Relaxed);
+        drop(self.journal.write(key(handler), None));
     }
 }
 
@@ -242,7 +259,7 @@ impl Stored {
             };
         }
         // Handed over under the lock, so that the newest state is the last one written.
-        let (journal, key) = self.durable.as_ref()?;
+        let (journal, key) = self.durable.as_ref().filter(|_| !self.is_deleted.load(Ordering::Relaxed))?;
         let state = journal::encode(entries.iter().map(|(key, value)| (key.as_str(), Some(&**value))));
         Some(journal.write(key.clone(), Some(state)))
     }
@@ -437,5 +454,16 @@ mod tests {
         journal.write("after".into(), None).wait().await;
         let (mut stores, _) = open(&names);
         assert_eq!(names.each_ref().map(|name| stores.of(name).view(1000).keys().len()), [1, 0]);
+
+        // A run that ends after the removal does not bring the data back.
+        let stored = stores.of(&names[0]);
+        let mut late = stored.view(1000);
+        late.set("b".into(), b"1").unwrap();
+        stores.delete(&names[0]);
+        stored.commit(late).await;
+        stores.journal.write("after".into(), None).wait().await;
+        for mut stores in [stores, open(&names).0] {
+            assert!(stores.of(&names[0]).view(1000).keys().is_empty());
+        }
     }
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use picored::operator::Goal;
 use picored_core::types::status::{Phase, Status, Step};
 use picored_testkit::components::{marked, version};
+use picored_testkit::handler_command::handler;
 use picored_testkit::node::{Line, has_ended, is, is_event, program};
 use picored_testkit::site::{Site, fixture};
 use picored_testkit::support::guest;
@@ -222,6 +223,11 @@ async fn signed_section_overrides_the_config_until_the_config_withdraws_its_trus
     said(&node, "new.").await;
     assert!(node.logged(|line| line["text"] == "old.").is_empty());
     assert!(node.told(&["handler", "list"]).await.1.contains("overrides the config"));
+
+    let removal = handler(&site.path("n1.toml"), &["remove", "told"]).await;
+    assert!(String::from_utf8_lossy(&removal.stderr).contains("remove told --cluster"), "{removal:?}");
+    site.write(&site.setup("n1", "127.0.0.1:0").in_cluster(&operator.section()));
+    assert!(node.reload(&[]).await.2.contains("a signed order overrides its section"));
 
     // The section stops when its key goes, and runs again when the key returns.
     site.write(&setup(&site, &old, ""));

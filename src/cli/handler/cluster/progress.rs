@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
+use picored_core::permissions::lock::stated_version;
 use picored_core::types::name::HandlerName;
 use picored_core::types::status::{NodeProgress, Phase, RolloutStatus, Step, all};
 use serde_json::json;
@@ -92,7 +93,9 @@ pub(super) fn report(order: &Order, review: &Review, status: &RolloutStatus, jso
     }
     if !json {
         let state = match &order.goal {
-            Goal::Run(target) => format!("now runs {}", printable(&target.version)),
+            Goal::Run(target) => {
+                format!("now runs {}", printable(stated_version(&target.version).unwrap_or("the new version")))
+            }
             Goal::Removed => "is removed".into(),
             Goal::Config => "follows the config again".into(),
         };

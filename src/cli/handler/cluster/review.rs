@@ -5,7 +5,7 @@
 
 use std::fmt::Write;
 
-use picored_core::config::Handler;
+use picored_core::config::{Handler, Source};
 use picored_core::permissions::lock::{is_older, stated_version};
 use picored_core::permissions::wants::WantStatus;
 use picored_core::types::event::EventKind;
@@ -71,9 +71,11 @@ impl Review {
         }
         text += &list("new rights", &gains);
         if let Some((artifact, section)) = artifact.zip(section.as_ref()) {
+            text += &list("asked for, and granted", &granted(artifact, section));
             text += &list("asked for, but not granted", &denied(artifact, section));
         }
-        let mut warnings = Vec::new();
+        let sections = base.section.as_ref().zip(section.as_ref());
+        let mut warnings = Vec::from_iter(sections.and_then(|(old, new)| changed_origin(&old.source, &new.source)));
         if let Some([old, new]) = &downgrade {
             warnings.push(format!("this is a downgrade, from {} to {}", foreign(old), foreign(new)));
         }
@@ -145,6 +147,23 @@ fn list(title: &str, lines: &[String]) -> String {
     if lines.is_empty() { lines } else { format!("\n{title}:\n{lines}") }
 }
 
+/// A warning if the component may be another one than the operator has in mind.
+fn changed_origin(old: &Source, new: &Source) -> Option<String> {
+    let (Source::Oci(old), Source::Oci(new)) = (old, new) else { return None };
+    if (old.registry(), old.repository()) != (new.registry(), new.repository()) {
+        return Some("it comes from another repository".into());
+    }
+    let is_moved = old.tag().is_some() && old.tag() == new.tag() && old.digest().is_some() && old != new;
+    is_moved.then(|| "its tag named another component before".into())
+}
+
+/// The requests, files and actions that the component says it uses. A wide grant can cover new ones without a change.
+fn granted(artifact: &Artifact, section: &Handler) -> Vec<String> {
+    let wants = artifact.description.wants.iter().filter(|it| matches!(&*it.kind, "http" | "dns" | "file" | "action"));
+    let met = wants.filter(|want| want_status(&want.kind, &want.value, section) == WantStatus::Granted);
+    met.map(|want| foreign(&format!("{} {} ({})", want.kind, want.value, want.reason))).collect()
+}
+
 /// The wants that `section` leaves unmet, except for optional settings.
 fn denied(artifact: &Artifact, section: &Handler) -> Vec<String> {
     let wants = artifact.description.wants.iter().filter(|want| want.kind != "config" || !want.is_optional());
@@ -180,6 +199,17 @@ mod tests {
         let [usual, raised] = ["", "memory_limit = '80MiB'"].map(|line| section(line).unwrap());
         assert_eq!(gains(Some(&usual), &raised), ["80MiB of memory for each run"]);
         assert!(gains(Some(&raised), &raised).is_empty() && gains(Some(&raised), &usual).is_empty());
+    }
+
+    #[test]
+    fn only_another_repository_or_a_moved_tag_is_a_changed_origin() {
+        let source = |name: &str, digit: &str| {
+            Source::Oci(format!("oci://r.example/{name}@sha256:{}", digit.repeat(64)).parse().unwrap())
+        };
+        let warning = |name, digit| changed_origin(&source("hook:1", "0"), &source(name, digit));
+        assert!(warning("other:1", "1").unwrap().contains("another repository"));
+        assert!(warning("hook:1", "1").unwrap().contains("its tag"));
+        assert_eq!([warning("hook:1", "0"), warning("hook:2", "1")], [None, None]);
     }
 
     #[test]
