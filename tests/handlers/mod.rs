@@ -18,6 +18,7 @@ mod parallel;
 mod plain;
 mod priority;
 mod proxied;
+mod refused_writes;
 mod rpc;
 mod script;
 mod script_hostile;

@@ -5,11 +5,12 @@
 
 use std::time::Duration;
 
-use picored_core::config::Handler;
+use picored_core::config::{Access, Handler};
 use picored_core::types::event::{Event, RunEnd, StopReason};
 use wasmtime::Store;
 use wasmtime::component::Instance;
 
+use crate::handler::capabilities::http::RefusedWrite;
 use crate::handler::capabilities::{Report, Run};
 use crate::handler::egress::Egress;
 use crate::handler::load::code::Pre;
@@ -65,6 +66,9 @@ pub(super) async fn invoke(
         tracing::warn!(target: "picored::handler", %handler, reason, "a call was refused");
     }
     let mut end = run_end(result, &state.egress).unwrap_or_else(RunEnd::from);
+    if let Some(write) = state.capabilities.http.refused_write() {
+        report_refused(&mut end, &write, section);
+    }
     let mut report = state.capabilities.finish(matches!(end, RunEnd::Done { .. })).await;
     report.trace.script_error = script_error;
     append_output(&mut end, &report.output);
@@ -72,6 +76,25 @@ pub(super) async fn invoke(
         mark_stale(&mut end, file);
     }
     (end, report)
+}
+
+/// Corrects the end of a run whose HTTP writes were all refused. A publisher must not confirm its record then, and is
+/// safe to repeat. Any other handler may have meant to ignore the answer.
+fn report_refused(end: &mut RunEnd, write: &RefusedWrite, section: &Handler) {
+    let has_other_writes = !section.dns.is_empty() || section.has_access(Access::Machine);
+    let has_reported_it = ["dns-warning", "unusable-member"].iter().any(|key| end.attribute(key).is_some());
+    let publishes = section.publishes_by_section().unwrap_or(section.derived.is_failover);
+    let has_warning = end.attribute("warning").is_some();
+    let reason = format!("the handler has reported success, but {write}");
+    match end {
+        RunEnd::Done { .. } if has_other_writes || has_reported_it => {}
+        RunEnd::Done { .. } if publishes => *end = RunEnd::Retry(reason),
+        RunEnd::Done { attributes, .. } if !has_warning => attributes.push(("warning".into(), reason)),
+        // Otherwise the advice would be to grant the request that follows the redirect, or to wait longer.
+        RunEnd::Retry(text) | RunEnd::Permanent(text) if write.is_redirect() => *text = format!("{write}; {text}"),
+        RunEnd::Stopped(StopReason::Timeout, text) => *text = format!("{write}, and the run {text}"),
+        _ => {}
+    }
 }
 
 /// A handler that has ignored a failed write must not confirm a drain. One that warns has dealt with it.

@@ -31,6 +31,7 @@ use super::select::{Selected, select};
 use super::stub::Stub;
 use super::trace::Tracer;
 use super::write_lock::WriteLocks;
+use super::writes::Writes;
 use crate::handler::capabilities::Run;
 use crate::handler::egress::secrets::{Known, auth, compressed};
 use crate::handler::egress::{Egress, EgressError, Kind};
@@ -109,6 +110,7 @@ pub(super) struct Client {
     pub(super) stub: Stub,
     pub(super) tracer: Tracer,
     pub(super) queue: Queue,
+    pub(super) writes: Writes,
     write_locks: WriteLocks,
     /// Bytes of all responses' bodies. Each chunk is counted before it is stored, so parallel responses share the limit.
     received: AtomicUsize,
@@ -129,6 +131,7 @@ impl Client {
             stub: Stub::new(run.egress.mode()),
             tracer: Tracer::new(run.egress.mode()),
             queue: Queue::new(limits.requests, run.egress.mode()),
+            writes: Writes::default(),
             write_locks: WriteLocks::default(),
             received: AtomicUsize::new(0),
             left: Arc::new(AtomicUsize::new(2 * limits.run_body_bytes + headers)),
@@ -222,11 +225,16 @@ impl Client {
 
         self.stub.record_sent(index);
         let route = Route { grant, target: &target, tls_name, is_write };
-        match grant.issuer() {
+        let method = message.method().clone();
+        let response = match grant.issuer() {
             // Boxed, so that other requests do not pay for the size of this future.
-            Some(issuer) => Box::pin(self.transmit_with_token(route, issuer, message)).await,
-            None => self.transmit(route, message).await,
+            Some(issuer) => Box::pin(self.transmit_with_token(route, issuer, message)).await?,
+            None => self.transmit(route, message).await?,
+        };
+        if is_write {
+            self.writes.record(method, &target, &response);
         }
+        Ok(response)
     }
 
     fn late(&self, target: &Target) -> EgressError {

@@ -4,7 +4,7 @@
 //! `stub` has the replies and records of dry runs, and `case` those of test cases.
 //! `queue` limits the requests in flight, `started` and `simulated` hold those of `http.start`, and `write_lock` keeps
 //! the writes of different handlers apart. `trace` keeps the requests and answers for a recording. `oauth` adds access
-//! tokens.
+//! tokens, and `writes` notices a run whose writes were all refused.
 
 mod case;
 mod client;
@@ -18,6 +18,7 @@ mod stub;
 mod trace;
 mod wasi_http;
 mod write_lock;
+mod writes;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,6 +32,7 @@ use self::client::{Client, Outcome, Request};
 use self::started::Started;
 use self::wasi_http::Hooks;
 pub(crate) use self::wasi_http::link_plain_denials;
+pub(crate) use self::writes::RefusedWrite;
 use super::{Capability, Report, Run};
 use crate::handler::runtime::bindings::picored::handler::http;
 use crate::handler::runtime::store::State;
@@ -62,6 +64,13 @@ impl Capability for Http {
         self.client.stub.report(report);
         self.client.tracer.report(&mut report.trace);
         report.trace.secrets = Some(self.client.egress().secrets().clone());
+    }
+}
+
+impl Http {
+    /// The run's last write, if no server has accepted any.
+    pub(crate) fn refused_write(&self) -> Option<RefusedWrite> {
+        self.client.writes.refused()
     }
 }
 
