@@ -46,6 +46,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         .and_then(|(answer, end)| {
             let node = &answer.node;
             let Some((last, unconfirmed)) = end else { bail!("{node} was restarted before it had left, and is still in the cluster. Try again") };
+            super::maintenance::warn_of_dry_runs(&last);
             let must_leave = |app: &str| !answer.kept.iter().any(|kept| kept == app);
             let unconfirmed = unconfirmed.iter().map(String::as_str).find(|app| must_leave(app));
             let still = last.may_be_published_here(must_leave).or(unconfirmed);

@@ -11,7 +11,7 @@ use picored_core::config::{Drain, Spoken, parse_duration};
 use picored_core::protocol::node_state::AppState;
 use picored_core::types::maintenance::Note;
 use picored_core::types::name::{AppName, NodeName};
-use picored_core::types::status::{TurnPhase, TurnStatus};
+use picored_core::types::status::{Status, TurnPhase, TurnStatus};
 
 use super::client::{Daemon, Location};
 use super::usage::UsageError;
@@ -227,6 +227,14 @@ fn run_in_turn(args: &RunArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// A drain does not wait for a handler with `dry_run`, so it may end while visitors still come.
+pub(super) fn warn_of_dry_runs(status: &Status) {
+    let dry = status.handlers.iter().filter(|handler| handler.role.dry_run);
+    let warning =
+        |name| format!("{name} has `dry_run = true`: if it manages a record or a file, the server may stay in it");
+    super::warn(&dry.map(|handler| warning(&handler.name)).collect::<Vec<_>>());
+}
+
 /// Waits until the `maintained` applications of `server` are out of DNS, and then for `wait` or as long as resolvers may
 /// remember the records.
 async fn wait_until_gone(
@@ -236,6 +244,7 @@ async fn wait_until_gone(
     wait: Option<Duration>,
 ) -> anyhow::Result<()> {
     let mut status = client::status(socket).await?.status;
+    warn_of_dry_runs(&status);
     let name = server.map_or_else(|| status.node.clone(), NodeName::to_string);
     let is_kept = |app: &str| maintained.iter().any(|it| it.kept && it.app == app);
     if let Some(app) = status.may_be_published_on(&name, is_kept) {

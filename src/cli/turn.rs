@@ -128,6 +128,7 @@ pub(super) async fn run(
         bail!("cannot run {name}: there is no such program, or you may not execute it");
     }
     let status = client::status(&socket).await?.status;
+    super::maintenance::warn_of_dry_runs(&status);
     let (server, is_nested) = (status.node.clone(), running_work(&status).is_some_and(is_within));
     let random = ring::rand::generate(&SystemRandom::new()).ok().context("the system gives no random numbers")?;
     let request = TurnRequest {

@@ -57,5 +57,7 @@ async fn section_with_dry_run_sends_only_declared_reads_and_status_names_the_res
     assert_eq!(node.told(&["handler", "run", "told"]).await.0, Some(0));
     let seen = api.seen();
     assert!(seen.len() > 1 && seen.iter().all(|request| path(request) == "/list"), "{seen:?}");
+    let (_, _, warnings) = node.told(&["maintenance", "run", "--timeout", "1s", "--", "true"]).await;
+    assert!(warnings.contains("told has `dry_run = true`"), "{warnings}");
     stop(node).await;
 }

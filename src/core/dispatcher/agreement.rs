@@ -44,21 +44,23 @@ impl Difference {
 /// First it finds the config that most nodes have, whether they can run the handler yet or not. Otherwise a restart
 /// would change the result for a few seconds. Then it finds the component that most nodes with this config have loaded.
 /// It is `None` only if none of them has loaded one, so a node that cannot load its component steps aside for one that
-/// has. A component that `has_failed` counts only if there is no other. In a tie, the one on the node with the smallest
-/// name wins.
+/// has. A component that `has_failed` counts only if there is no other. In a tie, a config that `is_dry` loses,
+/// because it would stop the failover. Then the one on the node with the smallest name wins.
 pub fn agreed<'a>(
     said: impl Iterator<Item = (&'a NodeName, &'a HandlerTag)> + Clone,
     has_failed: impl Fn(ShortDigest) -> bool,
+    is_dry: impl Fn(ShortDigest) -> bool,
 ) -> Option<Agreed> {
-    let config = most(said.clone().map(|(node, tag)| (node, tag.config)), |_| false)?;
+    let config = most(said.clone().map(|(node, tag)| (node, tag.config)), |_| false, is_dry)?;
     let same = said.filter(|(_, tag)| tag.config == config);
-    let component = most(same.filter_map(|(node, tag)| Some((node, tag.component?))), has_failed);
+    let component = most(same.filter_map(|(node, tag)| Some((node, tag.component?))), has_failed, |_| false);
     Some(Agreed { config, component })
 }
 
 fn most<'a>(
     votes: impl Iterator<Item = (&'a NodeName, ShortDigest)>,
     is_last_resort: impl Fn(ShortDigest) -> bool,
+    loses_tie: impl Fn(ShortDigest) -> bool,
 ) -> Option<ShortDigest> {
     let mut groups: BTreeMap<ShortDigest, (usize, Reverse<&NodeName>)> = BTreeMap::new();
     for (node, digest) in votes {
@@ -69,7 +71,9 @@ fn most<'a>(
     let is_contested = groups.len() > 1;
     groups
         .into_iter()
-        .max_by_key(|(digest, group)| (is_contested && !is_last_resort(*digest), *group))
+        .max_by_key(|&(digest, (count, smallest))| {
+            is_contested.then(|| (!is_last_resort(digest), count, !loses_tie(digest), smallest))
+        })
         .map(|(digest, _)| digest)
 }
 
@@ -117,8 +121,8 @@ mod tests {
             .map(|((config, component), name)| (NodeName::new(&name.to_string()).unwrap(), tag(*config, *component)))
             .collect();
         let has_failed = |component| Some(component) == tag(0, FAILED).component;
-        let forth = agreed(nodes.iter().map(|(node, tag)| (node, tag)), has_failed);
-        assert_eq!(forth, agreed(nodes.iter().rev().map(|(node, tag)| (node, tag)), has_failed), "{said:?}");
+        let forth = agreed(nodes.iter().map(|(node, tag)| (node, tag)), has_failed, |_| false);
+        assert_eq!(forth, agreed(nodes.iter().rev().map(|(node, tag)| (node, tag)), has_failed, |_| false), "{said:?}");
         forth.map(|Agreed { config, component }| HandlerTag { config, component, ..tag(0, 0) })
     }
 

@@ -37,9 +37,17 @@ pub(super) struct RunnerCache {
     runners: BTreeMap<ScopeKey, Option<NodeName>>,
 }
 
-fn agreed_among<'a>(claims: impl Iterator<Item = Candidate<'a>> + Clone) -> Option<Agreed> {
+fn agreed_among<'a>(
+    known: &Known,
+    handler: &HandlerName,
+    claims: impl Iterator<Item = Candidate<'a>> + Clone,
+) -> Option<Agreed> {
     let has_failed = |component| rejecter(claims.clone(), component).is_some();
-    agreed(claims.clone().map(|claim| (claim.node, claim.tag)), has_failed)
+    let is_dry = |config| {
+        let own = known.settings.handlers.iter().find(|it| it.name == *handler);
+        own.is_some_and(|own| HandlerTag::new(&Handler { dry_run: true, ..own.clone() }, None).config == config)
+    };
+    agreed(claims.clone().map(|claim| (claim.node, claim.tag)), has_failed, is_dry)
 }
 
 fn rejecter<'a>(claims: impl Iterator<Item = Candidate<'a>>, component: ShortDigest) -> Option<&'a NodeName> {
@@ -65,7 +73,7 @@ impl Dispatcher {
     }
 
     fn agreed(known: &Known, handler: &HandlerName) -> Option<Agreed> {
-        agreed_among(Self::claims(known, handler))
+        agreed_among(known, handler, Self::claims(known, handler))
     }
 
     /// The nodes that could run `handler`, sorted by name.
@@ -128,7 +136,7 @@ impl Dispatcher {
         }
         // Collected once: this takes all members, and it is needed for each scope at every change.
         let claims: Vec<_> = Self::claims(known, &key.handler).collect();
-        let agreed = agreed_among(claims.iter().copied())?;
+        let agreed = agreed_among(known, &key.handler, claims.iter().copied())?;
         match mode.runners {
             Runners::One => {
                 let leader = facts.leader?;

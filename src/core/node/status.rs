@@ -55,6 +55,7 @@ impl Node {
         let facts = super::wiring::rollout_facts(self.known.seen.at, &self.known, &self.election);
         let (turns, deploys) = self.turn_status();
         let reported = self.peers.problem_status(&self.known).into_iter().chain(self.dispatcher.problems());
+        let reported = reported.chain(self.peers.name_conflicts(self.known.seen.at));
         let reported = reported.chain(self.publisher.problems(self.known.seen));
         let reported = reported.chain(self.dispatcher.role_problems(&self.known));
         let reported = reported.chain(self.dispatcher.served.problems());

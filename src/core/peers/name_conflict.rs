@@ -33,7 +33,7 @@ use crate::protocol::node_state::RENEWALS;
 use crate::protocol::replay::Boot;
 use crate::protocol::route::Route;
 use crate::types::name::NodeName;
-use crate::types::status::{NameClaimStatus, RenewedStatus};
+use crate::types::status::{NameClaimStatus, ProblemKind, ProblemStatus, RenewedStatus};
 use crate::types::time::{Instant, Now};
 
 /// A holder that does not answer for this long at its old address loses its name to a node elsewhere.
@@ -78,8 +78,8 @@ struct NameConflict {
     asked: u32,
     dialed: Option<Instant>,
     answered: Option<Instant>,
-    /// When the holder was last told about the claim.
-    told: Option<Instant>,
+    /// When the holder was last told about the claim, with its address and the claimant's.
+    told: Option<(Instant, SocketAddr, SocketAddr)>,
 }
 
 #[derive(Debug, Default)]
@@ -176,9 +176,9 @@ impl Peers {
         }
         let contest = self.namesakes.contests.get_mut(&id.0);
         let contest =
-            contest.filter(|contest| contest.told.is_none_or(|told| now.since(told) >= CONFLICT_REPORT_INTERVAL));
+            contest.filter(|contest| contest.told.is_none_or(|(told, ..)| now.since(told) >= CONFLICT_REPORT_INTERVAL));
         if let (Some(claimant), Some(contest)) = (claimant, contest) {
-            contest.told = Some(now);
+            contest.told = Some((now, holder, claimant));
             self.send(holder, &Message::NameContested { nonce: None, holder, claimant });
         }
     }
@@ -356,6 +356,17 @@ impl Peers {
         self.out.notice(Notice::Renewed { generation: boot, status: Box::new(status) });
         // If another live node has the name, the answer says so.
         self.greet(known, now, by.and_then(|(_, route)| route.dialable()).into_iter().collect());
+    }
+
+    /// The other members' names that this node has lately refused to a second machine.
+    pub(crate) fn name_conflicts(&self, now: Instant) -> impl Iterator<Item = ProblemStatus> {
+        self.namesakes.contests.iter().filter_map(move |(name, contest)| {
+            let (_, holder, claimant) = contest.told.filter(|(told, ..)| now.since(*told) < FORGET_CONTEST)?;
+            let (holder, claimant) = (holder.ip(), claimant.ip());
+            let text = format!("two machines are called {name}: {claimant} is refused while {holder} answers");
+            let remedy = "Disable picored on the wrong one, or give it another node.name and remove its state_dir.";
+            Some(ProblemKind::NameConflict.about(name, text, remedy))
+        })
     }
 
     /// The live node that claims this node's name, and the last new boot.

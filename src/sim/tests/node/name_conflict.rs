@@ -10,6 +10,7 @@ use picored_core::protocol::replay::Opened;
 use picored_core::protocol::route::Route;
 use picored_core::types::event::EventKind;
 use picored_core::types::name::ClusterName;
+use picored_core::types::status::ProblemKind;
 use picored_sim::{Datagram, What};
 
 use crate::net::{Net, address, node_name, seeds};
@@ -183,6 +184,31 @@ fn the_older_of_two_namesakes_keeps_its_name() {
         net.run(120_000);
         assert_eq!(count_renewed(&net), renewed, "no node starts a new boot any more");
         assert!(has_its_name(&net));
+    }
+}
+
+#[test]
+fn the_others_report_a_replaced_machine_that_returns() {
+    let reporting = |net: &Net| {
+        [0, 2].map(|slot| net.node(slot).status().problems.iter().any(|it| it.kind == ProblemKind::NameConflict))
+    };
+    for seed in seeds(3) {
+        let mut net = Net::settled(seed, 3);
+        net.has_separate_clusters = true;
+        net.cut([(0, ORIGINAL), (ORIGINAL, 2), (ORIGINAL, COPY)]);
+        net.run(15_000);
+        let boot = net.settings(ORIGINAL).boot + 5000;
+        let settings = Settings { boot, advertise: address(COPY), ..net.settings(ORIGINAL) };
+        net.start_at(COPY, address(COPY), settings);
+        net.run_until("the replacement has the name", 15_000, |net| net.node(COPY).is_joined());
+        net.run(20_000);
+        assert_eq!(reporting(&net), [false; 2]);
+        net.mend_all();
+        net.run_until("both report it", 60_000, |net| reporting(net) == [true; 2]);
+        net.run(300_000);
+        assert_eq!(reporting(&net), [true; 2]);
+        net.kill(ORIGINAL);
+        net.run_until("the reports end", 125_000, |net| reporting(net) == [false; 2]);
     }
 }
 

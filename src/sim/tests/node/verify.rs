@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use picored_core::types::status::ProblemKind;
 
-use crate::net::{Net, chat};
+use crate::net::{Net, chat, node_name};
 
 fn site(count: usize, reconcile_every: u64) -> Net {
     let mut net = Net::new(1);
@@ -139,4 +139,10 @@ fn handler_with_dry_run_needs_attention_and_is_no_publisher() {
     net.run(5000);
     assert_eq!(showing(&net, &ProblemKind::DryRun), 1);
     assert_eq!(net.node(0).status().may_be_published_here(|_| true), Some("www"), "the others write now");
+
+    // One section of each kind is left, and the dry one has the smaller name.
+    net.kill(2);
+    net.run_until("the dead server leaves DNS", 30_000, |net| {
+        net.node(1).status().may_be_published_on(node_name(2).as_str(), |_| true).is_none()
+    });
 }
