@@ -31,7 +31,9 @@ impl Dispatcher {
             mode => facts.is_comparing && mode.has_one_runner(),
         });
         let waiting: BTreeSet<_> = waiting.map(|it| &it.name).chain(&self.rollouts.paused).cloned().collect();
-        let yielded = self.yielded_scopes(known, facts);
+        let mut yielded = self.yielded_scopes(known, facts);
+        let publishes = |key: &ScopeKey| known.scope_mode(key).is_some_and(|it| it.publishes && it.has_one_runner());
+        yielded.extend(self.ledger.behind_rate_limit(publishes));
         move |key| !waiting.contains(&key.handler) && !yielded.contains(key)
     }
 
@@ -109,7 +111,7 @@ impl Dispatcher {
         let is_final = has_turn && is_deploy && !end.is_inconclusive();
         let backoff = if is_final {
             Backoff::None
-        } else if has_recovered {
+        } else if has_recovered || recovering.is_some_and(|handler| self.is_recovery_urgent(handler)) {
             Backoff::OfRecovery
         } else {
             backoff_of(known, &id.handler)

@@ -11,14 +11,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::queues::event_hash;
+use super::queues::{event_hash, is_absence};
 use super::replace::has_place;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
-use crate::dispatcher::ledger::{MAX_QUEUED, Pending, ScopeKey};
+use crate::dispatcher::ledger::{Delivery, MAX_QUEUED, Pending, ScopeKey};
 use crate::dispatcher::mode::Mode;
 use crate::protocol::node_state::RENEWALS;
-use crate::types::event::{Event, EventKind};
+use crate::types::event::{Event, EventKind, Outcome};
 use crate::types::name::{HandlerName, NodeName};
 use crate::types::time::{Instant, Now};
 
@@ -31,7 +31,7 @@ const MAX_UNDELIVERED: usize = 64;
 type Generations = Arc<[(NodeName, u64)]>;
 
 /// An event that this node or another one has yet to deliver.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Undelivered {
     since: Instant,
     pub(super) key: ScopeKey,
@@ -46,7 +46,8 @@ pub(super) struct Undelivered {
     claimed_at: Option<Instant>,
     /// Whether this node has it from another one's queue.
     is_copy: bool,
-    /// Whether it ends an absence that this node has reported. The member that was absent may not have noticed either.
+    /// Whether it ends an absence that this node has reported. The runner may not see that end if it is the member that
+    /// was absent, or if there was no majority then.
     ends_own_report: bool,
 }
 
@@ -122,12 +123,16 @@ impl Dispatcher {
 
     /// The node that delivers the event: the scope's runner, or another node if that cannot have seen the event.
     fn deliverer<'a>(&self, known: &'a Known, facts: &Facts<'_>, it: &Undelivered) -> Option<&'a NodeName> {
-        // A doubtful event is true at least if its own subject has restarted.
-        let is_certain = |node: &NodeName| !it.is_doubtful || it.event.member.as_ref() == Some(node);
-        let has_seen =
-            |node: &NodeName| *node == known.settings.name || !(is_certain(node) && it.has_restarted(known, node));
+        // A doubtful event is true at least if it is about this node, or its subject has restarted.
+        let is_certain = !it.is_doubtful
+            || it
+                .event
+                .member
+                .as_ref()
+                .is_some_and(|node| *node == known.settings.name || it.has_restarted(known, node));
+        let has_seen = |node: &NodeName| *node == known.settings.name || !(is_certain && it.has_restarted(known, node));
         let runner = self.runner(known, facts, &it.key)?;
-        if it.ends_own_report && it.event.member.as_ref() == Some(runner) {
+        if it.ends_own_report && (it.is_doubtful || it.event.member.as_ref() == Some(runner)) {
             return Some(&known.settings.name);
         }
         if has_seen(runner) { Some(runner) } else { self.runner_among(known, facts, &it.key, has_seen) }
@@ -154,8 +159,29 @@ impl Dispatcher {
         in_line.chain(oldest.map(|it| it.since)).min().map(|since| now.since(since)).unwrap_or_default()
     }
 
+    /// A leader without a majority queues the deaths that it sees. If a node that has run all along leads afterwards, this
+    /// one was only cut off, and those deaths and their ends are withdrawn.
+    fn withdraw_false_absences(&mut self, known: &Known, facts: &Facts<'_>, now: Instant) {
+        let Some(leader) = facts.leader.filter(|it| facts.has_quorum || **it != known.settings.name) else { return };
+        let mut deaths = std::mem::take(&mut self.queues.unconfirmed);
+        deaths.retain(|death| *leader != known.settings.name && !death.has_restarted(known, leader));
+        for Undelivered { since, key, event, .. } in deaths {
+            self.queues.forget_absence(&key, &event);
+            let ends = self.undelivered.iter_mut().filter(|it| it.key == key && it.event.member == event.member);
+            ends.for_each(|it| it.ends_own_report = false);
+            let is_false = |it: &Delivery| {
+                let is_return = it.event.id.starts_with(EventKind::MemberUp.as_str());
+                it.event.member == event.member && it.queued_at >= Some(since) && (is_absence(&it.event) || is_return)
+            };
+            for delivery in self.ledger.remove_queued(now, &key, is_false) {
+                self.end(delivery, Outcome::Cancelled, None, Duration::ZERO);
+            }
+        }
+    }
+
     /// Passes the events that this node has to deliver to its ledger, and forgets those that no node owes.
     pub(crate) fn deliver_one_shot_events(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+        self.withdraw_false_absences(known, facts, now.at);
         let told_until = facts.told_until.map(|until| until.before(KNOWN_BY_ALL));
         let is_old = |since: Instant| now.at.since(since) >= Self::remembered_for(known);
         let mut counts: BTreeMap<HandlerName, usize> = BTreeMap::new();
@@ -181,6 +207,10 @@ impl Dispatcher {
                 told_until => told_until.is_some_and(|until| it.since <= until),
             };
             if is_own && mode.queues_events {
+                if !facts.has_quorum && mode.has_one_runner() && it.is_doubtful && is_absence(&it.event) {
+                    self.queues.unconfirmed.truncate(MAX_QUEUED - 1);
+                    self.queues.unconfirmed.push(it.clone());
+                }
                 self.append(known, now, it.since, it.key, it.event);
             } else if is_own && (!has_room || self.ledger.waiting(&it.key).is_none()) {
                 // Without room, the event replaces the one that waits, and people are told.

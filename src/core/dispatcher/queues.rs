@@ -5,12 +5,14 @@
 //!
 //! The node reports each outcome to all members, and every second what it still owes. They remember those events meanwhile
 //! (`one_shot`), and the next runner queues them too. A node that is no longer the runner pauses while the runner owes
-//! anything, and then delivers what is left. Nothing is sent while all queues are empty.
+//! anything, and then delivers what is left. Several such nodes do so in the order of their names.
+//! Nothing is sent while all queues are empty.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::one_shot::Undelivered;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::dispatcher::ledger::{Delivery, MAX_QUEUED, ScopeKey};
@@ -39,6 +41,8 @@ pub(super) struct Queues {
     shared: BTreeMap<ScopeKey, Shared>,
     /// The members whose death this node has queued, each with the kind of event that will end it.
     absences: Vec<(ScopeKey, NodeName, EventKind)>,
+    /// The deaths that it has queued without a majority.
+    pub(super) unconfirmed: Vec<Undelivered>,
 }
 
 #[derive(Debug)]
@@ -53,13 +57,17 @@ struct Shared {
 }
 
 impl Queues {
-    /// Remembers a queued event that says that a member is down, or its application for that reason.
+    /// Remembers a queued event if it is an absence.
     fn record_absence(&mut self, key: &ScopeKey, event: &Event) {
         let end = if event.kind == EventKind::MemberDown { EventKind::MemberUp } else { EventKind::AppUp };
-        if let Some(member) = event.member.as_ref().filter(|_| event.id.starts_with(EventKind::MemberDown.as_str())) {
+        if let Some(member) = event.member.as_ref().filter(|_| is_absence(event)) {
             self.absences.drain(..(self.absences.len() + 1).saturating_sub(MAX_QUEUED));
             self.absences.push((key.clone(), member.clone(), end));
         }
+    }
+
+    pub(super) fn forget_absence(&mut self, key: &ScopeKey, event: &Event) {
+        self.absences.retain(|(scope, member, _)| (scope, Some(member)) != (key, event.member.as_ref()));
     }
 
     /// Whether `event` ends such an absence.
@@ -86,6 +94,11 @@ impl Queues {
             self.done.push_back((hash, now));
         }
     }
+}
+
+/// Whether `event` says that a member is down, or its application for that reason.
+pub(super) fn is_absence(event: &Event) -> bool {
+    event.id.starts_with(EventKind::MemberDown.as_str())
 }
 
 /// The name of an event in reports.
@@ -208,7 +221,9 @@ impl Dispatcher {
             let runner = self.runner(known, facts, key).filter(|runner| **runner != known.settings.name);
             shared.outdated_at.as_ref().is_some_and(is_recent)
                 || runner.is_some_and(|runner| {
-                    shared.others.get(runner).into_iter().chain(&shared.runner_owed_at).any(is_recent)
+                    let before =
+                        shared.others.iter().filter(|(node, _)| *node == runner || **node < known.settings.name);
+                    before.map(|(_, at)| at).chain(&shared.runner_owed_at).any(is_recent)
                 })
         };
         self.queues.shared.iter().filter(yields).map(|(key, _)| key.clone()).collect()

@@ -51,7 +51,7 @@ impl Dispatcher {
         (book.runs.listed.is_none() || proven.has_other_servers(&snapshot)).then(|| with_revision(snapshot))
     }
 
-    fn is_recovery_urgent(&self, handler: &Handler) -> bool {
+    pub(super) fn is_recovery_urgent(&self, handler: &Handler) -> bool {
         let has_failed = self.books.get(&handler.name).is_some_and(|book| book.runs.recovery.has_failed);
         !has_failed && self.recovery_snapshot(handler).is_some()
     }

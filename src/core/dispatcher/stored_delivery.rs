@@ -23,6 +23,11 @@ pub struct LastEnd {
 }
 
 impl LastEnd {
+    /// Whether the handler has asked for a pause.
+    pub(crate) fn is_retry_after(&self) -> bool {
+        self.ended_as == RunEnd::RetryAfter(std::time::Duration::ZERO, String::new()).word()
+    }
+
     /// No try has ended yet.
     pub fn none() -> Self {
         Self { ended_as: "untried".into(), text: String::new() }

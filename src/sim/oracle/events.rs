@@ -70,6 +70,16 @@ impl Events {
         }
     }
 
+    /// A node may withdraw a death or a return that it has seen without a majority.
+    pub(crate) fn on_withdrawn(&mut self, machine: usize, Delivery { key, event, .. }: &Delivery) {
+        if let Some(fate) = self.0.get_mut(&(key.handler.clone(), event.id.clone()))
+            && event.id.starts_with("member-")
+            && !fate.witnesses.contains_key(&machine)
+        {
+            fate.disks.remove(&machine);
+        }
+    }
+
     pub(crate) fn on_received(&mut self, Delivery { key, event, .. }: &Delivery) {
         if event.kind != EventKind::Reconcile {
             self.0.entry((key.handler.clone(), event.id.clone())).or_default().has_ended = true;

@@ -156,6 +156,9 @@ impl Simulation {
                 self.machines[machine].calls_app_down = is_down;
             }
             Notice::Ended { delivery, outcome, .. } if !matches!(outcome, Outcome::Retry | Outcome::Waiting) => {
+                if *outcome == Outcome::Cancelled {
+                    self.oracle.events.on_withdrawn(machine, delivery);
+                }
                 let life = self.machines[machine].life;
                 self.open.remove(&(machine, life, delivery.id.clone()));
                 if !self.ended.insert((machine, life, delivery.id.clone())) {

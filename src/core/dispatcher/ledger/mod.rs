@@ -99,7 +99,7 @@ pub enum Backoff {
     OfDelivery,
     /// Its scope. A newer event waits for the retry's time, and continues its count.
     OfScope,
-    /// The same for a run that has held a change back. It is never the last, because that change was not tried.
+    /// The same for a run that has held a change back, or that a recovery run must follow. It is never the last.
     OfRecovery,
     /// Its scope, which has used up its attempts with it.
     None,
@@ -237,6 +237,18 @@ impl Ledger {
     /// Forgets that for the handlers that are gone.
     pub fn retain_serial(&mut self, is_present: impl Fn(&HandlerName) -> bool) {
         self.serial.retain(is_present);
+    }
+
+    /// The selected scopes whose retry after a rate limit waits, because another such retry is running. Together, their
+    /// reads would use up the limit before any of them has written.
+    pub fn behind_rate_limit(&self, is_selected: impl Fn(&ScopeKey) -> bool) -> Vec<ScopeKey> {
+        let is_limited =
+            |it: &&Delivery| it.last.as_deref().is_some_and(LastEnd::is_retry_after) && is_selected(&it.key);
+        if !self.lines.values().filter_map(|line| line.running.as_ref()).any(|it| is_limited(&it)) {
+            return Vec::new();
+        }
+        let waiting = self.lines.values().filter_map(|line| Some(&line.waiting.as_ref()?.1));
+        waiting.filter(is_limited).map(|it| it.key.clone()).collect()
     }
 
     /// Delays the other retries of `handler`, because one has just started.
@@ -426,8 +438,7 @@ impl Ledger {
             return None;
         }
         // The short pause in which changes are coalesced is stored like the one that a provider has asked for.
-        let is_requested =
-            stored.paused && stored.last.ended_as == RunEnd::RetryAfter(Duration::ZERO, String::new()).word();
+        let is_requested = stored.paused && stored.last.is_retry_after();
         let at_most = if is_requested { MAX_RETRY_AFTER } else { MAX_BACKOFF };
         let due = now.at + stored.time.since(now.wall).min(at_most);
         let queued_at = stored.is_queued.then(|| now.at.before(now.wall.since(stored.happened)));

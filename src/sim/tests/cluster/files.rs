@@ -121,6 +121,20 @@ fn a_refused_value_blocks_no_removal_after_a_restart_unless_the_inputs_are_lost(
 }
 
 #[test]
+fn a_removal_follows_a_restart_at_any_try_of_a_refused_value() {
+    for seconds in (180..260).step_by(10) {
+        let mut simulation = site(1, 3);
+        set_fatal_value(&mut simulation);
+        simulation.run(secs(seconds));
+        simulation.kill(0);
+        simulation.set_apps(2, false);
+        simulation.run(secs(30));
+        simulation.start(0);
+        follows(&mut simulation, &[0, 1], &[0, 1]);
+    }
+}
+
+#[test]
 fn files_are_current_without_an_operator_after_any_storm() {
     let mut failed_reloads = 0;
     storms(8, |seed| {

@@ -358,6 +358,25 @@ fn failures_are_tried_again_with_the_newest_state() {
 }
 
 #[test]
+fn publishers_retry_one_at_a_time_after_a_rate_limit() {
+    let mut net = Net::new(1);
+    net.configure(|it| {
+        it.handlers.push(it.handlers[0].clone());
+        it.handlers[1].name = "zone".parse().unwrap();
+    });
+    net.settle(3);
+    let leader = net.leader();
+    net.run_ends.insert(leader, RunEnd::RetryAfter(Duration::from_secs(2), "status 429".into()));
+    net.maintain(1, true, None).unwrap();
+    net.run(1000);
+    net.run_ends.clear();
+    net.trace.lines.clear();
+    net.run(5000);
+    let starts: Vec<_> = net.runs().iter().map(|(at, ..)| *at).collect();
+    assert!(matches!(starts[..], [first, second] if first < second), "{starts:?}");
+}
+
+#[test]
 fn one_node_reconciles_at_each_interval() {
     let mut net = Net::settled(6, 3);
     for slot in 0..3 {

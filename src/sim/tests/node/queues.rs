@@ -153,3 +153,49 @@ fn request_for_an_immediate_retry_is_slowed_down() {
     net.toggle(leader, 10);
     assert_eq!(net.outcomes(), [Outcome::Retry; 4]);
 }
+
+#[test]
+fn leader_that_was_cut_off_reports_no_other_server_as_down() {
+    let (mut net, leader) = site(&EventKind::ALL, 3);
+    let followers = [1, 2].map(|step| (leader + step) % 3);
+    net.cut(followers.map(|follower| (leader, follower)));
+    net.run(20_000);
+    net.mend_all();
+    net.run(40_000);
+    assert_eq!(followers.map(|follower| net.received_about(follower)), [[], []]);
+    assert_eq!(net.received_about(leader).len(), 4);
+}
+
+#[test]
+fn last_survivor_reports_the_outage_of_the_others_when_they_are_back() {
+    for step in 0..3 {
+        let (mut net, leader) = site(APP_EVENTS, 3);
+        let others = [1, 2].map(|other| (leader + step + other) % 3);
+        others.iter().for_each(|other| net.kill(*other));
+        net.run(30_000);
+        others.iter().for_each(|other| net.start(*other));
+        net.run(40_000);
+        assert_eq!(others.map(|other| net.received_about(other)), [APP_EVENTS; 2], "survivor {step}");
+    }
+}
+
+#[test]
+fn one_former_runner_delivers_what_the_leader_has_missed() {
+    let (mut net, first) = site(APP_EVENTS, 3);
+    let subject = (first + 1) % 3;
+    net.handlers.receiver_failures = 1.0;
+    let mut caused = net.toggle(subject, 2);
+    net.kill(first);
+    net.run(10_000);
+    caused.extend(net.toggle(subject, 6));
+    net.start(first);
+    net.run(8000);
+    let second = net.leader();
+    net.stop_for_restart(second);
+    net.start(second);
+    net.run(5000);
+    assert_eq!(net.leader(), first);
+    net.handlers.receiver_failures = 0.0;
+    net.run(60_000);
+    assert_eq!(net.received_about(subject), caused);
+}
