@@ -85,11 +85,15 @@ impl Proven {
         proven
     }
 
-    /// Keeps the servers that a snapshot lacks. After a restart, a node does not know those that are still down.
+    /// Keeps the servers and applications that a snapshot lacks. After a restart, a node does not know those that are
+    /// still down.
     fn inherit_absent(&mut self, before: &Self) {
         let absent = before.members.iter().filter(|(name, _)| !self.members.contains_key(*name));
         let absent: Vec<_> = absent.take(MAX_ABSENT).map(|(name, entry)| (name.clone(), entry.unused())).collect();
         self.members.extend(absent);
+        let absent = before.apps.keys().filter(|app| !self.apps.contains_key(*app));
+        let absent: Vec<_> = absent.take(MAX_ABSENT).map(|app| (app.clone(), Vec::new())).collect();
+        self.apps.extend(absent);
         for (app, entries) in &mut self.apps {
             let is_absent = |old: &&Entry<Endpoint>| entries.iter().all(|it| it.address.member != old.address.member);
             let absent = before.apps.get(app).into_iter().flatten().filter(is_absent);
