@@ -2,9 +2,8 @@
 """Compares the DNS records of two builds under the same simulated faults, and explains the differences.
 
     git worktree add ../before COMMIT
-    mkdir -p ../before/src/sim/examples && cp src/sim/examples/histories.rs ../before/src/sim/examples/
-    (cd ../before && cargo run --release -p picored-sim --example histories 1 2000) > before.txt
-    cargo run --release -p picored-sim --example histories 1 2000 > now.txt
+    (cd ../before && cargo run --release -p picored-tests --features measurements --example histories 1 2000) > before.txt
+    cargo run --release -p picored-tests --features measurements --example histories 1 2000 > now.txt
     benches/compare/histories.py before.txt now.txt
 
 A difference is a span of time in which one build is right about a server and the other one is not. It is listed under

@@ -485,7 +485,7 @@ impl Drop for Simulation {
             // A longer or larger simulation has another history.
             let set = |name| std::env::var(name).map(|value| format!("{name}={value} ")).unwrap_or_default();
             let (seed, more) = (self.seed, ["PICORED_HOURS", "PICORED_NODES"].map(set).concat());
-            let replay = format!("replay: {more}PICORED_SEED={seed} cargo test -p picored-sim --test {target} {test}");
+            let replay = format!("replay: {more}PICORED_SEED={seed} cargo test --test {target} {test}");
             let trace = if set("PICORED_SEED").is_empty() { self.trace() } else { self.trace.whole() };
             eprintln!("{trace}\n{replay}");
         }

@@ -1,5 +1,4 @@
 //! The difference between two configs: each row is an edit of one text, and the plan that it makes.
-#![expect(clippy::unwrap_used, reason = "a test fails at an unexpected value")]
 
 use std::collections::BTreeSet;
 

@@ -1,9 +1,10 @@
 //! Checks the layers of the code: no module imports one of a higher layer, and modules of one layer do not import each
 //! other. A module that is not listed here fails the test: add it to its layer.
-#![expect(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test of the sources reads the sources")]
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+
+const CORE_ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../src/core");
 
 /// One layer. Its modules may import each other only if `together` is set.
 struct Layer {
@@ -89,13 +90,13 @@ fn place(layers: &[Layer], path: &str) -> Option<(usize, &'static str)> {
 }
 
 fn check(root: &str, layers: &[Layer]) {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(root);
+    let root = Path::new(CORE_ROOT).join(root);
     let (mut files, mut wrong, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
     sources(&root, &mut files);
     for file in files {
         let path = file.strip_prefix(&root).unwrap().with_extension("").to_str().unwrap().replace('/', "::");
         // Other crates, and the roots of this one.
-        if ["core", "sim", "tests", "lib", "main"].contains(&path.split("::").next().unwrap()) {
+        if ["core", "sim", "lib", "main"].contains(&path.split("::").next().unwrap()) {
             continue;
         }
         let Some((layer, module)) = place(layers, &path) else {
@@ -129,7 +130,7 @@ fn the_shell_keeps_its_layers() {
 fn only_peers_and_local_change_what_the_node_knows() {
     let mut files = Vec::new();
     for owner in ["election", "publisher", "dispatcher", "values", "rollout"] {
-        sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(owner), &mut files);
+        sources(&Path::new(CORE_ROOT).join(owner), &mut files);
     }
     files.retain(|file| std::fs::read_to_string(file).unwrap().contains("&mut Known"));
     assert_eq!(files, [] as [PathBuf; 0]);

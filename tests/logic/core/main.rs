@@ -1,0 +1,9 @@
+//! Tests of the core's public functions, and of the layers of the code. Tests of whole nodes are in `../node`.
+#![allow(clippy::unwrap_used, reason = "clippy knows tests, not the functions that they share")]
+
+mod case;
+mod config;
+mod layers;
+mod policy;
+mod reload;
+mod target;
