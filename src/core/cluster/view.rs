@@ -336,7 +336,8 @@ fn app_events(
                 }
                 (None, None) => format!("{kind}/{name}/{}/{}", fact.name, fact.generation),
             };
-            Event::new(id, kind, Some(name.clone()), Some(fact.name.clone()), wall)
+            let event = Event::new(id, kind, Some(name.clone()), Some(fact.name.clone()), wall);
+            Event { origin: cause.map_or(event.origin, |cause| cause.origin), ..event }
         })
         .collect()
 }

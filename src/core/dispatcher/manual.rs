@@ -8,13 +8,10 @@ use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::node::boundary::Output;
-use crate::types::event::{DeliveryId, Event, EventKind};
+use crate::types::event::{DeliveryId, Event, EventKind, Origin};
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::snapshot::Snapshot;
 use crate::types::time::Now;
-
-/// The ids of manual events start with this.
-pub(super) const ID_PREFIX: &str = "manual/";
 
 /// The event that an operator orders.
 #[derive(Clone, Debug)]
@@ -219,10 +216,10 @@ impl Dispatcher {
             (_, member) => Some(member.unwrap_or_else(|| known.settings.name.clone())),
         };
         self.next_local_event += 1;
-        let id = format!("{ID_PREFIX}{}/{}", known.settings.name, self.next_local_event);
+        let id = format!("{}{}/{}", Origin::MANUAL_PREFIX, known.settings.name, self.next_local_event);
         let event = Event::new(id, order.kind, key.app.clone(), member, now.wall);
         let mut attributes = self.assumed_attributes(known, facts, &event);
         attributes.extend(order.is_replay.then(|| ("replay".to_owned(), "true".to_owned())));
-        Ok(Event { attributes, ..event })
+        Ok(Event { attributes, origin: Origin::Manual, ..event })
     }
 }

@@ -11,14 +11,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::queues::{event_hash, is_absence};
+use super::queues::event_hash;
 use super::replace::has_place;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::dispatcher::ledger::{Delivery, MAX_QUEUED, Pending, ScopeKey};
 use crate::dispatcher::mode::Mode;
 use crate::protocol::node_state::RENEWALS;
-use crate::types::event::{Event, EventKind, Outcome};
+use crate::types::event::{Event, EventKind, Origin, Outcome};
 use crate::types::name::{HandlerName, NodeName};
 use crate::types::time::{Instant, Now};
 
@@ -170,8 +170,8 @@ impl Dispatcher {
             let ends = self.undelivered.iter_mut().filter(|it| it.key == key && it.event.member == event.member);
             ends.for_each(|it| it.ends_own_report = false);
             let is_false = |it: &Delivery| {
-                let is_return = it.event.id.starts_with(EventKind::MemberUp.as_str());
-                it.event.member == event.member && it.queued_at >= Some(since) && (is_absence(&it.event) || is_return)
+                let is_presence = matches!(it.event.origin, Origin::Death | Origin::Arrival);
+                it.event.member == event.member && it.queued_at >= Some(since) && is_presence
             };
             for delivery in self.ledger.remove_queued(now, &key, is_false) {
                 self.end(delivery, Outcome::Cancelled, None, Duration::ZERO);
@@ -207,7 +207,7 @@ impl Dispatcher {
                 told_until => told_until.is_some_and(|until| it.since <= until),
             };
             if is_own && mode.queues_events {
-                if !facts.has_quorum && mode.has_one_runner() && it.is_doubtful && is_absence(&it.event) {
+                if !facts.has_quorum && mode.has_one_runner() && it.is_doubtful && it.event.origin == Origin::Death {
                     self.queues.unconfirmed.truncate(MAX_QUEUED - 1);
                     self.queues.unconfirmed.push(it.clone());
                 }

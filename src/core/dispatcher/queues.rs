@@ -24,7 +24,7 @@ use crate::protocol::message::Message;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::{MAX_REPORTED_EVENTS, QueueReport};
 use crate::protocol::wire::short_hash;
-use crate::types::event::{DeliveryId, Event, EventKind, Outcome};
+use crate::types::event::{DeliveryId, Event, EventKind, Origin, Outcome};
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, Now};
 
@@ -60,7 +60,7 @@ impl Queues {
     /// Remembers a queued event if it is an absence.
     fn record_absence(&mut self, key: &ScopeKey, event: &Event) {
         let end = if event.kind == EventKind::MemberDown { EventKind::MemberUp } else { EventKind::AppUp };
-        if let Some(member) = event.member.as_ref().filter(|_| is_absence(event)) {
+        if let Some(member) = event.member.as_ref().filter(|_| event.origin == Origin::Death) {
             self.absences.drain(..(self.absences.len() + 1).saturating_sub(MAX_QUEUED));
             self.absences.push((key.clone(), member.clone(), end));
         }
@@ -96,11 +96,6 @@ impl Queues {
     }
 }
 
-/// Whether `event` says that a member is down, or its application for that reason.
-pub(super) fn is_absence(event: &Event) -> bool {
-    event.id.starts_with(EventKind::MemberDown.as_str())
-}
-
 /// The name of an event in reports.
 pub(super) fn event_hash(key: &ScopeKey, event: &Event) -> u64 {
     short_hash([key.handler.as_str(), key.scope(), &event.id].join("\0").as_bytes())
@@ -124,7 +119,7 @@ pub(super) const fn empty_report(scope: ShortDigest) -> QueueReport {
 
 /// The ids of manual events repeat after a restart, and no other node has them.
 pub(super) fn is_manual(delivery: &Delivery) -> bool {
-    delivery.event.id.starts_with(super::manual::ID_PREFIX)
+    delivery.event.origin == Origin::Manual
 }
 
 impl Dispatcher {

@@ -84,6 +84,6 @@ impl StoredDelivery {
     /// The event of the delivery.
     pub fn to_event(&self) -> Event {
         let (app, member) = (self.app.clone().or_else(|| self.event_app.clone()), self.member.clone());
-        Event::new(self.event_id.clone(), self.event, app, member, self.happened)
+        Event::new(self.event_id.clone(), self.event, app, member, self.happened).decoded()
     }
 }

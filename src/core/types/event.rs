@@ -81,6 +81,45 @@ impl<'de> Deserialize<'de> for EventKind {
     }
 }
 
+/// Why an event exists. Decisions read this, and never an event's id or attributes, which are texts for handlers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// A member has died, and its applications with it.
+    Death,
+    /// A member has joined or returned, and its applications with it.
+    Arrival,
+    /// Any other change of a member or an application.
+    Change,
+    /// A timer, or a difference that is no event.
+    Reconcile,
+    /// An operator's order.
+    Manual,
+    /// An incident, for a notifier.
+    Notice,
+    /// The notice that a node has lost its majority, or its all-clear.
+    MajorityNotice,
+}
+
+impl Origin {
+    /// The ids of manual events start with this.
+    pub(crate) const MANUAL_PREFIX: &str = "manual/";
+
+    /// Whether its runs may send requests only while there is a leader.
+    pub const fn needs_leader(self) -> bool {
+        !matches!(self, Self::MajorityNotice)
+    }
+
+    /// The origin of an event that nothing else has caused.
+    const fn of(kind: EventKind) -> Self {
+        match kind {
+            EventKind::MemberDown => Self::Death,
+            EventKind::MemberUp => Self::Arrival,
+            EventKind::MemberLeft | EventKind::AppUp | EventKind::AppDown => Self::Change,
+            EventKind::Reconcile => Self::Reconcile,
+        }
+    }
+}
+
 /// One thing that happened.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Event {
@@ -98,12 +137,23 @@ pub struct Event {
     /// Further facts for the handler, as `wit/handler.wit` documents them. They are not persisted.
     #[serde(skip)]
     pub attributes: Vec<(String, String)>,
+    /// Why it exists.
+    #[serde(skip)]
+    pub origin: Origin,
 }
 
 impl Event {
     /// An event without attributes.
     pub const fn new(id: String, kind: EventKind, app: Option<AppName>, member: Option<NodeName>, time: Wall) -> Self {
-        Self { id, kind, app, member, time, attributes: Vec::new() }
+        Self { id, kind, app, member, time, attributes: Vec::new(), origin: Origin::of(kind) }
+    }
+
+    /// An event from the journal or from a message. These formats encode the origin as the first segment of the id.
+    /// A notice is worded anew for each run, so no decoded event is exempt from the fence.
+    pub(crate) fn decoded(self) -> Self {
+        let cause = self.id.split('/').next().and_then(|segment| segment.parse().ok());
+        let is_manual = self.id.starts_with(Origin::MANUAL_PREFIX);
+        Self { origin: if is_manual { Origin::Manual } else { Origin::of(cause.unwrap_or(self.kind)) }, ..self }
     }
 }
 
@@ -291,6 +341,21 @@ impl fmt::Display for StopReason {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_decoded_event_has_its_origin_again_but_needs_a_leader() {
+        let rows = [
+            ("member-down/web1/3/www", EventKind::AppDown, Origin::Death),
+            ("member-up/web1/4/www", EventKind::AppUp, Origin::Arrival),
+            ("member-left/web1/4/www", EventKind::AppDown, Origin::Change),
+            ("app-down/www/web1/1/7", EventKind::AppDown, Origin::Change),
+            ("manual/web1/1", EventKind::MemberDown, Origin::Manual),
+            ("incident/majority/web1/open/1-60", EventKind::Reconcile, Origin::Reconcile),
+        ];
+        for (id, kind, origin) in rows {
+            assert_eq!(Event::new(id.into(), kind, None, None, Wall(0)).decoded().origin, origin, "{id}");
+        }
+    }
 
     #[test]
     fn every_kind_is_spelled_once_and_apart() {

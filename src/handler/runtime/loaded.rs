@@ -202,7 +202,7 @@ impl Loaded {
             let Self { host, handler, program, code, lookups, keyvalue, .. } = &*this;
             let using = code.using(handler, &program.wasm).await;
             let using = using.map_err(|error| Stop::new(StopReason::Load, error.to_string()))?;
-            let right = if event.needs_leader() { host.right.clone() } else { Arc::new(Right::forever()) };
+            let right = if event.origin.needs_leader() { host.right.clone() } else { Arc::new(Right::forever()) };
             let fence = Fence::of_run(&section, right);
             let run = Run {
                 host,

@@ -52,7 +52,7 @@ impl Oracle {
     /// Judges a message that has reached the chat.
     pub(crate) fn on_message(&mut self, truth: &Truth<'_>, machine: usize, run: &Invocation) -> Option<Violation> {
         let (incident, state) = (attribute(run, "incident")?, attribute(run, "incident-state")?);
-        if !run.delivery.event.needs_leader() {
+        if incident.starts_with("majority/") {
             return self.on_majority_message(truth, machine, run, state == "open");
         }
         let key = (run.delivery.key.handler.clone(), incident.to_owned());

@@ -55,11 +55,13 @@ pub enum Invariant {
     NoWorseThanFixed,
     /// An uptime report covers no more time than its node has run, and loses no more than it covers.
     HonestUptime,
+    /// Only a notifier sends a request for the cluster after its server has been without a majority for a lease.
+    Fence,
 }
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 26] = [
         Self::OneVersion,
         Self::RolloutMajority,
         Self::OneValue,
@@ -85,6 +87,7 @@ impl Invariant {
         Self::OneChosen,
         Self::NoWorseThanFixed,
         Self::HonestUptime,
+        Self::Fence,
     ];
 
     pub(crate) fn broken(self, text: impl Into<String>) -> Violation {

@@ -208,6 +208,12 @@ impl Oracle {
             .then(|| Invariant::RolloutMajority.broken(text))
     }
 
+    /// Judges a request that a handler with `run_on = "one"` sends now.
+    pub(crate) fn on_request(&self, truth: &Truth<'_>, machine: usize, handler: &HandlerName) -> Option<Violation> {
+        let text = || format!("{handler} sends a request from {} without a majority", truth.machines[machine].name);
+        (!self.may_act(truth, machine)).then(|| Invariant::Fence.broken(text()))
+    }
+
     /// Whether `machine` had a majority at most a lease ago.
     fn may_act(&self, truth: &Truth<'_>, machine: usize) -> bool {
         self.history.had_majority(machine, truth.now.before(max_lease(self.template.profile)), truth.now)

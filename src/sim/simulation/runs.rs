@@ -131,7 +131,8 @@ impl Simulation {
 
     /// How a run ends because of the fence or a fault, whatever its handler would do.
     fn forced_end(&self, machine: usize, run: &Run, role: Role) -> Option<RunEnd> {
-        let has_no_right = run.invocation.delivery.event.needs_leader()
+        // As the daemon's host does. The oracle judges this rule without reading the origin.
+        let has_no_right = run.invocation.delivery.event.origin.needs_leader()
             && self.node(machine).is_some_and(|node| node.acts_until(self.now).is_none());
         // A program that stood still until the run's timeout was over sends nothing more.
         let is_late = self.now > run.began + run.answer.takes.max(RUN_TIMEOUT) + Duration::from_secs(1);
@@ -158,6 +159,12 @@ impl Simulation {
     fn apply(&mut self, machine: usize, run: &Run, role: Role) -> RunEnd {
         let Run { invocation, handler, answer, .. } = run;
         let done = |changed, attributes| RunEnd::Done { changed, text: String::new(), attributes };
+        if matches!(role, Role::Dns | Role::Webhook)
+            && handler.run_on == RunOn::One
+            && let Some(violation) = self.oracle.on_request(&self.truth(), machine, &handler.name)
+        {
+            self.note(Some(machine), What::Broken(violation));
+        }
         match role {
             Role::Dns => {
                 let asked = Asked::new(invocation);

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use picored_core::config::Mode;
 use picored_core::membership::ablation::{Safeguard, Safeguards};
-use picored_core::node::{Input, Notice, Output};
+use picored_core::node::{Input, Invocation, Notice, Output};
 use picored_core::protocol::message::MaintenanceOrder;
-use picored_core::types::event::EventKind;
+use picored_core::types::event::{EventKind, Origin};
 use picored_core::types::rollout::{Probation, Task};
 use picored_core::types::snapshot::Snapshot;
 use picored_core::types::status::Phase;
-use picored_sim::{Calls, Command, Invariant, Order, Simulation, System, Template};
+use picored_sim::{Calls, Command, Invariant, Order, Simulation, System, Template, What};
 
 use crate::mixed::{dns, keys_after, release, with_interface};
 use crate::setting::{secs, settled};
@@ -33,6 +33,10 @@ fn site(invariant: Invariant) -> Simulation {
     }
     if invariant == Invariant::NoLostEvent {
         template = template.with_hook(&EventKind::ALL);
+    }
+    if invariant == Invariant::Fence {
+        template = template.with_hook(&[EventKind::Reconcile]);
+        template.handlers.last_mut().unwrap().values = vec![release()];
     }
     if invariant == Invariant::VerifiedTokens {
         // Its incident would stay open.
@@ -429,6 +433,46 @@ fn a_history_that_bridges_a_crash_reports_time_that_nobody_saw() {
             simulation.disk_mut(2).uptime.last_mut().unwrap().length += 130_000;
         }
         simulation.start(2);
+    });
+}
+
+/// The bug is the rule of 0.5.0, which has exempted every run with the attribute `cause = "majority"`.
+#[test]
+fn an_ordinary_run_after_a_regained_majority_is_fenced() {
+    control(Invariant::Fence, |simulation, has_bug| {
+        fn has_cause_majority(run: &Invocation) -> bool {
+            run.delivery.event.attributes.contains(&("cause".into(), "majority".into()))
+        }
+        if has_bug {
+            simulation.bug = Some(|mut output| {
+                if let Output::Invoke(run) = &mut output
+                    && has_cause_majority(run)
+                {
+                    run.delivery.event.origin = Origin::MajorityNotice;
+                }
+                vec![output]
+            });
+        }
+        simulation.handlers.slow = [0, 1, 2].into();
+        let runner = |simulation: &Simulation, since| {
+            let is_hook = |run: &Invocation| run.delivery.key.handler.as_str() == "hook" && has_cause_majority(run);
+            let mut lines = simulation.lines().filter(|line| line.at.since_origin() > since);
+            lines.find(|line| matches!(&line.what, What::Run(run) if is_hook(run)))?.machine
+        };
+        // Only a server that has led before has such a run.
+        let runner = (0..8).find_map(|_| {
+            let cuts = simulation.partition(&[vec![0], vec![1], vec![2]]);
+            simulation.run(secs(12));
+            simulation.mend(&cuts);
+            let since = simulation.elapsed();
+            simulation.run_until(secs(30), |it| runner(it, since).is_some());
+            runner(simulation, since)
+        });
+        let cuts = simulation.cut_off(runner.expect("a run has the cause `majority`"));
+        simulation.run(secs(20));
+        simulation.mend(&cuts);
+        simulation.handlers.slow.clear();
+        simulation.run(secs(120));
     });
 }
 

@@ -15,7 +15,7 @@ use crate::dispatcher::records::Records;
 use crate::dispatcher::{Dispatcher, Facts, is_failover_handler};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::Notified;
-use crate::types::event::{Event, EventKind};
+use crate::types::event::{Event, EventKind, Origin};
 use crate::types::name::{HandlerName, NodeName};
 use crate::types::snapshot::MemberState;
 use crate::types::status::{TurnPhase, TurnWork};
@@ -44,13 +44,6 @@ pub(super) struct Majority {
     has_existed: bool,
     /// Without a majority: how many members answer, and since when.
     reached: (usize, Instant),
-}
-
-impl Event {
-    /// Whether its run may send requests only while there is a leader.
-    pub fn needs_leader(&self) -> bool {
-        !self.attributes.iter().any(|(key, value)| key == "cause" && value == CAUSE)
-    }
 }
 
 impl Incidents {
@@ -151,7 +144,8 @@ impl Dispatcher {
         let attributes = [("cause", CAUSE), ("incident", &incident), ("incident-state", state)];
         let attributes = attributes.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
         let attributes = attributes.chain([wording::message(&text)]).collect();
-        Some(Event { attributes, ..Event::new(id, EventKind::Reconcile, None, None, known.seen.wall) })
+        let event = Event::new(id, EventKind::Reconcile, None, None, known.seen.wall);
+        Some(Event { attributes, origin: Origin::MajorityNotice, ..event })
     }
 
     fn describe_loss(&self, known: &Known, facts: &Facts<'_>, handler: &Handler) -> Option<String> {

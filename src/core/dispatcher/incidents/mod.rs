@@ -32,7 +32,7 @@ use crate::dispatcher::ledger::{Delivery, ScopeKey};
 use crate::node::boundary::Output;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::{MAX_OPEN_INCIDENTS, Notified};
-use crate::types::event::{Event, EventKind, Outcome};
+use crate::types::event::{Event, EventKind, Origin, Outcome};
 use crate::types::name::{HandlerName, NodeName};
 use crate::types::status::{Chat, Incident, ProblemKind, ProblemStatus};
 use crate::types::time::{Instant, Now, Wall};
@@ -125,10 +125,13 @@ impl Incidents {
 }
 
 impl Dispatcher {
-    /// Whether `delivery` is for a notifier, and stands for its next notice. Only a manual run keeps its event.
+    /// Whether `delivery` stands for its handler's next notice. Only a manual run of a notifier keeps its event.
     pub(super) fn is_notice(known: &Known, delivery: &Delivery) -> bool {
-        known.scope_mode(&delivery.key).is_some_and(|mode| mode.is_notifier)
-            && !delivery.event.id.starts_with(super::manual::ID_PREFIX)
+        match delivery.event.origin {
+            Origin::Manual => false,
+            Origin::Notice | Origin::MajorityNotice => true,
+            _ => known.scope_mode(&delivery.key).is_some_and(|mode| mode.is_notifier),
+        }
     }
 
     /// Whether [`Self::queue_notices`] has anything to do.
@@ -156,8 +159,10 @@ impl Dispatcher {
 
     /// Words the notice of a delivery that starts now. False if there is nothing to report any more.
     pub(super) fn draft_notice(&mut self, known: &Known, facts: &Facts<'_>, now: Now, delivery: &mut Delivery) -> bool {
-        // Events that were queued before the component was known are in the scopes of applications.
-        let handler = known.handler(&delivery.key).filter(|_| delivery.key.app.is_none());
+        // Events that were queued before the component was known are in the scopes of applications. An upgrade may have
+        // turned a notifier into another kind of handler.
+        let handler =
+            known.handler(&delivery.key).filter(|it| delivery.key.app.is_none() && known.mode(it).is_notifier);
         let Some((event, draft)) = handler.and_then(|it| self.next_notice(known, facts, now, it)) else {
             self.incidents.is_timed = true;
             return false;
@@ -189,7 +194,7 @@ impl Dispatcher {
             let id = format!("incident/{incident}/{state}/{epoch}");
             attributes.extend([("incident".into(), incident), ("incident-state".into(), state.into())]);
             return Some((
-                Event { attributes, ..Event::new(id, kind, app, server, now.wall) },
+                Event { attributes, origin: Origin::Notice, ..Event::new(id, kind, app, server, now.wall) },
                 Draft::Changes(changes),
             ));
         }
@@ -363,7 +368,7 @@ impl Dispatcher {
         let attributes =
             vec![wording::message(&text), ("incident".into(), "test".into()), ("incident-state".into(), "test".into())];
         let id = format!("incident/test/{server}/{}", now.wall.0);
-        Event { attributes, ..Event::new(id, EventKind::Reconcile, None, None, now.wall) }
+        Event { attributes, origin: Origin::Manual, ..Event::new(id, EventKind::Reconcile, None, None, now.wall) }
     }
 }
 

@@ -148,6 +148,6 @@ impl Wire for Event {
 
     fn read(from: &mut &[u8]) -> Option<Self> {
         let ((id, kind), ((app, member), time)): ((_, String), _) = Wire::read(from)?;
-        Some(Self::new(id, kind.parse().ok()?, app, member, time))
+        Some(Self::new(id, kind.parse().ok()?, app, member, time).decoded())
     }
 }

@@ -234,7 +234,7 @@ fn event(case: &Table<'_>, findings: &mut Findings) -> Result<(Event, u32), Repo
         None => Ok(NOON),
     });
     let attempt = value::count(&table, "attempt", 1, 1..=u32::MAX, findings);
-    Ok((Event { id: id?, kind: kind?, app: app?, member: member?, time: time?, attributes: attributes? }, attempt?))
+    Ok((Event { attributes: attributes?, ..Event::new(id?, kind?, app?, member?, time?) }, attempt?))
 }
 
 fn optional_name<T: std::str::FromStr<Err = crate::types::name::NameError>>(
