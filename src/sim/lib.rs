@@ -4,8 +4,8 @@
 //! its [`Disk`], by its [`Handlers`], or on the [`Network`], which loses, delays, repeats, reorders and cuts. What the
 //! nodes do is compared with the truth at that moment ([`Report`], [`Invariant`]).
 //!
-//! Nothing here reads a clock or has randomness of its own, so the same seed gives the same history. The tests beside
-//! this crate use it, and `picored sim` ships it.
+//! Nothing here reads a clock or has randomness of its own, so the same seed gives the same history. The tests in
+//! `tests/logic` use it, and `picored sim` ships it.
 //!
 //! The same network also carries plain foca ([`System::Foca`]): a simulator in which nothing ever fails proves nothing.
 
@@ -28,7 +28,7 @@ mod visitors;
 pub use disk::{Disk, DiskState};
 pub use handlers::{ChatMessage, Component, Handlers, version};
 pub use network::{Conditions, CutId, Datagram, Network, Packets, Tcp, Traffic};
-pub use oracle::{CAUSE_WINDOW, Cause, Invariant, Removals, SETTLE_TIME, Violation};
+pub use oracle::{CAUSE_WINDOW, Cause, Invariant, Removals, SETTLE_TIME, Violation, judge_protection};
 pub use program::System;
 pub use provider::{MAX_WRITE_DELAY, Mood, RUN_TIMEOUT, Sets};
 pub use report::Report;
