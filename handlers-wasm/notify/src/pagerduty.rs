@@ -48,9 +48,9 @@ pub(crate) fn send(event: &Event, text: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Whether the notice is about planned work, a finished rollback, or the recovery of a part of a server.
+/// Whether the notice is about planned work, a finished rollback, a risk, or the recovery of a part of a server.
 fn is_harmless(event: &Event, state: &str) -> bool {
-    matches!(event.cause(), Some("maintenance" | "stop" | "rollout"))
+    matches!(event.cause(), Some("maintenance" | "stop" | "rollout" | "unprotected"))
         || state == "update" && matches!(event.kind.as_str(), "app-up" | "member-up")
 }
 
