@@ -20,8 +20,8 @@ use crate::telemetry::log::{add_line, printable};
 /// Show which servers are in DNS, what needs attention, and the state of this server
 ///
 /// If DNS updates fail or there is no majority, the first line says so. Then, for each application: which servers are in
-/// DNS, which are not and why, and which server wrote the record last. Then what needs attention, with the remedy, and
-/// the figures of this server and its handlers.
+/// DNS, which are not and why, which server wrote the record last, and whether it would survive the next failure.
+/// Then what needs attention, with the remedy, and the figures of this server and its handlers.
 ///
 /// With --check, the result is critical if the daemon does not answer, DNS updates fail, there is no majority, an
 /// application is healthy on no server, a fallback is in force, or a failed server is in DNS. It is a warning if a
@@ -29,7 +29,8 @@ use crate::telemetry::log::{add_line, printable};
 ///
 /// With --json: one object with `version`, `pid`, `node`, `cluster`, `state`, `members` (each with its `apps`, and for
 /// each `wanted`, `standby`, `check_failure` and `since`, when it came up or went down), `quorum`, `known_size`,
-/// `unseen` (servers that count but were not seen since this one started), `missing_votes` (voters that do not answer),
+/// `unseen` (servers that count but were not seen since this one started), `unseen_by_app`, `protection` (the `state`
+/// of each `app`: `protected`, `unprotected`, `by-choice`, `planned-work` or `unknown`), `missing_votes` (voters that do not answer),
 /// `leader`, `witness`, `name_claim` (another live server with
 /// this name), `renewed` (the others refused this server, and it has joined again), `holds`, `operator_holds`,
 /// `selections` (applications with backups, the single-server mode or a fallback),

@@ -5,7 +5,7 @@
 //! comes in as [`types::time::Now`], randomness comes from a seed, and effects leave as values. `Cargo.toml` lists the
 //! few crates that can be used here, and `clippy.toml` forbids the calls that would break the rule.
 //!
-//! Start at [`node`], which owns all state. `tests/layers.rs` says which module may import which.
+//! Start at [`node`], which owns all state. `tests/logic/core/layers.rs` says which module may import which.
 
 pub mod cluster;
 pub mod config;
@@ -18,6 +18,7 @@ pub mod membership;
 pub mod node;
 mod peers;
 pub mod permissions;
+mod protection;
 pub mod protocol;
 pub mod publisher;
 mod rollout;

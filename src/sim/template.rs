@@ -133,7 +133,7 @@ impl Template {
             key: ClusterKey::new([7; 32]),
             profile: Profile::Lan,
             expect: 1,
-            two_node: TwoNode::Hold,
+            two_node: TwoNode::Undecided,
             witness: None,
             governor: GovernorRules::default(),
             turns: TurnRules::default(),

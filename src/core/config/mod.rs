@@ -278,8 +278,10 @@ impl Default for GovernorRules {
 /// has failed or it is itself cut off.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TwoNode {
-    /// The other node stays published.
+    /// The config does not say. The other node stays published, and `status` warns about that.
     #[default]
+    Undecided,
+    /// The other node stays published.
     Hold,
     /// It removes the other node. If both are alive but cannot reach each other, each removes the other.
     TrustSurvivor,

@@ -42,7 +42,7 @@ impl Config {
     /// caller knows it. Otherwise the seeds are counted, which may be fewer than the members.
     pub fn advice(&self, known: Option<usize>) -> Option<&'static str> {
         let size = known.unwrap_or_else(|| self.count_servers(|_, _| Vec::new(), |_| false));
-        let is_undecided = self.cluster.two_node == TwoNode::Hold && self.cluster.witness.is_none();
+        let is_undecided = self.cluster.two_node == TwoNode::Undecided && self.cluster.witness.is_none();
         (self.cluster.expect.max(size) == 2 && is_undecided).then_some(
             "with two servers, a dead one stays published, because the other cannot tell whether it is itself cut off: add \
              a third server, or set in [cluster] either witness = \"host:port\", an address that both servers reach \

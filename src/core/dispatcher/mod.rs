@@ -34,6 +34,7 @@ mod names;
 mod one_shot;
 mod persist;
 mod proxies;
+mod publishers;
 mod queue_copies;
 mod queues;
 mod receipt;

@@ -164,7 +164,7 @@ impl Dispatcher {
         scopes.into_iter().filter(counts).filter_map(|scope| self.records_of(known, scope)).collect()
     }
 
-    fn records_of<'a>(&'a self, known: &'a Known, scope: Scope) -> Option<Records<'a>> {
+    pub(super) fn records_of<'a>(&'a self, known: &'a Known, scope: Scope) -> Option<Records<'a>> {
         let (now, own, runs) = (known.seen.at, handler_of(known, &scope), self.reports.get(&scope));
         let success = runs.and_then(|runs| runs.success.as_ref());
         let failure = runs.and_then(|runs| runs.failure(known, &scope));

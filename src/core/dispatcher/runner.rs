@@ -4,7 +4,7 @@
 //! it, and reports the nodes that differ. `deliver` asks it before it queues an event, and `dispatch` before it starts
 //! a run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::stand_in::{MAX_FAILING_NODES, include};
 use super::{Dispatcher, Facts};
@@ -39,12 +39,12 @@ pub(super) struct RunnerCache {
 
 fn agreed_among<'a>(
     known: &Known,
-    handler: &HandlerName,
+    handler: Option<&HandlerName>,
     claims: impl Iterator<Item = Candidate<'a>> + Clone,
 ) -> Option<Agreed> {
     let has_failed = |component| rejecter(claims.clone(), component).is_some();
     let is_dry = |config| {
-        let own = known.settings.handlers.iter().find(|it| it.name == *handler);
+        let own = known.settings.handlers.iter().find(|it| Some(&it.name) == handler);
         own.is_some_and(|own| HandlerTag::new(&Handler { dry_run: true, ..own.clone() }, None).config == config)
     };
     agreed(claims.clone().map(|claim| (claim.node, claim.tag)), has_failed, is_dry)
@@ -73,13 +73,30 @@ impl Dispatcher {
     }
 
     fn agreed(known: &Known, handler: &HandlerName) -> Option<Agreed> {
-        agreed_among(known, handler, Self::claims(known, handler))
+        agreed_among(known, Some(handler), Self::claims(known, handler))
     }
 
     /// The nodes that could run `handler`, sorted by name.
     pub(super) fn possible_runners<'a>(known: &'a Known, handler: &HandlerName) -> Vec<&'a NodeName> {
         let Some(agreed) = Self::agreed(known, handler) else { return Vec::new() };
         Self::claims(known, handler).filter(|it| it.ready && agreed.includes(it.tag)).map(|it| it.node).collect()
+    }
+
+    /// Whether one of the `running` members could run the handler with the digest `name`, if all others were gone.
+    pub(crate) fn can_run(known: &Known, name: ShortDigest, running: &BTreeSet<&NodeName>) -> bool {
+        let own = known.settings.handlers.iter().map(|it| &it.name).find(|it| ShortDigest::of_name(it) == name);
+        let handler = own.or_else(|| Some(&known.handlers.remote.get(&name)?.name));
+        let mut claims = running.iter().filter_map(|node| {
+            let state = known.node_states.get(node)?;
+            Some(Candidate { node, tag: state.handler(name)?, ready: state.ready, failing: &state.failing })
+        });
+        let refusal = handler.map(ShortDigest::of_refusal);
+        // A member that is starting or stopped has not loaded its component.
+        let works = |it: &Candidate<'_>| {
+            (it.tag.component.is_some() || !it.ready) && refusal.is_none_or(|refusal| !it.failing.contains(&refusal))
+        };
+        let agreed = agreed_among(known, handler, claims.clone());
+        agreed.is_some_and(|agreed| claims.any(|it| agreed.includes(it.tag) && works(&it)))
     }
 
     /// The first live node that has rolled back this component of `handler` because it failed.
@@ -136,7 +153,7 @@ impl Dispatcher {
         }
         // Collected once: this takes all members, and it is needed for each scope at every change.
         let claims: Vec<_> = Self::claims(known, &key.handler).collect();
-        let agreed = agreed_among(known, &key.handler, claims.iter().copied())?;
+        let agreed = agreed_among(known, Some(&key.handler), claims.iter().copied())?;
         match mode.runners {
             Runners::One => {
                 let leader = facts.leader?;

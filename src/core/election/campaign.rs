@@ -194,7 +194,7 @@ impl Election {
     }
 
     /// Whether a member has a vote and can use it.
-    pub(super) fn can_vote(&self, known: &Known, name: &NodeName) -> bool {
+    pub(crate) fn can_vote(&self, known: &Known, name: &NodeName) -> bool {
         self.lead.is_voter(name) && known.can_answer(name)
     }
 

@@ -41,6 +41,11 @@ impl Election {
         self.size.known_size.max(expected)
     }
 
+    /// Whether the cluster has never had as many members as the config expects.
+    pub(crate) const fn awaits_expected(&self) -> bool {
+        !self.size.has_seen_all
+    }
+
     /// How many members elect the leader, dead or alive. A majority of this number is one of the real voters.
     pub(crate) fn voter_count(&self, known: &Known) -> usize {
         self.known_size(known).min(2 * self.lead.needed() + 1)

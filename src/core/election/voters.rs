@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Election, Facts};
-use crate::cluster::known::Known;
+use crate::cluster::known::{Known, MAX_REBOOT_TIME};
 use crate::cluster::view::Member;
 use crate::membership::FORGET_AFTER;
 use crate::node::effect::{Effect, GivenUp};
@@ -20,8 +20,6 @@ use crate::types::time::{Instant, Now};
 
 /// A voter that has been down for this long is replaced if there are other members to choose from.
 const REPLACE_AFTER: Duration = Duration::from_secs(60);
-/// A voter that has been stopped for this long loses its vote. No reboot takes as long.
-const DROP_AFTER: Duration = Duration::from_secs(3600);
 /// A voter reports at most this many members that do not answer it.
 const MAX_SILENT: usize = 128;
 
@@ -101,7 +99,7 @@ impl Election {
     }
 
     fn is_long_stopped(&self, name: &NodeName, now: Instant) -> bool {
-        self.size.stopped_since.get(name).is_some_and(|since| now.since(*since) >= DROP_AFTER)
+        self.size.stopped_since.get(name).is_some_and(|since| now.since(*since) >= MAX_REBOOT_TIME)
     }
 
     /// The members that have been stopped for long, once a majority knows that they vote no more. Only the leader names
@@ -158,7 +156,7 @@ impl Election {
 
             let members = known.view.members().iter();
             let there = members.filter(|(name, it)| is_seen(it) && Self::was_heard(known, facts, name, since)).count();
-            if there * 2 <= self.known_size(known) {
+            if !self.are_most_members(known, there) {
                 return GivenUp::new();
             }
         }
@@ -172,8 +170,23 @@ impl Election {
                 votes.entry(*member).or_default().insert(ShortDigest::of_node(voter));
             }
         }
-        votes.retain(|_, voters| voters.len() > self.lead.needed());
+        votes.retain(|_, voters| self.are_most_voters(voters.len()));
         votes
+    }
+
+    fn are_most_voters(&self, count: usize) -> bool {
+        count > self.lead.needed()
+    }
+
+    fn are_most_members(&self, known: &Known, count: usize) -> bool {
+        count * 2 > self.known_size(known)
+    }
+
+    /// Whether the `running` members could give up another one, by the counts of [`Self::given_up`].
+    pub(crate) fn is_majority(&self, known: &Known, running: &BTreeSet<&NodeName>) -> bool {
+        let voters = running.iter().filter(|name| self.lead.counts(name) && self.can_vote(known, name));
+        self.are_most_voters(voters.count())
+            && (self.known_size(known) <= MAX_VOTERS || self.are_most_members(known, running.len()))
     }
 
     /// Who agreed about the dead members that are out now. What was noted when they were taken out stays.

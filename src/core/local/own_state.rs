@@ -107,6 +107,7 @@ impl Local {
             has_files: false,
             turn: None,
             work: None,
+            survivor_rule: self.survivor_rule(known),
             local_health: LocalHealth::Working,
             holding: Self::holding_tags(known),
             sees_down: self.sees_down_tags(known),
@@ -130,7 +131,9 @@ impl Local {
             *used <= ROOM_FOR_APPS
         };
         for (index, app) in known.settings.apps.iter().enumerate() {
-            let term = known.settings.maintained.get(&app.name).filter(|term| **term != Term::default());
+            // Any stop looks like maintenance, so a term tells the others that this one may take long.
+            let is_stopping = self.draining.is_some() || self.leaving.is_some();
+            let term = known.settings.maintained.get(&app.name).filter(|term| is_stopping || **term != Term::default());
             apps[index].maintenance = term.filter(|term| fits(&apps, wire::size(*term))).cloned();
             let certificate = self.certificate(app);
             if certificate != Certificate::Fine && fits(&apps, wire::size(&certificate)) {

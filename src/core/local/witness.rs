@@ -13,10 +13,10 @@ use std::time::Duration;
 use super::Local;
 use crate::cluster::dirty::Dirty;
 use crate::cluster::known::Known;
-use crate::config::{App, Check, TcpCheck};
+use crate::config::{App, Check, TcpCheck, TwoNode};
 use crate::local::health::Health;
 use crate::node::boundary::{Notice, Output};
-use crate::protocol::node_state::AppState;
+use crate::protocol::node_state::{AppState, SurvivorRule};
 use crate::types::name::AppName;
 use crate::types::status::WitnessStatus;
 use crate::types::tag::Tags;
@@ -83,6 +83,17 @@ impl Local {
     /// Whether the witness has just answered.
     pub(crate) fn is_attested(&self, now: Instant) -> bool {
         self.witness.as_ref().is_some_and(|witness| witness.attests(now))
+    }
+
+    /// What this node would do if it were the only one left of two.
+    pub(crate) fn survivor_rule(&self, known: &Known) -> SurvivorRule {
+        match (known.settings.two_node, self.witness.as_ref().map(|it| it.health.state())) {
+            (TwoNode::TrustSurvivor, _) => SurvivorRule::Trust,
+            (_, Some(AppState::Up)) => SurvivorRule::Witness,
+            (_, Some(_)) => SurvivorRule::SilentWitness,
+            (TwoNode::Hold, None) => SurvivorRule::Hold,
+            (TwoNode::Undecided, None) => SurvivorRule::Undecided,
+        }
     }
 
     /// Replaces or removes the witness.

@@ -250,3 +250,40 @@ impl Outbox {
         std::mem::take(&mut self.0)
     }
 }
+
+/// A handler that sends visitors to an application.
+#[derive(Debug, Default)]
+pub(crate) struct AppPublisher {
+    /// `None` if no node has described it yet.
+    pub(crate) name: Option<HandlerName>,
+    /// The digest of its name. `None` if each node runs it for itself, so that no other one must take over.
+    pub(crate) tag: Option<ShortDigest>,
+    pub(crate) is_dns: bool,
+    pub(crate) is_failing: bool,
+    /// Whether a run has succeeded, as far as its runs say so.
+    pub(crate) is_confirmed: bool,
+    /// The members that it cannot publish.
+    pub(crate) unusable: Vec<NodeName>,
+}
+
+/// What notifiers need to know about the protection of the applications.
+#[derive(Debug)]
+pub(crate) struct ProtectionNews {
+    /// Those that are worth a notice, unless another one has explained it.
+    pub(crate) unprotected: Vec<Unprotected>,
+    /// Those that are neither protected, nor unprotected by choice.
+    pub(crate) unsettled: Vec<AppName>,
+    pub(crate) by_choice: Vec<AppName>,
+}
+
+/// An application that would not survive the next failure.
+#[derive(Debug)]
+pub(crate) struct Unprotected {
+    pub(crate) app: AppName,
+    pub(crate) text: String,
+    pub(crate) remedy: String,
+    /// The failed servers that may be the reason.
+    pub(crate) failed_servers: Vec<NodeName>,
+    /// The publisher that no other server could run, if that is the reason.
+    pub(crate) handler: Option<HandlerName>,
+}

@@ -29,6 +29,7 @@ mod keys;
 mod orders;
 #[cfg(debug_assertions)]
 mod probe;
+mod protection;
 mod reconfigure;
 mod restart;
 mod rollouts;
@@ -87,6 +88,8 @@ pub struct Node {
     jobs: Jobs,
     /// Changes of other members wait until then, so that a large cluster handles them in batches.
     next_look: Instant,
+    /// When to assess the protection for the notifiers.
+    next_review: Instant,
     timers: TimerQueue<Tick>,
     outputs: VecDeque<Output>,
     originals: Originals,
@@ -114,6 +117,7 @@ impl Node {
             turns: Turns::new(&known, turns, rng()),
             jobs: Jobs::new(rng()),
             next_look: now.at,
+            next_review: now.at,
             timers: TimerQueue::default(),
             outputs: VecDeque::new(),
             originals: Originals::default(),
@@ -310,6 +314,7 @@ impl Node {
         self.peers(now, |it, known| it.ask_silent(known, now.at));
         self.dispatcher(now, |it, known, _| it.retry_after_all_failed(known, now.at));
         self.dispatcher(now, |it, known, facts| it.verify_due(known, facts, now));
+        self.review_protection(now);
         self.dispatcher(now, |it, known, facts| it.tick_incidents(known, facts));
         self.update_exposures(now);
         self.dispatcher(now, |it, known, facts| it.compare_served(known, facts));
@@ -327,12 +332,13 @@ impl Node {
             self.carry_out(now, Effect::Reconcile(overdue));
         }
         self.local(now, |it, known| it.persist_owned_addresses(known, now));
-        let current = (self.says_ready(), self.dispatcher.local_health(&self.known));
+        let current =
+            (self.says_ready(), self.dispatcher.local_health(&self.known), self.local.survivor_rule(&self.known));
         if self
             .known
             .node_states
             .get(&self.known.settings.name)
-            .is_some_and(|own| (own.ready, own.local_health) != current)
+            .is_some_and(|own| (own.ready, own.local_health, own.survivor_rule) != current)
         {
             self.carry_out(now, Effect::Announce);
         }

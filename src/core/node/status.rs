@@ -1,6 +1,6 @@
 //! The status that a node reports when asked.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
 use crate::cluster::view::{Member, MemberApp};
@@ -14,8 +14,8 @@ use crate::types::certificate::Certificate;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::MemberState;
 use crate::types::status::{
-    AppStatus, CertificateStatus, FaultStatus, HoldStatus, Level, MaintenanceStatus, MemberStatus, Status,
-    UnreachedFamily, state,
+    AppStatus, CertificateStatus, FaultStatus, HoldStatus, Level, MaintenanceStatus, MemberStatus, ProblemKind,
+    ProblemStatus, Status, UnreachedFamily, state,
 };
 use crate::types::time::Wall;
 
@@ -60,6 +60,8 @@ impl Node {
         let reported = reported.chain(self.dispatcher.role_problems(&self.known));
         let reported = reported.chain(self.dispatcher.served.problems());
         let reported = reported.chain(self.dispatcher.incidents.overflows(&self.known));
+        let (protection, gaps) = self.protection_status();
+        let reported = reported.chain(gaps).chain(self.overdue_stops());
         let (notes, problems) = reported.partition(|problem| problem.level == Level::Note);
         Status {
             name_claim,
@@ -71,6 +73,8 @@ impl Node {
             quorum: self.election.has_quorum(&self.known, self.known.seen.at),
             known_size: self.election.known_size(&self.known),
             unseen: self.unseen().into_iter().map(ToString::to_string).collect(),
+            unseen_by_app: self.unseen_by_app(),
+            protection,
             missing_votes: self.election.missing_votes(&self.known).into_iter().map(ToString::to_string).collect(),
             leader: self.election.leader_status(&self.known),
             witness: self.local.witness_status(),
@@ -105,6 +109,21 @@ impl Node {
     /// The members that count for the majority although this node has not seen them since it started.
     pub(super) fn unseen(&self) -> BTreeSet<&NodeName> {
         self.peers.unseen().iter().map(|(name, _)| name).chain(self.election.unseen_voters(&self.known)).collect()
+    }
+
+    fn unseen_by_app(&self) -> BTreeMap<String, Vec<String>> {
+        let unseen = self.unseen();
+        let holders = |app| unseen.iter().filter(move |it| self.known.has_claimed(it, app)).map(ToString::to_string);
+        let apps = self.known.view.all_apps().map(|app| (app.to_string(), holders(app).collect::<Vec<_>>()));
+        apps.filter(|(_, holders)| !holders.is_empty()).collect()
+    }
+
+    fn overdue_stops(&self) -> impl Iterator<Item = ProblemStatus> {
+        self.known.view.members().keys().filter(|name| self.known.is_overdue(name)).map(|name| {
+            let text = format!("{name} was stopped over an hour ago, and has not returned");
+            let remedy = format!("Start it. If it is gone for good, run `picored forget {name}`.");
+            ProblemKind::Unseen.about(name, text, remedy)
+        })
     }
 
     fn faults(&self) -> Vec<FaultStatus> {

@@ -36,7 +36,7 @@ enum Subject {
     Tcp,
     Address,
     Strangers,
-    Handler(Option<HandlerName>),
+    Handler(HandlerName),
     NoHandler,
     Overflow,
 }
@@ -59,9 +59,9 @@ impl Subject {
         match self {
             Self::Seed(address) => address.to_string(),
             Self::SeedName(name, port) => format!("{name}:{port}"),
-            Self::Handler(Some(handler)) => handler.to_string(),
+            Self::Handler(handler) => handler.to_string(),
             Self::Udp | Self::Tcp | Self::Address | Self::Strangers => known.settings.name.to_string(),
-            Self::Handler(None) | Self::NoHandler | Self::Overflow => known.settings.cluster.to_string(),
+            Self::NoHandler | Self::Overflow => known.settings.cluster.to_string(),
         }
     }
 
@@ -216,18 +216,13 @@ impl Peers {
         Some((text, format!("If it belongs to this cluster: {remedy}.")))
     }
 
-    /// Handlers that only one server has, or only dead ones.
+    /// Handlers that only one server has, or only dead ones. `protection` judges a publisher that only one server has.
     fn lone_handlers(known: &Known) -> Vec<(Subject, Words)> {
         let own = &known.settings.name;
         if !known.is_joined() || known.membership.active().next().is_none() {
             return Vec::new();
         }
         let members = || known.view.members().iter().filter(|(_, member)| member.state != MemberState::Left);
-        let remedy = |handler: &str| {
-            format!(
-                "Give a second server the same [[handler]] section{handler}: it takes over when the first one dies."
-            )
-        };
         if known.settings.handlers.is_empty() {
             let has_some = |name: &&NodeName| {
                 known.node_states.get(name).is_some_and(|node_state| !node_state.handlers.is_empty())
@@ -239,14 +234,11 @@ impl Peers {
                     let remedy = format!("Repair {holder}, or give this server its [[handler]] sections and reload.");
                     vec![(Subject::NoHandler, (text, remedy))]
                 }
-                [(holder, _)] => {
-                    let text = format!("only {holder} has handlers: if it dies, nothing updates the DNS record");
-                    vec![(Subject::Handler(None), (text, remedy("")))]
-                }
                 _ => Vec::new(),
             };
         }
-        let for_one = known.settings.handlers.iter().filter(|handler| known.mode(handler).has_one_runner());
+        let for_one =
+            known.settings.handlers.iter().filter(|it| known.mode(it).has_one_runner() && !known.mode(it).publishes);
         let is_lone = |name: &HandlerName| {
             let name = ShortDigest::of_name(name);
             let has_it = |member: &NodeName| known.node_states.get(member).is_some_and(|it| it.handler(name).is_some());
@@ -255,7 +247,10 @@ impl Peers {
         let lone = for_one.map(|handler| &handler.name).filter(|name| is_lone(name));
         let problem = |name: &HandlerName| {
             let text = format!("only {own} has the handler {name}: if this server dies, no other server runs it");
-            (Subject::Handler(Some(name.clone())), (text, remedy(&format!(" for {name}"))))
+            let remedy = format!(
+                "Give a second server the same [[handler]] section for {name}: it takes over when the first one dies."
+            );
+            (Subject::Handler(name.clone()), (text, remedy))
         };
         lone.map(problem).collect()
     }

@@ -114,6 +114,22 @@ pub enum LocalHealth {
     Failing,
 }
 
+/// What a node would do if it were the only one left of two.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum SurvivorRule {
+    /// Nothing, because its config does not say.
+    #[default]
+    Undecided,
+    /// Nothing, because its config says so.
+    Hold,
+    /// It would decide alone.
+    Trust,
+    /// It would decide alone, because its witness answers.
+    Witness,
+    /// Nothing, because its witness does not answer.
+    SilentWitness,
+}
+
 /// An application in a node state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AppReport {
@@ -321,6 +337,11 @@ impl ShortDigest {
         Self::of_bytes(&[b"\0shared\0", app.as_str().as_bytes()].concat())
     }
 
+    /// The digest of the incident that the site would not survive the next failure.
+    pub(crate) fn of_protection() -> Self {
+        Self::of_bytes(b"\0protection\0")
+    }
+
     fn of_bytes(bytes: &[u8]) -> Self {
         let hash = digest::digest(&digest::SHA256, bytes);
         Self::new(hash.as_ref().try_into().expect("SHA-256 has 32 bytes"))
@@ -410,6 +431,8 @@ pub struct NodeState {
     pub turn: Option<Turn>,
     /// The work that the owner has done in turns, unless there is nothing to say.
     pub work: Option<Box<WorkReport>>,
+    /// Whether the owner would decide alone if it were the only one left of two.
+    pub survivor_rule: SurvivorRule,
     /// What only a later release can read.
     pub later: Later,
 }
@@ -441,6 +464,7 @@ impl NodeState {
             local_health: LocalHealth::Working,
             turn: None,
             work: None,
+            survivor_rule: SurvivorRule::Undecided,
             later: Later::default(),
         }
     }

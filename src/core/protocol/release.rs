@@ -26,6 +26,11 @@ impl Release {
         (self.major, self.minor) >= (0, 2)
     }
 
+    /// Whether nodes of this release report what they would do as the survivor of two.
+    pub fn reports_survivor_rule(self) -> bool {
+        (self.major, self.minor) >= (0, 6)
+    }
+
     /// Whether nodes of this release report the symptoms of their applications.
     pub fn reports_symptoms(self) -> bool {
         (self.major, self.minor) >= (0, 5)

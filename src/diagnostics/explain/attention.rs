@@ -30,7 +30,6 @@ pub(super) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Pro
     found.extend(dns_warnings(status));
     found.extend(status.update_warnings.iter().map(update_warning));
     found.extend(super::selection::findings(status));
-    found.extend(last_majority(status));
     found.extend(not_returned(status));
     found.extend(status.witness.iter().filter(|witness| witness.state == state::Health::Down).map(|witness| {
         let text = format!(
@@ -121,16 +120,6 @@ fn absent(AbsentHandler { name, nodes }: &AbsentHandler, own: &str) -> ProblemSt
         text,
         format!("Copy its [[handler]] section to the config of {own}, and run `picored reload`."),
     )
-}
-
-/// Warns if one more failure would cost the cluster its majority.
-fn last_majority(status: &Status) -> Option<ProblemStatus> {
-    let (seen, size) = (super::seen(status), status.known_size);
-    let is_last = status.quorum && size > 2 && seen < size && (seen - 1) * 2 <= size;
-    let (total, place) = (super::plural(size, "server"), place(status));
-    let text = format!("only {seen} of {total} are reachable: if one more dies now, it stays {place}");
-    let remedy = format!("Repair the others. If they are gone for good, run {}.", super::forget(status));
-    is_last.then_some(ProblemKind::LastMajority.about(&status.cluster, text, remedy))
 }
 
 /// Reports members that have not returned from a power cut. No server list shows them, because only their names are

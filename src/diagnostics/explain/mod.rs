@@ -17,8 +17,8 @@ pub(crate) mod when;
 use std::collections::BTreeSet;
 
 use picored_core::types::status::{
-    DeployStatus, HandlerStatus, MemberStatus, ProblemKind, ProblemStatus, ReceiptStatus, Status, TurnStatus, TurnWork,
-    state,
+    DeployStatus, HandlerStatus, MemberStatus, ProblemKind, ProblemStatus, ProtectionStatus, ReceiptStatus, Status,
+    TurnStatus, TurnWork, state,
 };
 use picored_core::types::time::Wall;
 use serde::Serialize;
@@ -91,10 +91,12 @@ impl Application {
             receipts.iter().filter(|it| !has_notes(it)).map(|receipt| written(receipt, receipts.len() > 1, now));
         let written = written.chain(names::notes(status, app, now));
         let foreign = status.foreign.iter().filter(|foreign| foreign.app == app).map(ToString::to_string);
+        let unseen =
+            unseen(status, app).iter().map(|name| format!("{name} has not been seen since {} started", status.node));
         Self {
             name: app.to_owned(),
             heading: heading(status, app, &standings, &receipts),
-            notes: selection::notes(status, app).into_iter().chain(written).chain(foreign).collect(),
+            notes: unseen.chain(selection::notes(status, app)).chain(written).chain(foreign).collect(),
             servers: standings.into_iter().map(|standing| Server::of(standing, status, now)).collect(),
         }
     }
@@ -139,6 +141,7 @@ pub(crate) struct Site<'a> {
     handlers: &'a [HandlerStatus],
     deploys: &'a [DeployStatus],
     turns: &'a [TurnStatus],
+    protection: &'a [ProtectionStatus],
 }
 
 impl<'a> Site<'a> {
@@ -161,6 +164,7 @@ impl<'a> Site<'a> {
             handlers: &status.handlers,
             deploys: &status.deploys,
             turns: &status.turns,
+            protection: &status.protection,
         }
     }
 }
@@ -179,8 +183,14 @@ pub(crate) fn text(status: &Status, app: &str, all: bool, now: Wall) -> String {
         (others, 0) => add_line(&mut text, &format!("  all {others} are healthy")),
         (others, _) => add_line(&mut text, &format!("  {others} others are healthy")),
     }
-    notes.iter().for_each(|words| add_line(&mut text, &format!("  {words}")));
+    let protection = status.protection.iter().filter(|it| it.app == app).map(|it| &it.text);
+    notes.iter().chain(protection).for_each(|words| add_line(&mut text, &format!("  {words}")));
     text
+}
+
+/// The servers that had `app` before the node started, and that it has not seen since.
+fn unseen<'a>(status: &'a Status, app: &str) -> &'a [String] {
+    status.unseen_by_app.get(app).map_or(&[], Vec::as_slice)
 }
 
 fn heading(status: &Status, app: &str, servers: &[Standing], receipts: &[&ReceiptStatus]) -> String {
@@ -189,7 +199,7 @@ fn heading(status: &Status, app: &str, servers: &[Standing], receipts: &[&Receip
     let mut records: Vec<_> = confirmed.chain(maintained.map(String::as_str)).collect();
     records.sort_by_key(|record| record.to_ascii_lowercase());
     records.dedup_by(|a, b| a.eq_ignore_ascii_case(b));
-    let total = plural(servers.iter().filter(|it| it.counts()).count(), "server");
+    let total = plural(servers.iter().filter(|it| it.counts()).count() + unseen(status, app).len(), "server");
     let healthy = servers.iter().filter(|it| it.is_healthy()).count();
     let published = servers.iter().filter(|it| it.published == Some(true) && !it.is_partly_published).count();
     let partly = match servers.iter().filter(|it| it.is_partly_published).count() {

@@ -42,7 +42,7 @@ impl Verdict {
 pub(crate) enum Section {
     /// The first lines.
     Alarms,
-    /// The table of an application's servers.
+    /// The lines about an application.
     Servers,
     Attention,
     Notes,
@@ -51,7 +51,10 @@ pub(crate) enum Section {
 impl Section {
     fn of(problem: &ProblemStatus) -> Self {
         match (&problem.kind, problem.level) {
-            (ProblemKind::NoHealthyServer | ProblemKind::FailedInDns | ProblemKind::Server, _) => Self::Servers,
+            (
+                ProblemKind::NoHealthyServer | ProblemKind::FailedInDns | ProblemKind::Server | ProblemKind::Protection,
+                _,
+            ) => Self::Servers,
             (_, Level::Critical) => Self::Alarms,
             (_, Level::Warning) => Self::Attention,
             (_, Level::Note) => Self::Notes,

@@ -102,7 +102,10 @@ impl Oracle {
             self.incidents.uncertain.contains(key)
                 || self.unknowable(truth, machine.unwrap_or_default(), &key.0, epoch).contains(key)
         };
-        let open = self.incidents.open.keys().filter(move |key| !is_lost(key));
+        // Two servers that may not act alone stay unprotected.
+        let is_permanent = truth.machines.len() == 2 && !self.template.trusts_survivor();
+        let open =
+            self.incidents.open.keys().filter(move |key| !(is_lost(key) || is_permanent && key.1 == "unprotected"));
         open.map(|(_, incident)| Invariant::OneNotice.broken(format!("{incident} is never resolved")))
             .chain(self.unresolved_majority(truth))
     }

@@ -57,11 +57,13 @@ pub enum Invariant {
     HonestUptime,
     /// Only a notifier sends a request for the cluster after its server has been without a majority for a lease.
     Fence,
+    /// A node calls an application protected exactly if the record would follow each single failure.
+    OkIsTrue,
 }
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::OneVersion,
         Self::RolloutMajority,
         Self::OneValue,
@@ -88,6 +90,7 @@ impl Invariant {
         Self::NoWorseThanFixed,
         Self::HonestUptime,
         Self::Fence,
+        Self::OkIsTrue,
     ];
 
     pub(crate) fn broken(self, text: impl Into<String>) -> Violation {

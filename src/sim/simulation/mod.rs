@@ -117,6 +117,8 @@ pub struct Simulation {
     pub run_ends: BTreeMap<usize, RunEnd>,
     /// The machines whose config has no handlers, from their next start on.
     pub without_handlers: BTreeSet<usize>,
+    /// The same for applications.
+    pub without_apps: BTreeSet<usize>,
     /// The provider's moods. In half of its answers it has one of them. If there are none, it always works.
     pub moods: Vec<Mood>,
     /// If set, the next run that changes a DNS record gets no answer, and takes effect after this time.
@@ -177,6 +179,7 @@ impl Simulation {
             run_takes: Duration::from_millis(20),
             run_ends: BTreeMap::new(),
             without_handlers: BTreeSet::new(),
+            without_apps: BTreeSet::new(),
             moods: Vec::new(),
             next_write_takes: None,
             runs: BTreeMap::new(),

@@ -64,7 +64,7 @@ impl Simulation {
             stored_turns: disk.turns.clone(),
             machine_boot: state.boots.to_string(),
             tags: Default::default(),
-            apps: template.apps_of(machine),
+            apps: if self.without_apps.contains(&machine) { Vec::new() } else { template.apps_of(machine) },
             maintained: disk.maintained.iter().cloned().collect(),
             maintained_by_clock: state.was_rebooted,
             held: disk.held.iter().cloned().collect(),

@@ -31,6 +31,11 @@ impl Simulation {
         self.oracle = Oracle::new(&self.template);
     }
 
+    /// Whether the config of a machine has applications.
+    pub fn has_apps(&self, machine: usize) -> bool {
+        !self.machines[machine].apps.is_empty()
+    }
+
     /// The time that has passed.
     pub fn elapsed(&self) -> Duration {
         self.now.since_origin()

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use picored_core::types::status::{
-    AppStatus, DeliveryStatus, HandlerStatus, ProblemKind, ProblemStatus, Status, state,
+    AppStatus, DeliveryStatus, HandlerStatus, ProblemKind, ProblemStatus, Protection, Status, state,
 };
 use picored_core::types::time::Wall;
 use prometheus::{IntCounterVec, Opts, core::Collector};
@@ -68,6 +68,16 @@ pub(super) fn metrics(status: &Status) -> Vec<Box<dyn Collector>> {
     let witness = gauge("picored_witness_up", "1 if the witness answers; missing without a witness", &[]);
     if let Some(status) = &status.witness {
         witness.with_label_values::<&str>(&[]).set((status.state == state::Health::Up).into());
+    }
+    let protection = gauge(
+        "picored_protection",
+        "1 for the answer to whether the application would survive the next failure",
+        &["app", "state"],
+    );
+    for answer in &status.protection {
+        for state in Protection::KNOWN {
+            protection.with_label_values(&[answer.app.as_str(), state.as_str()]).set((answer.state == *state).into());
+        }
     }
     let held = gauge(
         "picored_held",
@@ -168,6 +178,7 @@ pub(super) fn metrics(status: &Status) -> Vec<Box<dyn Collector>> {
         Box::new(joined),
         Box::new(quorum),
         Box::new(witness),
+        Box::new(protection),
         Box::new(held),
         Box::new(standby),
         Box::new(primaries),

@@ -26,6 +26,7 @@ mod mixed;
 mod oracle;
 mod outage;
 mod primary;
+mod protection;
 mod reboots;
 mod releases;
 mod restart;

@@ -34,7 +34,7 @@ const CORE: &[Layer] = &[
          dispatcher::agreement dispatcher::ledger dispatcher::mode dispatcher::rendezvous lifecycle",
     ),
     together("shared by the owners", "cluster::known node::boundary node::effect uptime::service"),
-    separate("owners", "peers local election publisher dispatcher values rollout turns jobs"),
+    separate("owners", "peers local election publisher dispatcher values rollout turns jobs protection"),
     separate("node", "node"),
     separate("history", "uptime"),
 ];

@@ -332,6 +332,7 @@ impl Fuzz {
             turn: self.rng.random::<bool>().then_some(turn),
             work: self.rng.random::<bool>().then(|| Box::new(work)),
             local_health: Default::default(),
+            survivor_rule: Default::default(),
             keeps_vote: false,
             departure: None,
             reasons: Default::default(),

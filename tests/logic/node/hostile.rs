@@ -99,6 +99,7 @@ fn any_node_state(rng: &mut StdRng) -> Report {
         turn: None,
         work: None,
         local_health: Default::default(),
+        survivor_rule: Default::default(),
         keeps_vote: false,
         departure: None,
         reasons: Default::default(),

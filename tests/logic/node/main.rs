@@ -32,6 +32,7 @@ mod persist;
 mod primary;
 mod probation;
 mod problems;
+mod protection;
 mod queues;
 mod reachability;
 mod reboots;

@@ -154,15 +154,19 @@ fn a_handler_on_only_one_node_is_reported_by_all() {
         net.start_as(slot, settings);
     }
     net.run(30_000);
-    assert!(text(&net, 0).starts_with("only web1 has the handler dns: "), "{}", text(&net, 0));
-    assert!(text(&net, 1).starts_with("only web1 has handlers: "), "{}", text(&net, 1));
+    for slot in 0..2 {
+        assert_eq!(kinds(&net, slot), ["one-handler"]);
+        assert!(
+            text(&net, slot).ends_with("if web1 dies, it stays in DNS, because no other server has the handler dns")
+        );
+    }
     net.kill(2);
     net.start(2);
     net.run(15_000);
     assert!((0..3).all(|slot| kinds(&net, slot).is_empty()), "two nodes have it");
     net.kill(2);
     net.run(60_000);
-    assert!((0..2).all(|slot| kinds(&net, slot).is_empty()), "one of the two is down, and will be back");
+    assert!((0..2).all(|slot| kinds(&net, slot) == ["last-majority"]), "one of the two is down, and will be back");
 }
 
 #[test]
@@ -176,7 +180,7 @@ fn the_death_of_all_nodes_with_handlers_is_reported() {
     net.run(30_000);
     (3..5).for_each(|slot| net.kill(slot));
     net.run(30_000);
-    assert_eq!(kinds(&net, 0), ["no-handler"]);
+    assert_eq!(kinds(&net, 0), ["no-handler", "last-majority"]);
 }
 
 #[test]

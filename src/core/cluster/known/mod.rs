@@ -29,6 +29,7 @@ use crate::protocol::turn::{Turn, WorkReport};
 use crate::protocol::verdicts::Verdicts;
 use crate::protocol::wire::Later;
 use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::Departure;
 use crate::types::time::{Instant, Now};
 
 /// How many bytes a message's tag and length add to a packet of foca's.
@@ -37,6 +38,8 @@ const MESSAGE_OVERHEAD: usize = 4;
 pub(crate) const PERIOD: Duration = Duration::from_secs(30);
 /// An application whose checks never agree stays unknown for ever. Nothing else waits for it longer than this.
 pub(crate) const MAX_SETTLE_TIME: Duration = Duration::from_secs(30);
+/// No reboot takes as long. A server that has been stopped for this long loses its vote.
+pub(crate) const MAX_REBOOT_TIME: Duration = Duration::from_secs(3600);
 
 pub(crate) struct Known {
     pub(crate) settings: Settings,
@@ -214,6 +217,15 @@ impl Known {
     /// Whether `member` drains in order to stop.
     pub(crate) fn is_stopping(&self, member: &NodeName) -> bool {
         self.node_states.get(member).is_some_and(|node_state| node_state.is_stopping)
+    }
+
+    /// Whether `member` was stopped, and is away for longer than a reboot takes. Maintenance before the stop excuses that.
+    pub(crate) fn is_overdue(&self, member: &NodeName) -> bool {
+        let is_stopped = self.view.members().get(member).is_some_and(|it| it.departure == Some(Departure::Stopped));
+        let is_maintained = |state: &NodeState| state.apps.iter().any(|app| app.maintenance.is_some());
+        is_stopped
+            && self.membership.verdict(member).is_some_and(|it| self.seen.at.since(it.since) >= MAX_REBOOT_TIME)
+            && !self.node_states.get(member).is_some_and(is_maintained)
     }
 
     /// Takes a node state if it is newer, and records who must act on it.

@@ -32,6 +32,13 @@ impl Tally<'_> {
 }
 
 impl Known {
+    /// Whether enough of the `running` members observe `app` on `member` for a verdict.
+    pub(crate) fn can_observe(&self, app: &AppName, member: &NodeName, running: &BTreeSet<&NodeName>) -> bool {
+        let running = running.iter().filter_map(|name| self.node_states.get(name));
+        let count = self.node_states.get(member).and_then(|it| it.app(app)).map_or(0, |it| it.observers);
+        observers(app, member, running, count).len() >= MIN_OBSERVERS
+    }
+
     /// A tally for each failure that an observer reports or the leader upholds. Nearly always there is none.
     pub(crate) fn tallies(&self) -> Vec<Tally<'_>> {
         if self.verdicts.is_empty() && self.node_states.iter().all(|node_state| node_state.sees_down.is_empty()) {
@@ -55,9 +62,8 @@ impl Known {
                     if !reported.contains(&tag) && self.verdicts.since(tag).is_none() {
                         continue;
                     }
-                    let eligible = active.values().filter(|it| it.app(app).is_some_and(|own| own.observers > 0));
-                    let count = if active.contains_key(member) { report.observers.into() } else { 0 };
-                    let chosen = rendezvous::observers(app, member, eligible.map(|it| &it.node), count);
+                    let count = if active.contains_key(member) { report.observers } else { 0 };
+                    let chosen = observers(app, member, active.values().copied(), count);
                     let observers = chosen.into_iter().map(|name| active[name]).collect();
                     tallies.push(Tally { app, member, family, tag, observers });
                 }
@@ -65,4 +71,15 @@ impl Known {
         }
         tallies
     }
+}
+
+/// The `count` observers of `app` on `member`, from the `running` members.
+fn observers<'a>(
+    app: &AppName,
+    member: &NodeName,
+    running: impl Iterator<Item = &'a NodeState>,
+    count: u8,
+) -> Vec<&'a NodeName> {
+    let eligible = running.filter(|it| it.app(app).is_some_and(|own| own.observers > 0));
+    rendezvous::observers(app, member, eligible.map(|it| &it.node), count.into())
 }

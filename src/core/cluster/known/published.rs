@@ -50,6 +50,11 @@ impl Known {
         claimed.into_iter().collect()
     }
 
+    /// Whether `member` has published an address for `app`, also before this node's start.
+    pub(crate) fn has_claimed(&self, member: &NodeName, app: &AppName) -> bool {
+        self.claims.get(app).into_iter().flatten().any(|(_, owner)| owner.as_ref() == Some(member))
+    }
+
     /// The newest receipt of an application, from the leader's choice or any handler that some node has, and its age.
     pub(crate) fn newest_receipt(&self, now: Now, app: &AppName) -> Option<(Duration, &Receipt)> {
         let newest = self.receipts.of_app(now, app, |receipt| self.keeper(receipt).is_some());

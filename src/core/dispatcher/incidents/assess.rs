@@ -70,6 +70,9 @@ pub(super) enum Subject {
     Dns,
     LocalWork,
     Certificates,
+    Protection {
+        is_open: bool,
+    },
 }
 
 /// The subject of an incident on a server.
@@ -114,11 +117,16 @@ impl<'a> Assessment<'a> {
             || condition.records.iter().any(|it| self.is_changing(it))
     }
 
-    /// The next notice about one server.
-    pub(super) fn server(&mut self, server: &'a NodeName, member: &'a Member) -> Option<Notice> {
-        let apps = member.apps.keys().filter(|app| self.handler.sees(app)).map(Some);
+    /// The next notice about one server. It is no `member` if this node has not seen it since it started.
+    pub(super) fn server(&mut self, server: &'a NodeName, member: Option<&'a Member>) -> Option<Notice> {
+        let known = self.known;
+        let apps: Vec<_> = match member {
+            Some(member) => member.apps.keys().collect(),
+            None => known.view.all_apps().filter(|app| known.has_claimed(server, app)).collect(),
+        };
         // A handler for certain applications only hears of the servers that have them.
-        let is_subject = member.apps.is_empty() && self.handler.apps.is_empty();
+        let is_subject = apps.is_empty() && self.handler.apps.is_empty();
+        let apps = apps.into_iter().filter(|app| self.handler.sees(app)).map(Some);
         // A sender that lacked the server's node state has reported the server itself.
         let itself = (is_subject || self.open.contains_key(&subject(server, None))).then_some(None);
         let of = |app| Condition::of(self.known, self.facts, (self.records, self.dead), (server, member), app);
@@ -164,7 +172,9 @@ impl<'a> Assessment<'a> {
             };
             let Some(subscribed) = self.failure_kind(condition, cause).filter(|_| is_new) else { continue };
             // After planned work, an application may need a moment to start.
-            is_unsettled |= before.is_some() || self.is_unsettled(condition);
+            // Servers also need different times to start after a power cut.
+            let is_unseen = !self.known.view.members().contains_key(server);
+            is_unsettled |= before.is_some() || is_unseen || self.is_unsettled(condition);
             // The all-clear of a DNS failure says what the records have then.
             let is_in_dns = matches!(condition.obstacle, Some(Obstacle::Gate(_) | Obstacle::Pending));
             let reported =

@@ -81,11 +81,11 @@ impl<'a> Condition<'a> {
         known: &'a Known,
         facts: &Facts<'_>,
         (all, dead): (&'a [Records<'a>], &BTreeSet<NodeName>),
-        (server, member): (&'a NodeName, &Member),
+        (server, member): (&'a NodeName, Option<&Member>),
         app: Option<&'a AppName>,
     ) -> Self {
-        let health =
-            if dead.contains(server) { Health::Down(Cause::Unreachable) } else { health(known, server, member, app) };
+        let member = member.filter(|_| !dead.contains(server) && !known.is_overdue(server));
+        let health = member.map_or(Health::Down(Cause::Unreachable), |member| health(known, server, member, app));
         let is_role = app.is_some_and(|app| facts.governor.follows_primary(app));
         let health = if is_role && matches!(health, Health::Down(Cause::Check(_))) { Health::Standby } else { health };
         let mut records: Vec<_> = all.iter().filter(|it| Some(&it.scope.1) == app && it.has_receipts).collect();

@@ -12,6 +12,7 @@ mod local;
 mod majority;
 mod outages;
 mod primary;
+mod protection;
 mod replicate;
 mod served;
 mod shared;
@@ -30,6 +31,7 @@ use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
 use crate::node::boundary::Output;
+use crate::node::effect::ProtectionNews;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::{MAX_OPEN_INCIDENTS, Notified};
 use crate::types::event::{Event, EventKind, Origin, Outcome};
@@ -57,6 +59,8 @@ pub(crate) struct Incidents {
     notifiers: BTreeMap<HandlerName, Notifier>,
     majority: majority::Majority,
     outages: outages::Outages,
+    /// Set while this node sends the notices.
+    protection: Option<ProtectionNews>,
 }
 
 /// What counts as reported when a run succeeds.
@@ -85,6 +89,12 @@ impl Incidents {
 
     pub(crate) const fn mark_changed(&mut self) {
         self.is_changed = true;
+    }
+
+    /// Takes a new assessment. That also brings up the stops that have become overdue.
+    pub(crate) fn set_protection(&mut self, news: Option<ProtectionNews>) {
+        self.is_changed |= news.is_some();
+        self.protection = news;
     }
 
     /// The lists of incidents that fill their message. Every node with the notifier has at least that part.
@@ -132,6 +142,12 @@ impl Dispatcher {
             Origin::Notice | Origin::MajorityNotice => true,
             _ => known.scope_mode(&delivery.key).is_some_and(|mode| mode.is_notifier),
         }
+    }
+
+    /// Whether this node is the runner of a notifier.
+    pub(crate) fn sends_notices(&self, known: &Known, facts: &Facts<'_>) -> bool {
+        let mut keys = known.handlers.notifiers.iter().map(|name| ScopeKey { handler: name.clone(), app: None });
+        keys.any(|key| self.runner(known, facts, &key) == Some(&known.settings.name))
     }
 
     /// Whether [`Self::queue_notices`] has anything to do.
@@ -235,7 +251,10 @@ impl Dispatcher {
         let concerns =
             |it: &NodeName| (!is_subject || *it == known.settings.name) && (handler.apps.is_empty() || has_app(it));
         let apps = || known.view.all_apps().filter(|app| handler.sees(app));
-        let servers = || known.view.members().iter().filter(|(it, _)| !is_subject || **it == known.settings.name);
+        // After a restart of all nodes, a server that has not returned is known by its name alone.
+        let unseen = facts.unseen.iter().map(|(name, _)| (name, None)).filter(|_| !known.awaits_returns);
+        let all = known.view.members().iter().map(|(name, member)| (name, Some(member))).chain(unseen);
+        let servers = || all.clone().filter(|(it, _)| !is_subject || **it == known.settings.name);
         // Everything is assessed, so that each wait continues.
         let notices = reported_incidents().into_iter().map(|incident| match incident {
             // Its sender is not the runner: see `majority`.
@@ -255,6 +274,7 @@ impl Dispatcher {
             Incident::Turn => assessment.turn(&self.turns, concerns),
             Incident::Certificate => assessment.certificates(concerns),
             Incident::Takeover => assessment.takeover().filter(|_| !is_subject),
+            Incident::Protection => assessment.protection(self.incidents.protection.as_ref().filter(|_| !is_subject)?),
         });
         let first = notices.fold(None, Option::or);
         // A rollback is over when it is reported, so it is no problem.
@@ -346,7 +366,8 @@ impl Dispatcher {
         };
         let records: Vec<_> = self.records(known).into_iter().flat_map(Records::by_state).collect();
         let app = event.app.as_ref().filter(|app| server.1.apps.contains_key(*app));
-        let mut condition = Condition::of(known, facts, (&records, &self.incidents.dead), server, app);
+        let mut condition =
+            Condition::of(known, facts, (&records, &self.incidents.dead), (server.0, Some(server.1)), app);
         let is_current = match event.kind {
             EventKind::AppUp | EventKind::MemberUp => condition.health == Health::Up,
             _ => matches!(condition.health, Health::Down(_) | Health::Standby),
@@ -396,6 +417,7 @@ fn subjects(known: &Known, reports: &super::reports::Reports) -> BTreeSet<ShortD
     let fallbacks = known.view.apps().map(ShortDigest::of_choice);
     servers
         .chain(fallbacks)
+        .chain([ShortDigest::of_protection()])
         .chain(known.handlers.notifiers.iter().map(served::subject))
         .chain(known.view.apps().map(ShortDigest::of_primary))
         .chain(known.view.apps().map(ShortDigest::of_shared_failure))

@@ -14,7 +14,7 @@ use super::{Later, Wire, bytes, fields, kinds, read_sized, short_hash, size, wri
 use crate::config::{Mode, Selection};
 use crate::protocol::keys::Fingerprints;
 use crate::protocol::node_state::{
-    AppReport, AppState, HandlerTag, LocalHealth, NodeState, Release, ShortDigest, Symptom, Version,
+    AppReport, AppState, HandlerTag, LocalHealth, NodeState, Release, ShortDigest, SurvivorRule, Symptom, Version,
 };
 use crate::protocol::reasons::Reasons;
 use crate::protocol::turn::{Turn, WorkReport};
@@ -57,6 +57,7 @@ pub struct Report {
     refused: u64,
     intermittent: u64,
     work: Option<Box<WorkReport>>,
+    survivor_rule: SurvivorRule,
     later: Later,
 }
 
@@ -90,7 +91,7 @@ struct Description {
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
     optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, departure, has_files, local_health, turn,
-        refused, intermittent, work;
+        refused, intermittent, work, survivor_rule;
     later
 });
 fields!(growing Description {
@@ -104,6 +105,7 @@ fields!(fixed Release { major, minor, patch });
 kinds!(Departure { 0 Stopped, 1 Left, 2 Forgotten });
 kinds!(AppState { 0 Unknown, 1 Up, 2 Down, 3 Maintenance });
 kinds!(Certificate { 0 Fine, 1 Unchecked, 2 Expiring { host, until } });
+kinds!(SurvivorRule { 0 Undecided, 1 Hold, 2 Trust, 3 Witness, 4 SilentWitness });
 kinds!(LocalHealth { 0 Working, 1 Unproven, 2 Warning, 3 Failing });
 
 /// Releases up to 0.3 refuse a node state with a third mode, so the primary mode travels as the single mode and a flag.
@@ -241,6 +243,7 @@ impl From<&NodeState> for Report {
             departure: node_state.departure,
             turn: node_state.turn,
             work: node_state.work.clone(),
+            survivor_rule: node_state.survivor_rule,
             refused: apps_with(node_state, Symptom::Refused),
             intermittent: apps_with(node_state, Symptom::Intermittent),
             tags: if node_state.apps.is_empty() { node_state.tags.clone() } else { Tags::new() },
@@ -331,6 +334,7 @@ impl Report {
             departure: self.departure,
             turn: self.turn,
             work: self.work,
+            survivor_rule: self.survivor_rule,
             tags,
             later,
         })

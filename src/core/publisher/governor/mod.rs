@@ -267,6 +267,17 @@ impl Governor {
         self.next
     }
 
+    /// What a leader would decide for `app` if its members had these `claims`, once all delays are over that earlier
+    /// failures cause. The result knows only this application.
+    pub fn what_if(&self, rules: GovernorRules, app: &AppName, claims: &BTreeMap<NodeName, AppHealth>) -> Self {
+        let mut trial = Self::default();
+        trial.set_policy(app, self.policy(app).cloned(), false);
+        trial.adopt_exactly(app, claims, |member| self.is_published(app, member), false);
+        let conditions = Conditions { now: Instant::default(), role: Role::Leads, rules };
+        trial.update(&conditions, std::iter::once((app.clone(), claims)));
+        trial
+    }
+
     /// Decides again for all applications. `seen` has each application's claim on every member that has it.
     pub fn update(
         &mut self,

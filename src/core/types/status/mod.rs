@@ -7,6 +7,7 @@ mod dns;
 mod handler;
 mod open_enum;
 mod problem;
+mod protection;
 mod rollout;
 mod selection;
 pub mod state;
@@ -25,6 +26,7 @@ pub use self::handler::{
     MismatchStatus, MissingAsk, PinStatus, RolledBackStatus,
 };
 pub use self::problem::{Chat, Incident, Level, ProblemKind, ProblemStatus};
+pub use self::protection::{Protection, ProtectionStatus};
 pub use self::rollout::{NodeProgress, Phase, RejectedOrder, RolloutStatus, SignedStatus, Step};
 pub use self::selection::SelectionStatus;
 pub use self::turn::{DeployStatus, TurnPhase, TurnProgress, TurnStatus, TurnStep, TurnWork};
@@ -56,6 +58,12 @@ pub struct Status {
     /// The members that this node has not seen since it started. They are not in `members`, and count all the same.
     #[serde(default)]
     pub unseen: Vec<String>,
+    /// Those of them that have published an application, by application.
+    #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    pub unseen_by_app: std::collections::BTreeMap<String, Vec<String>>,
+    /// Whether each application would survive the next failure.
+    #[serde(default)]
+    pub protection: Vec<ProtectionStatus>,
     /// The servers that have a vote and do not answer: suspected, down, stopped or unseen.
     #[serde(default)]
     pub missing_votes: Vec<String>,

@@ -85,7 +85,11 @@ open_enum! {
         Unresolved = "unresolved",
         /// One more failure would cost the majority.
         LastMajority = "last-majority",
-        /// Members have not been seen since this node started.
+        /// For another reason, an application would not survive the next failure.
+        Unprotected = "unprotected",
+        /// The same by choice or during planned work, or it is not known.
+        Protection = "protection",
+        /// Members have not been seen since this node started, or have not returned from a stop.
         Unseen = "unseen",
         /// The witness does not answer.
         Witness = "witness",
@@ -185,6 +189,8 @@ pub enum Incident {
     Certificate,
     /// Servers could not take a publisher over.
     Takeover,
+    /// The site would not survive the next failure.
+    Protection,
 }
 
 /// Whether the chat hears of a kind of problem.
@@ -219,6 +225,7 @@ impl ProblemKind {
             | Self::Shared
             | Self::StillServed
             | Self::LastMajority
+            | Self::Unprotected
             | Self::Unseen
             | Self::Witness
             | Self::Seed
@@ -255,7 +262,7 @@ impl ProblemKind {
             | Self::Takeover
             | Self::DryRun
             | Self::Other(_) => Level::Warning,
-            Self::Unresolved | Self::Unverified => Level::Note,
+            Self::Unresolved | Self::Unverified | Self::Protection => Level::Note,
         }
     }
 
@@ -268,7 +275,7 @@ impl ProblemKind {
             Self::Fallback => Chat::Hears(Incident::Fallback),
             Self::Primary => Chat::Hears(Incident::Primary),
             Self::Shared => Chat::Hears(Incident::Shared),
-            Self::NoHealthyServer | Self::FailedInDns | Self::Server => Chat::Hears(Incident::Server),
+            Self::NoHealthyServer | Self::FailedInDns | Self::Server | Self::Unseen => Chat::Hears(Incident::Server),
             Self::Local => Chat::Hears(Incident::Local),
             Self::Turn | Self::TurnStuck => Chat::Hears(Incident::Turn),
             Self::Release => {
@@ -276,16 +283,15 @@ impl ProblemKind {
             }
             Self::Certificate => Chat::Hears(Incident::Certificate),
             Self::Takeover => Chat::Hears(Incident::Takeover),
-            Self::Unverified => Chat::Silent("nothing has failed"),
-            Self::LastMajority => Chat::Silent("each failed server has its own message"),
+            Self::Unverified | Self::Protection => Chat::Silent("nothing has failed"),
+            Self::LastMajority | Self::Unprotected | Self::OneHandler => Chat::Hears(Incident::Protection),
             Self::NoHandler => Chat::Silent("no server is left to send it"),
             Self::FailedRun | Self::Version => {
                 Chat::Silent("failed updates, files and actions have their own messages")
             }
             Self::Unresolved => Chat::Silent("the zone may be private"),
             Self::HandlerWarning => Chat::Silent("the run has succeeded"),
-            Self::Unseen
-            | Self::Witness
+            Self::Witness
             | Self::Seed
             | Self::Udp
             | Self::Tcp
@@ -301,7 +307,6 @@ impl ProblemKind {
             Self::KeyRotation
             | Self::Selection
             | Self::Hold
-            | Self::OneHandler
             | Self::AbsentHandler
             | Self::HandlerMismatch
             | Self::Grants

@@ -1,0 +1,192 @@
+//! The reasons why an application is not protected, each with its words and its remedy.
+
+use super::MAX_NAMES;
+use crate::cluster::known::Known;
+use crate::publisher::governor::Gate;
+use crate::types::name::{AppName, HandlerName, NodeName};
+use crate::types::status::{ProblemKind, Protection};
+use crate::types::text::list;
+
+/// Why a server is away on purpose.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Absence {
+    Stopped,
+    Rebooting,
+    Starting,
+    Maintenance,
+}
+
+/// The most serious reason comes first. A `server` is the one whose failure would be missed.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Gap<'a> {
+    NoMajority,
+    NoneHealthy,
+    FailedUpdates(Option<HandlerName>),
+    /// No majority would be left.
+    LastMajority {
+        running: usize,
+        size: usize,
+    },
+    /// No healthy server would be left.
+    NoSpare(&'a NodeName),
+    /// The config does not say what the survivor of two servers does.
+    TwoServers {
+        server: &'a NodeName,
+        survivor: &'a NodeName,
+    },
+    SilentWitness {
+        server: &'a NodeName,
+        survivor: &'a NodeName,
+    },
+    NoWriter {
+        server: &'a NodeName,
+        handler: Option<HandlerName>,
+        is_only_one: bool,
+    },
+    Gate(&'a NodeName, Gate),
+    FewObservers(&'a NodeName),
+    NoPublisher,
+    OneServer(&'a NodeName),
+    /// The survivor has `two_node = "hold"`.
+    Hold {
+        server: &'a NodeName,
+        survivor: &'a NodeName,
+    },
+    Planned(&'a NodeName, Absence),
+    /// An operator holds the server.
+    Held(&'a NodeName),
+    /// The survivor of two servers does not report its rule.
+    OlderRelease(&'a NodeName),
+    /// No run of a publisher has succeeded yet.
+    Unconfirmed(Option<HandlerName>),
+}
+
+fn describe(handler: &Option<HandlerName>) -> String {
+    handler.as_ref().map_or_else(|| "its publisher".to_owned(), |name| format!("the handler {name}"))
+}
+
+impl Gap<'_> {
+    pub(super) const fn state(&self) -> Protection {
+        match self {
+            Self::NoPublisher | Self::OneServer(_) | Self::Hold { .. } => Protection::ByChoice,
+            Self::Planned(..) | Self::Held(_) => Protection::PlannedWork,
+            Self::OlderRelease(_) | Self::Unconfirmed(_) => Protection::Unknown,
+            _ => Protection::Unprotected,
+        }
+    }
+
+    /// Whether it is a failure itself, with a critical problem and an incident of its own.
+    pub(super) const fn has_own_notice(&self) -> bool {
+        matches!(self, Self::NoMajority | Self::NoneHealthy | Self::FailedUpdates(_))
+    }
+
+    /// Whether the return of failed servers might end it.
+    pub(super) const fn may_follow_from_a_failure(&self) -> bool {
+        !matches!(self, Self::TwoServers { .. } | Self::SilentWitness { .. })
+    }
+
+    /// The kind and the subject of its problem, unless another problem reports it.
+    pub(super) fn kind(&self, known: &Known, app: &AppName) -> Option<(ProblemKind, String)> {
+        Some(match self {
+            _ if self.has_own_notice() => return None,
+            Self::LastMajority { .. } => (ProblemKind::LastMajority, known.settings.cluster.to_string()),
+            Self::NoWriter { handler: Some(handler), is_only_one: true, .. } => {
+                (ProblemKind::OneHandler, handler.to_string())
+            }
+            _ if self.state() == Protection::Unprotected => (ProblemKind::Unprotected, app.to_string()),
+            _ => (ProblemKind::Protection, app.to_string()),
+        })
+    }
+
+    /// The rest of a sentence that starts with "www is". `place` is where visitors find a server.
+    pub(super) fn text(&self, place: &str) -> String {
+        let stays = |server: &NodeName| format!("if {server} dies, it stays {place}");
+        let reason = match self {
+            Self::NoMajority => "this server sees no majority".to_owned(),
+            Self::NoneHealthy => "no server is healthy".to_owned(),
+            Self::FailedUpdates(handler) => format!("{} fails", describe(handler)),
+            Self::LastMajority { running, size } => {
+                format!("only {running} of {size} servers are there, so if one more dies, it stays {place}")
+            }
+            Self::NoSpare(server) => format!("if {server} fails, no healthy server is left"),
+            Self::TwoServers { server, survivor } => {
+                format!("{}, because {survivor} alone is no majority", stays(server))
+            }
+            Self::SilentWitness { server, survivor } => {
+                format!("{}, because {survivor} does not reach its witness", stays(server))
+            }
+            Self::NoWriter { server, handler, is_only_one } => {
+                let verb = if *is_only_one { "has" } else { "can run" };
+                format!("{}, because no other server {verb} {}", stays(server), describe(handler))
+            }
+            Self::Gate(server, gate) => format!("if {server} fails, it stays {place}, because {}", gate.reason()),
+            Self::FewObservers(server) => {
+                format!(
+                    "if visitors cannot reach {server}, it stays {place}, because fewer than two servers observe it"
+                )
+            }
+            Self::NoPublisher => "no handler publishes it".to_owned(),
+            Self::OneServer(server) => format!("only {server} has it"),
+            Self::Hold { server, survivor } => {
+                format!("{}, because {survivor} has two_node = \"hold\"", stays(server))
+            }
+            Self::Planned(server, Absence::Stopped) => format!("{server} is stopped"),
+            Self::Planned(server, Absence::Rebooting) => format!("{server} reboots"),
+            Self::Planned(server, Absence::Starting) => format!("{server} is starting"),
+            Self::Planned(server, Absence::Maintenance) => format!("{server} is in maintenance"),
+            Self::Held(server) => format!("an operator holds {server}"),
+            Self::OlderRelease(server) => format!("the release of {server} does not say whether it may act alone"),
+            Self::Unconfirmed(handler) => format!("no run of {} has succeeded yet", describe(handler)),
+        };
+        let answer = match self.state() {
+            Protection::ByChoice => "not protected, as configured",
+            Protection::PlannedWork => "not protected for now",
+            Protection::Unknown => "not known to be protected",
+            _ => "not protected",
+        };
+        format!("{answer}: {reason}")
+    }
+
+    /// What to do, given the servers that are `missing`.
+    pub(super) fn remedy(&self, missing: &[&NodeName]) -> String {
+        let repair = || {
+            let names: Vec<_> = missing.iter().map(|name| name.as_str()).collect();
+            let pronoun = if names.len() == 1 { "it is" } else { "they are" };
+            format!(
+                "Repair {}. If {pronoun} gone for good, run `picored forget {}`.",
+                list(&names, MAX_NAMES),
+                names.join(" ")
+            )
+        };
+        match self {
+            Self::LastMajority { .. } | Self::NoSpare(_) | Self::FewObservers(_) if !missing.is_empty() => repair(),
+            Self::LastMajority { .. } => {
+                "Set up the other servers. If there are no more, lower `expect`, remove their addresses from `seeds`, and \
+                 run `picored reload`."
+                    .to_owned()
+            }
+            Self::NoSpare(_) | Self::Gate(..) => "Repair the other servers.".to_owned(),
+            Self::TwoServers { .. } => {
+                "Add a third server, which needs no site. Or set `witness = \"HOST:PORT\"` in [cluster] on both servers, \
+                 with an address that each reaches without the other, and run `picored reload`. To accept the risk, set \
+                 `two_node = \"hold\"` instead."
+                    .to_owned()
+            }
+            Self::SilentWitness { survivor, .. } => format!("Check `witness` in [cluster] on {survivor}, and the way to it."),
+            Self::NoWriter { is_only_one: true, .. } => {
+                "Give a second server the same [[handler]] section and token, and run `picored reload` there.".to_owned()
+            }
+            Self::NoWriter { .. } => {
+                "The other servers need the same [[handler]] section, and a token that works. `picored status` there says \
+                 what is missing."
+                    .to_owned()
+            }
+            Self::FewObservers(_) => {
+                "Observers need three servers with this application and `observers`. Add one, or remove `observers` and \
+                 `observe`."
+                    .to_owned()
+            }
+            _ => String::new(),
+        }
+    }
+}

@@ -1,0 +1,295 @@
+//! Whether each application would survive the next failure. `status` and the chat report the answer; no decision reads it.
+//!
+//! For each published server, this module assumes that the server dies, and that its application fails. It then asks the
+//! rules that would decide: the election whether a majority is left, the dispatcher whether a server could write, and the
+//! governor what it would publish. It has no rule of its own, so a new rule there changes the answer too.
+//!
+//! The questions are first asked as if all planned work had ended. A gap that exists only until then is no fault.
+
+mod gap;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use self::gap::{Absence, Gap};
+use crate::cluster::app_health::{AppCondition, AppHealth};
+use crate::cluster::known::Known;
+use crate::cluster::view::Member;
+use crate::node::effect::{AppPublisher, ProtectionNews, Unprotected};
+use crate::protocol::node_state::{AppState, ShortDigest, SurvivorRule};
+use crate::publisher::governor::{Gate, Governor};
+use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::Departure;
+use crate::types::status::{ProblemStatus, Protection, ProtectionStatus, TurnPhase, TurnWork};
+use crate::types::text::list;
+
+/// A text names this many applications or servers.
+const MAX_NAMES: usize = 5;
+
+/// The servers that are assumed to run.
+pub(crate) type Running<'a> = BTreeSet<&'a NodeName>;
+type Claims = BTreeMap<NodeName, AppHealth>;
+
+/// The rules of the other owners.
+pub(crate) struct Facts<'a> {
+    pub(crate) has_quorum: bool,
+    /// How many members the cluster has, dead or alive.
+    pub(crate) size: usize,
+    /// Whether some of the expected members have never joined.
+    pub(crate) is_first_setup: bool,
+    /// The members that count although this node has not seen them since it started.
+    pub(crate) unseen: BTreeSet<&'a NodeName>,
+    pub(crate) governor: &'a Governor,
+    /// Whether these members could decide that another one is dead.
+    pub(crate) is_majority: &'a dyn Fn(&Running<'_>) -> bool,
+    pub(crate) is_voter: &'a dyn Fn(&NodeName) -> bool,
+    pub(crate) publishers: &'a dyn Fn(&AppName) -> Vec<AppPublisher>,
+    /// Whether one of these members could run the handler with this name.
+    pub(crate) can_run: &'a dyn Fn(ShortDigest, &Running<'_>) -> bool,
+}
+
+/// The answer for one application.
+pub(crate) struct Answer<'a> {
+    app: &'a AppName,
+    gap: Option<Gap<'a>>,
+    /// Whether it is published in DNS, and not only elsewhere.
+    is_dns: bool,
+}
+
+/// Judges each application that a member has.
+pub(crate) fn assess<'a>(known: &'a Known, facts: &Facts<'a>) -> Vec<Answer<'a>> {
+    let members = known.view.members().iter();
+    let absences = members.filter_map(|(name, member)| Some((name, planned_absence(known, name, member)?))).collect();
+    let apps = known.view.all_apps().filter(|app| holders(known, app).next().is_some());
+    let answers = apps.map(|app| {
+        let publishers = (facts.publishers)(app);
+        let question = Question { known, facts, app, publishers: &publishers, absences: &absences };
+        Answer { app, gap: question.gap(), is_dns: publishers.iter().any(|it| it.is_dns) }
+    });
+    answers.collect()
+}
+
+/// The members that have `app`, and have not left for good.
+fn holders<'a>(known: &'a Known, app: &AppName) -> impl Iterator<Item = &'a NodeName> {
+    known.view.claims(app).keys().filter(|name| !known.view.members()[*name].is_gone())
+}
+
+/// Why a whole server does not take part now, if it is expected back.
+fn planned_absence(known: &Known, name: &NodeName, member: &Member) -> Option<Absence> {
+    let reboots = known.turn(name).is_some_and(|it| (it.work, it.phase) == (TurnWork::Reboot, TurnPhase::Working));
+    if known.is_overdue(name) {
+        None
+    } else if member.departure == Some(Departure::Stopped) {
+        Some(Absence::Stopped)
+    } else if member.state.is_active() {
+        (!member.ready).then_some(Absence::Starting)
+    } else {
+        (reboots && member.counts()).then_some(Absence::Rebooting)
+    }
+}
+
+struct Question<'q, 'a> {
+    known: &'a Known,
+    facts: &'q Facts<'a>,
+    app: &'a AppName,
+    publishers: &'q [AppPublisher],
+    absences: &'q BTreeMap<&'a NodeName, Absence>,
+}
+
+impl<'a> Question<'_, 'a> {
+    /// The most serious reason for a "no".
+    fn gap(&self) -> Option<Gap<'a>> {
+        let Self { known, facts, app, publishers, .. } = *self;
+        let has_unseen = facts.unseen.iter().any(|name| known.has_claimed(name, app));
+        if !facts.has_quorum {
+            return Some(Gap::NoMajority);
+        } else if publishers.is_empty() {
+            return Some(Gap::NoPublisher);
+        } else if let Some(publisher) = publishers.iter().find(|it| it.is_failing) {
+            return Some(Gap::FailedUpdates(publisher.name.clone()));
+        } else if let ([only], false) = (&holders(known, app).collect::<Vec<_>>()[..], has_unseen) {
+            return Some(Gap::OneServer(only));
+        }
+        let planned = self.planned_work();
+        let present = self.first_gap(false);
+        let lasting = match planned {
+            // One of two servers hands its vote over when it stops, so no rule can be asked about the time after its return.
+            Some(_) if facts.size == 1 => None,
+            Some(_) => self.first_gap(true),
+            None => present.clone(),
+        };
+        let planned = present.and(planned).map(|(server, absence)| Gap::Planned(server, absence));
+        let unconfirmed = publishers.iter().find(|it| !it.is_confirmed).map(|it| Gap::Unconfirmed(it.name.clone()));
+        [lasting, planned, unconfirmed].into_iter().flatten().min()
+    }
+
+    /// A server that is away on purpose, as a whole or with this application.
+    fn planned_work(&self) -> Option<(&'a NodeName, Absence)> {
+        let members = self.known.view.members();
+        let is_expected = |name: &NodeName| members[name].counts() || self.facts.size == 1;
+        let of_app = |name: &'a NodeName| match members[name].apps[self.app].state {
+            _ if !members[name].state.is_active() => None,
+            AppState::Maintenance => Some((name, Absence::Maintenance)),
+            AppState::Unknown if !members[name].apps[self.app].up => Some((name, Absence::Starting)),
+            AppState::Unknown | AppState::Up | AppState::Down => None,
+        };
+        let of_server = self.absences.iter().map(|(name, absence)| (*name, *absence)).find(|it| is_expected(it.0));
+        of_server.or_else(|| holders(self.known, self.app).find_map(of_app))
+    }
+
+    /// The most serious gap now, or `after_work` has ended.
+    fn first_gap(&self, after_work: bool) -> Option<Gap<'a>> {
+        let Self { known, facts, app, .. } = *self;
+        let members = known.view.members();
+        let is_back = |name: &NodeName| after_work && self.absences.contains_key(name) && members[name].counts();
+        let running: Running<'a> = members.keys().filter(|it| members[*it].state.is_active() || is_back(it)).collect();
+        let mut claims = known.view.claims(app).clone();
+        for (name, claim) in &mut claims {
+            let is_waiting = matches!(claim.standing, AppCondition::TakenOut | AppCondition::Unknown);
+            if after_work && (is_back(name) && !claim.is_running || is_waiting && running.contains(name)) {
+                (claim.standing, claim.is_running) = (AppCondition::Up, true);
+            }
+            claim.is_unusable = self.publishers.iter().any(|it| it.unusable.contains(name));
+        }
+        let governor = facts.governor.what_if(known.settings.governor, app, &claims);
+        let is_served = |name: &&NodeName| match governor.follows_primary(app) {
+            // Any replica may become the primary.
+            true => running.contains(*name),
+            false => claims[*name].standing == AppCondition::Up && governor.is_published(app, name),
+        };
+        // Servers that the rules cannot tell apart have the same answer. So a large cluster needs only a few questions.
+        let mut kinds = BTreeSet::new();
+        let is_new_kind = |name: &&NodeName| {
+            let (member, priority) = (&members[*name], governor.policy(app).map(|it| it.priority(name)));
+            let rules = ((facts.is_voter)(name), claims[*name].is_held, member.apps[app].observers, priority);
+            facts.size <= 2 || kinds.insert((rules, member.ready, &member.handlers, &member.failing))
+        };
+        let servers: Vec<_> = holders(known, app).filter(is_served).filter(is_new_kind).collect();
+        let gaps = servers.iter().flat_map(|server| {
+            let others: Running<'a> = running.iter().copied().filter(|it| it != server).collect();
+            let writers = others.iter().copied().filter(|it| members[*it].ready || is_back(it)).collect();
+            [
+                self.majority_gap(server, &others, is_back),
+                self.writer_gap(server, &writers),
+                self.record_gap(server, &governor, &claims),
+                self.observer_gap(server, &others).filter(|_| !governor.follows_primary(app)),
+            ]
+        });
+        gaps.flatten().chain(servers.is_empty().then_some(Gap::NoneHealthy)).min()
+    }
+
+    /// Would the `others` decide that `server` is dead?
+    fn majority_gap(
+        &self,
+        server: &'a NodeName,
+        others: &Running<'a>,
+        is_back: impl Fn(&NodeName) -> bool,
+    ) -> Option<Gap<'a>> {
+        let Some(survivor) = others.first().copied() else { return Some(Gap::NoSpare(server)) };
+        if self.facts.size != 2 {
+            let (running, size) = (others.len() + 1, self.facts.size);
+            return (!(self.facts.is_majority)(others)).then_some(Gap::LastMajority { running, size });
+        }
+        let state = self.known.node_states.get(survivor).filter(|it| it.release.reports_survivor_rule());
+        match state.map(|it| it.survivor_rule) {
+            None => Some(Gap::OlderRelease(survivor)),
+            Some(SurvivorRule::Undecided) => Some(Gap::TwoServers { server, survivor }),
+            Some(SurvivorRule::Hold) => Some(Gap::Hold { server, survivor }),
+            // A server that starts has not asked its witness yet.
+            Some(SurvivorRule::SilentWitness) if !is_back(survivor) => Some(Gap::SilentWitness { server, survivor }),
+            Some(SurvivorRule::SilentWitness | SurvivorRule::Witness | SurvivorRule::Trust) => None,
+        }
+    }
+
+    /// Could one of the `others` run each publisher?
+    fn writer_gap(&self, server: &'a NodeName, others: &Running<'a>) -> Option<Gap<'a>> {
+        let mut shared = self.publishers.iter().filter_map(|it| Some((it.tag?, &it.name)));
+        let (tag, handler) = shared.find(|(tag, _)| !(self.facts.can_run)(*tag, others))?;
+        let has_it = |member: &Member| !member.is_gone() && member.handlers.iter().flatten().any(|it| it.name == tag);
+        let is_only_one = self.known.view.members().iter().all(|(name, it)| has_it(it) == (name == server));
+        Some(Gap::NoWriter { server, handler: handler.clone(), is_only_one })
+    }
+
+    /// Would the governor replace `server` by a healthy one?
+    fn record_gap(&self, server: &'a NodeName, governor: &Governor, claims: &Claims) -> Option<Gap<'a>> {
+        let gap = |standing| {
+            let mut claims = claims.clone();
+            let claim = claims.get_mut(server)?;
+            (claim.standing, claim.is_running) = (standing, standing != AppCondition::MemberDown);
+            let after = governor.what_if(self.known.settings.governor, self.app, &claims);
+            let serves = |claim: &AppHealth| claim.standing == AppCondition::Up && !claim.is_unusable;
+            let has_spare = after.published(self.app).any(|name| claims.get(name).is_some_and(serves));
+            match after.delays(self.app).find(|(name, _)| *name == server).map(|(_, gate)| gate) {
+                _ if claims[server].is_held && claims.values().any(serves) => Some(Gap::Held(server)),
+                None | Some(Gate::NeverEmpty) if !has_spare => Some(Gap::NoSpare(server)),
+                gate => gate.map(|gate| Gap::Gate(server, gate)),
+            }
+        };
+        // Only the application can choose another primary.
+        let failures = [AppCondition::MemberDown, AppCondition::CheckFailed];
+        failures.into_iter().filter(|_| !governor.follows_primary(self.app)).filter_map(gap).min()
+    }
+
+    /// Would enough of the `others` see that visitors cannot reach `server`?
+    fn observer_gap(&self, server: &'a NodeName, others: &Running<'a>) -> Option<Gap<'a>> {
+        let is_observed = self.known.view.members()[server].apps[self.app].observers > 0;
+        (is_observed && !self.known.can_observe(self.app, server, others)).then_some(Gap::FewObservers(server))
+    }
+}
+
+impl Answer<'_> {
+    fn state(&self) -> Protection {
+        self.gap.as_ref().map_or(Protection::Protected, Gap::state)
+    }
+
+    /// The answer without its subject, such as `not protected: ...`.
+    fn text(&self) -> String {
+        let protected = || "protected against the failure of any one server".to_owned();
+        self.gap.as_ref().map_or_else(protected, |gap| gap.text(if self.is_dns { "in DNS" } else { "published" }))
+    }
+
+    pub(crate) fn status(&self) -> ProtectionStatus {
+        ProtectionStatus { app: self.app.to_string(), state: self.state(), text: self.text() }
+    }
+}
+
+/// The warnings and notes for these answers. Applications with the same answer share one.
+pub(crate) fn problems(known: &Known, facts: &Facts<'_>, answers: &[Answer<'_>]) -> Vec<ProblemStatus> {
+    let mut groups: BTreeMap<_, Vec<&AppName>> = BTreeMap::new();
+    answers.iter().for_each(|it| groups.entry((it.gap.as_ref(), it.text())).or_default().push(it.app));
+    let problem = |((gap, text), apps): ((Option<&Gap<'_>>, String), Vec<&AppName>)| {
+        let (kind, subject) = gap?.kind(known, apps[0])?;
+        let text = format!("{} {} {text}", list(&apps, MAX_NAMES), if apps.len() == 1 { "is" } else { "are" });
+        Some(kind.about(subject, text, gap?.remedy(&missing(known, facts))))
+    };
+    groups.into_iter().filter_map(problem).collect()
+}
+
+/// The servers that are expected, and have failed.
+fn missing<'a>(known: &'a Known, facts: &Facts<'a>) -> Vec<&'a NodeName> {
+    let away = known.view.members().iter().filter(|(_, it)| !it.state.is_active() && !it.is_gone());
+    let failed = away.filter(|(name, it)| planned_absence(known, name, it).is_none()).map(|(name, _)| name);
+    failed.chain(facts.unseen.iter().copied()).collect()
+}
+
+/// What notifiers need to know about these answers.
+pub(crate) fn news(known: &Known, facts: &Facts<'_>, answers: &[Answer<'_>]) -> ProtectionNews {
+    let is_settled = |it: &Answer<'_>| matches!(it.state(), Protection::Protected | Protection::ByChoice);
+    let unprotected = answers.iter().filter(|it| it.state() == Protection::Unprotected && !facts.is_first_setup);
+    let unprotected = unprotected.filter_map(|answer| {
+        let gap = answer.gap.as_ref().filter(|gap| !gap.has_own_notice())?;
+        let failing = known.view.claims(answer.app).iter().filter(|(_, it)| it.standing.fails_check());
+        let missing = missing(known, facts);
+        let servers = missing.iter().copied().chain(failing.map(|(name, _)| name));
+        let failed_servers = servers.filter(|_| gap.may_follow_from_a_failure()).cloned().collect();
+        let handler = if let Gap::NoWriter { handler, .. } = gap { handler.clone() } else { None };
+        let (app, text, remedy) = (answer.app.clone(), answer.text(), gap.remedy(&missing));
+        Some(Unprotected { app, text, remedy, failed_servers, handler })
+    });
+    let unsettled = answers.iter().filter(|it| !is_settled(it)).map(|it| it.app.clone());
+    let by_choice = answers.iter().filter(|it| it.state() == Protection::ByChoice).map(|it| it.app.clone());
+    ProtectionNews {
+        unprotected: unprotected.collect(),
+        unsettled: unsettled.collect(),
+        by_choice: by_choice.collect(),
+    }
+}

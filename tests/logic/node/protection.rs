@@ -1,0 +1,217 @@
+//! What `status` and the chat say about the next failure. `cluster::protection` tests that the answer is true.
+
+use picored_core::config::TwoNode;
+use picored_core::protocol::message::MaintenanceOrder;
+use picored_core::types::event::EventKind;
+use picored_core::types::status::{ProblemKind, Protection};
+use picored_sim::{Simulation, Template};
+
+use crate::net::{Net, chat, names, node_name};
+
+const MINUTE: u64 = 60_000;
+
+fn site(count: usize, change: impl FnOnce(&mut Template)) -> Net {
+    let mut net = Net::new(1);
+    net.configure(|it| {
+        it.handlers.push(chat());
+        change(it);
+    });
+    net.settle(count);
+    net
+}
+
+/// The answer of a node, and the kinds of its warnings.
+fn answer(net: &Net, machine: usize) -> (Protection, Vec<ProblemKind>) {
+    let mut status = net.node(machine).status();
+    (status.protection.remove(0).state, status.problems.into_iter().map(|it| it.kind).collect())
+}
+
+fn text(net: &Net, machine: usize) -> String {
+    net.node(machine).status().protection.remove(0).text
+}
+
+fn messages(net: &Net) -> Vec<&str> {
+    net.handlers.chat.iter().map(|it| it.text.as_str()).collect()
+}
+
+fn maintain(site: &mut Simulation, machine: usize) {
+    site.maintain(machine, &MaintenanceOrder { on: true, ..Default::default() }).unwrap();
+}
+
+fn set_two_node(net: &mut Net, two_node: TwoNode) {
+    for machine in 0..2 {
+        let config = picored_core::node::Reconfiguration { two_node, ..net.running_config(machine) };
+        net.reconfigure(machine, config).unwrap();
+    }
+}
+
+#[test]
+fn two_servers_warn_once_until_the_operator_decides() {
+    let mut net = site(2, |_| {});
+    assert_eq!(answer(&net, 1), (Protection::Unprotected, vec![ProblemKind::Unprotected]));
+    assert_eq!(text(&net, 1), "not protected: if web1 dies, it stays in DNS, because web2 alone is no majority");
+    net.run(9 * MINUTE);
+    assert_eq!(messages(&net), [""; 0]);
+    net.run(2 * MINUTE);
+    let leader = net.leader();
+    net.stop_for_restart(leader);
+    net.run(2000);
+    net.start(leader);
+    net.run(15 * MINUTE);
+    assert!(matches!(messages(&net)[..], [only] if only.contains("www is not protected")), "{:?}", messages(&net));
+    set_two_node(&mut net, TwoNode::Hold);
+    net.run(MINUTE);
+    assert_eq!(answer(&net, 0), (Protection::ByChoice, vec![]));
+    assert!(matches!(messages(&net)[..], [_, last] if last.starts_with("All clear")), "{:?}", messages(&net));
+    set_two_node(&mut net, TwoNode::TrustSurvivor);
+    net.run(5000);
+    assert_eq!(answer(&net, 0), (Protection::Protected, vec![]));
+}
+
+#[test]
+fn the_survivors_own_witness_counts() {
+    let mut net = Net::new(1);
+    net.set_witness(true);
+    net.settle(2);
+    assert_eq!(answer(&net, 0), (Protection::Protected, vec![]));
+    net.checks.unwitnessed.insert(1);
+    net.run(5 * MINUTE);
+    assert_eq!(text(&net, 0), "not protected: if web1 dies, it stays in DNS, because web2 does not reach its witness");
+}
+
+#[test]
+fn a_failed_server_has_one_message_until_it_is_forgotten() {
+    let mut net = site(3, |_| {});
+    assert_eq!(answer(&net, 0), (Protection::Protected, vec![]));
+    net.kill(2);
+    net.run(15 * MINUTE);
+    assert_eq!(answer(&net, 0), (Protection::Unprotected, vec![ProblemKind::LastMajority]));
+    assert_eq!(messages(&net).len(), 1, "{:?}", messages(&net));
+    net.forget(0, 2).unwrap();
+    net.run(11 * MINUTE);
+    assert_eq!(answer(&net, 0), (Protection::Unprotected, vec![ProblemKind::Unprotected]));
+    assert!(matches!(messages(&net)[..], [_, last] if last.contains("alone is no majority")), "{:?}", messages(&net));
+}
+
+#[test]
+fn a_dead_third_node_is_reported_to_a_chat_for_applications() {
+    let mut net = Net::new(1);
+    let on = vec![EventKind::AppUp, EventKind::AppDown];
+    net.configure(|it| it.handlers.push(picored_core::config::Handler { on, ..chat() }));
+    net.without_apps.insert(2);
+    (0..3).for_each(|machine| net.start(machine));
+    net.run(MINUTE);
+    assert_eq!(answer(&net, 2), (Protection::Protected, vec![]));
+    net.kill(2);
+    net.run(12 * MINUTE);
+    assert!(matches!(messages(&net)[..], [only] if only.contains("Repair web3")), "{:?}", messages(&net));
+}
+
+#[test]
+fn a_first_setup_sends_nothing() {
+    let mut net = site(2, |it| it.expect = 3);
+    net.run(30 * MINUTE);
+    assert_eq!(answer(&net, 0), (Protection::Unprotected, vec![ProblemKind::LastMajority]));
+    net.start(2);
+    net.run(2 * MINUTE);
+    assert_eq!((answer(&net, 0), messages(&net)), ((Protection::Protected, vec![]), vec![]));
+}
+
+#[test]
+fn a_rolling_reboot_causes_no_warning_and_no_new_message() {
+    for (count, two_node) in [(3, TwoNode::Undecided), (2, TwoNode::TrustSurvivor)] {
+        let mut net = site(count, |it| it.two_node = two_node);
+        for machine in 0..count {
+            let other = (machine + 1) % count;
+            let run_without_warning = |net: &mut Net, ms: u64| {
+                for _ in 0..ms / 500 {
+                    net.run(500);
+                    let is_electing = !net.node(other).status().quorum;
+                    assert!(is_electing || answer(net, other).0 != Protection::Unprotected, "{}", text(net, other));
+                }
+            };
+            net.stop(machine);
+            run_without_warning(&mut net, 20_000);
+            net.run(12 * MINUTE);
+            assert_eq!(text(&net, other), format!("not protected for now: {} is stopped", node_name(machine)));
+            net.start(machine);
+            run_without_warning(&mut net, MINUTE);
+            assert_eq!(answer(&net, other), (Protection::Protected, vec![]));
+        }
+        assert_eq!(messages(&net).len(), 2 * count, "a stop and a return for each: {:?}", messages(&net));
+    }
+}
+
+#[test]
+fn planned_work_does_not_hide_a_lasting_gap() {
+    let mut net = site(2, |_| {});
+    maintain(&mut net, 1);
+    net.run(10_000);
+    assert_eq!(answer(&net, 0).0, Protection::Unprotected);
+    set_two_node(&mut net, TwoNode::TrustSurvivor);
+    net.run(5000);
+    assert_eq!(text(&net, 0), "not protected for now: web2 is in maintenance");
+}
+
+#[test]
+fn choices_are_notes() {
+    let single = site(1, |it| it.seeds = 1);
+    let unpublished = site(3, |it| it.handlers.drain(..1).for_each(drop));
+    for (net, reason) in [(single, "only web1 has it"), (unpublished, "no handler publishes it")] {
+        assert_eq!((text(&net, 0), answer(&net, 0).1), (format!("not protected, as configured: {reason}"), vec![]));
+        assert!(net.node(0).status().notes.iter().any(|it| it.kind == ProblemKind::Protection));
+    }
+}
+
+#[test]
+fn a_survivor_with_a_refused_token_is_no_writer() {
+    let mut net = site(2, |it| it.two_node = TwoNode::TrustSurvivor);
+    let follower = 1 - net.leader();
+    net.handlers.tokens.insert(follower, 2);
+    net.handlers.revoked.insert(2);
+    net.run(20 * MINUTE);
+    assert!(text(&net, follower).ends_with("no other server can run the handler dns"), "{}", text(&net, follower));
+    assert_eq!(messages(&net).len(), 1, "the notice about the token has said so: {:?}", messages(&net));
+}
+
+#[test]
+fn a_server_that_is_lost_in_a_power_cut_is_an_incident_until_it_returns() {
+    let mut net = site(3, |_| {});
+    (0..3).for_each(|machine| net.power_off(machine));
+    (0..2).for_each(|machine| net.start(machine));
+    net.run(15 * MINUTE);
+    assert_eq!((net.record(), &net.node(0).status().unseen_by_app["www"]), (names([0, 1]), &names([2])));
+    let down = "www is down on web3: the server is unreachable. web3 is out of DNS";
+    assert!(matches!(messages(&net)[..], [only] if only.starts_with(down)), "{:?}", messages(&net));
+    net.start(2);
+    net.run(2 * MINUTE);
+    assert!(matches!(messages(&net)[..], [_, last] if last.starts_with("All clear")), "{:?}", messages(&net));
+}
+
+#[test]
+fn a_server_that_starts_a_little_later_after_a_power_cut_is_no_incident() {
+    let mut net = site(3, |_| {});
+    (0..3).for_each(|machine| net.power_off(machine));
+    (0..2).for_each(|machine| net.start(machine));
+    net.run(30_000);
+    net.start(2);
+    net.run(3 * MINUTE);
+    assert_eq!(messages(&net), [""; 0]);
+}
+
+#[test]
+fn a_stop_becomes_a_failure_after_an_hour_unless_maintenance_came_first() {
+    for is_maintained in [false, true] {
+        let mut net = site(4, |_| {});
+        if is_maintained {
+            maintain(&mut net, 3);
+            net.run(10_000);
+        }
+        net.stop(3);
+        net.run(59 * MINUTE);
+        assert_eq!((answer(&net, 0).1, messages(&net).len()), (vec![], 1));
+        net.run(3 * MINUTE);
+        let kinds = if is_maintained { vec![] } else { vec![ProblemKind::Unseen] };
+        assert_eq!((answer(&net, 0).1, messages(&net).len()), (kinds, 2 - usize::from(is_maintained)));
+    }
+}
