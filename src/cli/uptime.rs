@@ -13,15 +13,16 @@ use crate::diagnostics::{explain, uptime};
 
 /// Show the uptime of each server and of the site, and the outages
 ///
-/// The site's uptime is the share of visits that DNS sent to a healthy server, with the TTL counted. All figures are the
-/// cluster's own estimate, as the asked server recorded it. Time in which that server was off or had no majority is
-/// unknown, and is not counted.
+/// The site's uptime is the share of visits that DNS sent to a healthy server, with the TTL counted. It is a range if the
+/// asked server was off or had no majority for a while. Planned work does not lower a server's uptime. All figures are the
+/// cluster's own estimate, as the asked server recorded it.
 ///
 /// With --json: an object with `node`, `from`, `until`, `recorded_since`, `seen_ms`, `apps` (each with `name`, `site`,
-/// `average` and `servers`), `outages` and `unknown`.
+/// `servers`, `average` and `average_availability`), `outages` and `unknown`. The text shows the site's `range` and each
+/// server's `availability`.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Examples:\n  picored uptime\n  picored uptime www --since 12h\n  picored uptime --json | jq '.apps[].site.uptime'"
+    after_help = "Examples:\n  picored uptime\n  picored uptime www --since 12h\n  picored uptime --json | jq '.apps[].site.range.min'"
 )]
 pub(super) struct Args {
     /// Show only this application

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use picored_core::types::text::list;
-use picored_core::types::uptime::{self, AppUptime, Outage, Report, Uptime};
+use picored_core::types::uptime::{self, AppUptime, Outage, Report, Uptime, average};
 
 use crate::telemetry::log::add_line;
 
@@ -41,42 +41,46 @@ pub(crate) fn text(report: &Report) -> String {
     let mut text = format!("Since {since} UTC, {node} has watched the cluster for {seen}.\n");
     if !report.unknown.is_empty() {
         let missed = length(report.unknown.iter().map(|gap| gap.length_ms).sum());
-        text += &format!("It has missed {missed}, and the figures lack any outage in that time.\n");
+        text +=
+            &format!("It has missed {missed}, so the servers' figures and the list lack any outage in that time.\n");
     }
     apps.iter().for_each(|app| text += &format!("\n{}", table(app)));
     if report.outages.iter().all(|it| it.planned) && !apps.is_empty() {
         text += "\nNo outage in the time that this server has seen.\n";
     }
     text + &history(report)
-        + "\nThese figures are the cluster's own estimate, from its checks, its DNS updates and the TTL.\n"
+        + "\nThese figures are the cluster's own estimate, from its checks, its DNS updates and the TTL.\n\
+           Planned work does not lower a server's uptime. The site's uptime counts every lost visit.\n"
 }
 
 /// The figures of one application.
 pub(crate) fn table(app: &AppUptime) -> String {
     let lost = |ms| if ms == 0 { "-".to_owned() } else { length(ms) };
-    let row = |name: &str, it: &Uptime, note: &str| {
-        vec![
-            format!("  {name}"),
-            percent(it.uptime),
-            lost(it.total.failed_ms),
-            lost(it.total.planned_ms),
-            note.to_owned(),
-        ]
+    let row = |name: &str, it: &Uptime, figure: String, note: &str| {
+        vec![format!("  {name}"), figure, lost(it.total.failed_ms), lost(it.total.planned_ms), note.to_owned()]
     };
     let longest = app.servers.iter().map(|it| it.total.seen_ms).max().unwrap_or(0);
     let coverage =
         |it: &Uptime| (it.total.seen_ms < longest / 10 * 9).then(|| format!("known for {}", length(it.total.seen_ms)));
     let mut rows = vec![[app.name.as_str(), "uptime", "failures", "planned"].map(String::from).to_vec()];
-    rows.extend(app.servers.iter().map(|it| row(&it.name, it, &coverage(it).unwrap_or_default())));
-    rows.extend(app.average.map(|average| vec!["  server average".into(), percent(average)]));
-    rows.push(match &app.site {
-        Some(site) => {
-            let coverage = coverage(site).map(|text| format!("; {text}")).unwrap_or_default();
-            row("the site", site, &format!("visits sent to a healthy server{coverage}"))
-        }
-        None => ["  the site", "unknown", "", "", "no handler has confirmed a DNS record"].map(String::from).to_vec(),
+    let availability = |it: &Uptime| it.total.availability();
+    let server = |it: &Uptime| row(&it.name, it, percent(availability(it)), &coverage(it).unwrap_or_default());
+    rows.extend(app.servers.iter().map(server));
+    rows.extend(average(&app.servers, availability).map(|mean| vec!["  server average".into(), percent(mean)]));
+    let Some(site) = &app.site else {
+        rows.push(["  the site", "unknown", "", "", "no handler has confirmed a DNS record"].map(String::from).into());
+        return columns(&rows);
+    };
+    let range = site.range.filter(|it| it.unknown_ms > 0);
+    let figure = range.map_or_else(|| percent(site.uptime), |it| format!("{} to {}", percent(it.min), percent(it.max)));
+    rows.push(row("the site", site, figure, "visits sent to a healthy server"));
+    let explanation = range.map(|it| {
+        let (unknown, known) = (length(it.unknown_ms), percent(site.uptime));
+        format!(
+            "  The range counts {unknown} of unknown time as lost or as served. The known time alone has {known}.\n"
+        )
     });
-    columns(&rows)
+    columns(&rows) + &explanation.unwrap_or_default()
 }
 
 /// The lists of failures, planned work and unknown times.
@@ -94,7 +98,7 @@ pub(crate) fn history(report: &Report) -> String {
     gaps.truncate(MAX_GAPS);
     gaps.sort_by_key(|gap| std::cmp::Reverse(&gap.from));
     let rows = Vec::from_iter(gaps.iter().map(|gap| vec![format!("  {}", time(&gap.from)), length(gap.length_ms)]));
-    let title = format!("Unknown and not counted, such as when {} was off or had no majority", report.node);
+    let title = format!("Unknown, such as when {} was off or had no majority", report.node);
     text + &section(&title, &rows, report.unknown.len())
 }
 
@@ -138,4 +142,35 @@ fn columns(rows: &[Vec<String>]) -> String {
         add_line(&mut text, cells.join("  ").trim_end());
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// The table for an answer that has only the keys of 0.5.0, and this `range`.
+    fn table_with(range: &Value) -> String {
+        let server = json!({ "name": "web1", "uptime": 0.5, "seen_ms": 80_000, "failed_ms": 0, "planned_ms": 40_000 });
+        let site = json!({ "uptime": 0.9, "seen_ms": 80_000, "failed_ms": 0, "planned_ms": 8000, "range": range });
+        let app = json!({ "name": "www", "site": site, "average": 0.5, "servers": [server] });
+        table(&serde_json::from_value(app).unwrap())
+    }
+
+    #[test]
+    fn planned_work_counts_only_against_the_site() {
+        let expected = "www               uptime   failures  planned\n\
+                        \x20 web1            100%     -         40 s\n\
+                        \x20 server average  100%\n\
+                        \x20 the site        90.000%  -         8 s      visits sent to a healthy server\n";
+        assert_eq!(table_with(&Value::Null), expected);
+        assert_eq!(table_with(&json!({ "min": 0.9, "max": 0.9, "unknown_ms": 0 })), expected);
+    }
+
+    #[test]
+    fn a_site_with_unknown_time_has_a_range() {
+        let text = table_with(&json!({ "min": 0.72, "max": 0.92, "unknown_ms": 20_000 }));
+        assert!(text.contains("the site        72.000% to 92.000%") && text.contains("20 s of unknown time"), "{text}");
+    }
 }

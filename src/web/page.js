@@ -49,7 +49,8 @@ const shortened = (key, items, count, what, build) => [make('ul', '', ...items.s
 const is_replica = server => server.is_well && !server.is_healthy;
 function application(it, _, all) {
   const fold = Math.max(it.servers.length, all.length) > FEW && !it.servers.some(is_replica) ? it.servers.filter(server => server.is_well) : [];
-  const section = make('section', '', make('h2', '', it.heading),
+  const tone = { protected: 'good', unprotected: 'wait' }[it.protection?.state] ?? '';
+  const section = make('section', '', make('h2', '', it.heading), it.protection && make('p', `protection ${tone}`, it.protection.text),
     make('ul', '', ...it.servers.filter(server => !fold.includes(server)).map(server)));
   if (fold.length) {
     const others = fold.length < it.servers.length ? `${plural(fold.length, 'other')} ${fold.length > 1 ? 'are' : 'is'} healthy` : `all ${fold.length} are healthy`;
@@ -145,6 +146,7 @@ $('all-members').addEventListener('click', () => { max_members = Infinity; refre
 function show(site) {
   say('cluster', site.cluster);
   say('node', `seen from ${site.node}; ${site.leader || 'no majority of the servers has a leader'}`);
+  for (const app of site.apps) app.protection = site.protection?.find(it => it.app === app.name);
   for (const part of ['apps', 'alarms', 'attention', 'notes']) site[part] = JSON.parse(lasting(site[part]));
   summary(site);
   for (const section of ['attention', 'notes']) {
@@ -202,6 +204,8 @@ const DAY = 86400e3;
 let outages = [], uptime_round = 0, uptime_timer;
 // Rounded down, so that 100% means no loss.
 const percent = share => share >= 1 ? '100%' : `${(Math.min(Math.floor(share * 1e5 + 1e-6), 99999) / 1e3).toFixed(3)}%`;
+// The site's figure includes the time that this server has missed, as a range.
+const site_percent = ({ range }) => range.unknown_ms ? `${percent(range.min)} to ${percent(range.max)}` : percent(range.min);
 const moment = time => Object.assign(make('time', '', time.slice(0, 19).replace('T', ' ')), { dateTime: time });
 const date = ms => new Date(ms).toISOString().slice(0, 10);
 function duration(ms) {
@@ -232,11 +236,11 @@ function track(name, it, report) {
   const from = Date.parse(report.from), until = Date.parse(report.until), chosen = make('output', 'soft');
   const days = it.days.map((times, x) => {
     const start = (Math.floor(from / DAY) + x) * DAY, whole = Math.min(until, start + DAY) - Math.max(from, start);
-    const facts = [times.seen_ms && percent(Math.max(0, 1 - (times.failed_ms + times.planned_ms) / times.seen_ms)),
+    // Visits that the site has lost are a failure, also in planned work.
+    const shown = it.range ? { ...times, failed_ms: times.failed_ms + times.planned_ms } : times;
+    const facts = [times.seen_ms && percent(Math.max(0, 1 - shown.failed_ms / times.seen_ms)),
       times.failed_ms && `failures ${duration(times.failed_ms)}`, times.planned_ms && `planned ${duration(times.planned_ms)}`,
       whole - times.seen_ms > 2000 && `unknown for ${duration(whole - times.seen_ms)}`];
-    // Visits that the site has lost are a failure, also in planned work.
-    const shown = it === report.apps[0].site ? { ...times, failed_ms: times.failed_ms + times.planned_ms } : times;
     const shape = day(x, shown, whole), title = draw('title', {});
     title.textContent = `${date(start)}: ${facts.filter(Boolean).join(', ')}`;
     shape.append(title);
@@ -244,17 +248,20 @@ function track(name, it, report) {
     shape.addEventListener('click', () => { chosen.textContent = title.textContent; });
     return shape;
   });
-  return make('div', 'track', name, bar(days), make('span', '', percent(it.uptime)), chosen);
+  const figure = it.range ? `${it.range.unknown_ms ? '≥ ' : ''}${percent(it.range.min)}` : percent(it.availability);
+  return make('div', 'track', name, bar(days), make('span', '', figure), chosen);
 }
 
 function tracks(report) {
   const [app] = report.apps;
   if (!app) return [];
-  const figure = (share, text) => make('div', '', make('strong', '', share === null ? 'unknown' : percent(share)), make('span', 'soft', text));
-  const servers = app.servers.length > MANY ? app.servers.toSorted((a, b) => a.uptime - b.uptime) : app.servers;
+  const figure = (value, text) => make('div', '', make('strong', '', value), make('span', 'soft', text));
+  const servers = app.servers.length > MANY ? app.servers.toSorted((a, b) => a.availability - b.availability) : app.servers;
   const row = it => track(make('span', '', it.name), it, report);
-  return [make('div', 'figures', app.site ? figure(app.site.uptime, 'of visits went to a healthy server') : figure(null, 'no handler has confirmed a DNS record'),
-      figure(app.average, `average uptime of ${plural(servers.length, 'server')}`)),
+  return [make('div', 'figures', app.site ? figure(site_percent(app.site), 'of visits went to a healthy server') : figure('unknown', 'no handler has confirmed a DNS record'),
+      figure(app.average_availability === null ? 'unknown' : percent(app.average_availability), `average uptime of ${plural(servers.length, 'server')}, planned work aside`)),
+    app.site?.range.unknown_ms ? make('p', 'soft', `The range counts ${duration(app.site.range.unknown_ms)} of unknown time as lost or as served. `
+      + `The known time alone has ${percent(app.site.uptime)}.`) : '',
     app.site ? track(make('strong', '', 'The site'), app.site, report) : '', ...servers.slice(0, MANY).map(row),
     make('div', 'track', make('div', 'axis soft', make('span', '', report.from.slice(0, 10)), make('span', '', 'today'))),
     servers.length > MANY ? folded(`tracks ${app.name}`, `${servers.length - MANY} more, with the same or a higher uptime`, () => servers.slice(MANY).map(row)) : ''];
@@ -300,7 +307,7 @@ async function refresh_uptime() {
       Promise.resolve(reports.get(name) ?? read(name)).then(it => element.append(...tracks(it)), failed);
       return [element];
     };
-    const figures = app => [app.site && `site ${percent(app.site.uptime)}`, app.average !== null && `servers ${percent(app.average)}`].filter(Boolean).join(', ');
+    const figures = app => [app.site && `site ${site_percent(app.site)}`, app.average_availability !== null && `servers ${percent(app.average_availability)}`].filter(Boolean).join(', ');
     $('uptime').replaceChildren(...report.apps.map(app => folded(`uptime ${app.name}`,
       make('span', '', make('strong', '', app.name), is_few ? '' : make('span', 'soft', figures(app))), () => body(app.name), is_few)));
     $('legend').hidden = $('outages-section').hidden = !report.apps.length;

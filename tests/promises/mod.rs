@@ -14,6 +14,7 @@ use picored::admin::{
 };
 use picored::telemetry::events::Happening;
 use picored_core::config::case::Cases;
+use picored_core::types::uptime::Report;
 use picored_testkit::process::Process;
 use picored_testkit::wait;
 use serde::Serialize;
@@ -109,9 +110,10 @@ fn json_keeps_its_keys() {
         let answer: T = serde_json::from_value(released.clone()).unwrap_or_else(|error| panic!("{error}: {released}"));
         serde_json::to_value(answer).unwrap()
     }
-    let answers: [(&str, Pick); 12] = [
+    let answers: [(&str, Pick); 13] = [
         ("GET /v1/status", today::<NodeStatus>),
         ("GET /v1/deliveries", today::<Deliveries>),
+        ("GET /v1/uptime", today::<Report>),
         ("GET /v1/events", today::<Happening>),
         ("POST /v1/reload", today::<Reloaded>),
         ("POST /v1/leave", today::<Leaving>),

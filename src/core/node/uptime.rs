@@ -1,12 +1,12 @@
 //! Read access for the recorder of the uptime history, which lives outside of the node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
 use crate::cluster::known::Known;
 use crate::dispatcher::shares::Shares;
-use crate::types::name::AppName;
-use crate::types::status::TurnPhase;
+use crate::types::name::{AppName, NodeName};
+use crate::types::status::TurnStatus;
 
 impl Node {
     pub(crate) const fn known(&self) -> &Known {
@@ -21,11 +21,17 @@ impl Node {
         self.publisher.governor().follows_primary(app)
     }
 
-    /// The members whose turns count as failed, if any member is away in its turn.
-    pub(crate) fn overdue_turns(&self) -> Vec<String> {
-        if self.known.view.members().iter().all(|(name, it)| it.state.is_active() || self.known.turn(name).is_none()) {
-            return Vec::new();
-        }
-        self.turn_status().0.into_iter().filter(|it| it.phase == TurnPhase::Failed).map(|it| it.node).collect()
+    /// The members that this node knows only by their names.
+    pub(crate) fn unseen_members(&self) -> BTreeSet<&NodeName> {
+        let mut unseen = self.unseen();
+        unseen.retain(|name| !self.known.view.members().contains_key(*name) && !self.known.is_forgotten(name));
+        unseen
+    }
+
+    /// All turns, if a member may be away in its turn. Such a member cannot report that it is overdue.
+    pub(crate) fn turns_of_absent(&self) -> Vec<TurnStatus> {
+        let mut members = self.known.view.members().iter();
+        let is_away = members.any(|(name, it)| !it.state.is_active() && self.known.turn(name).is_some());
+        if is_away || !self.unseen().is_empty() { self.turn_status().0 } else { Vec::new() }
     }
 }

@@ -97,8 +97,10 @@ pub struct AppUptime {
     pub name: String,
     /// The share of visits that went to a healthy server. `None` if no publisher has confirmed a record.
     pub site: Option<Uptime>,
-    /// The uptime of its servers, weighted by how long each was seen.
+    /// The `uptime` of its servers, weighted by how long each was seen.
     pub average: Option<f64>,
+    /// The same for their `availability`.
+    pub average_availability: Option<f64>,
     /// Its servers, by name.
     pub servers: Vec<Uptime>,
 }
@@ -109,14 +111,37 @@ pub struct Uptime {
     /// The server's name. Empty for a site.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// From 0 to 1.
+    /// The share of the seen time that neither failures nor planned work have cost, from 0 to 1.
     pub uptime: f64,
+    /// For a server: [`Times::availability`]. Daemons before 0.6.0 do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub availability: Option<f64>,
+    /// For a site: its uptime with the unknown time included. Daemons before 0.6.0 do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub range: Option<Bounds>,
     /// The times that it follows from.
     #[serde(flatten)]
     pub total: Times,
     /// The same for each UTC day of the report.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub days: Vec<Times>,
+}
+
+/// The bounds of a site's uptime, from its first confirmed record on.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Bounds {
+    /// The uptime if all visits in the unknown time were lost.
+    pub min: f64,
+    /// The uptime if all of them were served.
+    pub max: f64,
+    /// The time in which the node did not know the state of the site.
+    pub unknown_ms: u64,
+}
+
+/// The mean of a figure of these servers, weighted by how long each was seen.
+pub fn average(servers: &[Uptime], figure: impl Fn(&Uptime) -> f64) -> Option<f64> {
+    let seen: f64 = servers.iter().map(|it| it.total.seen_ms as f64).sum();
+    (seen > 0.0).then(|| servers.iter().map(|it| figure(it) * it.total.seen_ms as f64).sum::<f64>() / seen)
 }
 
 /// Time seen and time out of service. For a site, three seconds in which a third of the visits are lost count as one.
@@ -128,6 +153,13 @@ pub struct Times {
     pub failed_ms: u64,
     /// The part that was lost to planned work.
     pub planned_ms: u64,
+}
+
+impl Times {
+    /// The share of the seen time without a failure. Planned work does not lower it.
+    pub fn availability(&self) -> f64 {
+        self.seen_ms.saturating_sub(self.failed_ms) as f64 / self.seen_ms.max(1) as f64
+    }
 }
 
 /// A time in which a server was out of service.

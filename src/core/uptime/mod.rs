@@ -4,6 +4,7 @@
 //! segment covers is unknown, so a lost write never turns an outage into uptime. The recorder only borrows the node, and
 //! therefore influences no decision, timer or random draw.
 
+mod absence;
 mod compact;
 mod recorder;
 mod report;

@@ -6,11 +6,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::absence::{Absences, unseen_servers};
 use super::segment::{Period, Segment, Watch};
 use super::service::{Downtime, Service};
 use super::traffic::Traffic;
 use crate::cluster::known::{Known, PERIOD};
 use crate::node::Node;
+use crate::protocol::node_state::AppState;
 use crate::protocol::vote::MAX_VOTERS;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::MemberState;
@@ -40,6 +42,8 @@ pub struct Recorder {
     last_call: Instant,
     /// A node that was away needs until then to correct its view.
     resume_at: Instant,
+    /// `None` until the first call.
+    absences: Option<Absences>,
 }
 
 #[derive(Debug)]
@@ -83,10 +87,14 @@ impl Recorder {
     /// Samples the node if it has changed. Returns a segment if one is due to be appended to the history.
     pub fn observe(&mut self, node: &Node, now: Now) -> Option<Segment> {
         let (known, last_call) = (node.known(), std::mem::replace(&mut self.last_call, now.at));
+        // The first look sees the receipts from before the start, which a removal may replace before any sample.
+        let absences = self.absences.get_or_insert_with(|| Absences::new(node, now.at));
         let Some(recording) = &mut self.recording else {
             if now.at >= self.resume_at && known.is_ready() && node.has_quorum(now.at) && !has_lost_most(known) {
                 let (sampled, revision, changed, apps) = (now.at, (0, 0), None, BTreeMap::new());
-                self.recording.insert(Recording { start: now, sampled, revision, changed, apps }).sample(node, now);
+                self.recording
+                    .insert(Recording { start: now, sampled, revision, changed, apps })
+                    .sample(node, absences, now);
             }
             return None;
         };
@@ -103,7 +111,7 @@ impl Recorder {
         }
         if is_due {
             recording.revision = revision;
-            recording.sample(node, now);
+            recording.sample(node, absences, now);
         }
         let expected = recording.start.wall.after(now.at.since(recording.start.at));
         if now.wall.since(expected).max(expected.since(now.wall)) > MAX_DRIFT {
@@ -127,12 +135,14 @@ impl Recorder {
 }
 
 impl Recording {
-    fn sample(&mut self, node: &Node, now: Now) {
-        let (known, mut shares, overdue) = (node.known(), node.shares(), node.overdue_turns());
+    fn sample(&mut self, node: &Node, absences: &mut Absences, now: Now) {
+        absences.update(node, now.at);
+        let (known, turns) = (node.known(), node.turns_of_absent());
+        let (mut shares, mut unseen) = (node.shares(), unseen_servers(node));
         let (before, start) = (std::mem::replace(&mut self.sampled, now.at), self.start.at);
         // A timestamp that is not between the two samples is about an earlier change, or from a wrong clock.
         let instant = |wall: Wall| Some(now.at - now.wall.since(wall)).filter(|at| *at + MAX_DRIFT >= before);
-        for name in known.view.apps() {
+        for name in known.view.apps().chain(unseen.keys().copied()) {
             self.apps.entry(name.clone()).or_default();
         }
         for (name, App { traffic, tracks }) in &mut self.apps {
@@ -142,27 +152,38 @@ impl Recording {
             if let Some(shares) = shares {
                 traffic.record(written, shares.ttl, shares.by_server.into_iter().collect());
             }
-            for (server, _) in known.view.members().iter().filter(|(_, it)| it.apps.contains_key(name)) {
+            let unseen = unseen.remove(name).unwrap_or_default();
+            let members = known.view.members().iter().filter(|(_, it)| it.apps.contains_key(name));
+            for server in members.map(|(server, _)| server).chain(unseen.iter().copied()) {
                 tracks.entry(Some(server.clone())).or_default();
             }
             let follows_primary = node.follows_primary(name);
             for (server, track) in tracks.iter_mut().filter_map(|(server, track)| Some((server.as_ref()?, track))) {
                 let has_visitors = || traffic.is_cached(Some(server), now.at);
+                // Visitors may still have it from a record that this node has not seen.
+                let may_hide_losses = || !traffic.is_complete(now.at) && !has_visitors();
+                if unseen.contains(server) {
+                    is_site_known &= !may_hide_losses();
+                    push(track, now.at, absences.of_unseen((known, &turns), (server, name), now));
+                    continue;
+                }
                 let member = known.view.members().get(server).filter(|it| !it.is_gone() || has_visitors());
                 let Some(seen) = member.and_then(|it| it.apps.get(name)) else {
                     push(track, now.at, Service::Unknown);
                     continue;
                 };
                 let last = track.last().map_or(&Service::Unknown, |it| &it.state);
-                let state = match Service::of(known, server, name, overdue.iter().any(|it| it == server.as_str())) {
+                let state = match absences.of_member((known, &turns), (server, name), last, now) {
                     // A restarted server stays as it was until it is checked.
                     Service::Unknown => {
                         is_site_known &= !(matches!(last, Service::Unknown) && has_visitors());
+                        is_site_known &= !(seen.state == AppState::Down && may_hide_losses());
                         continue;
                     }
                     Service::Down(it) if it.cause == Cause::Check && follows_primary && !has_visitors() => Service::Up,
                     state => state,
                 };
+                is_site_known &= !(matches!(&state, Service::Down(it) if !it.is_serving) && may_hide_losses());
                 let delay = match (last, &state) {
                     (Service::Up, Service::Down(down)) => down.detection_time(known, server, name),
                     (Service::Down(down), Service::Up) if seen.up => down.recovery_time(known, name),

@@ -8,12 +8,14 @@ use super::RETENTION;
 use super::segment::{DAY_MS, Period, Segment};
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Wall;
-use crate::types::uptime::{AppUptime, Gap, Outage, Query, Report, Times, Uptime};
+use crate::types::uptime::{AppUptime, Bounds, Gap, Outage, Query, Report, Times, Uptime, average};
 
 /// Times that differ by less count as the same: a shorter gap is not listed.
 const TOLERANCE_MS: u64 = 2000;
 /// Outages of several applications on one server are listed as one if their times differ by less.
 const SIMILAR_MS: u64 = 5000;
+/// An application is gone if the node has recorded this much time without it.
+const GONE_AFTER_MS: u64 = 60_000;
 /// The correction of a clock that was set back is looked for in this many later segments.
 const MAX_LOOKAHEAD: usize = 1000;
 
@@ -41,13 +43,15 @@ pub fn report(node: &str, mut segments: Vec<Segment>, query: &Query, now: Wall) 
             }
         }
     }
+    let apps = tallies.apps.into_iter();
+    let apps = apps.filter_map(|(name, tracks)| app_uptime(name, tracks, lifetime(name, &segments, &window))).collect();
     Report {
         node: node.to_owned(),
         from: Wall(window.start).rfc3339(),
         until: now.rfc3339(),
         recorded_since: segments.first().map(|it| it.start.rfc3339()),
         seen_ms: segments.iter().map(|it| it.end().min(now.0).saturating_sub(it.start.0.max(window.start))).sum(),
-        apps: tallies.apps.into_iter().filter_map(|(name, tracks)| app_uptime(name, tracks)).collect(),
+        apps,
         unknown: gaps(&segments, &window),
         outages: outages(segments, is_wanted, &window),
     }
@@ -105,16 +109,44 @@ impl<'a> Tallies<'a> {
     }
 }
 
-fn app_uptime(name: &AppName, tracks: Tracks<'_>) -> Option<AppUptime> {
-    let all = tracks.into_iter().filter(|(_, (total, _))| total.seen_ms > 0).map(|(server, (total, days))| {
-        let uptime = total.seen_ms.saturating_sub(total.failed_ms + total.planned_ms) as f64 / total.seen_ms as f64;
-        Uptime { name: server.map(ToString::to_string).unwrap_or_default(), uptime, total, days }
+/// For how long in the window the site of `app` has existed: from its first confirmed record, until the application was gone.
+fn lifetime(app: &AppName, segments: &[Segment], window: &Range<u64>) -> u64 {
+    let watches = || {
+        let all = segments.iter().flat_map(|segment| segment.watches.iter().map(|watch| (segment.start.0, watch)));
+        all.filter(|(_, watch)| watch.apps.contains(app))
+    };
+    let first = watches().filter(|(_, it)| it.servers.contains(&None)).map(|(start, it)| start + it.from).min();
+    let last = watches().map(|(start, it)| start + it.until).max().unwrap_or(0);
+    let without: u64 = segments.iter().map(|it| it.end().saturating_sub(it.start.0.max(last))).sum();
+    let end = if without > GONE_AFTER_MS { last } else { window.end };
+    first.map_or(0, |first| end.saturating_sub(first.max(window.start)))
+}
+
+/// The bounds for a site that has existed for `lifetime`, of which the node has seen `total`.
+fn bounds(total: &Times, lifetime: u64) -> Bounds {
+    let unknown_ms = Some(lifetime.saturating_sub(total.seen_ms)).filter(|it| *it > TOLERANCE_MS).unwrap_or(0);
+    let served = total.seen_ms.saturating_sub(total.failed_ms + total.planned_ms);
+    let share = |time: u64| time as f64 / (total.seen_ms + unknown_ms) as f64;
+    Bounds { min: share(served), max: share(served + unknown_ms), unknown_ms }
+}
+
+fn app_uptime(name: &AppName, tracks: Tracks<'_>, lifetime: u64) -> Option<AppUptime> {
+    let all = tracks.into_iter().filter(|(_, (total, _))| total.seen_ms > 0).map(|(server, (total, days))| Uptime {
+        name: server.map(ToString::to_string).unwrap_or_default(),
+        uptime: total.seen_ms.saturating_sub(total.failed_ms + total.planned_ms) as f64 / total.seen_ms as f64,
+        availability: server.is_some().then(|| total.availability()),
+        range: server.is_none().then(|| bounds(&total, lifetime)),
+        total,
+        days,
     });
     let (mut site, servers): (Vec<_>, Vec<_>) = all.partition(|it| it.name.is_empty());
-    let seen: f64 = servers.iter().map(|it| it.total.seen_ms as f64).sum();
-    let average =
-        (seen > 0.0).then(|| servers.iter().map(|it| it.uptime * it.total.seen_ms as f64).sum::<f64>() / seen);
-    (site.len() + servers.len() > 0).then(|| AppUptime { name: name.to_string(), site: site.pop(), average, servers })
+    (site.len() + servers.len() > 0).then(|| AppUptime {
+        name: name.to_string(),
+        site: site.pop(),
+        average: average(&servers, |it| it.uptime),
+        average_availability: average(&servers, |it| it.total.availability()),
+        servers,
+    })
 }
 
 fn gaps(segments: &[Segment], window: &Range<u64>) -> Vec<Gap> {

@@ -105,3 +105,18 @@ fn one_failure_of_several_applications_is_one_outage() {
     let outages = report("web1", segments, &Query { app: None, since: RETENTION }, Wall(START + HOUR)).outages;
     assert_eq!(Vec::from_iter(outages.iter().map(|it| it.apps.join(" "))), ["api", "api www"]);
 }
+
+#[test]
+fn the_range_covers_the_gaps_of_a_site_only_while_it_exists() {
+    let range = |segments: &[Segment], hours: u64| {
+        let site = whole(segments.to_vec(), START + hours * HOUR).apps.remove(0).site.unwrap();
+        assert!(site.range.is_some_and(|it| it.min <= site.uptime && site.uptime <= it.max));
+        site.range.map(|it| (it.unknown_ms / HOUR, it.min, it.max)).unwrap()
+    };
+    let (first, third) = (hour(START, Vec::new()), hour(START + 2 * HOUR, Vec::new()));
+    assert_eq!(range(std::slice::from_ref(&first), 1), (0, 1.0, 1.0));
+    assert_eq!(range(&[first.clone(), third.clone()], 4), (2, 0.5, 1.0), "a gap, and one that lasts");
+    let without_app = |it: &Segment| Segment { watches: Vec::new(), ..it.clone() };
+    assert_eq!(range(&[without_app(&first), third.clone()], 3), (0, 1.0, 1.0), "added after the gap");
+    assert_eq!(range(&[first, without_app(&third)], 4), (0, 1.0, 1.0), "removed");
+}

@@ -37,15 +37,23 @@ pub(super) struct Traffic {
     /// All visitors know of the first one.
     writes: Vec<Write>,
     ttl: Duration,
+    /// When the contents from before the first recorded one have expired.
+    complete_at: Option<Instant>,
 }
 
 impl Traffic {
     pub(super) fn record(&mut self, at: Instant, ttl: Duration, shares: Vec<(Option<NodeName>, f64)>) {
+        self.complete_at.get_or_insert(at + ttl);
         let ttl = std::mem::replace(&mut self.ttl, ttl);
         if self.writes.last().is_none_or(|last| last.shares != shares) {
             self.writes.push(Write { at, ttl, shares });
             self.writes.drain(..self.writes.len().saturating_sub(MAX_WRITES));
         }
+    }
+
+    /// Whether all contents that visitors have at `time` were recorded.
+    pub(super) fn is_complete(&self, time: Instant) -> bool {
+        self.complete_at.is_some_and(|at| at <= time)
     }
 
     /// Forgets the contents that no visitor has from `time` on.

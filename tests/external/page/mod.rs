@@ -200,6 +200,25 @@ fn site() -> Status {
     }
 }
 
+async fn protection_is_a_line_of_text_under_the_name(browser: &Browser) {
+    let mut colours = Vec::new();
+    for state in ["protected", "unprotected", "by-choice", "planned-work", "unknown"] {
+        let protection = json!([{ "app": "api", "state": "protected", "text": "api" }, { "app": "www", "state": state, "text": HOSTILE }]);
+        let script = format!(
+            "return ask('v1/site').then(it => it.json()).then(site => {{
+                show({{ ...site, protection: {protection} }});
+                const line = document.querySelector('#apps h2 + p');
+                return [line.innerText, getComputedStyle(line).color];
+            }})"
+        );
+        let line = browser.run(&script).await;
+        assert_eq!(line[0], HOSTILE, "{line}");
+        colours.push(line[1].as_str().unwrap().to_owned());
+    }
+    colours.dedup();
+    assert_eq!(colours.len(), 3, "good, a warning, and neutral: {colours:?}");
+}
+
 #[tokio::test]
 async fn people_see_which_server_is_out_and_why() {
     let browser = Browser::start().await;
@@ -244,6 +263,7 @@ async fn people_see_which_server_is_out_and_why() {
     browser.reads("apps", "www (www.example.org): 3 of 3 servers in DNS").await;
     browser.reads("live", "Live").await;
     browser.reads("checks", "www: 97.9% of 700 checks").await;
+    protection_is_a_line_of_text_under_the_name(&browser).await;
 
     changes(&|status| {
         status.members[1].state = "down".into();

@@ -1,7 +1,7 @@
 //! The page's uptime, outages and deploys, with made-up histories.
 
 use picored_core::types::event::{Event, EventKind};
-use picored_core::types::status::{DeployStatus, TurnPhase, TurnStatus, TurnWork};
+use picored_core::types::status::{DeployStatus, LeaderStatus, TurnPhase, TurnStatus, TurnWork};
 use picored_core::types::time::Wall;
 use picored_core::types::uptime::Cause;
 use picored_core::uptime::{Period, Segment, Watch, report};
@@ -42,11 +42,16 @@ fn outage(server: &str, day: u64, seconds: u64, cause: Cause, detail: &str) -> P
 impl Browser {
     /// Opens the page of a site that has a history of 20 days if there are any `periods`.
     async fn open(&self, status: Status, periods: Vec<Period>) -> Events {
+        self.open_after(status, periods, 0).await
+    }
+
+    /// The same, if the server has recorded nothing in the last days.
+    async fn open_after(&self, status: Status, periods: Vec<Period>, missed_days: u64) -> Events {
         let apps = status.members[0].apps.iter().map(|it| it.name.parse().unwrap()).collect();
         let servers = status.members.iter().map(|it| it.name.parse().ok()).chain([None]).collect();
         let (now, watches) = (wall(), vec![Watch { from: 0, until: 20 * DAY, apps, servers }]);
         let history = (!periods.is_empty()).then(|| Segment {
-            start: Wall(now.0 - 20 * DAY),
+            start: Wall(now.0 - (20 + missed_days) * DAY),
             length: 20 * DAY,
             watches,
             periods,
@@ -117,6 +122,39 @@ async fn an_outage_has_its_cause_and_length(browser: &Browser) {
     assert_eq!((browser.count("img").await, browser.count("#summary.bad, #events .wrong").await), (0, 2));
     assert!(browser.count("#uptime .day-unknown").await >= 4 * 10, "the days before the history are unknown");
     browser.inspect("outage").await;
+}
+
+async fn planned_work_lowers_no_figure_and_unknown_time_gives_a_range(browser: &Browser) {
+    let maintenance = || vec![outage("web2", 9, 8 * 86_400, Cause::Maintenance, "")];
+    let figures =
+        "return [...document.querySelectorAll('.figures strong, .track > span:nth-child(3)')].map(it => it.innerText)";
+    browser.open(site(), maintenance()).await;
+    browser.reads("uptime", "The site").await;
+    assert_eq!(browser.run(figures).await, json!(vec!["100%"; 6]));
+    browser.open_after(site(), maintenance(), 5).await;
+    browser.reads("uptime", "The range counts 5 d of unknown time").await;
+    assert_eq!(browser.run(figures).await, json!(["80.000% to 100%", "100%", "≥ 80.000%", "100%", "100%", "100%"]));
+    browser.inspect("range").await;
+}
+
+/// The top of this page is `docs/status-page.png`.
+async fn who_is_in_dns_is_above_the_uptime(browser: &Browser) {
+    let (since, voters) =
+        (wall().before(Duration::from_secs(7200)).rfc3339(), vec!["web1".into(), "web2".into(), "web3".into()]);
+    let status = Status { leader: Some(LeaderStatus { name: "web2".into(), since, voters }), ..site() };
+    let reboots = [4, 11, 18]
+        .into_iter()
+        .flat_map(|day| ["web1", "web2", "web3"].map(|it| outage(it, day, 150, Cause::Turn, "a reboot")));
+    let failures = [
+        outage("web3", 6, 5400, Cause::Unreachable, ""),
+        outage("web2", 13, 45, Cause::Check, "connection refused"),
+        outage("web3", 17, 380, Cause::Check, "status 502"),
+    ];
+    browser.open(status, reboots.chain(failures).collect()).await;
+    browser.reads("uptime", "99.997%").await;
+    let is_above = "return $('apps').getBoundingClientRect().bottom < $('uptime').getBoundingClientRect().top";
+    assert_eq!(browser.run(is_above).await, true);
+    browser.inspect("manual").await;
 }
 
 async fn a_deploy_is_progress_and_red_only_if_it_fails(browser: &Browser) {
@@ -208,6 +246,8 @@ async fn people_see_uptime_outages_and_deploys() {
     let browser = Browser::start().await;
     an_empty_history_claims_nothing(&browser).await;
     an_outage_has_its_cause_and_length(&browser).await;
+    planned_work_lowers_no_figure_and_unknown_time_gives_a_range(&browser).await;
+    who_is_in_dns_is_above_the_uptime(&browser).await;
     a_deploy_is_progress_and_red_only_if_it_fails(&browser).await;
     a_stopped_server_is_named_and_one_that_has_left_is_not(&browser).await;
     a_large_site_stays_short(&browser).await;

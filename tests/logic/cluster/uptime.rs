@@ -5,7 +5,7 @@ use std::time::Duration;
 use picored_core::config::Mode;
 use picored_core::protocol::message::MaintenanceOrder;
 use picored_core::types::event::RunEnd;
-use picored_core::types::uptime::{Cause, Outage, Report};
+use picored_core::types::uptime::{Bounds, Cause, Outage, Report};
 use picored_core::uptime::compact;
 use picored_sim::{Command, Simulation, System, Template};
 use rand::RngExt;
@@ -62,6 +62,39 @@ fn is_about(ms: u64, seconds: u64) {
     assert!(ms.abs_diff(seconds * 1000) <= 5000, "{ms} ms instead of {seconds} s");
 }
 
+fn range(report: &Report) -> Bounds {
+    report.apps[0].site.as_ref().unwrap().range.unwrap()
+}
+
+/// The visitors' loss lies in the range of each running server. Returns the most that the seen time alone omits, in seconds.
+#[track_caller]
+fn range_has_the_truth(simulation: &Simulation, name: &str) -> f64 {
+    let omitted = (0..3).filter(|machine| simulation.runs(*machine)).map(|machine| {
+        let (report, lost) = (simulation.uptime(machine), simulation.lost_visits());
+        let Bounds { min, max, unknown_ms } = range(&report);
+        let whole = (report.apps[0].site.as_ref().unwrap().total.seen_ms + unknown_ms) as f64 / 1e3;
+        assert!((simulation.elapsed().as_secs_f64() - whole).abs() < 20.0, "{name}: covers only {whole} s");
+        // The seen time is an estimate itself.
+        let (least, most) = ((1.0 - max) * whole * 0.9 - 0.5, (1.0 - min) * whole + 0.5);
+        assert!((least..=most).contains(&lost), "{name}, {}: {lost} s lost, not {least} to {most} s", report.node);
+        lost - reported_loss(&report)
+    });
+    omitted.fold(0.0, f64::max)
+}
+
+/// The causes of a server's outages, the newest first, and whether each still lasts.
+fn causes(report: &Report, server: &str) -> Vec<(Cause, bool)> {
+    let outages = report.outages.iter().filter(|it| it.server.as_deref() == Some(server));
+    outages.map(|it| (it.cause, it.until.is_none())).collect()
+}
+
+/// Cuts the power of all servers, and starts all but web3.
+fn restart_without_web3(simulation: &mut Simulation) {
+    (0..3).for_each(|machine| simulation.power_off(machine));
+    simulation.run(secs(3));
+    (0..2).for_each(|machine| simulation.start(machine));
+}
+
 /// Lets time pass, and records the visitors' total loss after each second.
 fn run_counting(simulation: &mut Simulation, losses: &mut Vec<f64>, seconds: u64) {
     for _ in 0..seconds {
@@ -115,6 +148,7 @@ fn a_weeks_reported_loss_is_within_a_tenth_of_the_visitors() {
                 seen * 100.0,
                 file.len()
             );
+            range_has_the_truth(simulation, "the week");
             assert!(seen > 0.8 && lost > 200.0 && (reported / lost - 1.0).abs() < 0.1);
             if let Some(path) = std::env::var_os("PICORED_HISTORY").filter(|_| machine == 0) {
                 std::fs::write(path, file).unwrap();
@@ -133,6 +167,7 @@ fn a_quiet_site_has_no_outage_and_writes_every_ten_minutes() {
     simulation.run(secs(1250));
     let report = simulation.uptime(0);
     assert_eq!((reported_loss(&report), report.apps[0].average), (0.0, Some(1.0)));
+    assert_eq!(range(&report), Bounds { min: 1.0, max: 1.0, unknown_ms: 0 });
     assert_eq!((report.outages, report.unknown), (vec![], vec![]));
     assert_eq!(simulation.disk(0).uptime.len() - written, 2);
 }
@@ -314,4 +349,198 @@ fn the_outage_of_a_forgotten_server_ends() {
     is_about(only_outage(&simulation).length_ms, 100);
     let servers = &simulation.uptime(0).apps[0].servers;
     is_about(servers[0].total.seen_ms - servers[2].total.seen_ms, 200);
+}
+
+#[test]
+fn the_range_has_the_visitors_loss_when_the_majority_is_lost() {
+    /// The name, the machines that lose their power, those that return, and the least loss that the seen time omits.
+    type Fault = (&'static str, &'static [usize], &'static [usize], f64);
+    let faults: [Fault; 4] = [
+        ("two servers die", &[1, 2], &[1, 2], 100.0),
+        ("one of them returns", &[1, 2], &[1], 100.0),
+        ("a power cut", &[0, 1, 2], &[0, 1, 2], 190.0),
+        ("one stays off after it", &[0, 1, 2], &[0, 1], 190.0),
+    ];
+    for (seed, (name, lost, returning, omitted)) in seeds(2).into_iter().flat_map(|seed| faults.map(|it| (seed, it))) {
+        let mut simulation = site_with(seed, |_| {});
+        // A change is written within a minute, so that the power cut erases little.
+        break_app(&mut simulation, 0, 30);
+        lost.iter().for_each(|machine| simulation.power_off(*machine));
+        simulation.run(secs(200));
+        range_has_the_truth(&simulation, name);
+        returning.iter().for_each(|machine| simulation.start(*machine));
+        simulation.run(secs(200));
+        assert!(range_has_the_truth(&simulation, name) > omitted, "{name}");
+        assert!(range(&simulation.uptime(0)).unknown_ms < 400_000, "{name}");
+    }
+}
+
+#[test]
+fn the_range_has_the_truth_if_a_split_loses_no_visit() {
+    let mut simulation = site();
+    simulation.partition(&[vec![0], vec![1], vec![2]]);
+    simulation.run(secs(200));
+    simulation.mend_all();
+    simulation.run(secs(100));
+    range_has_the_truth(&simulation, "a split");
+    assert!(simulation.lost_visits() < 0.001 && range(&simulation.uptime(0)).min < 0.5);
+}
+
+#[test]
+fn the_range_has_the_visits_that_were_cached_before_a_restart() {
+    let mut simulation = site();
+    simulation.set_apps(2, false);
+    simulation.run(secs(15));
+    simulation.stop_for_restart(0);
+    simulation.start(0);
+    simulation.run(secs(200));
+    assert!(range_has_the_truth(&simulation, "a restart") > 5.0);
+}
+
+#[test]
+fn a_server_that_only_had_planned_work_shows_100_percent() {
+    let mut simulation = site();
+    for on in [true, false] {
+        simulation.maintain(2, &MaintenanceOrder { on, ..Default::default() }).unwrap();
+        simulation.run(secs(120));
+    }
+    for command in [Command::Restart, Command::Reboot, Command::Reset] {
+        simulation.run_in_turn(2, command);
+        simulation.run(secs(200));
+    }
+    // A plain reboot, after which the application starts later than picored.
+    simulation.stop(2);
+    simulation.run(secs(60));
+    simulation.set_refusing(2, true);
+    simulation.start(2);
+    simulation.run(secs(20));
+    simulation.set_refusing(2, false);
+    simulation.run(secs(100));
+    for report in [0, 1, 2].map(|machine| simulation.uptime(machine)) {
+        let (app, web3) = (&report.apps[0], &report.apps[0].servers[2]);
+        assert_eq!((web3.availability, app.average_availability), (Some(1.0), Some(1.0)), "{:#?}", report.outages);
+        assert!(web3.uptime < 0.8 && report.outages.iter().all(|it| it.planned), "`uptime` counts planned work");
+    }
+    // The plain reboot had no drain, and the site's figure has the visits that it has cost.
+    loss_matches(&simulation);
+    range_has_the_truth(&simulation, "planned work");
+}
+
+#[test]
+fn a_rolling_reboot_lowers_no_figure_of_a_server() {
+    let mut simulation = site();
+    for machine in 0..3 {
+        simulation.run_in_turn(machine, Command::Reboot);
+    }
+    simulation.run(secs(400));
+    // A server also restarts while another one is away.
+    simulation.stop(2);
+    simulation.run(secs(10));
+    simulation.stop_for_restart(0);
+    simulation.start(0);
+    simulation.run(secs(40));
+    simulation.start(2);
+    simulation.run(secs(70));
+    assert_eq!(simulation.turns.started.len(), 3);
+    for report in [0, 1, 2].map(|machine| simulation.uptime(machine)) {
+        assert_eq!(report.apps[0].average_availability, Some(1.0), "{}: {:#?}", report.node, report.outages);
+    }
+    range_has_the_truth(&simulation, "a rolling reboot");
+}
+
+#[test]
+fn a_reboot_that_never_ends_becomes_an_outage() {
+    let mut simulation = site();
+    simulation.stop(2);
+    simulation.run(secs(80));
+    assert_eq!(causes(&simulation.uptime(0), "web3"), [(Cause::Stop, true)]);
+    simulation.run(secs(220));
+    let report = simulation.uptime(0);
+    assert_eq!(causes(&report, "web3"), [(Cause::Unreachable, true), (Cause::Stop, false)]);
+    assert_eq!(report.outages[0].text, "the server was unreachable (not back 1 min 30 s after a stop)");
+    assert!((195_000..=210_000).contains(&report.apps[0].servers[2].total.failed_ms), "{report:#?}");
+}
+
+#[test]
+fn a_stop_is_planned_for_as_long_as_its_maintenance() {
+    let mut simulation = site();
+    simulation.maintain(2, &MaintenanceOrder { on: true, limit: Some(secs(300)), ..Default::default() }).unwrap();
+    simulation.stop(2);
+    simulation.run(secs(290));
+    assert_eq!(simulation.uptime(0).apps[0].servers[2].availability, Some(1.0));
+    simulation.run(secs(30));
+    assert_eq!(causes(&simulation.uptime(0), "web3")[0], (Cause::Unreachable, true));
+}
+
+#[test]
+fn a_stop_hides_no_application_that_stays_broken() {
+    // One that was broken before gets no time to start.
+    for (was_broken, seconds) in [(true, 20), (false, 50)] {
+        let mut simulation = site();
+        simulation.set_refusing(2, was_broken);
+        simulation.run(secs(30));
+        simulation.stop(2);
+        simulation.run(secs(20));
+        simulation.set_refusing(2, true);
+        simulation.start(2);
+        simulation.run(secs(seconds));
+        assert_eq!(causes(&simulation.uptime(0), "web3")[0], (Cause::Check, true), "{was_broken}");
+        simulation.run(secs(30));
+        assert_eq!(causes(&simulation.uptime(2), "web3")[0], (Cause::Check, true), "{was_broken}");
+    }
+}
+
+#[test]
+fn a_server_that_is_lost_in_a_power_cut_has_an_outage_until_it_returns_or_is_forgotten() {
+    for (died_before, returns) in [(false, true), (true, false)] {
+        let mut simulation = site();
+        if died_before {
+            simulation.power_off(2);
+            simulation.run(secs(100));
+        }
+        restart_without_web3(&mut simulation);
+        simulation.run(secs(60));
+        for machine in 0..2 {
+            let outage = simulation.uptime(machine).outages.remove(0);
+            let text = format!("the server was unreachable (not seen since web{} started)", machine + 1);
+            assert_eq!((outage.server.as_deref(), outage.text, outage.until), (Some("web3"), text, None));
+            assert!(outage.partial && !outage.planned && outage.length_ms > 25_000, "{}", outage.length_ms);
+        }
+        if returns {
+            simulation.start(2)
+        } else {
+            simulation.forget(0, 2).unwrap()
+        }
+        simulation.run(secs(60));
+        assert!(simulation.uptime(0).outages.iter().all(|it| it.until.is_some()));
+    }
+}
+
+#[test]
+fn an_unseen_server_that_was_rebooting_has_no_outage_until_it_is_overdue() {
+    let reboots: [(fn(&mut Simulation), Cause); 2] = [
+        (|it| it.stop(2), Cause::Unreachable),
+        (|it| assert_eq!(it.run_in_turn(2, Command::Halt), 0), Cause::FailedTurn),
+    ];
+    for (reboot, cause) in reboots {
+        let mut simulation = site();
+        reboot(&mut simulation);
+        simulation.run_until(secs(200), |it| !it.runs(2)).unwrap();
+        simulation.run(secs(10));
+        restart_without_web3(&mut simulation);
+        simulation.run(secs(70));
+        assert!(simulation.uptime(0).outages.iter().all(|it| it.planned), "{:#?}", simulation.uptime(0).outages);
+        simulation.run(secs(60));
+        assert_eq!(causes(&simulation.uptime(0), "web3")[0], (cause, true));
+    }
+}
+
+#[test]
+fn a_restart_of_all_servers_blames_none() {
+    let mut simulation = site();
+    restart_without_web3(&mut simulation);
+    simulation.run(secs(4));
+    simulation.start(2);
+    simulation.run(secs(200));
+    (0..3).for_each(|machine| assert_eq!(simulation.uptime(machine).outages, []));
 }
