@@ -148,7 +148,10 @@ fn print_error(error: &anyhow::Error) {
 fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
     match verb {
         Verb::Run(args) => run::run(args),
-        Verb::Demo(args) => runtime().and_then(|runtime| runtime.block_on(crate::demo::run(args))),
+        Verb::Demo(args) => {
+            let program = std::env::args_os().next().unwrap_or_else(|| "picored".into());
+            runtime().and_then(|runtime| runtime.block_on(crate::demo::run(args, &init::shell_word(program.as_ref()))))
+        }
         Verb::Check(args) => check::run(&args),
         Verb::Keygen(args) => keygen::run(&args),
         Verb::Members(args) => members::run(&args),

@@ -1,6 +1,6 @@
 //! Tracks the compilers of the demo's nodes. Each node compiles a replacement at the lowest priority, so on a busy
 //! machine this takes minutes. A step that needs the handler waits while they make progress. Called by
-//! [`super::scenario`].
+//! `scenario`.
 
 use std::fs;
 

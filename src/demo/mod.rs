@@ -1,7 +1,7 @@
 //! `picored demo`: a website of three servers on this machine that survives a failed web server, a dead node and a bad
 //! release.
 //!
-//! [`testbed`] sets it up, [`scenario`] runs the steps, [`report`] prints them. Everything is on loopback addresses and in
+//! [`testbed`] sets it up, `scenario` runs the steps, `timeline` prints them. Everything is on loopback addresses and in
 //! a temporary directory; nothing needs root, and nothing is left behind. `picored demo dns` and `picored demo web` run
 //! the DNS server and a web server alone, for experiments.
 
@@ -16,9 +16,11 @@ pub mod process;
 mod receiver;
 pub mod report;
 mod sandbox;
-pub mod scenario;
+mod scenario;
 pub mod scratch;
+mod screen;
 pub mod testbed;
+mod timeline;
 pub mod web;
 pub mod zone;
 
@@ -33,8 +35,8 @@ use anyhow::{Context, ensure};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use report::Timeline;
 use testbed::{RECORD, Testbed};
+use timeline::{Format, Timeline};
 use zone::Zone;
 
 /// `picored demo`
@@ -47,6 +49,9 @@ pub struct DemoArgs {
     /// Keep everything running after the last step, and print what you can try; Ctrl-C ends it
     #[arg(long)]
     keep: bool,
+    /// Also show the evidence for each step, and where its time went
+    #[arg(long, short)]
+    verbose: bool,
     #[command(subcommand)]
     part: Option<Part>,
 }
@@ -89,25 +94,29 @@ struct WebArgs {
     release_file: Option<PathBuf>,
 }
 
-/// Runs the demo, or the part of it that was asked for.
+/// Runs the demo, or the part of it that was asked for. `program` is the word that starts picored in the user's shell.
 ///
 /// The exit code is a success only if every step passed; after a signal it is 128 plus the signal's number. Call this
 /// on the main thread, because child processes die with the thread that started them.
 ///
 /// # Errors
 /// If setup fails. Later errors are reported as a failed step.
-pub async fn run(args: DemoArgs) -> anyhow::Result<ExitCode> {
+pub async fn run(args: DemoArgs, program: &str) -> anyhow::Result<ExitCode> {
     // Signals are caught from here on, so that cleanup always runs.
     let mut interrupts = Interrupts::new()?;
     match args.part {
-        None => run_demo(args.json, args.keep, &mut interrupts).await,
+        None => run_demo(&args, program, &mut interrupts).await,
         Some(Part::Dns(args)) => dns_alone(args, &mut interrupts).await,
         Some(Part::Web(args)) => web_alone(args, &mut interrupts).await,
     }
 }
 
-async fn run_demo(json: bool, keep: bool, interrupts: &mut Interrupts) -> anyhow::Result<ExitCode> {
-    let timeline = Timeline::new(json);
+async fn run_demo(args: &DemoArgs, program: &str, interrupts: &mut Interrupts) -> anyhow::Result<ExitCode> {
+    let timeline = Timeline::new(match (args.json, args.verbose) {
+        (true, _) => Format::Json,
+        (false, true) => Format::Verbose,
+        (false, false) => Format::Short,
+    });
     let mut testbed = tokio::select! {
         testbed = Testbed::set_up() => testbed?,
         code = interrupts.next() => return Ok(code),
@@ -121,12 +130,17 @@ async fn run_demo(json: bool, keep: bool, interrupts: &mut Interrupts) -> anyhow
         }
     };
     let result = match result {
-        Ok(true) if keep => {
+        Ok(true) if args.keep => {
             let kept = tokio::select! {
-                kept = keep_running(&testbed, &timeline) => kept,
+                kept = keep_running(&testbed, &timeline, program) => kept,
                 _ = interrupts.next() => Ok(()),
             };
             kept.map(|()| true)
+        }
+        Ok(true) => {
+            let (text, command) =
+                ("Next, keep the servers running and break them yourself:", format!("{program} demo --keep"));
+            timeline.propose(text, &command).map(|()| true).context("the output is closed")
         }
         result => result,
     };
@@ -137,26 +151,28 @@ async fn run_demo(json: bool, keep: bool, interrupts: &mut Interrupts) -> anyhow
 /// Runs the steps and returns whether all passed. If one failed, prints the last output of each process.
 async fn run_scenario(testbed: &mut Testbed, timeline: &Timeline) -> anyhow::Result<bool> {
     timeline.print(&format!(
-        "Three servers, 127.0.0.11 to 127.0.0.13, each with a website (port {}) and a picored node; DNS on {}.\n\
-         Watch them in a browser: http://{}/\n",
-        testbed.web_port, testbed.dns, testbed.sites[2].page
+        "Three servers on this machine share one DNS name. Each runs a site and picored.\n\
+         Watch them fail and recover: http://{}/\n\n",
+        testbed.sites[2].page
     ))?;
-    let passed = scenario::run(testbed, timeline).await?;
-    if !passed {
-        let mut out = io::stderr().lock();
-        for (process, lines) in testbed.logs().borrow().tails() {
-            writeln!(out, "\nThe last lines of {process}:")?;
-            for line in lines {
-                writeln!(out, "  {line}")?;
-            }
+    timeline.detail(&format!("websites on port {}, DNS on {}", testbed.web_port, testbed.dns))?;
+    if let Some(visits) = scenario::run(testbed, timeline).await? {
+        timeline.compare(&visits)?;
+        return Ok(true);
+    }
+    let mut out = io::stderr().lock();
+    for (process, lines) in testbed.logs().borrow().tails() {
+        writeln!(out, "\nThe last lines of {process}:")?;
+        for line in lines {
+            writeln!(out, "  {line}")?;
         }
     }
-    Ok(passed)
+    Ok(false)
 }
 
 /// Prints commands to try, then every change of the DNS record. Returns only if the output is closed.
-async fn keep_running(testbed: &Testbed, timeline: &Timeline) -> anyhow::Result<()> {
-    timeline.aside(&what_to_try(testbed))?;
+async fn keep_running(testbed: &Testbed, timeline: &Timeline, program: &str) -> anyhow::Result<()> {
+    timeline.aside(&what_to_try(testbed, program))?;
     let begin = Instant::now();
     let (mut contents, mut logs) = (testbed.contents(), testbed.logs());
     contents.mark_unchanged();
@@ -178,9 +194,7 @@ async fn keep_running(testbed: &Testbed, timeline: &Timeline) -> anyhow::Result<
     }
 }
 
-fn what_to_try(testbed: &Testbed) -> String {
-    let program = std::env::args_os().next().unwrap_or_else(|| "picored".into());
-    let program = program.to_string_lossy();
+fn what_to_try(testbed: &Testbed, program: &str) -> String {
     let (dns, web_port) = (testbed.dns, testbed.web_port);
     let socket = testbed.socket_path(0);
     let mut text = format!(

@@ -13,14 +13,15 @@ use picored_core::types::uptime::Query;
 use picored_core::uptime::RETENTION;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 
 use super::client::{Tally, Visit, visit_repeatedly};
 use super::compilers::Compilers;
 use super::deploy::Deploy;
-use super::report::{Split, Step, Timeline};
+use super::report::{Split, Step, Visits};
 use super::sandbox::Alert;
 use super::testbed::{RECORD, Testbed};
+use super::timeline::Timeline;
 use crate::admin::client;
 
 /// A step normally takes seconds, but much longer on an overloaded machine.
@@ -34,16 +35,16 @@ const USUAL_COMPILATION: Duration = Duration::from_secs(10);
 /// How long a fault lasts after its address has left DNS. Only in this time does picored differ from a fixed record.
 const VISITS_BEFORE_REPAIR: u64 = 100;
 
-/// Runs all steps and returns whether they passed.
+/// Runs all steps and returns what the visitor saw, or `None` if a step failed.
 ///
 /// # Errors
 /// If the output is closed.
-pub async fn run(testbed: &mut Testbed, timeline: &Timeline) -> anyhow::Result<bool> {
+pub(super) async fn run(testbed: &mut Testbed, timeline: &Timeline) -> anyhow::Result<Option<Visits>> {
     let mut visitor = JoinSet::new();
     let tally = watch::Sender::new(Tally::default());
     match run_steps(testbed, timeline, &mut visitor, &tally).await {
-        Ok(()) => Ok(true),
-        Err(Abort::Step) => Ok(false),
+        Ok(visits) => Ok(Some(visits)),
+        Err(Abort::Step) => Ok(None),
         Err(Abort::Output(error)) => Err(error).context("the output is closed"),
     }
 }
@@ -61,9 +62,9 @@ async fn run_steps(
     timeline: &Timeline,
     visitor: &mut JoinSet<anyhow::Result<()>>,
     tally: &watch::Sender<Tally>,
-) -> Result<(), Abort> {
+) -> Result<Visits, Abort> {
     let begin = SystemTime::now();
-    let title = "three servers started, their daemons joined";
+    let title = "three servers started and found each other";
     step(timeline, "nodes-joined", title, async {
         for site in 0..testbed.sites.len() {
             testbed.start_web(site)?;
@@ -111,7 +112,7 @@ async fn run_steps(
         record_after(testbed, begin, stopped_name, without(stopped_address)).await
     })
     .await?;
-    delay_repair(timeline, tally).await?;
+    delay_repair(timeline, stopped_name, tally).await?;
 
     let title = format!("{stopped_name}: website started, its address is back");
     step(timeline, "web-back", &title, async {
@@ -131,7 +132,7 @@ async fn run_steps(
         record_after(testbed, begin, lost_name, without(lost_address)).await
     })
     .await?;
-    delay_repair(timeline, tally).await?;
+    delay_repair(timeline, lost_name, tally).await?;
 
     let title = format!("{lost_name}: server started, its address is back");
     step(timeline, "node-back", &title, async {
@@ -143,12 +144,12 @@ async fn run_steps(
     .await?;
 
     let mut alert = None;
-    step(timeline, "handler-replaced", "a handler was replaced while the daemons kept running", async {
+    step(timeline, "handler-replaced", "a handler (a sandboxed plugin) was replaced without a restart", async {
         alert.insert(Alert::install(testbed).await?).replace().await
     })
     .await?;
 
-    step(timeline, "request-denied", "its request to a host outside its grant was refused", async {
+    step(timeline, "request-denied", "its request to a host that it may not reach was refused", async {
         let alert = alert.context("the handler is not installed")?;
         let step = alert.request_without_grant().await?;
         alert.remove().await?;
@@ -157,7 +158,7 @@ async fn run_steps(
     .await?;
 
     let mut deploy = None;
-    step(timeline, "bad-release", "a bad release stopped at one server, and the others stayed in DNS", async {
+    step(timeline, "bad-release", "a bad release stopped at one server; the others stayed in DNS", async {
         deploy.insert(Deploy::install(testbed).await?).deploy_bad_release().await
     })
     .await?;
@@ -167,7 +168,8 @@ async fn run_steps(
     })
     .await?;
 
-    let title = "a visitor asked DNS and fetched a page 20 times a second";
+    let title = "meanwhile, a visitor fetched a page 20 times a second";
+    let mut seen = Tally::default();
     step(timeline, "client", title, async {
         // All is well again, so the visitor must be served again.
         let since = *tally.borrow();
@@ -175,21 +177,26 @@ async fn run_steps(
         tally.subscribe().wait_for(served).await.context("the visitor stopped")?;
         visitor.shutdown().await;
         let seconds = visits_begin.elapsed();
-        let visits = Some(tally.borrow().closed(seconds).into());
+        seen = tally.borrow().closed(seconds);
         // This node has run all the time.
         let report = client::uptime(&testbed.socket_path(stopped), &Query { app: None, since: RETENTION }).await?;
         let uptime = Some(report.and_then(|mut it| it.apps.pop()).context("the node has recorded no uptime")?);
-        Ok(Step { seconds, visits, uptime, ..Step::default() })
+        Ok(Step { seconds, visits: Some(seen.into()), uptime, ..Step::default() })
     })
-    .await
+    .await?;
+    Ok(seen.into())
 }
 
 /// Leaves a fault in place while the visitor goes on.
-async fn delay_repair(timeline: &Timeline, tally: &watch::Sender<Tally>) -> Result<(), Abort> {
-    timeline.detail(&format!("it stays down for {VISITS_BEFORE_REPAIR} more visits")).map_err(Abort::Output)?;
-    let end = tally.borrow().requests + VISITS_BEFORE_REPAIR;
+async fn delay_repair(timeline: &Timeline, server: &str, tally: &watch::Sender<Tally>) -> Result<(), Abort> {
+    let text = format!("{server} stays down for {VISITS_BEFORE_REPAIR} more visits");
+    timeline.detail(&text).map_err(Abort::Output)?;
+    let (begin, end) = (Instant::now(), tally.borrow().requests + VISITS_BEFORE_REPAIR);
     // The last step reports a visitor that has stopped.
-    let _ = timeout(STEP_TIMEOUT, tally.subscribe().wait_for(|now| now.requests >= end)).await;
+    while tally.borrow().requests < end && begin.elapsed() < STEP_TIMEOUT {
+        timeline.pending(&text, begin.elapsed()).map_err(Abort::Output)?;
+        sleep(PROGRESS_INTERVAL).await;
+    }
     Ok(())
 }
 
@@ -227,8 +234,8 @@ async fn step(
         tokio::select! {
             result = &mut work => break result,
             _ = ticks.tick() => {
-                let doing = if compilers.are_busy() { " (the daemons are compiling a handler)" } else { "" };
-                timeline.pending(&format!("{title}{doing}"), begin.elapsed()).map_err(Abort::Output)?;
+                let text = if compilers.are_busy() { "compiling a handler" } else { title };
+                timeline.pending(text, begin.elapsed()).map_err(Abort::Output)?;
             }
             _ = looks.tick() => {
                 if compilers.poll() {

@@ -205,17 +205,28 @@ fn two_demos_at_once_complete_and_clean_up() {
 }
 
 #[test]
-fn without_json_the_output_is_for_people() {
+fn the_output_for_people_fits_a_screen_and_has_details_on_request() {
     let _lock = serialize_demos();
-    let mut demo = Demo::start(&[]);
-    let (status, text) = demo.end();
-    assert!(status.success(), "{text}\n{}", demo.stderr());
-    assert_eq!(text.matches(" ok ").count(), STEPS.len(), "{text}");
-    assert_eq!(text.matches("noticed after ").count(), 4, "{text}");
-    assert!(text.contains("the new component sent: www is up") && text.contains("saw 0 connections"), "{text}");
-    assert!(text.contains("with picored: ") && text.contains("with a fixed record: "), "{text}");
-    assert!(text.contains(" requests, ") && !text.contains('\x1b') && !text.contains('\r'), "{text}");
-    demo.assert_nothing_is_left();
+    let [short, verbose] = [Demo::start(&[]), Demo::start(&["--verbose"])].map(|mut demo| {
+        let (status, text) = demo.end();
+        assert!(status.success(), "{text}\n{}", demo.stderr());
+        assert_eq!(text.matches(" ok ").count(), STEPS.len(), "{text}");
+        assert!(!text.contains(['\x1b', '\r']), "{text}");
+        demo.assert_nothing_is_left();
+        text
+    });
+    // A busy machine adds a note about slow compilers.
+    let lines = Vec::from_iter(short.lines().filter(|line| !line.starts_with("Still compiling")));
+    let [earlier @ .., managed, fixed, "", _, command] = &lines[..] else { panic!("{short}") };
+    assert!(lines.len() < 24 && earlier.iter().all(|line| line.len() <= 80 && !line.contains('%')), "{short}");
+    assert!(managed.starts_with("  with picored ") && fixed.starts_with("  with a fixed record "), "{short}");
+    let help = Command::new("sh").arg("-c").arg(format!("{command} --help")).output().unwrap();
+    assert!(command.ends_with(" demo --keep") && help.status.success(), "{command}: {help:?}");
+
+    assert_eq!(verbose.matches("noticed after ").count(), 4, "{verbose}");
+    for detail in ["the new component sent: www is up", "saw 0 connections", "server average"] {
+        assert!(verbose.contains(detail) && !short.contains(detail), "{detail}: {verbose}");
+    }
 }
 
 #[test]

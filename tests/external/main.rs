@@ -8,6 +8,7 @@
 mod addresses;
 mod alerts;
 mod checks;
+mod demo;
 mod dns_powerdns;
 mod generated;
 mod init;
