@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Election, Facts};
-use crate::cluster::known::{Known, MAX_REBOOT_TIME};
+use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::membership::FORGET_AFTER;
 use crate::node::effect::{Effect, GivenUp};
@@ -20,6 +20,8 @@ use crate::types::time::{Instant, Now};
 
 /// A voter that has been down for this long is replaced if there are other members to choose from.
 const REPLACE_AFTER: Duration = Duration::from_secs(60);
+/// A voter that has been stopped for this long loses its vote. No reboot takes as long.
+const DROP_AFTER: Duration = Duration::from_secs(3600);
 /// A voter reports at most this many members that do not answer it.
 const MAX_SILENT: usize = 128;
 
@@ -99,7 +101,7 @@ impl Election {
     }
 
     fn is_long_stopped(&self, name: &NodeName, now: Instant) -> bool {
-        self.size.stopped_since.get(name).is_some_and(|since| now.since(*since) >= MAX_REBOOT_TIME)
+        self.size.stopped_since.get(name).is_some_and(|since| now.since(*since) >= DROP_AFTER)
     }
 
     /// The members that have been stopped for long, once a majority knows that they vote no more. Only the leader names

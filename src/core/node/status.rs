@@ -18,6 +18,7 @@ use crate::types::status::{
     ProblemStatus, Status, UnreachedFamily, state,
 };
 use crate::types::time::Wall;
+use crate::types::uptime::length;
 
 impl Node {
     /// A snapshot of what this node knows and does.
@@ -120,7 +121,10 @@ impl Node {
 
     fn overdue_stops(&self) -> impl Iterator<Item = ProblemStatus> {
         self.known.view.members().keys().filter(|name| self.known.is_overdue(name)).map(|name| {
-            let text = format!("{name} was stopped over an hour ago, and has not returned");
+            let text = format!(
+                "{name} was stopped, and has not returned within {}",
+                length(self.known.settings.turns.reboot_within)
+            );
             let remedy = format!("Start it. If it is gone for good, run `picored forget {name}`.");
             ProblemKind::Unseen.about(name, text, remedy)
         })

@@ -92,7 +92,7 @@ impl Absences {
     ) -> Service {
         let is_overdue = turns.iter().any(|it| it.node == server.as_str() && it.phase == TurnPhase::Failed);
         match Service::of(known, server, app, is_overdue) {
-            Service::Down(it) if it.cause == Cause::Stop && self.is_overdue(known, server, app, now) => lost(known),
+            Service::Down(it) if it.cause == Cause::Stop && self.is_overdue(known, server, now) => lost(known),
             Service::Down(it) if it.cause == Cause::Check && self.is_starting(known, server, last, now.at) => {
                 Service::Unknown
             }
@@ -100,15 +100,10 @@ impl Absences {
         }
     }
 
-    /// The state of `app` on a server that this node has not seen since it started.
-    pub(super) fn of_unseen(
-        &self,
-        (known, turns): (&Known, &[TurnStatus]),
-        (server, app): (&NodeName, &AppName),
-        now: Now,
-    ) -> Service {
+    /// The state of a server that this node has not seen since it started.
+    pub(super) fn of_unseen(&self, (known, turns): (&Known, &[TurnStatus]), server: &NodeName, now: Now) -> Service {
         let reboot = turns.iter().find(|it| it.node == server.as_str() && it.work == TurnWork::Reboot);
-        let is_overdue = self.is_overdue(known, server, app, now);
+        let is_overdue = self.is_overdue(known, server, now);
         let has_failed = !known.awaits_returns && self.0.get(server).is_some_and(|it| it.has_failed);
         match (reboot, is_stopped(known, server)) {
             (Some(turn), _) if turn.phase == TurnPhase::Failed => down(Cause::FailedTurn, turn.work.noun().into()),
@@ -124,11 +119,8 @@ impl Absences {
     }
 
     /// Whether `server` has been away for longer than a reboot may take, and no maintenance explains that.
-    fn is_overdue(&self, known: &Known, server: &NodeName, app: &AppName, now: Now) -> bool {
-        let term = known.node_states.get(server).and_then(|it| it.app(app)?.maintenance.as_ref());
-        let absence = self.0.get(server).filter(|it| it.returned.is_none());
-        absence.is_some_and(|it| now.at.since(it.since) >= known.settings.turns.reboot_within)
-            && term.is_none_or(|it| it.until.is_some_and(|until| until <= now.wall))
+    fn is_overdue(&self, known: &Known, server: &NodeName, now: Now) -> bool {
+        self.0.get(server).is_some_and(|it| it.returned.is_none() && known.outlasts_reboot(server, it.since, now))
     }
 
     /// Whether a failing check only means that the application starts more slowly than picored.

@@ -164,7 +164,7 @@ impl Recording {
                 let may_hide_losses = || !traffic.is_complete(now.at) && !has_visitors();
                 if unseen.contains(server) {
                     is_site_known &= !may_hide_losses();
-                    push(track, now.at, absences.of_unseen((known, &turns), (server, name), now));
+                    push(track, now.at, absences.of_unseen((known, &turns), server, now));
                     continue;
                 }
                 let member = known.view.members().get(server).filter(|it| !it.is_gone() || has_visitors());

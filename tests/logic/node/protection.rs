@@ -132,7 +132,7 @@ fn a_rolling_reboot_causes_no_warning_and_no_new_message() {
             };
             net.stop(machine);
             run_without_warning(&mut net, 20_000);
-            net.run(12 * MINUTE);
+            net.run(9 * MINUTE);
             assert_eq!(text(&net, other), format!("not protected for now: {} is stopped", node_name(machine)));
             net.start(machine);
             run_without_warning(&mut net, MINUTE);
@@ -200,7 +200,7 @@ fn a_server_that_starts_a_little_later_after_a_power_cut_is_no_incident() {
 }
 
 #[test]
-fn a_stop_becomes_a_failure_after_an_hour_unless_maintenance_came_first() {
+fn a_stop_becomes_a_failure_after_ten_minutes_unless_maintenance_came_first() {
     for is_maintained in [false, true] {
         let mut net = site(4, |_| {});
         if is_maintained {
@@ -208,7 +208,7 @@ fn a_stop_becomes_a_failure_after_an_hour_unless_maintenance_came_first() {
             net.run(10_000);
         }
         net.stop(3);
-        net.run(59 * MINUTE);
+        net.run(9 * MINUTE);
         assert_eq!((answer(&net, 0).1, messages(&net).len()), (vec![], 1));
         net.run(3 * MINUTE);
         let kinds = if is_maintained { vec![] } else { vec![ProblemKind::Unseen] };

@@ -38,8 +38,6 @@ const MESSAGE_OVERHEAD: usize = 4;
 pub(crate) const PERIOD: Duration = Duration::from_secs(30);
 /// An application whose checks never agree stays unknown for ever. Nothing else waits for it longer than this.
 pub(crate) const MAX_SETTLE_TIME: Duration = Duration::from_secs(30);
-/// No reboot takes as long. A server that has been stopped for this long loses its vote.
-pub(crate) const MAX_REBOOT_TIME: Duration = Duration::from_secs(3600);
 
 pub(crate) struct Known {
     pub(crate) settings: Settings,
@@ -219,13 +217,19 @@ impl Known {
         self.node_states.get(member).is_some_and(|node_state| node_state.is_stopping)
     }
 
-    /// Whether `member` was stopped, and is away for longer than a reboot takes. Maintenance before the stop excuses that.
+    /// Whether `member` was stopped and should be back by now. A turn reports that itself.
     pub(crate) fn is_overdue(&self, member: &NodeName) -> bool {
-        let is_stopped = self.view.members().get(member).is_some_and(|it| it.departure == Some(Departure::Stopped));
-        let is_maintained = |state: &NodeState| state.apps.iter().any(|app| app.maintenance.is_some());
-        is_stopped
-            && self.membership.verdict(member).is_some_and(|it| self.seen.at.since(it.since) >= MAX_REBOOT_TIME)
-            && !self.node_states.get(member).is_some_and(is_maintained)
+        self.view.members().get(member).is_some_and(|it| it.departure == Some(Departure::Stopped))
+            && self.turn(member).is_none_or(|turn| !turn.phase.is_open())
+            && self.membership.verdict(member).is_some_and(|it| self.outlasts_reboot(member, it.since, self.seen))
+    }
+
+    /// Whether an absence `since` then is longer than a reboot may take, and no maintenance explains it.
+    pub(crate) fn outlasts_reboot(&self, member: &NodeName, since: Instant, now: Now) -> bool {
+        let apps = self.node_states.get(member).into_iter().flat_map(|state| &state.apps);
+        let mut terms = apps.filter_map(|app| app.maintenance.as_ref());
+        now.at.since(since) >= self.settings.turns.reboot_within
+            && terms.all(|term| term.until.is_some_and(|until| until <= now.wall))
     }
 
     /// Takes a node state if it is newer, and records who must act on it.
