@@ -1,13 +1,20 @@
 //! `picored notify test`: sends a test message through the chat handlers of this server.
 
+use std::io::{self, Write};
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use picored_core::types::name::HandlerName;
+use picored_core::types::status::{HandlerStatus, Status, state};
 
 use super::client::Daemon;
 use crate::admin::{HandlerRun, TestNotice, client};
 use crate::telemetry::log::add_line;
+
+/// How long a daemon that has just started may take to compile its handlers.
+const LOAD_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Try the notices that picored sends to people
 #[derive(Debug, clap::Args)]
@@ -23,7 +30,8 @@ enum Verb {
 
 /// Send a message that is marked as a test
 ///
-/// The message is sent from this server, also if it is not the leader or has no majority. It is not retried.
+/// The message is sent from this server, also if it is not the leader or has no majority. It is not retried. After a
+/// start of the daemon, this waits until the handler is compiled.
 ///
 /// With --json: a list with one object for each handler, as for `picored handler run`.
 #[derive(Debug, clap::Args)]
@@ -38,9 +46,10 @@ struct TestArgs {
 }
 
 pub(super) fn run(Args { verb: Verb::Test(args) }: &Args) -> anyhow::Result<ExitCode> {
+    let status = status_when_loaded(args)?;
     let handlers = match &args.name {
         Some(name) => vec![name.clone()],
-        None => notifiers(&args.daemon)?,
+        None => notifiers(&status)?,
     };
     let runs = handlers.into_iter().map(|handler| args.daemon.send(&TestNotice { handler }));
     let runs = runs.collect::<anyhow::Result<Vec<_>>>()?;
@@ -58,9 +67,26 @@ pub(super) fn run(Args { verb: Verb::Test(args) }: &Args) -> anyhow::Result<Exit
     Ok(if runs.iter().all(is_sent) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
+/// The daemon's status, once it has loaded the handlers that may be meant, or after [`LOAD_TIMEOUT`].
+fn status_when_loaded(args: &TestArgs) -> anyhow::Result<Status> {
+    let is_awaited = |handler: &HandlerStatus| {
+        handler.state == state::Handler::Starting && args.name.as_ref().is_none_or(|name| name.as_str() == handler.name)
+    };
+    let (deadline, mut has_waited) = (Instant::now() + LOAD_TIMEOUT, false);
+    loop {
+        let status = args.daemon.ask(async |socket| client::status(&socket).await)?.status;
+        if !status.handlers.iter().any(is_awaited) || Instant::now() >= deadline {
+            return Ok(status);
+        }
+        if !std::mem::replace(&mut has_waited, true) {
+            let _ = writeln!(io::stderr(), "waiting: the daemon is compiling its handlers");
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
 /// The handlers of the daemon that send notices.
-fn notifiers(daemon: &Daemon) -> anyhow::Result<Vec<HandlerName>> {
-    let status = daemon.ask(async |socket| client::status(&socket).await)?.status;
+fn notifiers(status: &Status) -> anyhow::Result<Vec<HandlerName>> {
     let notifiers = status.handlers.iter().filter(|handler| handler.notifier);
     let names: Vec<_> = notifiers.filter_map(|handler| handler.name.parse().ok()).collect();
     match status.handlers.iter().find(|handler| handler.version.is_none()) {

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::process::{Output, Stdio};
+use std::process::{Command, Output, Stdio};
 
 use picored_core::config::Config;
 use picored_testkit::http::{self, Recorder, response};
@@ -57,29 +57,33 @@ pub(crate) fn silent() -> (String, OwnedFd) {
     (address.to_string(), socket)
 }
 
+/// The command for `init` in `dir`, with picored in the `PATH`.
+fn installed(dir: &Path, args: &[&str]) -> Command {
+    let mut command = command(&[&FILES, args].concat());
+    let programs = Path::new(env!("CARGO_BIN_EXE_picored")).parent().unwrap();
+    command.current_dir(dir).env_remove("SUDO_USER").env("PATH", programs);
+    command
+}
+
+/// The start of a printed command for the daemon, which needs root for its state directory.
+fn as_root() -> String {
+    let program = Path::new(env!("CARGO_BIN_EXE_picored")).canonicalize().unwrap();
+    if rustix::process::geteuid().is_root() { "picored".to_owned() } else { format!("sudo {}", program.display()) }
+}
+
 /// Runs `init` in `dir` with these lines on its standard input.
-fn init(dir: &Path, answers: &str, args: &[&str]) -> Output {
-    let mut child = command(&[&FILES, args].concat())
-        .current_dir(dir)
-        .env_remove("SUDO_USER")
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
+pub(super) fn init(dir: &Path, answers: &str, args: &[&str]) -> Output {
+    let mut child =
+        installed(dir, args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     // It may end before it has read all.
     let _ = child.stdin.take().unwrap().write_all(answers.as_bytes());
     child.wait_with_output().unwrap()
 }
 
 /// Runs `init` at a terminal, where these answers are typed at these prompts.
-fn talk(dir: &Path, args: &[&str], answers: &[(&str, &str)]) -> Ended {
+pub(super) fn talk(dir: &Path, args: &[&str], answers: &[(&str, &str)]) -> Ended {
     // Never a service: the machine is not the test's.
-    let mut command = command(&[&FILES[..], &["--service", "no"], args].concat());
-    if !answers.iter().any(|(prompt, _)| prompt.contains("operator")) {
-        command.arg("--operator-key=none");
-    }
-    let mut terminal = Terminal::start(command.current_dir(dir).env_remove("SUDO_USER"));
+    let mut terminal = Terminal::start(&mut installed(dir, &[&["--service", "no"], args].concat()));
     for (prompt, answer) in answers {
         terminal.answer(prompt, answer);
     }
@@ -103,7 +107,8 @@ fn a_pipe_answers_four_questions() {
     let output = init(dir.path(), &answers, &[]);
     assert!(output.status.success(), "{output:?}");
     let said = String::from_utf8(output.stdout).unwrap();
-    has_lines(&said, &["wrote p.toml", "next: picored check --config p.toml && picored run --config p.toml"]);
+    let next = format!("next: {0} check --config p.toml && {0} run --config p.toml", as_root());
+    has_lines(&said, &["wrote p.toml", &next]);
     assert!(said.contains("made the cluster's key etc/key") && said.lines().count() == 4, "{said}");
     assert_eq!(String::from_utf8_lossy(&output.stderr).lines().filter(|line| line.ends_with(": ")).count(), 4);
     assert_eq!(fs::metadata(dir.path().join("etc/key")).unwrap().mode() & 0o7777, 0o600);
@@ -123,11 +128,23 @@ fn a_pipe_answers_four_questions() {
 }
 
 #[test]
+fn printed_commands_work_without_picored_in_the_path_or_a_folder_for_the_token() {
+    let dir = tempfile::tempdir().unwrap();
+    let flags = ["--yes", "--try=no", "--publish=203.0.113.5", "--dns=hetzner", "--record=www.example.org"];
+    let mut command = installed(dir.path(), &[&flags[..], &["--token-file=new/token"]].concat());
+    let said = String::from_utf8(command.env("PATH", "/nowhere").output().unwrap().stdout).unwrap();
+    let program = Path::new(env!("CARGO_BIN_EXE_picored")).canonicalize().unwrap();
+    for verb in ["check", "run", "init"] {
+        assert!(said.contains(&format!(" {} {verb} --", program.display())), "{said}");
+    }
+    assert!(said.contains(" install -D -m 600 /dev/stdin new/token\n"), "{said}");
+}
+
+#[test]
 fn flags_answer_and_a_later_node_makes_no_key() {
     let dir = tempfile::tempdir().unwrap();
-    // A check by TCP is not tried here.
     let flags = ["--yes", "--name", "web1", "--publish", "2001:db8::5", "--seed", "2001:db8::6", "--seed", "web3"];
-    let output = init(dir.path(), "", &[&flags[..], &["--check", "127.0.0.1:80"]].concat());
+    let output = init(dir.path(), "", &[&flags[..], &["--try=no", "--check", "127.0.0.1:80"]].concat());
     assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
     assert!(String::from_utf8_lossy(&output.stdout).contains("copy that of another server"), "{output:?}");
     assert_eq!(names(&dir.path().join("etc")), Vec::<std::ffi::OsString>::new(), "the key is to be copied there");
@@ -151,7 +168,7 @@ fn changing_address_is_published_and_advertised_unless_there_is_a_fixed_one() {
 
 #[test]
 fn a_wrong_answer_is_an_error_and_nothing_is_written() {
-    let good = ["--yes", "--publish", "203.0.113.5", "--check", "127.0.0.1:80"];
+    let good = ["--yes", "--try=no", "--publish", "203.0.113.5", "--check", "127.0.0.1:80"];
     let dns = |flags: &[&'static str]| [&good[..], &["--dns", "hetzner"], flags].concat();
     for (answers, args, reason) in [
         ("-bad-\n", vec![], "--name: names have"),
@@ -201,7 +218,7 @@ fn an_old_key_is_used_and_a_damaged_one_refused() {
     fs::create_dir(dir.path().join("etc")).unwrap();
     let key = dir.path().join("etc/key");
     picored::storage::state_dir::create_key_file(&key, &[7; 32]).unwrap();
-    let flags = ["--yes", "--publish", "203.0.113.5", "--check", "127.0.0.1:80"];
+    let flags = ["--yes", "--try=no", "--publish", "203.0.113.5", "--check", "127.0.0.1:80"];
     fs::write(&key, "damaged").unwrap();
     let refused = init(dir.path(), "", &flags);
     assert_eq!(refused.status.code(), Some(1), "{refused:?}");
@@ -223,6 +240,7 @@ fn a_terminal_is_asked_again_after_a_wrong_answer() {
         &[
             ("This server's name", "web 1"),
             ("This server's name", "web1"),
+            ("name that visitors use", "none"),
             ("runs picored already", "::1:7946"),
             ("runs picored already", "No"),
             ("runs picored already", ""),
@@ -231,7 +249,6 @@ fn a_terminal_is_asked_again_after_a_wrong_answer() {
             ("a URL, or HOST:PORT", &good),
             ("How many servers", "many"),
             ("How many servers", ""),
-            ("DNS provider", ""),
             ("status page", ""),
             ("chat for notices", ""),
         ],
@@ -244,7 +261,7 @@ fn a_terminal_is_asked_again_after_a_wrong_answer() {
     }
     let config = written(dir.path());
     assert_eq!((config.node.name.as_str(), config.cluster.expect, config.handlers.len()), ("web1", 3, 0));
-    let next = ["picored init --seed 203.0.113.5 ", "--expect 3 --check http://127.0.0.1:"];
+    let next = [" init --seed 203.0.113.5 ", "--expect 3 --check http://127.0.0.1:"];
     assert!(next.iter().all(|part| ended.result.contains(part)), "{}", ended.result);
 }
 
@@ -314,7 +331,7 @@ fn a_token_is_tried_before_it_is_kept() {
     assert!(!ended.shown.contains(KEY) && !ended.shown.contains("not the key"), "typed in secret: {}", ended.shown);
     let asked = server.asked_of_api();
     assert!(asked.len() >= 2 && asked.iter().all(|method| method == "GET"), "it changes nothing: {asked:?}");
-    assert!(ended.result.contains("old record of www.example.org for up to 86400 s (24 hours)"), "{}", ended.result);
+    assert!(ended.shown.contains("old record of www.example.org for up to 86400 s (24 hours)"), "{}", ended.shown);
     let token = dir.path().join("etc/pdns.key");
     assert_eq!(fs::read_to_string(&token).unwrap(), format!("{KEY}\n"));
     assert_eq!(fs::metadata(&token).unwrap().mode() & 0o7777, 0o600);
@@ -337,6 +354,11 @@ fn a_dry_run_is_offered_only_for_an_existing_record_and_written_only_on_request(
         );
         let output = init(dir.path(), "", &flags.split(' ').collect::<Vec<_>>());
         assert_eq!(String::from_utf8_lossy(&output.stdout).contains("add `dry_run = true`"), is_offered, "{output:?}");
+        assert_eq!(
+            String::from_utf8_lossy(&output.stdout).contains("old record"),
+            flags.contains("=www."),
+            "{output:?}"
+        );
         assert_eq!(has_dry_run(dir.path()), is_written, "{flags}");
     }
 }
@@ -359,7 +381,7 @@ fn an_api_in_a_private_network_gets_its_grant() {
 #[test]
 fn a_token_can_come_later() {
     let dir = tempfile::tempdir().unwrap();
-    let flags = ["--yes", "--name", "web1", "--publish", "203.0.113.5", "--check", "127.0.0.1:80", "--expect", "3"];
+    let flags = ["--yes", "--try=no", "--name", "web1", "--publish", "203.0.113.5", "--expect", "3"];
     let dns =
         ["--dns", "route53", "--record", "www.example.org", "--zone-id", "Z1D633PJN98FT9", "--access-key-id", "AKIAX"];
     let output = init(dir.path(), "", &[&flags[..], &dns].concat());
@@ -421,7 +443,7 @@ fn webhook_secret_goes_only_into_its_file() {
     };
     let output = run("hunter222");
     let said = String::from_utf8_lossy(&output.stdout);
-    has_lines(&said, &["then send a test message to the chat: picored notify test --config p.toml"]);
+    has_lines(&said, &[&format!("then send a test message to the chat: {} notify test --config p.toml", as_root())]);
     assert!(said.contains(" --chat slack --chat-url 'https://hooks.slack.com/services/T0/B0/{secret}' "), "{said}");
     assert!(said.lines().any(|line| line.contains("scp -p") && line.contains("/etc/slack-webhook ")), "{said}");
     let (config, file) = (dir.path().join("p.toml"), dir.path().join("etc/slack-webhook"));
@@ -447,7 +469,7 @@ fn chat_secret_can_come_later() {
     let dir = tempfile::tempdir().unwrap();
     let chat = ["--yes", "--chat=ntfy", "--chat-url=http://10.0.0.5/servers", "--chat-secret-file=token"];
     let said = String::from_utf8(init(dir.path(), "", &[&ALL_BUT_CHAT[..], &chat].concat()).stdout).unwrap();
-    has_lines(&said, &["  install -m 600 /dev/stdin token"]);
+    assert!(said.contains(" install -m 600 /dev/stdin token\n"), "{said}");
     assert!(said.contains("note: http://10.0.0.5") && said.contains(" --chat-secret-file /"), "{said}");
     assert_eq!(written(dir.path()).handlers[0].http[0].allow_private[0].to_string(), "10.0.0.5/32");
 }
@@ -492,8 +514,10 @@ fn terminal_asks_for_the_chat_and_hides_its_secret() {
 fn operator_key_delegates_the_written_grants_and_goes_to_the_other_servers() {
     const KEY: &str = "RWQAAQIDBAUGBwgJCgsMDQ4PEBESExQVFhcYGRobHB0eHyAhIiMkJSYn";
     let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let answers = [("operator's public key", "operator.pub"), ("last line of the `.pub` file", KEY)];
-    let ended = talk(first.path(), &[&ALL_BUT_CHAT[..], &["--chat=none", "--dns=none"]].concat(), &answers);
+    let flags = [&ALL_BUT_CHAT[..], &["--chat=none", "--dns=none", "--operator-key"]].concat();
+    let refused = init(first.path(), "", &[&flags[..], &["operator.pub"]].concat());
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("last line of the `.pub` file"), "{refused:?}");
+    let ended = talk(first.path(), &[&flags[..], &[KEY]].concat(), &[]);
     assert_eq!(ended.code, Some(0), "{}", ended.shown);
     let id = written(first.path()).operator.cluster_id.unwrap();
     assert!(ended.result.contains(KEY) && ended.result.contains(&format!("--cluster-id {id} ")), "{}", ended.result);

@@ -94,7 +94,31 @@ fn values_that_cannot_be_derived_are_asked_for() {
         script.contains("seeds = [\"127.0.0.1:7946\"]") && script.contains("publish = [\"192.0.2.4\"]"),
         "{script}"
     );
+    assert!(script.contains("check = { http = \"http://192.0.2.4/") && !warnings.contains("the check"), "{script}");
+    let (_, warnings) = join_script(&config, &["127.0.0.4", "--name", "web4", "--publish", "2001:db8::4"]);
     assert!(warnings.contains("the check of www has this server's address 192.0.2.1"), "{warnings}");
+}
+
+#[test]
+fn check_of_this_servers_address_gets_that_of_each_new_server() {
+    for check in ["http = \"https://@:8443/a?b\"", "tcp = \"@:25\"", "grpc = \"https://@:50051\""] {
+        let (site, check) = (Site::new(), |address: &str| format!("check = {{ {} }}\n", check.replace('@', address)));
+        let config = site.config(&format!(
+            "node = {{ name = \"web1\", advertise = \"192.0.2.1:7946\" }}\n\
+             cluster = {{ name = \"a\", key_file = {:?} }}\n[[app]]\nname = \"www\"\npublish = [\"192.0.2.1\"]\n{}",
+            site.at("key"),
+            check("192.0.2.1")
+        ));
+        let (script, warnings) = join_script(&config, &["192.0.2.2", "--name", "web2"]);
+        assert!(script.contains(&check("192.0.2.2")) && !warnings.contains("check"), "{script}{warnings}");
+
+        // The same on the new server, whose drop-in has its check.
+        let drop_in = script.split_once("<<'END' &&\n").unwrap().1.split_once("END\n").unwrap().0;
+        fs::create_dir(site.at("picored.d")).unwrap();
+        fs::write(site.at("picored.d/local.toml"), drop_in).unwrap();
+        let (script, warnings) = join_script(&config, &["192.0.2.3", "--name", "web3"]);
+        assert!(script.contains(&check("192.0.2.3")) && !warnings.contains("check"), "{script}{warnings}");
+    }
 }
 
 #[test]

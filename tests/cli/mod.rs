@@ -8,6 +8,7 @@ mod dev;
 mod drop_ins;
 mod handler;
 mod init;
+mod init_check;
 mod join_script;
 mod keygen;
 pub(crate) mod node;

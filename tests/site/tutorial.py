@@ -118,6 +118,7 @@ def follow_tutorial(internet: Internet, reader: Reader, servers: list[Machine]) 
     report("steps 1 and 2: web1 serves HTTPS")
 
     reader.type_next(3)
+    assert 'http = "https://127.0.0.1/", headers = { Host = "www.example.org" }' in web1.run("cat /etc/picored.toml")
     wait_for_lists("/etc/nginx/acme", servers, [server.ipv4 for server in servers])
     wait_for("status lists all three", lambda: all(it.ipv4 in web1.attempt("picored status").stdout for it in servers))
     assert internet.record() == [web1.ipv4], "a server is in DNS without a certificate"

@@ -8,10 +8,12 @@ use std::path::{Path, PathBuf};
 
 use picored_core::config::Config;
 use picored_core::permissions::policy::{port_slip, url_help};
+use url::{Host, Url};
 
 use super::chat::Chat;
 use super::dns::Dns;
 use super::operator::OperatorAnswers;
+use super::site::SiteCheck;
 use super::{own_address, text};
 
 /// The port that nodes gossip on.
@@ -20,6 +22,31 @@ pub(super) const PORT: u16 = 7946;
 pub(super) const PAGE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9947);
 /// The answer that leaves something out.
 pub(super) const NONE: &str = "none";
+/// How many nodes a site should have: one may fail, and the others are still a majority.
+pub(super) const GOOD_SIZE: u16 = 3;
+
+/// What tells whether the website works.
+#[derive(Clone, Debug)]
+pub(super) enum Check {
+    /// A URL or HOST:PORT, which is written as it is.
+    Given(String),
+    /// The site's URL, at an address of this server.
+    Site(SiteCheck),
+}
+
+impl Check {
+    /// The text that an operator would type for it.
+    pub(super) fn answer(&self) -> &str {
+        match self {
+            Self::Given(text) => text,
+            Self::Site(check) => check.url.as_str(),
+        }
+    }
+
+    pub(super) fn is_https(&self) -> bool {
+        self.answer().starts_with("https://") || self.answer().ends_with(":443")
+    }
+}
 
 /// All that the config is made from.
 #[derive(Clone, Debug)]
@@ -32,8 +59,8 @@ pub(super) struct Answers {
     pub(super) publish_from: Vec<String>,
     /// Other nodes, each with a port. None on the first server.
     pub(super) seeds: Vec<String>,
-    /// A URL or HOST:PORT that tells whether the website works. None on a node without the website.
-    pub(super) check: Option<String>,
+    /// None on a node without the website.
+    pub(super) check: Option<Check>,
     /// The cluster's name.
     pub(super) cluster: String,
     /// The file of the cluster's key.
@@ -76,6 +103,11 @@ impl Answers {
     /// This server's address in the commands for other servers, or a placeholder if it changes.
     pub(super) fn host(&self) -> String {
         self.publish.first().map_or_else(|| "THIS_SERVER".to_owned(), IpAddr::to_string)
+    }
+
+    /// The same answers for a site of [`GOOD_SIZE`], which gets no warning about its size.
+    pub(super) fn of_good_size(&self) -> Self {
+        Self { expect: Some(GOOD_SIZE), ..self.clone() }
     }
 
     /// Applies a change, and fails if the resulting config is invalid.
@@ -150,6 +182,22 @@ pub(super) fn check(text: &str) -> Result<Option<String>, String> {
 /// Whether the text is meant as a URL.
 pub(super) fn is_url(text: &str) -> bool {
     text.starts_with("http://") || text.starts_with("https://")
+}
+
+/// A check's URL, or its HOST:PORT as a URL.
+pub(super) fn target(check: &str) -> Option<Url> {
+    Url::parse(&if is_url(check) { check.to_owned() } else { format!("tcp://{}", check.to_lowercase()) }).ok()
+}
+
+/// The address of a URL's host, if that needs no lookup.
+pub(super) fn address_of(url: &Url) -> Option<IpAddr> {
+    match url.host()? {
+        Host::Domain("localhost") => Some(Ipv4Addr::LOCALHOST.into()),
+        // The parser takes any IPv4 address for a name, unless it knows the scheme.
+        Host::Domain(name) => name.parse().ok(),
+        Host::Ipv4(address) => Some(address.into()),
+        Host::Ipv6(address) => Some(address.into()),
+    }
 }
 
 /// Whether the text looks like a URL or an address with a password, even one that no URL parser would accept.

@@ -16,6 +16,8 @@ mod prompt;
 mod providers;
 mod questions;
 mod service;
+mod site;
+mod site_questions;
 mod text;
 mod trial;
 
@@ -24,7 +26,6 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use clap::ValueEnum;
-use picored_core::config::Config;
 
 use self::answers::Answers;
 use self::files::{NewFiles, check_folder, is_free};
@@ -34,6 +35,7 @@ use self::service::Service;
 use crate::storage::state_dir;
 
 pub(super) use self::next::shell_word;
+pub(super) use self::text::quoted;
 
 /// The default path of the cluster's key.
 const KEY: &str = "/etc/picored/key";
@@ -43,9 +45,9 @@ const CLUSTER: &str = "site";
 /// Set up a server: its config, the cluster's key, its DNS record, its service
 ///
 /// Asks for this server's name, its public addresses, another server that runs picored, and what to check. These four
-/// may also be answered by a pipe, a line each. At a terminal it also asks for the size of the site, the DNS provider,
-/// the systemd service, the status page, a chat for notices and the operator's key, and tries each answer at once. An empty line takes the
-/// default. A question that a flag answers is not asked. Never overwrites a file.
+/// may also be answered by a pipe, a line each. At a terminal it also asks for the site's name and size, the DNS provider,
+/// the systemd service, the status page and a chat for notices. It tries the answers, and warns if one does not work. An
+/// empty line takes the default. A question that a flag answers is not asked. Never overwrites a file.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  sudo picored init\n  picored init --yes --publish 203.0.113.5 --seed 203.0.113.6 --check \
@@ -73,7 +75,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
     /// A public address of this machine, which visitors use, or `auto` or an interface if it changes; may be repeated
-    /// [default: the stable public addresses of the default routes' interfaces]
+    /// [default: this machine's stable public addresses at which the site answers]
     #[arg(long, value_name = "ADDRESS")]
     publish: Vec<String>,
     /// Another server's address or name, with a port if it is not 7946; may be repeated [default: none, which makes this
@@ -81,9 +83,12 @@ pub(super) struct Args {
     #[arg(long, value_name = "HOST")]
     seed: Vec<String>,
     /// What tells whether the website works: a URL, HOST:PORT for a TCP connection, or none for a server without the website
-    /// [default: http://127.0.0.1:80/]
+    /// [default: the name in --record on this server; without one, http://127.0.0.1:80/]
     #[arg(long, value_name = "CHECK")]
     check: Option<String>,
+    /// Check this server's copy of a page, such as https://www.example.org/health, wherever DNS leads
+    #[arg(long, value_name = "URL", conflicts_with = "check")]
+    check_site: Option<String>,
     /// How many servers there will be: DNS changes only while more than half of them see each other
     #[arg(long, value_name = "NUMBER")]
     expect: Option<u16>,
@@ -137,7 +142,7 @@ pub(super) struct Args {
     /// Where the webhook's secret or the service's token is, or will be [default: beside the key; for ntfy, no token]
     #[arg(long, value_name = "FILE", help_heading = "Chat", requires = "chat")]
     chat_secret_file: Option<PathBuf>,
-    /// The public key that may change handlers on all servers, or none [default: asked at a terminal, else none]
+    /// The public key that may change handlers on all servers, or none [default: none]
     #[arg(long, value_name = "KEY", help_heading = "Operator")]
     operator_key: Option<String>,
     /// The `cluster_id` of the other servers, or none [default on the first server: a random one]
@@ -164,6 +169,7 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
         Some(Choice::Yes) => Some(Service::of_this_program().map_err(|why| anyhow::anyhow!("--service: {why}"))?),
         _ => None,
     };
+    let program = std::env::current_exe().context("cannot find this program's own file")?;
     let ask = Asker::new(args.yes);
     if ask.talks() {
         ask.say("Enter takes the answer in brackets. Nothing is written before the last answer.")?;
@@ -171,10 +177,11 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     let questions = Questions { args: &args, ask: &ask };
     let mut answers = questions.answers()?;
     let token = questions.token(&answers)?;
-    let dry_run_note = questions.dry_run(&mut answers, &token)?;
+    questions.existing_record(&mut answers, &token)?;
     let service = if flagged.is_some() { flagged } else { wanted_service(&args, &ask)? };
     answers.page = questions.page()?;
     let (answers, chat_secret) = questions.chat(answers)?;
+    ask.warn(answers.chat.as_ref().and_then(|chat| chat.access().allowance()))?;
     let answers = questions.operator(answers)?;
 
     let group = service.as_ref().map(Service::group).transpose()?;
@@ -202,20 +209,13 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     }
     files.keep();
 
-    let here = next::Here {
-        has_service: service.is_some(),
-        user: std::env::var("SUDO_USER").ok().filter(|user| !user.is_empty() && user != "root"),
-    };
-    let config = answers.config().map_err(anyhow::Error::msg)?;
-    let notes = notes(&args, &config).into_iter().chain(warnings(&answers, &ask, token.old_ttl));
-    let notes = notes.chain(dry_run_note.map(str::to_owned));
-    let mut said: String = notes.map(|note| format!("note: {note}\n")).collect();
+    let here = next::Here::new(&program, service.is_some(), &answers.config().map_err(anyhow::Error::msg)?);
+    let mut said = ask.notes();
     said += &(done.join("\n") + "\n");
     said += &next::here(&args, &answers, &here);
     // Scripts that answer only the first four questions keep their short output.
     if answers.seeds.is_empty() && (ask.talks() || here.has_service || answers.dns.is_some() || answers.chat.is_some())
     {
-        let program = std::env::current_exe().context("cannot find this program's own file")?;
         said += &next::others(&args, &answers, &program, &here);
     }
     said += &next::page(&answers, &here);
@@ -236,45 +236,6 @@ fn wanted_service(args: &Args, ask: &Asker) -> anyhow::Result<Option<Service>> {
             Ok(None)
         }
     }
-}
-
-/// Warnings about answers that are valid, but probably not intended.
-fn notes(args: &Args, config: &Config) -> Vec<String> {
-    if args.r#try == Some(Choice::No) {
-        return crate::diagnostics::config_lint::without_asking(config, None);
-    }
-    // Skip the handlers: they are built in, and have all the settings that they need.
-    super::handler::doubts(&Config { handlers: Vec::new(), ..config.clone() })
-}
-
-/// Warnings about the answers that `picored check` does not repeat. `old_ttl` is that of the existing record, if known.
-fn warnings(answers: &Answers, ask: &Asker, old_ttl: Option<u32>) -> impl Iterator<Item = String> + use<> {
-    let (dns, chat) = (answers.dns.as_ref(), answers.chat.as_ref());
-    [
-        own_address::warning(&answers.publish),
-        answers.check.as_ref().filter(|check| is_https(check)).map(|_| {
-            "behind round-robin DNS, a certificate authority may send its challenge to any of the servers. See \
-             docs/recipes/certificates.md for how each of them gets a certificate"
-                .to_owned()
-        }),
-        (answers.publish.is_empty() && answers.seeds.is_empty()).then(|| {
-            let word = answers.host();
-            format!("this server's address may change: for {word} in the commands for other servers, use a name that follows it")
-        }),
-        // A terminal has already shown these two.
-        dns.filter(|_| !ask.talks()).and_then(|dns| dns.provider.expiry).map(str::to_owned),
-        dns.filter(|_| !ask.talks()).and_then(|dns| dns.access().allowance()),
-        chat.and_then(|chat| chat.access().allowance()),
-        // Later servers usually find the record that the first one wrote.
-        dns.filter(|_| answers.seeds.is_empty() || old_ttl.is_some()).map(|dns| dns.cache_warning(old_ttl)),
-    ]
-    .into_iter()
-    .flatten()
-}
-
-/// Whether the answer to `--check` names an HTTPS site.
-fn is_https(check: &str) -> bool {
-    check.to_ascii_lowercase().starts_with("https://") || check.ends_with(":443")
 }
 
 /// Creates the cluster's key if this is its first node, and returns instructions about the key.

@@ -1,10 +1,14 @@
 //! What is left to do, as lines to type: on this server, and on the others.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use super::answers::{Answers, NONE, PAGE};
-use super::{Args, KEY};
+use picored_core::config::Config;
+use rustix::fs::{Access, access};
+
+use super::answers::{Answers, Check, NONE, PAGE, address_of, target};
+use super::{Args, KEY, service};
 use crate::storage::config_file::USUAL;
 
 /// How this server is started.
@@ -12,13 +16,29 @@ pub(super) struct Here {
     /// As a service.
     pub(super) has_service: bool,
     /// The user who is root only by `sudo`.
-    pub(super) user: Option<String>,
+    user: Option<String>,
+    /// Whether the user's own shell lacks the rights to run the daemon.
+    needs_sudo: bool,
+    /// The word that runs this program in a shell.
+    picored: String,
 }
 
 impl Here {
+    pub(super) fn new(program: &Path, has_service: bool, config: &Config) -> Self {
+        let user = std::env::var("SUDO_USER").ok().filter(|user| !user.is_empty() && user != "root");
+        let existing = config.node.state_dir.ancestors().find(|folder| folder.exists());
+        let lacks_rights = !service::is_root() && existing.is_none_or(|it| access(it, Access::WRITE_OK).is_err());
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        let found = std::env::split_paths(&path).find_map(|folder| folder.join("picored").canonicalize().ok());
+        // `sudo` replaces the user's `PATH` with the system's.
+        let is_found = found.as_deref() == Some(program) && (!lacks_rights || program.starts_with("/usr"));
+        let picored = if is_found { "picored".to_owned() } else { shell_word(program) };
+        Self { has_service, needs_sudo: user.is_some() || lacks_rights, user, picored }
+    }
+
     /// The prefix that runs a command as root.
     fn sudo(&self) -> &'static str {
-        if self.user.is_some() { "sudo " } else { "" }
+        if self.needs_sudo { "sudo " } else { "" }
     }
 
     /// The user and the address for `ssh` to this server, as a word for a shell.
@@ -29,10 +49,10 @@ impl Here {
 
 /// The lines for this server.
 pub(super) fn here(args: &Args, answers: &Answers, here: &Here) -> String {
-    let (config, sudo) = (shell_word(&args.out), here.sudo());
+    let (config, sudo, picored) = (shell_word(&args.out), here.sudo(), &here.picored);
     let start = match here.has_service {
-        true => format!("{sudo}systemctl enable --now picored && {sudo}picored status"),
-        false => format!("{sudo}picored check --config {config} && {sudo}picored run --config {config}"),
+        true => format!("{sudo}systemctl enable --now picored && {sudo}{picored} status"),
+        false => format!("{sudo}{picored} check --config {config} && {sudo}{picored} run --config {config}"),
     };
     let (missing, files): (Vec<&str>, Vec<&Path>) =
         answers.secret_files().into_iter().filter(|(_, file)| !file.exists()).unzip();
@@ -40,14 +60,17 @@ pub(super) fn here(args: &Args, answers: &Answers, here: &Here) -> String {
         format!("next: {start}\n")
     } else {
         let rights = if here.has_service { "-m 640 -g picored" } else { "-m 600" };
-        let install = |file: &&Path| format!("  {sudo}install {rights} /dev/stdin {}\n", shell_word(file));
+        let install = |file: &&Path| {
+            let has_folder = file.parent().is_none_or(|folder| folder.as_os_str().is_empty() || folder.exists());
+            format!("  {sudo}install {}{rights} /dev/stdin {}\n", if has_folder { "" } else { "-D " }, shell_word(file))
+        };
         let place = if files.len() == 1 { "its file (paste it" } else { "their files (paste each" };
         let (missing, installs) = (missing.join(" and "), files.iter().map(install).collect::<Vec<_>>().concat());
         format!("next, write {missing} to {place}, then press Enter and Ctrl-D), and start:\n{installs}  {start}\n")
     };
     if answers.chat.is_some() {
         let config = if args.out == Path::new(USUAL) { String::new() } else { format!(" --config {config}") };
-        text += &format!("then send a test message to the chat: {sudo}picored notify test{config}\n");
+        text += &format!("then send a test message to the chat: {sudo}{picored} notify test{config}\n");
     }
     text
 }
@@ -64,7 +87,7 @@ pub(super) fn others(args: &Args, answers: &Answers, program: &Path, here: &Here
 
 /// The `join-script` command that copies this server's setup to another one.
 fn by_join_script(args: &Args, answers: &Answers, here: &Here) -> String {
-    let mut command = format!("{}picored join-script ADDRESS --name NAME", here.sudo());
+    let mut command = format!("{}{} join-script ADDRESS --name NAME", here.sudo(), here.picored);
     if answers.publish.len() > 1 {
         command += " --publish ADDRESS --publish SECOND_ADDRESS";
     }
@@ -107,9 +130,11 @@ fn by_init(args: &Args, answers: &Answers, program: &Path, here: &Here) -> Strin
         _ => "the program, the key and the secrets",
     };
     let root = if here.user.is_some() { "as root (`sudo -i`)" } else { "as root" };
+    let picored = &here.picored;
+    let prepare = if program.starts_with("/usr") { String::new() } else { format!("  mkdir -p {}\n", folder(program)) };
     let mut text = format!(
-        "\non each other server, {root}, copy {what} from here, then answer what differs:\n  scp {} {}\n{copies}  \
-         picored init {}{start}\n",
+        "\non each other server, {root}, copy {what} from here, then answer what differs:\n{prepare}  scp {} {}\n{copies}  \
+         {picored} init {}{start}\n",
         from(program),
         folder(program),
         command(answers),
@@ -117,7 +142,7 @@ fn by_init(args: &Args, answers: &Answers, program: &Path, here: &Here) -> Strin
     if answers.has_small_node {
         let small = Answers { check: None, dns: None, ..answers.clone() };
         text += &format!(
-            "on the third server, which has no website, the same without the provider's token, and\n  picored init {}{start}\n",
+            "on the third server, which has no website, the same without the provider's token, and\n  {picored} init {}{start}\n",
             command(&small)
         );
     }
@@ -174,7 +199,14 @@ fn flags(args: &Args, answers: &Answers) -> Vec<String> {
         add("--operator-key", &operator.key);
         add("--cluster-id", operator.cluster_id.as_deref().unwrap_or(NONE));
     }
-    add("--check", answers.check.as_deref().unwrap_or(NONE));
+    let is_own = |address: IpAddr| !address.is_loopback() && answers.publish.contains(&address);
+    match &answers.check {
+        None => add("--check", NONE),
+        Some(Check::Site(check)) => add("--check-site", check.url.as_str()),
+        // With this server's address, the other one would check this one. It is asked instead.
+        Some(Check::Given(text)) if target(text).as_ref().and_then(address_of).is_some_and(is_own) => {}
+        Some(Check::Given(text)) => add("--check", text),
+    }
     add("--chat", answers.chat.as_ref().map_or(NONE, |chat| chat.service.name()));
     if let Some(chat) = &answers.chat {
         chat.own_url().into_iter().for_each(|url| add("--chat-url", url));

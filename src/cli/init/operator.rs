@@ -1,6 +1,7 @@
 //! The operator's public key, with which `--cluster` changes handlers on all servers, and its section of the config.
 //!
-//! `init` runs on a server, so it never makes the private key.
+//! `init` runs on a server, so it never makes the private key. Only a flag gives the public one, because a newcomer has
+//! none and needs none.
 
 use picored_core::config::{Config, Operator};
 use picored_core::permissions::signature::OperatorKey;
@@ -42,18 +43,12 @@ impl Questions<'_> {
     /// Comes last, because it delegates the grants of all other answers.
     pub(super) fn operator(&self, answers: Answers) -> anyhow::Result<Answers> {
         if self.args.operator_key.is_none() {
-            if !self.ask.talks() {
-                return Ok(answers);
-            }
-            self.ask.say(
-                "With an operator key, one command installs or upgrades a handler on all servers. Make it on your own\n\
-                 computer, not here: picored keygen --signing --out ~/.config/picored/operator.key",
-            )?;
+            return Ok(answers);
         }
         let question = Question {
             flag: "--operator-key",
             text: "The operator's public key",
-            default: Some(String::new()),
+            default: None,
             given: self.args.operator_key.clone(),
         };
         let read = |text: &str| match text {

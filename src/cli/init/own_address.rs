@@ -48,6 +48,11 @@ pub(super) fn public() -> Vec<IpAddr> {
     ipv4.into_iter().chain(ipv6).collect()
 }
 
+/// Those of `addresses` that this machine has, unlike the public address of a NAT.
+pub(super) fn local(addresses: &[IpAddr]) -> Vec<IpAddr> {
+    addresses.iter().copied().filter(|address| UdpSocket::bind((*address, 0)).is_ok()).collect()
+}
+
 /// Whether this machine has a network interface with this name.
 pub(super) fn is_interface(name: &str) -> bool {
     let table = std::fs::read_to_string("/proc/net/dev").unwrap_or_default();

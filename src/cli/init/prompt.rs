@@ -3,6 +3,7 @@
 //! At a terminal a wrong answer is asked for again. Elsewhere it is an error, and only the questions that a pipe may
 //! answer are read from standard input. Prompts go to standard error: standard output is for the result.
 
+use std::cell::RefCell;
 use std::io::{self, BufRead, IsTerminal, Write};
 
 use anyhow::{Context, bail};
@@ -32,12 +33,14 @@ pub(super) struct Question<'q> {
 pub(super) struct Asker {
     yes: bool,
     is_terminal: bool,
+    /// All warnings so far.
+    warnings: RefCell<Vec<String>>,
 }
 
 impl Asker {
     /// With `yes` nothing is asked.
     pub(super) fn new(yes: bool) -> Self {
-        Self { yes, is_terminal: io::stdin().is_terminal() }
+        Self { yes, is_terminal: io::stdin().is_terminal(), warnings: RefCell::default() }
     }
 
     /// Whether the session is interactive: standard input is a terminal, and `--yes` is not given.
@@ -48,7 +51,7 @@ impl Asker {
     /// Gets an answer from the flag, or else from a line of standard input, or else from the default.
     ///
     /// `read` parses it, and `trial` tests the value. If the trial fails at a terminal, the question is repeated, and
-    /// the same answer is accepted the second time.
+    /// the same answer is accepted the second time. Where nobody can be asked again, a failed trial is a warning.
     pub(super) fn ask<T>(
         &self,
         question: Question<'_>,
@@ -62,19 +65,14 @@ impl Asker {
             true => Err("a user name or password is not supported here: leave out the part up to `@`".to_owned()),
             false => read(answer),
         };
+        let accept = |value: T| self.warn(trial(&value).err()).map(|()| value);
         if let Some(given) = given {
-            let value = read(&given).map_err(wrong)?;
-            if self.talks()
-                && let Err(why) = trial(&value)
-            {
-                self.say(&format!("{given}: {why}"))?;
-            }
-            return Ok(value);
+            return accept(read(&given).map_err(wrong)?);
         }
         if self.yes {
             let default =
                 default.ok_or_else(|| UsageError(format!("{flag} is missing, and has no default on this machine")))?;
-            return read(&default).map_err(wrong);
+            return accept(read(&default).map_err(wrong)?);
         }
         let mut doubted = None;
         loop {
@@ -102,7 +100,10 @@ impl Asker {
                 }
                 Err(why) => bail!("{flag}: {}", printable(&why)),
             };
-            if !self.is_terminal || doubted.as_ref() == Some(&answer) {
+            if !self.is_terminal {
+                return accept(value);
+            }
+            if doubted.as_ref() == Some(&answer) {
                 return Ok(value);
             }
             let Err(why) = trial(&value) else { return Ok(value) };
@@ -120,6 +121,26 @@ impl Asker {
             _ => Err("answer yes or no".to_owned()),
         };
         self.ask(Question { flag, text, default, given: None }, read, |_| Ok(()))
+    }
+
+    /// Shows each new warning now, beside its question. If no questions are shown, they wait for [`Self::notes`].
+    pub(super) fn warn(&self, warnings: impl IntoIterator<Item = String>) -> anyhow::Result<()> {
+        for warning in warnings {
+            if self.warnings.borrow().contains(&warning) {
+                continue;
+            }
+            if self.talks() {
+                self.say(&format!("note: {warning}"))?;
+            }
+            self.warnings.borrow_mut().push(warning);
+        }
+        Ok(())
+    }
+
+    /// The warnings that were not shown yet, a line each.
+    pub(super) fn notes(&self) -> String {
+        let warnings = self.warnings.borrow();
+        warnings.iter().filter(|_| !self.talks()).map(|warning| format!("note: {}\n", printable(warning))).collect()
     }
 
     /// Prints a remark between two questions.

@@ -1,19 +1,23 @@
 //! The questions in their order. The first four may also be answered by a pipe; the others are asked only at a terminal.
+//!
+//! Each step reports the warnings about its own answer, so that they appear beside the question.
 
 use std::net::IpAddr;
 
 use picored_core::types::name::NodeName;
 use zeroize::Zeroizing;
 
-use super::answers::{Answers, NONE, addresses, check, place, seeds};
+use super::answers::{Answers, GOOD_SIZE, NONE, place, seeds};
 use super::dns::{self, Dns};
 use super::prompt::{Asker, Question};
 use super::providers::Provider;
-use super::{Args, Choice, own_address, trial};
+use super::{Args, Choice, trial};
 use crate::cli::usage::UsageError;
+use crate::diagnostics::config_lint;
 
-/// How many nodes a site should have: one may fail, and the others are still a majority.
-const GOOD_SIZE: u16 = 3;
+/// The question for `--record`.
+pub(super) const RECORD_QUESTION: &str =
+    "The name that visitors use, such as www.example.org (several with spaces between)";
 
 /// Asks all questions that no flag answers.
 pub(super) struct Questions<'a> {
@@ -54,11 +58,25 @@ impl Questions<'_> {
         };
         start.config().map_err(|why| UsageError(format!("the flags make no good config: {why}")))?;
         let answers = self.name(&start)?;
-        let answers = self.publish(&answers)?;
+        let record = self.record()?;
+        let records = self.full_names(record.as_deref());
+        let answers = self.publish(&answers, &records)?;
         let answers = self.seeds(&answers)?;
-        let answers = self.check(&answers)?;
+        let answers = self.check(&answers, &records)?;
         let answers = self.size(answers)?;
-        self.dns(answers)
+        // The witness has had its trial.
+        self.lint(&answers, self.tries() && answers.witness.is_none())?;
+        self.dns(answers, &record)
+    }
+
+    /// Shows what `picored check` would say about these answers. Only with `contacts` does it ask the check and the seeds.
+    pub(super) fn lint(&self, answers: &Answers, contacts: bool) -> anyhow::Result<()> {
+        let config = answers.config().map_err(anyhow::Error::msg)?;
+        self.ask.warn(if contacts {
+            crate::cli::handler::doubts(&config)
+        } else {
+            config_lint::without_asking(&config, None)
+        })
     }
 
     /// Whether the servers that the answers name may be contacted.
@@ -80,29 +98,6 @@ impl Questions<'_> {
         self.ask.ask(question, read, |_| Ok(()))
     }
 
-    fn publish(&self, answers: &Answers) -> anyhow::Result<Answers> {
-        let given = joined(&self.args.publish);
-        let own = if given.is_none() { own_address::public() } else { Vec::new() };
-        let own = own.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(" ");
-        if own.is_empty() && given.is_none() && self.ask.talks() {
-            self.ask.say(
-                "This machine has no stable public address of its own. Give the one by which visitors reach it.\n\
-                 If that address changes, answer `auto` or the name of an interface.",
-            )?;
-        }
-        let question = Question {
-            flag: "--publish",
-            text: "Its public addresses, which visitors use (several with spaces between)",
-            default: Some(own).filter(|own| !own.is_empty()),
-            given,
-        };
-        let read = |text: &str| {
-            let publish = addresses(text)?;
-            answers.with(|it| (it.publish, it.publish_from) = publish)
-        };
-        self.ask.ask(question, read, |_| Ok(()))
-    }
-
     fn seeds(&self, answers: &Answers) -> anyhow::Result<Answers> {
         let question = Question {
             flag: "--seed",
@@ -114,24 +109,17 @@ impl Questions<'_> {
             let seeds = seeds(text)?;
             answers.with(|it| it.seeds = seeds)
         };
-        self.ask.ask(question, read, |answers| {
-            let mut silent = answers.seeds.iter().filter(|_| self.tries()).filter_map(|seed| trial::reach(seed).err());
-            silent.next().map_or(Ok(()), |why| Err(format!("{why}\nIts firewall must let TCP and UDP through")))
-        })
-    }
-
-    fn check(&self, answers: &Answers) -> anyhow::Result<Answers> {
-        let question = Question {
-            flag: "--check",
-            text: "What tells whether the website works: a URL, or HOST:PORT",
-            default: Some("http://127.0.0.1:80/".into()),
-            given: self.args.check.clone(),
-        };
-        let read = |text: &str| {
-            let check = check(text)?;
-            answers.with(|it| it.check = check)
-        };
-        self.ask.ask(question, read, |answers| if self.tries() { trial::check(answers) } else { Ok(()) })
+        // A script may set up the servers in any order.
+        let tries = self.args.r#try.map_or(self.ask.talks(), |choice| choice == Choice::Yes);
+        let answers = self.ask.ask(question, read, |answers| {
+            let mut silent = answers.seeds.iter().filter(|_| tries).filter_map(|seed| trial::reach(seed).err());
+            silent.next().map_or(Ok(()), |why| Err(format!("{why}. Its firewall must let TCP and UDP through")))
+        })?;
+        self.ask.warn((answers.publish.is_empty() && answers.seeds.is_empty()).then(|| {
+            let word = answers.host();
+            format!("this server's address may change: for {word} in the commands for other servers, use a name that follows it")
+        }))?;
+        Ok(answers)
     }
 
     /// How many nodes there will be, and who decides between two.
@@ -162,17 +150,19 @@ impl Questions<'_> {
     fn third_node(&self) -> anyhow::Result<bool> {
         self.ask.say(
             "When one of two servers is silent, the other cannot tell whether it is dead or only the link is cut,\n\
-             and leaves it in DNS. A small third server decides: any machine elsewhere, without the website.",
+             and leaves it in DNS. A small third server decides: any machine elsewhere, without the website.\n\
+             Until that one runs, a dead server stays in DNS.",
         )?;
         self.ask.confirm("--expect", "Will there be a third server", true)
     }
 
     fn witness(&self, answers: &Answers) -> anyhow::Result<Answers> {
-        if self.ask.talks() {
+        if self.ask.talks() && self.args.witness.is_none() {
             self.ask.say(
                 "Without a third server, a witness can decide: an address that each server reaches on its own way,\n\
                  such as the provider's gateway, and that accepts TCP connections.\n\
-                 If only the link between the two servers breaks, each may take the other out of DNS.",
+                 If only the link between the two servers breaks, each may take the other out of DNS.\n\
+                 With none, a dead server stays in DNS, and `picored status` warns about that.",
             )?;
         }
         let question = Question {
@@ -191,10 +181,10 @@ impl Questions<'_> {
         })
     }
 
-    fn dns(&self, answers: Answers) -> anyhow::Result<Answers> {
+    fn dns(&self, answers: Answers, record: &Option<String>) -> anyhow::Result<Answers> {
         let args = self.args;
-        // A node without the website has nothing to publish.
-        if args.dns.is_none() && (!self.ask.talks() || answers.check.is_none()) {
+        let has_record = answers.check.is_some() && record.as_deref() != Some(NONE);
+        if args.dns.is_none() && !(self.ask.talks() && has_record) {
             return Ok(answers);
         }
         let names = Provider::names();
@@ -206,8 +196,7 @@ impl Questions<'_> {
         };
         let read = |text: &str| if matches!(text, "" | NONE) { Ok(None) } else { Provider::find(text).map(Some) };
         let Some(provider) = self.ask.ask(which, read, |_| Ok(()))? else { return Ok(answers) };
-        let text = "The name that visitors use, such as www.example.org (several with spaces between)";
-        let record = question("--record", text, &joined(&args.record));
+        let record = question("--record", RECORD_QUESTION, record);
         let (names, zone) = self.more(record, |text| dns::names(text, args.zone.as_deref()))?;
         let zone = Question { default: Some(zone), ..question("--zone", "The zone that has it", &args.zone) };
         let (zone, records) = self.more(zone, |text| dns::zone_of(&names, text))?;
@@ -236,11 +225,9 @@ impl Questions<'_> {
             Some(dns) if dns.access().is_exposed() => dns.access().allowance().map_or(Ok(()), Err),
             _ => Ok(()),
         })?;
-        if let Some(dns) = answers.dns.as_ref().filter(|dns| self.ask.talks() && !dns.access().is_exposed())
-            && let Some(allowance) = dns.access().allowance()
-        {
-            self.ask.say(&(allowance + "."))?;
-        }
+        self.ask.warn(
+            answers.dns.iter().filter(|dns| !dns.access().is_exposed()).filter_map(|dns| dns.access().allowance()),
+        )?;
         Ok(answers)
     }
 
@@ -280,23 +267,26 @@ impl Questions<'_> {
         }
     }
 
-    /// Offers `dry_run` unless the record is known to be new, and returns a note for the result. Only the first server
-    /// decides, because all need the same section.
-    pub(super) fn dry_run(&self, answers: &mut Answers, token: &Token) -> anyhow::Result<Option<&'static str>> {
-        let Some(dns) = &mut answers.dns else { return Ok(None) };
+    /// Warns about the TTL of an existing record, and offers `dry_run` unless the record is known to be new. Only the first
+    /// server decides, because all need the same section.
+    pub(super) fn existing_record(&self, answers: &mut Answers, token: &Token) -> anyhow::Result<()> {
+        let Some(dns) = &mut answers.dns else { return Ok(()) };
+        // Later servers usually find the record that the first one wrote.
+        let may_be_cached = token.record_exists.unwrap_or(answers.seeds.is_empty());
+        self.ask.warn(may_be_cached.then(|| dns.cache_warning(token.old_ttl)))?;
         if self.args.dns_dry_run.is_none() && answers.seeds.is_empty() && token.record_exists != Some(false) {
             if !self.ask.talks() || token.record_exists.is_none() {
-                return Ok(Some(
+                return self.ask.warn([
                     "to see what picored would do to an existing record, add `dry_run = true` to its [[handler]] on every \
-                     server before you start it",
-                ));
+                     server before you start it".to_owned(),
+                ]);
             }
             let text = "The record exists already. Only show what picored would write, without any failover yet";
             dns.dry_run = self.ask.confirm("--dns-dry-run", text, false)?;
         }
-        Ok(dns.dry_run.then_some(
+        self.ask.warn(dns.dry_run.then(||
             "picored writes no record yet. When `picored status` shows the changes that you expect, remove `dry_run = true` \
-             from the config on every server, and run `picored reload` there",
+             from the config on every server, and run `picored reload` there".to_owned()
         ))
     }
 
@@ -306,6 +296,7 @@ impl Questions<'_> {
         let (file, title) = (dns.token_file.display(), dns.provider.title);
         let is_there = dns.token_file.exists();
         if !self.ask.talks() {
+            self.ask.warn(dns.provider.expiry.map(str::to_owned))?;
             if self.args.r#try != Some(Choice::Yes) {
                 return Ok(Token::default());
             }
@@ -358,7 +349,8 @@ fn question<'q>(flag: &'q str, text: &'q str, given: &Option<String>) -> Questio
     Question { flag, text, default: None, given: given.clone() }
 }
 
-fn joined(list: &[String]) -> Option<String> {
+/// The values of a repeated flag as one answer.
+pub(super) fn joined(list: &[String]) -> Option<String> {
     (!list.is_empty()).then(|| list.join(" "))
 }
 

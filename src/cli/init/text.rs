@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use picored_core::config::DEFAULT_ADMIN_SOCKET;
 
-use super::answers::{Answers, PAGE, PORT, is_url};
+use super::answers::{Answers, Check, PAGE, PORT, is_url};
 
 /// The whole file.
 pub(super) fn config(answers: &Answers) -> String {
@@ -77,10 +77,17 @@ key_file = {}
     )
 }
 
-fn app(answers: &Answers, check: &str) -> String {
+const SITE_CHECK: &str =
+    "# Asks this server for the site in `Host`. In the URL, that name could lead to another server.\n";
+
+fn app(answers: &Answers, check: &Check) -> String {
     let publish = answers.publish.iter().map(IpAddr::to_string).chain(answers.publish_from.iter().cloned());
     let publish: Vec<String> = publish.map(|entry| quoted(&entry)).collect();
-    let (kind, overlap) = if is_url(check) { ("http", ", overlap = true") } else { ("tcp", "") };
+    let (comment, keys) = match check {
+        Check::Site(check) => (SITE_CHECK, format!("{}, overlap = true", check.keys())),
+        Check::Given(url) if is_url(url) => ("", format!("http = {}, overlap = true", quoted(url))),
+        Check::Given(place) => ("", format!("tcp = {}", quoted(place))),
+    };
     format!(
         "\
 # The website. Its addresses stay in DNS while the check succeeds. Each application has a section of its own.
@@ -89,7 +96,7 @@ fn app(answers: &Answers, check: &str) -> String {
 [[app]]
 name = \"www\"
 publish = [{}]
-check = {{ {kind} = {}{overlap} }}
+{comment}check = {{ {keys} }}
 # Choose a check that is cheap to answer. `picored check` says how fast these settings notice a failure.
 interval = \"1s\"
 retry_interval = \"500ms\"
@@ -99,7 +106,6 @@ retry_interval = \"500ms\"
 # fall = 3
 ",
         publish.join(", "),
-        quoted(check),
     )
 }
 
@@ -133,7 +139,7 @@ pub(super) fn setting(key: &str, value: Option<&str>) -> String {
 }
 
 /// A text as a basic string of TOML.
-pub(super) fn quoted(text: &str) -> String {
+pub(in crate::cli) fn quoted(text: &str) -> String {
     let mut out = String::from("\"");
     for c in text.chars() {
         match c {

@@ -18,9 +18,9 @@ use picored_core::permissions::policy::{Host, Target, closed_range};
 use picored_core::types::event::RunEnd;
 use rustix::fs::{MemfdFlags, memfd_create};
 
-use super::answers::Answers;
+use super::answers::{Answers, Check};
 use super::text::quoted;
-use crate::checks::Prober;
+use crate::checks::{Mistake, Prober};
 use crate::cli::handler::with_host;
 use crate::diagnostics::config_lint::scene;
 use crate::handler::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError, Secrets};
@@ -34,19 +34,47 @@ const INTERNAL: [&str; 4] = ["private", "unique local", "carrier-grade NAT", "lo
 
 /// Whether the website's check succeeds now.
 pub(super) fn check(answers: &Answers) -> Result<(), String> {
-    let Some(app) = answers.config()?.apps.into_iter().next() else { return Ok(()) };
-    probe(&app, false).map_err(|why| format!("the check fails now: {why}"))
+    let (Some(check), Some(app)) = (&answers.check, answers.config()?.apps.pop()) else { return Ok(()) };
+    let Err(why) = probe(&app, async |prober| prober.probe(&app).await)? else { return Ok(()) };
+    let Check::Site(check) = check else { return Err(format!("the check fails now: {why}")) };
+    let has_status = |statuses: &[u16]| statuses.iter().any(|status| why.contains(&format!("status {status},")));
+    let hint = if has_status(&[502, 503, 504]) {
+        ". The application behind the web server seems to be down"
+    } else if has_status(&[404, 421]) {
+        ". The web server seems to lack this name or this page"
+    } else {
+        ""
+    };
+    Err(format!("the check fails now for {} at {}: {why}{hint}", check.url, check.address))
+}
+
+/// Whether a check with these keys succeeds now.
+pub(super) fn passes(keys: &str) -> bool {
+    app(keys).is_some_and(|app| probe(&app, async |prober| prober.probe(&app).await) == Ok(Ok(())))
+}
+
+/// Where the response to a check with these keys redirects to.
+pub(super) fn redirect(keys: &str) -> Option<String> {
+    let app = app(keys)?;
+    match probe(&app, async |prober| prober.diagnose(&app).await) {
+        Ok(Some(Mistake::Redirect(location))) => Some(location),
+        _ => None,
+    }
 }
 
 /// Whether this HOST:PORT accepts a TCP connection.
 pub(super) fn reach(place: &str) -> Result<(), String> {
+    let app = app(&format!("tcp = {}", quoted(place))).ok_or_else(|| format!("{place} is not HOST:PORT"))?;
+    probe(&app, async |prober| prober.reach(&app).await)?.map_err(|why| format!("{place} does not answer now: {why}"))
+}
+
+/// An application whose check has these keys.
+fn app(keys: &str) -> Option<App> {
     let text = format!(
         "node = {{ name = \"a\", bind = \"127.0.0.1:0\" }}\ncluster = {{ name = \"a\" }}\n[[app]]\nname = \"a\"\n\
-         publish = [\"127.0.0.1\"]\ncheck = {{ tcp = {} }}\n",
-        quoted(place)
+         publish = [\"127.0.0.1\"]\ncheck = {{ {keys} }}\n"
     );
-    let config = Config::parse(&text).map_err(|_| format!("{place} is not HOST:PORT"))?;
-    probe(&config.apps[0], true).map_err(|why| format!("{place} does not answer now: {why}"))
+    Config::parse(&text).ok()?.apps.pop()
 }
 
 /// The private addresses that the name in this URL stands for. It is only looked up: nothing is sent there.
@@ -65,15 +93,15 @@ pub(super) fn private_addresses(target: &Target) -> Vec<IpAddr> {
     found
 }
 
-fn probe(app: &App, only_reach: bool) -> Result<(), String> {
+/// Runs `work` with a prober for `app`.
+fn probe<T>(app: &App, work: impl AsyncFnOnce(&Prober) -> T) -> Result<T, String> {
     let apps = std::slice::from_ref(app);
     let prober = Prober::new(apps, Arc::default()).map_err(|errors| errors[0].to_string())?;
     let runtime = crate::cli::runtime().map_err(|error| error.to_string())?;
-    let verdict =
-        runtime.block_on(async { if only_reach { prober.reach(app).await } else { prober.probe(app).await } });
+    let result = runtime.block_on(work(&prober));
     // Do not wait for a thread that is blocked on a silent resolver.
     runtime.shutdown_background();
-    verdict
+    Ok(result)
 }
 
 /// Validates the format of a token. The error never quotes the token.

@@ -1,12 +1,14 @@
-//! The drop-in with a new server's own values: its name, its gossip address, its seeds and its published addresses.
+//! The drop-in with a new server's own values: its name, its gossip address, its seeds, its published addresses, and
+//! the address of a check that has this server's.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use anyhow::{bail, ensure};
-use picored_core::config::{App, Check, Config, ConfigFile, MAX_SEEDS, Seed};
+use picored_core::config::{App, Check, CheckProtocol, Config, ConfigFile, MAX_SEEDS, Seed};
 
 use super::Args;
+use crate::cli::init::quoted;
 use crate::net::interfaces;
 
 /// The address at which other servers reach the server with `config`.
@@ -27,9 +29,14 @@ fn is_own(key: &[String]) -> bool {
 }
 
 /// A warning if this server's own drop-in has settings that the new server will lack.
-pub(super) fn left_behind(file: &ConfigFile) -> Option<String> {
-    let is_replaced =
-        |key: &Vec<String>| is_own(key) || key[..] == ["cluster", "seeds"] || key[2.min(key.len())..] == ["name"];
+pub(super) fn left_behind(file: &ConfigFile, here: &Config) -> Option<String> {
+    let is_moved = |key: &[String]| {
+        let mut moved = here.apps.iter().filter_map(|app| Some((app, own_check(here, app)?.0)));
+        moved.any(|(app, kind)| *key == ["app", app.name.as_str(), "check", kind])
+    };
+    let is_replaced = |key: &Vec<String>| {
+        is_own(key) || is_moved(key) || key[..] == ["cluster", "seeds"] || key[2.min(key.len())..] == ["name"]
+    };
     let lost: Vec<_> = file.keys().into_iter().filter(|key| !is_replaced(key)).map(|key| key.join(".")).collect();
     (!lost.is_empty()).then(|| {
         format!(
@@ -88,9 +95,52 @@ pub(super) fn text(args: &Args, here: &Config, shared: &[ConfigFile]) -> anyhow:
         ensure!(apps.iter().any(|app| app.name == *name), "--publish: the shared config has no application {name}");
     }
     for app in apps {
-        lines.push(format!("\n[[app]]\nname = \"{}\"\npublish = {}", app.name, list(publish(args, app, own.ip())?)));
+        let published = publish(args, app, own.ip())?;
+        lines.push(format!("\n[[app]]\nname = \"{}\"\npublish = {}", app.name, list(&published)));
+        let Some((kind, old)) = own_check(here, app) else { continue };
+        let sets_it =
+            |file: &ConfigFile| file.keys().iter().any(|key| key[..] == ["app", app.name.as_str(), "check", kind]);
+        let new = match app.publish.contains(&old) {
+            true => {
+                published.iter().filter_map(|it| it.parse().ok()).find(|new: &IpAddr| new.is_ipv4() == old.is_ipv4())
+            }
+            false => Some(args.address),
+        };
+        if sets_it(&shared[0]) && !shared[1..].iter().any(sets_it) {
+            let target = new.and_then(|new| moved_to(&app.check, new));
+            lines.extend(target.map(|target| format!("check = {{ {kind} = {} }}", quoted(&target))));
+        }
     }
     Ok(lines.join("\n") + "\n")
+}
+
+/// The key and the address of a check that connects to an address.
+fn checked_address(check: &Check) -> Option<(&'static str, IpAddr)> {
+    let (kind, host) = match check {
+        Check::Http(check) => {
+            let is_grpc = matches!(check.options.protocol, CheckProtocol::Grpc { .. });
+            (if is_grpc { "grpc" } else { "http" }, check.url.host_str()?.trim_matches(['[', ']']))
+        }
+        Check::Tcp(check) => ("tcp", check.host.as_str()),
+        Check::Exec(_) | Check::Ttl(_) => return None,
+    };
+    Some((kind, host.parse().ok()?))
+}
+
+/// Like [`checked_address`], if that is this server's gossip address or one that `app` publishes. On another server, a copy
+/// of the check would test this one.
+fn own_check(here: &Config, app: &App) -> Option<(&'static str, IpAddr)> {
+    let is_own = |address: &IpAddr| app.publish.contains(address) || *address == gossip_address(here).ip();
+    checked_address(&app.check).filter(|(_, address)| is_own(address) && !address.is_loopback())
+}
+
+/// The value of the check's `http`, `grpc` or `tcp` with another address.
+fn moved_to(check: &Check, address: IpAddr) -> Option<String> {
+    let Check::Http(check) = check else { return Some(SocketAddr::new(address, check.port()).to_string()) };
+    let mut url = check.url.clone();
+    url.set_ip_host(address).ok()?;
+    let is_grpc = matches!(check.options.protocol, CheckProtocol::Grpc { .. });
+    Some(if is_grpc { url.origin().ascii_serialization() } else { url.into() })
 }
 
 /// The addresses that the new server publishes for `app`. Its gossip address may be private, so that is the default only
@@ -120,14 +170,10 @@ fn list(items: impl IntoIterator<Item = impl std::fmt::Display>) -> String {
 /// Warnings about settings of the new server, `there`, that still have an address of this one.
 pub(super) fn stale_addresses(here: &Config, there: &Config) -> Vec<String> {
     let own: Vec<_> = here.apps.iter().flat_map(|app| app.publish.clone()).chain([gossip_address(here).ip()]).collect();
-    let checks = there.apps.iter().filter_map(|app| {
-        let host = match &app.check {
-            Check::Http(check) => check.url.host_str()?.trim_matches(['[', ']']),
-            Check::Tcp(check) => &check.host,
-            Check::Exec(_) | Check::Ttl(_) => return None,
-        };
-        Some((format!("the check of {}", app.name), host.parse::<IpAddr>().ok()?))
-    });
+    let checks = there
+        .apps
+        .iter()
+        .filter_map(|app| Some((format!("the check of {}", app.name), checked_address(&app.check)?.1)));
     let metrics = there.metrics.map(|address| ("metrics.listen".to_owned(), address.ip()));
     let web = there.web.as_ref().map(|web| ("web.listen".to_owned(), web.listen.ip()));
     let stale = checks.chain(metrics).chain(web).filter(|(_, address)| own.contains(address) && !address.is_loopback());

@@ -58,7 +58,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     for (path, file) in sources.paths.into_iter().zip(sources.files) {
         if path != main && drop_in::is_per_server(&file) {
             // Warn at once, because this may explain an error below.
-            super::warn(drop_in::left_behind(&file).as_slice());
+            super::warn(drop_in::left_behind(&file, &here).as_slice());
         } else {
             paths.push(path);
             shared.push(file);

@@ -1,0 +1,186 @@
+//! `picored init` and the website's check, against servers of the test's own. `tests/site/proxies.py` has the cases that
+//! need port 80, HTTPS or a public address.
+
+use std::fs;
+use std::path::Path;
+
+use picored_testkit::http::{self, Recorder, response};
+use picored_testkit::tcp::Listener;
+
+use super::init::{init, silent, talk};
+
+const FLAGS: [&str; 5] = ["--name=web1", "--publish=203.0.113.5", "--seed=none", "--expect=3", "--dns=none"];
+
+/// The check that `init --yes` writes with these further flags, and its warnings.
+fn with_flags(flags: &[&str]) -> (String, String) {
+    let dir = tempfile::tempdir().unwrap();
+    let output = init(dir.path(), "", &[&FLAGS[..], &["--yes"], flags].concat());
+    assert!(output.status.success(), "{output:?}");
+    let said = String::from_utf8(output.stdout).unwrap();
+    (written_check(dir.path()), said.lines().filter(|line| line.starts_with("note: ")).collect())
+}
+
+fn written_check(dir: &Path) -> String {
+    let text = fs::read_to_string(dir.join("p.toml")).unwrap();
+    text.lines().find_map(|line| line.strip_prefix("check = ")).unwrap().to_owned()
+}
+
+fn site_check(name: &str, server: &Recorder, path: &str) -> String {
+    let (origin, port) = (server.origin(), server.address().port());
+    format!(
+        "{{ http = \"{origin}{path}\", headers = {{ Host = \"{name}:{port}\" }}, follow_redirects = true, overlap = true }}"
+    )
+}
+
+fn url(name: &str, server: &Recorder, path: &str) -> String {
+    format!("http://{name}:{}{path}", server.address().port())
+}
+
+/// A web server that has only this name.
+fn serving(name: &'static str) -> Recorder {
+    Recorder::start(move |request| {
+        response(if request.contains(&format!("Host: {name}:")) { 200 } else { 404 }, "", "")
+    })
+}
+
+fn redirecting(location: String) -> Recorder {
+    Recorder::start(move |_| response(308, &format!("location: {location}\r\n"), ""))
+}
+
+#[test]
+fn failed_check_only_warns_and_a_good_one_does_not() {
+    let (server, (closed, _port)) = (serving("www.example.org"), silent());
+    let broken = Recorder::start(|_| response(502, "", ""));
+    for (flag, warning) in [
+        (format!("--check=http://{closed}/"), "the check fails now: connection refused"),
+        (format!("--check={closed}"), "the check fails now: connection refused"),
+        (format!("--check-site={}", url("www.example.org", &broken, "/")), "behind the web server seems to be down"),
+        (format!("--check-site={}", url("shop.example.org", &server, "/")), "seems to lack this name"),
+        (format!("--check-site={}", url("www.example.org", &server, "/")), ""),
+    ] {
+        let (_, warnings) = with_flags(&[&flag]);
+        assert!(warnings.contains(warning) && warnings.is_empty() == warning.is_empty(), "{flag}: {warnings}");
+    }
+}
+
+#[test]
+fn try_no_contacts_nothing() {
+    let server = Listener::new();
+    let (address, site) =
+        (server.address().to_string(), format!("http://www.example.org:{}/", server.address().port()));
+    let others = ["--try=no", "--witness", &address, "--seed", &address];
+    for check in [format!("--check-site={site}"), format!("--check={}/", server.origin())] {
+        let dir = tempfile::tempdir().unwrap();
+        let output = init(dir.path(), "", &[&["--yes", "--publish=127.0.0.1", &check][..], &others].concat());
+        assert!(output.status.success(), "{output:?}");
+    }
+    assert_eq!(server.count_waiting(), 0);
+}
+
+#[test]
+fn untried_check_has_the_records_name_and_follows_redirects() {
+    let expected = r#"{ http = "http://127.0.0.1/", headers = { Host = "example.org" }, follow_redirects = true, overlap = true }"#;
+    for names in [&["--record=example.org", "--record=www"][..], &["--record=* @", "--zone=example.org"]] {
+        assert_eq!(with_flags(&[names, &["--try=no"]].concat()), (expected.to_owned(), String::new()));
+    }
+}
+
+#[test]
+fn typed_url_of_the_site_tests_this_server_and_so_does_the_next_servers_command() {
+    let (dir, server) = (tempfile::tempdir().unwrap(), serving("www.example.org"));
+    let typed = url("www.example.org", &server, "/health");
+    let flags = [&FLAGS[..], &["--try=no", "--web=no", "--chat=none"]].concat();
+    let answers = [
+        ("name that visitors use", ""),
+        ("name that visitors use", "www.example.org"),
+        ("HOST:PORT [http://www.example.org/]", &typed),
+    ];
+    let ended = talk(dir.path(), &flags, &answers);
+    let expected = site_check("www.example.org", &server, "/health");
+    assert_eq!(written_check(dir.path()), expected, "{}", ended.shown);
+    let printed = ended.result.split(' ').skip_while(|word| *word != "--check-site").take(2).collect::<Vec<_>>();
+    assert_eq!(with_flags(&printed), (expected, String::new()), "{}", ended.result);
+    assert!(server.seen().iter().any(|request| http::path(request) == "/health"));
+}
+
+#[test]
+fn check_flag_stays_as_given_and_a_published_name_gets_a_warning() {
+    for (check, remedy) in [
+        ("http://www.example.org/health", "write --check-site http://www.example.org/health"),
+        ("www.example.org:25", "write --check 127.0.0.1:25"),
+        ("http://127.0.0.1/", ""),
+        ("http://127.0.0.1:8080/health", ""),
+    ] {
+        let (written, warnings) = with_flags(&["--try=no", "--record=www.example.org", "--check", check]);
+        assert!(written.contains(&format!(" = \"{check}\"")) && !written.contains("Host"), "{written}");
+        assert!(warnings.ends_with(remedy) && warnings.is_empty() == remedy.is_empty(), "{check}: {warnings}");
+    }
+}
+
+#[test]
+fn next_server_is_not_told_to_check_this_ones_address() {
+    for (check, is_printed) in [("http://203.0.113.5/", false), ("203.0.113.5:25", false), ("127.0.0.1:25", true)] {
+        let dir = tempfile::tempdir().unwrap();
+        let flags = ["--yes", "--try=no", "--publish=203.0.113.5", "--dns=hetzner", "--record=www.example.org"];
+        let said = String::from_utf8(init(dir.path(), "", &[&flags[..], &["--check", check]].concat()).stdout).unwrap();
+        assert!(said.contains("init --seed 203.0.113.5 ") && said.contains("--check") == is_printed, "{said}");
+    }
+}
+
+#[test]
+fn check_moves_to_the_end_of_the_sites_own_redirects() {
+    let site = serving("www.example.org");
+    let front = redirecting(url("www.example.org", &site, "/start?session=1"));
+    let found = with_flags(&["--check-site", &url("example.org", &front, "/health")]);
+    assert_eq!(found, (site_check("www.example.org", &site, "/health"), String::new()));
+}
+
+#[test]
+fn site_without_a_certificate_yet_gets_its_https_check_and_a_warning() {
+    let (closed, _port) = silent();
+    let front = redirecting(format!("https://{}/", closed.replace("127.0.0.1", "www.example.org")));
+    let (check, warnings) = with_flags(&["--check-site", &url("www.example.org", &front, "/")]);
+    assert!(check.starts_with(&format!("{{ http = \"https://{closed}/\"")), "{check}");
+    assert!(warnings.contains("connection refused") && warnings.contains("recipes/certificates.md"), "{warnings}");
+}
+
+#[test]
+fn redirect_that_leaves_the_site_or_never_ends_is_not_followed() {
+    let login = serving("login.example.net");
+    for location in [url("login.example.net", &login, "/"), "/again".to_owned()] {
+        let front = redirecting(location);
+        let (check, warnings) = with_flags(&["--check-site", &url("www.example.org", &front, "/")]);
+        assert_eq!(check, site_check("www.example.org", &front, "/").replace(" follow_redirects = true,", ""));
+        assert!(warnings.contains("only gets a redirect") && !warnings.contains("fails now"), "{warnings}");
+    }
+    assert_eq!(login.seen(), Vec::<String>::new());
+}
+
+#[test]
+fn terminal_gets_each_warning_before_the_next_question() {
+    let dir = tempfile::tempdir().unwrap();
+    let steps = [
+        ("name that visitors use", "www.example.org", ""),
+        ("public addresses", "10.0.0.5", "publishes 10.0.0.5 (private)"),
+        ("runs picored already", "", ""),
+        ("a URL, or HOST:PORT", "https://www.example.org/", "docs/recipes/certificates.md"),
+        ("How many servers", "2", ""),
+        ("third server [", "no", "a dead server stays in DNS, and `picored status` warns"),
+        ("The witness", "", "with two servers, a dead one stays published"),
+        ("DNS provider", "hetzner", ""),
+        ("zone that has it", "", ""),
+        ("Paste it here", "", "resolvers may still cache it"),
+        ("status page", "", ""),
+        ("chat for notices", "", ""),
+    ];
+    let ended = talk(dir.path(), &["--name=web1", "--try=no"], &steps.map(|(prompt, answer, _)| (prompt, answer)));
+    assert!(ended.code == Some(0) && !ended.result.contains("note: "), "{}{}", ended.shown, ended.result);
+    for pair in steps.windows(2) {
+        let [(prompt, _, warning), (next, ..)] = pair else { unreachable!() };
+        let between = ended.shown.split_once(prompt).and_then(|(_, rest)| rest.split_once(next)).unwrap().0;
+        assert!(between.contains(warning), "{warning} after {prompt} in {}", ended.shown);
+    }
+    assert_eq!(ended.shown.matches("with two servers").count(), 1, "{}", ended.shown);
+    let config = fs::read_to_string(dir.path().join("p.toml")).unwrap();
+    assert!(!config.contains("two_node"), "that line would silence the warning of `status`: {config}");
+}
