@@ -12,6 +12,8 @@ use picored::storage::journal::Journal;
 use picored::storage::state_dir::read_key;
 use picored_core::protocol::restart::RestartNote;
 use picored_core::types::status::{Status, TurnPhase};
+use picored_core::types::time::Wall;
+use picored_core::uptime::{Segment, decode};
 use picored_testkit::node::{Line, Node, has_ended, program};
 use picored_testkit::script_engine;
 use picored_testkit::site::{Setup, Site};
@@ -266,5 +268,43 @@ async fn state_directory_of_0_4_0_opens_whole() {
     node.logs("its return to DNS", 1, |line| says(line, "dns", "A: 192.0.2.1 192.0.2.2")).await;
     node.logs("the incident's end", 1, |line| says(line, "people", "turn")).await;
     assert_eq!(node.logged(|line| says(line, "people", "exited with")), Vec::<Line>::new(), "it was reported before");
+    assert_undamaged(&node, &setup.state_dir);
+}
+
+/// The node was stopped after an outage of `www` on `web3`. A webhook had refused both events, and another had given one up.
+#[tokio::test]
+async fn state_directory_of_0_5_0_opens_whole() {
+    let (site, website) = (Site::new(), Website::start(|_| Answer::Good).await);
+    let url = format!("http://{}", website.address());
+    let hook = format!(
+        "on = [\"app-*\"]\nconfig = {{ url = \"{url}/\" }}\n[[handler.http]]\nallow = \"{url}\"\nmethods = [\"POST\"]\n\
+         allow_private = [\"127.0.0.1/32\"]"
+    );
+    let setup = site
+        .setup("web1", "127.0.0.1:0")
+        .app(&website, "192.0.2.1", APP)
+        .handler_from("hook", "builtin:webhook", &hook)
+        .handler_from("broken", "builtin:webhook", QUIET);
+    restore("0.5.0", &setup.state_dir).await;
+    warm_cache::copy_to(&setup.state_dir.join("cache"));
+    // Reports reach back 90 days, so the history moves to an hour ago.
+    let path = setup.state_dir.join("uptime");
+    let [segment] = <[Segment; 1]>::try_from(decode(&fs::read(&path).unwrap())).unwrap();
+    let now = u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis()).unwrap();
+    fs::write(path, Segment { start: Wall(now - 3_600_000), ..segment }.encode()).unwrap();
+    let node = start(&site, &setup);
+
+    let owed = site.until("its deliveries", found(async || client::deliveries(&setup.socket).await.ok())).await;
+    assert_eq!(owed.pending.iter().map(|it| it.delivery.as_str()).take(2).collect::<Vec<_>>(), ["hook/4", "hook/8"]);
+    assert!(owed.dead.iter().any(|it| it.delivery == "broken/5"), "{owed:?}");
+    node.shows("who was there", |status| (status.known_size == 3).then_some(())).await;
+
+    let _other = site.start(&site.setup("web2", "127.0.0.1:0").seed(node.address().await));
+    let is_owed = |line: &Line| line["delivery"] == "hook/4" || line["delivery"] == "hook/8";
+    let delivered = node.logs("what it owed", 2, |it| has_ended(it, "hook") && it["ended_as"] == "done" && is_owed(it)).await;
+    assert_eq!(delivered.iter().map(|line| &line["delivery"]).collect::<Vec<_>>(), ["hook/4", "hook/8"]);
+    assert_eq!(node.told(&["get", "motd"]).await, (Some(0), "hello\n".into(), String::new()));
+    let (_, uptime, _) = node.told(&["uptime"]).await;
+    assert!(uptime.contains("the check failed (status 503, expected 200-399); left DNS after 2 s"), "{uptime}");
     assert_undamaged(&node, &setup.state_dir);
 }
