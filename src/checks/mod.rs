@@ -6,10 +6,12 @@
 //! core says a check is due, and the core interprets the verdict.
 
 pub(crate) mod account;
+mod compare;
 mod credentials;
 mod exec;
 mod http;
 mod request;
+mod visit;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -246,7 +248,8 @@ impl Prober {
                 let work = async {
                     let stream = TcpStream::connect(address).await.map_err(|error| io_reason(&error))?;
                     let transport = Transport::tcp(stream, &check.options).await?;
-                    http::ask(&Request { check: &check, secrets: &[] }, config, transport, &mut doing).await?.verdict
+                    let request = Request { check: &check, secrets: &[], kept_bytes: 0 };
+                    http::ask(&request, config, transport, &mut doing).await?.verdict
                 };
                 timeout(limit, work).await.unwrap_or_else(|_| Err(format!("timed out after {limit:?} {doing}")))
             });

@@ -8,12 +8,12 @@ use picored_core::types::certificate::Certificate;
 use rustls::sign::SingleCertAndKey;
 use tokio::time::{Instant, timeout_at};
 
-use super::http::{self, Answer, Hop, Request, Transport, visible_url};
+use super::http::{self, Answer, Hop, Request, Transport};
 use super::{Prober, connect};
 use crate::net::tls;
 
 /// The maximum number of redirects that a probe follows.
-const MAX_REDIRECTS: usize = 5;
+pub(super) const MAX_REDIRECTS: usize = 5;
 
 /// A likely mistake in a check.
 #[derive(Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ impl Prober {
             let answer = self.ask(app, current, config, deadline, doing).await.map_err(explain)?;
             // Only the check's own name is recorded, since a server can redirect to any number of others.
             if let Some(tls) = &current.tls
-                && visible_url(current).host() == visible_url(check).host()
+                && current.visible_url().host() == check.visible_url().host()
             {
                 let expiring = |until| Certificate::Expiring { host: tls.server_name.to_string(), until };
                 *certificate = answer.end.map_or(Certificate::Fine, expiring);
@@ -121,15 +121,12 @@ impl Prober {
         let (options, credentials) = (&*check.options, self.credentials.get(&app.name));
         let secrets = options.auth.iter().map(|auth| credentials?.header(auth)).collect::<Option<Vec<_>>>();
         let secrets = secrets.ok_or("the secret is not part of the loaded config")?;
-        if let Some(config) = &mut config {
-            if let Some(key) = options.client_cert.as_ref().and_then(|_| credentials?.certificate()) {
-                Arc::make_mut(config).config_mut().client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(key));
-            }
-            if options.protocol != CheckProtocol::Http1 {
-                // With both on offer, a server without HTTP/2 completes the handshake, and the reason can say so.
-                Arc::make_mut(config).config_mut().alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-            }
+        if let Some(config) = &mut config
+            && let Some(key) = options.client_cert.as_ref().and_then(|_| credentials?.certificate())
+        {
+            Arc::make_mut(config).config_mut().client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(key));
         }
+        let config = config.map(|config| http::with_alpn(config, options));
         let transport = match &options.socket {
             Some(path) => {
                 *doing = "connecting";
@@ -141,7 +138,7 @@ impl Prober {
                 Transport::tcp(connect(host, &addresses, deadline, doing).await?, options).await?
             }
         };
-        http::ask(&Request { check, secrets: &secrets }, config, transport, doing).await
+        http::ask(&Request { check, secrets: &secrets, kept_bytes: 0 }, config, transport, doing).await
     }
 
     /// Redacts the secrets of `app` from a text that may quote its server.

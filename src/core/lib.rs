@@ -28,3 +28,4 @@ mod turns;
 pub mod types;
 pub mod uptime;
 mod values;
+mod visits;

@@ -175,6 +175,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         expect: cluster.expect,
         two_node: cluster.two_node,
         witness: cluster.witness.clone(),
+        test_visits: cluster.test_visits,
         governor: *governor,
         turns: config.turn_rules(),
         stored_turns: state.turns(),

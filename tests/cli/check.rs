@@ -66,6 +66,20 @@ on = ["app-*"]
 }
 
 #[test]
+fn check_warns_about_two_handlers_for_one_name() {
+    let site = Site::new();
+    let handler = "config = { record = \"www.example.org\" }\nhttp = [{ allow = \"https://dns.example.org\" }]\n";
+    let one = site.good() + handler;
+    let second = one[one.find("[[handler]]").unwrap()..].replace("name = \"dns\"", "name = \"second\"");
+    for (config, warns) in [(one.clone(), false), (one + &second, true)] {
+        let output = command(&["check", "--config", &site.config(&config)]).output().unwrap();
+        let text = String::from_utf8_lossy(&output.stderr);
+        let has_warning = text.contains("warning: the handlers dns and second both write www.example.org");
+        assert_eq!((output.status.code(), has_warning), (Some(0), warns), "{text}");
+    }
+}
+
+#[test]
 fn check_warns_two_nodes_without_a_witness() {
     let site = Site::new();
     let two = site.good().replace(", \"127.0.0.3:7946\"", "");

@@ -95,6 +95,33 @@ async fn removed_address_in_a_large_answer_is_a_problem_and_an_unknown_name_is_a
 }
 
 #[tokio::test]
+async fn closed_address_default_site_and_shared_record_are_warnings_until_a_reload() {
+    let site = Site::new();
+    let page = |request: &str| if request.contains("Host: www.example.org") { "the site" } else { "Welcome" };
+    let server = picored_testkit::http::Recorder::start(move |it| picored_testkit::http::response(200, "", page(it)));
+    let handler = "config = { record = \"www.example.org\" }\nhttp = [{ allow = \"https://dns.example.org\" }]";
+    // The server listens only at the first address.
+    let app = format!(
+        "[[app]]\nname = \"www\"\npublish = [\"127.0.0.1\", \"127.0.44.2\"]\nport = {}\nrise = 1\n\
+         check = {{ http = \"{}/\" }}",
+        server.address().port(),
+        server.origin()
+    );
+    let setup = site.setup("solo", "127.0.0.1:0").handler("dns", &fixture("ok"), &format!("{handler}\n{app}"));
+    let node = site.start(&setup.clone().handler("second", &fixture("ok"), handler));
+    let problems = node.shows("three problems", |it| (it.problems.len() == 3).then(|| it.problems.clone())).await;
+    let of = |kind| problems.iter().find(|it| it.kind == kind).unwrap_or_else(|| panic!("{problems:?}"));
+    assert!(of(ProblemKind::UnreachableAddress).text.contains("at 127.0.44.2 (solo: connection refused), but"));
+    let host = format!("headers = {{ Host = \"www.example.org:{}\" }}", server.address().port());
+    assert!(of(ProblemKind::WrongCheck).remedy.contains(&host), "{problems:?}");
+    assert_eq!(of(ProblemKind::SharedRecord).subject, "www.example.org");
+
+    site.write(&setup.in_cluster("test_visits = false"));
+    assert_eq!(node.reload(&[]).await.0, Some(0));
+    node.shows("no problem", |status| status.problems.is_empty().then_some(())).await;
+}
+
+#[tokio::test]
 async fn notice_of_a_lost_majority_passes_the_fence() {
     let (site, chat) = (Site::new(), Chat::start().await);
     let section = chat.section().replace("[[handler]]\n", "");

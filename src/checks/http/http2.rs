@@ -29,12 +29,13 @@ pub(super) async fn exchange(
         if let CheckProtocol::Grpc { service } = &request.check.options.protocol {
             let (response, mut body) = sender.send_request(head, false)?;
             body.send_data(grpc::request(service), true)?;
-            let verdict = grpc::evaluate(response.await?, service).await;
-            return Ok(Answer { redirect: None, verdict, end: None });
+            let response = response.await?;
+            let (status, verdict) = (response.status().as_u16(), grpc::evaluate(response, service).await);
+            return Ok(Answer { status, body: Vec::new(), redirect: None, verdict, end: None });
         }
         let (head, body) = sender.send_request(head, true)?.0.await?.into_parts();
         let headers = Headers::of(&head.headers);
-        Ok::<_, h2::Error>(evaluate(request.check, head.status.as_u16(), headers, body, doing).await)
+        Ok::<_, h2::Error>(evaluate(request, head.status.as_u16(), headers, body, doing).await)
     });
     let answer = tokio::select! {
         biased;

@@ -14,14 +14,14 @@ mod transport;
 
 use std::sync::Arc;
 
-use picored_core::config::{CheckMethod, CheckProtocol, HttpCheck, Trust};
+use picored_core::config::{CheckMethod, CheckProtocol, HttpCheck, HttpOptions, Trust};
 use picored_core::types::time::Wall;
 use rustls::pki_types::{DnsName, ServerName};
 use tokio::io::AsyncWriteExt;
 use url::{Host, Position};
 use zeroize::Zeroizing;
 
-pub(super) use self::redirect::{Hop, Redirect, visible_url};
+pub(super) use self::redirect::{Hop, Redirect};
 use self::response::{Headers, Response};
 use self::search::Search;
 use self::transport::Stream;
@@ -38,11 +38,22 @@ pub(super) fn port(check: &HttpCheck) -> Result<u16, &'static str> {
     check.url.port_or_known_default().ok_or("the URL has no port")
 }
 
+/// `config` with the protocols that a check with these options offers.
+pub(super) fn with_alpn(mut config: Arc<tls::Client>, options: &HttpOptions) -> Arc<tls::Client> {
+    if options.protocol != CheckProtocol::Http1 {
+        // With both on offer, a server without HTTP/2 completes the handshake, and the reason can say so.
+        Arc::make_mut(&mut config).config_mut().alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    }
+    config
+}
+
 /// The request of a check.
 pub(super) struct Request<'a> {
     pub(super) check: &'a HttpCheck,
     /// The headers that its `auth` stands for.
     pub(super) secrets: &'a [SecretHeader],
+    /// How much of the body to return. A request that keeps any does not search it.
+    pub(super) kept_bytes: usize,
 }
 
 impl Request<'_> {
@@ -84,6 +95,9 @@ impl Request<'_> {
 
 /// The result of one request.
 pub(super) struct Answer {
+    pub(super) status: u16,
+    /// The start of the body, as far as the request keeps it.
+    pub(super) body: Vec<u8>,
     /// Set if the response is a redirect.
     pub(super) redirect: Option<Redirect>,
     /// The check's verdict.
@@ -152,7 +166,7 @@ async fn exchange(
     }
     let mut response = Response::read(&mut stream, request.check.method).await.map_err(|error| error.to_string())?;
     let headers = std::mem::take(&mut response.headers);
-    Ok(evaluate(request.check, response.status, headers, response, doing).await)
+    Ok(evaluate(request, response.status, headers, response, doing).await)
 }
 
 impl Body for Response<'_> {
@@ -163,21 +177,30 @@ impl Body for Response<'_> {
 
 /// Evaluates a response. The body of a redirect that will be followed is not read.
 async fn evaluate(
-    check: &HttpCheck,
+    &Request { check, kept_bytes, .. }: &Request<'_>,
     status: u16,
     headers: Headers,
-    body: impl Body,
+    mut body: impl Body,
     doing: &mut &'static str,
 ) -> Answer {
     let is_redirect = matches!(status, 301 | 302 | 303 | 307 | 308) && !headers.location.is_empty();
+    let mut kept = Vec::new();
     let verdict = if is_redirect && check.options.redirects.is_some() {
+        Ok(())
+    } else if kept_bytes > 0 {
+        while kept.len() < kept_bytes
+            && let Ok(Some(data)) = body.next(kept_bytes - kept.len()).await
+        {
+            kept.extend(data);
+        }
         Ok(())
     } else if check.expect_status.iter().any(|&(low, high)| (low..=high).contains(&status)) {
         read_body(check, &headers, body, doing).await
     } else {
         Err(format!("status {status}, expected {}", ranges(&check.expect_status)))
     };
-    Answer { redirect: is_redirect.then_some(Redirect { status, location: headers.location }), verdict, end: None }
+    let redirect = is_redirect.then_some(Redirect { status, location: headers.location });
+    Answer { status, body: kept, redirect, verdict, end: None }
 }
 
 /// Reads and searches the body until it is complete or [`MAX_BODY_BYTES`] have arrived. With `stream`, reads only until

@@ -23,10 +23,10 @@ pub(in crate::checks) struct Hop {
 impl Redirect {
     /// The request that follows this response to `current`. `first` is the configured check.
     pub(in crate::checks) fn follow(&self, first: &HttpCheck, current: &HttpCheck) -> Result<Hop, String> {
-        let target = visible_url(current).join(&self.location).ok();
+        let target = current.visible_url().join(&self.location).ok();
         let target = target.filter(|target| matches!(target.scheme(), "http" | "https"));
         let target = target.ok_or("redirected to something other than an HTTP URL")?;
-        let home = visible_url(first);
+        let home = first.visible_url();
         let url = destination(&first.url, &home, &target).ok_or_else(|| {
             format!("redirected to {}, but a check never leaves its server", target.origin().ascii_serialization())
         })?;
@@ -45,15 +45,6 @@ impl Redirect {
         }
         Ok(Hop { check, other_origin: (!is_home).then(|| target.origin().ascii_serialization()) })
     }
-}
-
-/// The check's URL as the server sees it: with the `Host` header as its authority.
-pub(in crate::checks) fn visible_url(check: &HttpCheck) -> Url {
-    let host = check.headers.iter().find(|(name, _)| name == "host");
-    let url = host.and_then(|(_, host)| {
-        Url::parse(&format!("{}://{host}{}", check.url.scheme(), &check.url[Position::BeforePath..])).ok()
-    });
-    url.unwrap_or_else(|| check.url.clone())
 }
 
 /// Where to connect for `target`, if `home` is served at `own`. `None` for the address of another machine.

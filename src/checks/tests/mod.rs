@@ -4,6 +4,7 @@ mod exec;
 mod http2;
 mod response;
 mod tls;
+mod visit;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;

@@ -1,8 +1,11 @@
 //! `[app.check]`: the kinds of checks and their settings. `validate/app_check.rs` reads them.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
+
+use url::{Position, Url};
 
 use super::SecretSource;
 use crate::types::name::SecretName;
@@ -31,6 +34,16 @@ impl Check {
         matches!(self, Self::Http(check) if check.options.overlap)
     }
 
+    /// The DNS name that the check connects to, without a final dot.
+    pub fn host_name(&self) -> Option<&str> {
+        let name = match self {
+            Self::Http(check) if check.options.socket.is_none() => check.url.domain()?,
+            Self::Tcp(check) if check.host.parse::<IpAddr>().is_err() => &check.host,
+            _ => return None,
+        };
+        Some(name.trim_end_matches('.'))
+    }
+
     /// The port that the check connects to; 0 if there is none.
     pub fn port(&self) -> u16 {
         match self {
@@ -45,7 +58,7 @@ impl Check {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpCheck {
     /// `http://host[:port]/path` or `https://...`; no user information and no fragment.
-    pub url: url::Url,
+    pub url: Url,
     /// The method of the request.
     pub method: CheckMethod,
     /// Headers to send with the check's own. Names and values are valid in HTTP, and none affects the framing of the
@@ -67,6 +80,15 @@ impl HttpCheck {
     /// Which certificates are trusted, if the check may use TLS.
     pub fn trust(&self) -> Option<&Trust> {
         self.tls.as_ref().map(|tls| &tls.trust).or(self.options.redirects.as_ref())
+    }
+
+    /// The URL as the server sees it: with the `Host` header as its authority.
+    pub fn visible_url(&self) -> Url {
+        let host = self.headers.iter().find(|(name, _)| name == "host");
+        let url = host.and_then(|(_, host)| {
+            Url::parse(&format!("{}://{host}{}", self.url.scheme(), &self.url[Position::BeforePath..])).ok()
+        });
+        url.unwrap_or_else(|| self.url.clone())
     }
 }
 

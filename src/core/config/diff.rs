@@ -283,7 +283,7 @@ fn node_keys(old: &Node, new: &Node) -> Vec<String> {
 
 /// The changed keys that need a restart, and those that do not.
 fn cluster_keys(old: &Cluster, new: &Cluster) -> (Vec<String>, Vec<String>) {
-    let Cluster { name, seeds, key_file, profile, expect, two_node, witness, resolver } = old;
+    let Cluster { name, seeds, key_file, profile, expect, two_node, witness, resolver, test_visits } = old;
     let fixed = differing([
         ("cluster.name", *name != new.name),
         ("cluster.key_file", *key_file != new.key_file),
@@ -293,6 +293,7 @@ fn cluster_keys(old: &Cluster, new: &Cluster) -> (Vec<String>, Vec<String>) {
         ("expect", *expect != new.expect),
         ("resolver", *resolver != new.resolver),
         ("seeds", *seeds != new.seeds),
+        ("test_visits", *test_visits != new.test_visits),
         ("two_node", *two_node != new.two_node),
         ("witness", *witness != new.witness),
     ]);

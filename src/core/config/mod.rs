@@ -12,6 +12,7 @@ mod check;
 mod described;
 pub mod diff;
 mod digest;
+pub mod doubts;
 mod error;
 mod files;
 mod grants;
@@ -251,6 +252,8 @@ pub struct Cluster {
     pub witness: Option<TcpCheck>,
     /// The resolver whose answers are compared with the written DNS records.
     pub resolver: Resolver,
+    /// Whether this node requests its sites at their published addresses, and compares them with its checks.
+    pub test_visits: bool,
 }
 
 /// `[governor]`: how careful removals are. It must be the same on every node. Otherwise the published set changes with

@@ -40,20 +40,7 @@ pub(super) fn complete(report: DnsReport, config: &Settings) -> DnsReport {
 
 /// The configured names of the records of `app`, each once, with their `zone` and without the final dot.
 pub(super) fn records(config: &Settings, app: &AppName) -> Vec<String> {
-    let zone = config.get("zone").map(|zone| zone.trim_end_matches('.'));
-    let mut names: Vec<String> = Vec::new();
-    for name in domain::records(config).filter(|_| config.get("app").is_none_or(|only| only == app.as_str())) {
-        let is_in = |zone: &str| format!(".{}", name.to_lowercase()).ends_with(&format!(".{}", zone.to_lowercase()));
-        let name = match zone {
-            Some(zone) if name == "@" => zone.to_owned(),
-            Some(zone) if !name.ends_with('.') && !is_in(zone) => format!("{name}.{zone}"),
-            _ => name.trim_end_matches('.').to_owned(),
-        };
-        if !names.iter().any(|known| known.eq_ignore_ascii_case(&name)) {
-            names.push(name);
-        }
-    }
-    names
+    if config.get("app").is_none_or(|only| only == app.as_str()) { domain::full_names(config) } else { Vec::new() }
 }
 
 pub(super) fn ttl(config: &Settings) -> Option<Duration> {

@@ -8,7 +8,7 @@ use super::reports::handler_of;
 use super::{Dispatcher, compat};
 use crate::cluster::known::Known;
 use crate::config::Handler;
-use crate::permissions::policy::domain;
+use crate::permissions::policy::domain::normalized;
 use crate::protocol::name_state::NameState;
 use crate::protocol::receipt::{Receipt, Scope};
 use crate::protocol::reports::{RunReport, StateOfNames};
@@ -23,13 +23,8 @@ pub(super) struct FailedNames {
     pub(super) states: Vec<StateOfNames>,
 }
 
-/// `name` in Punycode and lower case, without the final dot.
-fn canonical(name: &str) -> String {
-    domain::to_ascii(name).unwrap_or(name.into()).trim_end_matches('.').to_ascii_lowercase()
-}
-
 fn contains(names: &[String], name: &str) -> bool {
-    names.iter().any(|it| canonical(it) == canonical(name))
+    names.iter().any(|it| normalized(it) == normalized(name))
 }
 
 /// The reason of a failed run without its list of up-to-date names, and those names.
@@ -41,7 +36,7 @@ fn parse(end: &RunEnd) -> (&str, Vec<String>) {
     // The last name of a very long list is cut off.
     let names =
         suffix.split_once(": ").into_iter().flat_map(|(_, list)| list.split(", ")).filter(|it| !it.ends_with('…'));
-    (reason, names.map(canonical).collect())
+    (reason, names.map(normalized).collect())
 }
 
 /// The names that fit into a report.
@@ -65,7 +60,7 @@ impl Dispatcher {
             return FailedNames { reason: end.text().into(), names: within_limits(&earlier), states: Vec::new() };
         };
         // Only the config has a name that was refused ever since it was added.
-        let configured: Vec<_> = compat::records(&handler.config, &scope.1).iter().map(|it| canonical(it)).collect();
+        let configured: Vec<_> = compat::records(&handler.config, &scope.1).iter().map(|it| normalized(it)).collect();
         let is_configured = !written.is_empty() && written.iter().all(|name| configured.contains(name));
         let mut names = if is_configured { configured } else { earlier.clone() };
         if names.iter().all(|name| contains(&written, name)) {
@@ -102,7 +97,7 @@ impl Dispatcher {
         let runs = self.reports.get(scope).filter(|runs| runs.epoch > 0);
         if let Some(failure) = runs.and_then(|runs| runs.failure(known, scope)) {
             let mut all = failure.names.iter().zip(&failure.states);
-            let found = all.find(|((it, _), _)| canonical(it) == canonical(name));
+            let found = all.find(|((it, _), _)| normalized(it) == normalized(name));
             return found.map_or(NameState::UNWRITTEN, |(_, state)| state.clone());
         }
         let confirmed = self.confirmed_names(known, scope);

@@ -31,6 +31,8 @@ const EXPIRY_MARGIN: Duration = Duration::from_secs(2);
 const RETRY: Duration = Duration::from_secs(60);
 /// The records are examined at most this often, because that takes all members.
 const MIN_PAUSE: Duration = Duration::from_secs(3);
+/// This many lookups in a row without an answer get a note.
+const MAX_FAILED_LOOKUPS: u8 = 2;
 /// A text names this many addresses.
 const MAX_NAMED: usize = 5;
 
@@ -47,6 +49,8 @@ pub(super) struct Watched {
     pub(super) name: String,
     pub(super) app: AppName,
     resolution: Resolution,
+    /// How many lookups in a row have got no answer.
+    failed_lookups: u8,
     /// Whether `removed` is complete.
     is_confirmed: bool,
     removed: Vec<(IpAddr, Removal)>,
@@ -102,6 +106,7 @@ impl Watched {
             name,
             app,
             resolution,
+            failed_lookups: 0,
             is_confirmed: false,
             removed: Vec::new(),
             failed_since: None,
@@ -122,6 +127,7 @@ impl Watched {
     fn is_due(&self, now: Instant) -> bool {
         // A lookup also shows that the comparison was turned off.
         let is_open = self.resolution != Resolution::Resolved
+            || self.failed_lookups > 0
             || self.failed_since.is_some()
             || self.removed.iter().any(|(_, it)| it.is_due(now));
         self.is_confirmed && self.paused_until <= now && is_open
@@ -190,6 +196,12 @@ impl Watched {
     }
 
     fn note(&self) -> Option<ProblemStatus> {
+        if self.failed_lookups >= MAX_FAILED_LOOKUPS {
+            let text = format!("the resolver gives no answer for {}, so picored cannot see what is served", self.name);
+            let remedy = "An answer from /etc/hosts does not count. Set `resolver` in [cluster] to one that this server \
+                          reaches, or to \"off\".";
+            return Some(ProblemKind::Unresolved.about(&self.name, text, remedy));
+        }
         (self.resolution == Resolution::NeverResolved).then(|| {
             let text = format!("{} has not resolved on this server, so picored cannot see what is served", self.name);
             let remedy = "If the zone is private, set `resolver` in [cluster] to its name server, or to \"off\".";
@@ -244,6 +256,17 @@ impl Dispatcher {
         self.report_served(&before);
     }
 
+    /// The published names of all applications, normalized.
+    pub(crate) fn published_names(&self, known: &Known) -> Vec<(AppName, String)> {
+        let mut all = Vec::new();
+        for records in self.records(known) {
+            all.extend(records.names.iter().map(|name| (records.scope.1.clone(), domain::normalized(name))));
+        }
+        all.sort();
+        all.dedup();
+        all
+    }
+
     fn written(&self, known: &Known, facts: &Facts<'_>) -> BTreeMap<String, Written> {
         let mut all = BTreeMap::new();
         for records in self.records(known) {
@@ -270,6 +293,8 @@ impl Dispatcher {
     pub(crate) fn on_lookup(&mut self, now: Now, name: &str, result: LookupResult) {
         let before = self.served.warnings();
         let Some(watched) = self.served.names.iter_mut().find(|watched| watched.name == name) else { return };
+        watched.failed_lookups =
+            if result == LookupResult::Failed { watched.failed_lookups.saturating_add(1) } else { 0 };
         match result {
             LookupResult::Answer(answer) => watched.record_answer(now, &answer),
             LookupResult::Failed => {}

@@ -3,7 +3,7 @@
 //! Inputs go in through [`Node::handle`], and time through [`Node::handle_timeout`], due at [`Node::poll_timeout`].
 //! Effects come out of [`Node::poll_output`]. There are no callbacks and no shared state.
 //!
-//! Nine owners share the work. Each is a type that knows none of the others. It gets what the node knows (`Known`) and
+//! Ten owners share the work. Each is a type that knows none of the others. It gets what the node knows (`Known`) and
 //! a few facts, and gives back values and effects (`effect`). `wiring` passes them on.
 //!
 //! | owner | what it does |
@@ -17,6 +17,7 @@
 //! | `rollout` | signed orders: their replication, staging and probation |
 //! | `turns` | which nodes may do work that takes them out of service, one at a time |
 //! | `jobs` | which node runs an application's scheduled jobs |
+//! | `visits` | whether the published addresses answer, and the checks see the site |
 //!
 //! A change passes through them in `Node::settle`, in five calls: `look`, `govern`, `deliver`, `dispatch`, and
 //! `on_run_done` when the run has ended.
@@ -37,6 +38,7 @@ mod settle;
 mod status;
 mod turns;
 mod uptime;
+mod visits;
 mod wiring;
 
 use std::collections::VecDeque;
@@ -59,6 +61,7 @@ use crate::turns::Turns;
 use crate::types::name::HandlerName;
 use crate::types::time::{Instant, Now, TimerQueue};
 use crate::values::Values;
+use crate::visits::Visits;
 
 pub use self::boundary::{Input, Invocation, JobVerdict, Notice, Output, OwnedAddresses, Settings, SettingsError};
 pub use self::keys::KeyImpact;
@@ -86,6 +89,7 @@ pub struct Node {
     rollouts: Rollouts,
     turns: Turns,
     jobs: Jobs,
+    visits: Visits,
     /// Changes of other members wait until then, so that a large cluster handles them in batches.
     next_look: Instant,
     /// When to assess the protection for the notifiers.
@@ -116,6 +120,7 @@ impl Node {
             rollouts: Rollouts::new(rng()),
             turns: Turns::new(&known, turns, rng()),
             jobs: Jobs::new(rng()),
+            visits: Visits::default(),
             next_look: now.at,
             next_review: now.at,
             timers: TimerQueue::default(),
@@ -189,7 +194,11 @@ impl Node {
 
     /// Handles one input.
     pub fn handle(&mut self, now: Now, input: Input) {
-        self.handle_all(now, [input]);
+        match input {
+            // No decision reads a visit, so there is nothing to settle.
+            Input::Visited(..) => self.take(now, input),
+            _ => self.handle_all(now, [input]),
+        }
     }
 
     /// Handles inputs that arrived together, in order, and acts on them once. A node that is short of CPU time gets
@@ -223,6 +232,7 @@ impl Node {
             Input::CheckDone { number, result } => {
                 self.local(now, |it, known| it.on_check_done(known, now.at, number, result));
             }
+            Input::Visited(number, finding) => self.on_visited(now, number, &finding),
             Input::Certificate(app, seen) => self.local(now, |it, known| it.on_certificate(known, &app, seen)),
             Input::RunDone { id, end, took, version, is_crash } => {
                 self.dispatcher(now, |it, known, _| it.on_run_done(known, now, &id, (end, took), version, is_crash));
@@ -318,6 +328,7 @@ impl Node {
         self.dispatcher(now, |it, known, facts| it.tick_incidents(known, facts));
         self.update_exposures(now);
         self.dispatcher(now, |it, known, facts| it.compare_served(known, facts));
+        self.tick_visits(now);
         self.local(now, Local::update_remote_handlers);
         self.election(now, |it, known, _| it.update_voters(known, now));
         for name in self.election.dropped_voters(now.at) {

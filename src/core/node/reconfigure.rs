@@ -31,6 +31,8 @@ pub struct Reconfiguration {
     pub two_node: TwoNode,
     /// An address that tells one of two nodes whether its own network works.
     pub witness: Option<TcpCheck>,
+    /// Whether to make test visits.
+    pub test_visits: bool,
     /// How careful removals are.
     pub governor: GovernorRules,
     /// The rules for turns.
@@ -47,7 +49,8 @@ impl Node {
         if self.known.is_leaving {
             return Err(SettingsError::Leaving);
         }
-        let Reconfiguration { tags, apps, handlers, seeds, expect, two_node, witness, governor, turns } = new;
+        let Reconfiguration { tags, apps, handlers, seeds, expect, two_node, witness, test_visits, governor, turns } =
+            new;
         let handler_tags = handlers.iter().map(|handler| HandlerTag::new(handler, None)).collect();
         let apps_said = apps.iter().map(AppReport::new).collect();
         let state = NodeState { tags, apps: apps_said, handlers: handler_tags, ..self.own_state(u64::MAX) };
@@ -66,6 +69,8 @@ impl Node {
         (self.known.settings.expect, self.known.settings.two_node, self.known.settings.governor) =
             (expect, two_node, governor);
         self.local(now, |it, known| it.replace_witness(known, now.at, witness));
+        self.known.settings.test_visits = test_visits;
+        self.repeat_visits();
         self.carry_out(now, Effect::Announce);
         self.known.dirty = Dirty::All;
         self.settle(now);

@@ -60,6 +60,7 @@ impl Node {
         let reported = reported.chain(self.publisher.problems(self.known.seen));
         let reported = reported.chain(self.dispatcher.role_problems(&self.known));
         let reported = reported.chain(self.dispatcher.served.problems());
+        let reported = reported.chain(self.visits.problems(&self.known));
         let reported = reported.chain(self.dispatcher.incidents.overflows(&self.known));
         let (protection, gaps) = self.protection_status();
         let reported = reported.chain(gaps).chain(self.overdue_stops());

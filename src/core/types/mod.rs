@@ -21,3 +21,4 @@ pub mod text;
 pub mod time;
 pub mod uptime;
 pub mod value_status;
+pub mod visit;

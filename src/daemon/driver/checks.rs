@@ -3,6 +3,7 @@
 use picored_core::config::App;
 use picored_core::node::Input;
 use picored_core::types::certificate::Certificate;
+use picored_core::types::visit::Visit;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -39,6 +40,12 @@ impl Driver {
     pub(super) fn observe(&mut self, number: u64, app: App) {
         let prober = self.prober.clone();
         self.start_check(number, async move { prober.observe(&app).await });
+    }
+
+    /// Makes a test visit.
+    pub(super) fn visit(&self, visit: Box<Visit>) {
+        let prober = self.prober.clone();
+        self.start(async move { Input::Visited(visit.number, Box::new(Box::pin(prober.visit(&visit)).await)) });
     }
 
     fn start_check(&mut self, number: u64, check: impl Future<Output = Result<(), String>> + Send + 'static) {

@@ -412,6 +412,7 @@ impl Driver {
                 Output::Check { number, app } => self.check(number, *app),
                 Output::AskWitness { number, app } => self.ask_witness(number, *app),
                 Output::Observe { number, app } => self.observe(number, *app),
+                Output::Visit(visit) => self.visit(visit),
                 Output::EndCheck { number } => {
                     if let Some(check) = self.checks.remove(&number) {
                         check.abort();

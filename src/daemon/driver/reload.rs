@@ -229,6 +229,7 @@ impl Driver {
             return Err(conflict(format!("a running server cannot change {keys}: restart it, or undo that change")));
         }
         if plan.is_empty() && audit.trust.withdrawn.is_empty() {
+            self.node.repeat_visits();
             // Files that the config names may still have changed, such as a renewed `ca_file`.
             self.prober = prober;
             self.handlers.host().replace_tls(tls);
@@ -280,6 +281,7 @@ pub(super) fn reconfiguration(config: &Config, handlers: Vec<Handler>) -> Reconf
         expect: config.cluster.expect,
         two_node: config.cluster.two_node,
         witness: config.cluster.witness.clone(),
+        test_visits: config.cluster.test_visits,
         governor: config.governor,
         turns: config.turn_rules(),
     }

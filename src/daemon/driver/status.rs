@@ -58,6 +58,7 @@ impl Driver {
         });
         self.machine_problems = disk.into_iter().chain(secrets).chain(key).chain(config).chain(unsigned).collect();
         status.problems.extend(self.machine_problems.iter().cloned());
+        status.problems.extend(self.reload.config().shared_records(self.handlers.configs()));
         status
     }
 }

@@ -1,11 +1,13 @@
-//! Warns about checks that only get a redirect, speak the wrong protocol or cannot reach their socket, and suggests the
-//! check to use instead.
+//! Warns about checks that only get a redirect, speak the wrong protocol, cannot reach their socket or connect to a
+//! published name, and suggests the check to use instead.
 
 use std::os::unix::fs::FileTypeExt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use picored_core::config::{App, Check, HttpCheck};
+use picored_core::config::doubts::asks_published_name;
+use picored_core::config::{App, Check, Config, HttpCheck};
+use picored_core::types::visit::Finding;
 use rustix::fs::{Access, access};
 use tokio::task::JoinSet;
 use url::Url;
@@ -45,6 +47,21 @@ pub(super) async fn warnings(apps: &[App]) -> Vec<String> {
     found.sort();
     let found = found.into_iter().map(|(_, warning)| warning);
     found.chain(apps.iter().filter_map(socket)).chain(prober.warnings()).collect()
+}
+
+/// Warns about checks that connect to a published name, unless that leads only to this server. `size` is the number of
+/// servers in the cluster.
+pub(super) async fn published_names(config: &Config, size: usize) -> Vec<String> {
+    let is_alone = size.max(config.cluster.expect) < 2;
+    let Ok(prober) = Prober::new(&[], Arc::default()) else { return Vec::new() };
+    let (deadline, mut found) = (tokio::time::Instant::now() + TIMEOUT, Vec::new());
+    for app in config.apps.iter().filter(|_| !is_alone) {
+        let Some(name) = config.published_check_name(app) else { continue };
+        if tokio::time::timeout_at(deadline, prober.destination(app, name)).await != Ok(Finding::Right) {
+            found.extend(asks_published_name(app).as_ref().map(super::sentence));
+        }
+    }
+    found
 }
 
 /// Warns about a Unix socket that the daemon cannot connect to.

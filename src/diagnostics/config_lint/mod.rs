@@ -28,7 +28,7 @@ use picored_core::types::event::{Event, EventKind};
 use picored_core::types::name::AppName;
 use picored_core::types::redact::without_passwords;
 use picored_core::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot};
-use picored_core::types::status::MissingAsk;
+use picored_core::types::status::{MissingAsk, ProblemStatus};
 use picored_core::types::tag::Tags;
 use picored_core::types::time::Wall;
 
@@ -52,8 +52,9 @@ pub(crate) async fn of_node(config: &Config, known: Option<usize>) -> Vec<String
         None => seeds::count(config).await,
     };
     let mut doubts = without_asking(config, Some(size));
-    let (checks, witness) = tokio::join!(checks::warnings(&config.apps), witness(config));
-    doubts.extend(checks.into_iter().chain(witness));
+    let (checks, names, witness) =
+        tokio::join!(checks::warnings(&config.apps), checks::published_names(config, size), witness(config));
+    doubts.extend(checks.into_iter().chain(names).chain(witness));
     doubts.iter().map(|doubt| without_passwords(doubt)).collect()
 }
 
@@ -70,7 +71,13 @@ pub(crate) fn without_asking(config: &Config, known: Option<usize>) -> Vec<Strin
         .chain(managed::warnings(config))
         .chain(config.handlers.iter().filter_map(events::warning))
         .chain(size::warnings(config, size))
+        .chain(config.shared_records(&config.handlers).iter().map(sentence))
         .collect()
+}
+
+/// A problem that `status` reports too, as a warning.
+fn sentence(problem: &ProblemStatus) -> String {
+    format!("{}. {}", problem.text, problem.remedy)
 }
 
 /// Warns about published addresses that are unreachable from the internet. A node on loopback is exempt, because its

@@ -34,6 +34,7 @@ impl Simulation {
             Output::Check { number, app } => self.check(machine, number, &app),
             Output::AskWitness { number, app } => self.ask_witness(machine, number, &app),
             Output::Observe { number, app } => self.observe(machine, number, &app),
+            Output::Visit(visit) => self.visit(machine, &visit),
             Output::EndCheck { number } => self.checks.cancelled.push((machine, number)),
             Output::Version(handler, task) => self.do_version_task(machine, handler, *task),
             Output::Invoke(run) => self.start_run(machine, run),

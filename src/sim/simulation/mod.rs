@@ -18,6 +18,7 @@ mod stream;
 mod turns;
 mod uptime;
 mod versions;
+mod visits;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
@@ -96,6 +97,8 @@ pub struct Simulation {
     writer: Option<usize>,
     /// How checks are answered.
     pub checks: Checks,
+    /// How test visits are answered.
+    pub visits: visits::Visits,
     /// How handlers load and run.
     pub handlers: Handlers,
     /// How rollouts go.
@@ -169,6 +172,7 @@ impl Simulation {
             visitors: None,
             writer: None,
             checks: Checks::default(),
+            visits: visits::Visits::default(),
             handlers: Handlers::default(),
             rollouts: Rollouts::default(),
             turns: Turns::default(),

@@ -59,6 +59,7 @@ impl Simulation {
             expect: template.expect,
             two_node: template.two_node,
             witness: template.witness.clone(),
+            test_visits: true,
             governor: template.governor,
             turns: template.turns.clone(),
             stored_turns: disk.turns.clone(),

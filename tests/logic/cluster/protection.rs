@@ -84,9 +84,21 @@ fn an_answer_that_experiments_contradict_is_noticed() {
     // The nodes have not announced their new rule yet.
     let trusts = |site: &mut Simulation| {
         for machine in 0..2 {
-            let Settings { tags, apps, handlers, seeds, expect, witness, governor, turns, .. } = site.settings(machine);
+            let Settings { tags, apps, handlers, seeds, expect, witness, test_visits, governor, turns, .. } =
+                site.settings(machine);
             let two_node = TwoNode::TrustSurvivor;
-            let config = Reconfiguration { tags, apps, handlers, seeds, expect, two_node, witness, governor, turns };
+            let config = Reconfiguration {
+                tags,
+                apps,
+                handlers,
+                seeds,
+                expect,
+                two_node,
+                witness,
+                test_visits,
+                governor,
+                turns,
+            };
             site.reconfigure(machine, config).unwrap();
         }
     };

@@ -34,7 +34,7 @@ const CORE: &[Layer] = &[
          dispatcher::agreement dispatcher::ledger dispatcher::mode dispatcher::rendezvous lifecycle",
     ),
     together("shared by the owners", "cluster::known node::boundary node::effect uptime::service"),
-    separate("owners", "peers local election publisher dispatcher values rollout turns jobs protection"),
+    separate("owners", "peers local election publisher dispatcher values rollout turns jobs protection visits"),
     separate("node", "node"),
     separate("history", "uptime"),
 ];
@@ -129,7 +129,7 @@ fn the_shell_keeps_its_layers() {
 #[test]
 fn only_peers_and_local_change_what_the_node_knows() {
     let mut files = Vec::new();
-    for owner in ["election", "publisher", "dispatcher", "values", "rollout"] {
+    for owner in ["election", "publisher", "dispatcher", "values", "rollout", "visits"] {
         sources(&Path::new(CORE_ROOT).join(owner), &mut files);
     }
     files.retain(|file| std::fs::read_to_string(file).unwrap().contains("&mut Known"));

@@ -132,6 +132,7 @@ fn settings(text: &str, port: u16) -> Settings {
         expect: 1,
         two_node: TwoNode::Hold,
         witness: None,
+        test_visits: true,
         governor: GovernorRules::default(),
         turns: Default::default(),
         stored_turns: Default::default(),

@@ -27,6 +27,7 @@ fn beating(seed: u64) -> Net {
         expect: 1,
         two_node: TwoNode::Hold,
         witness: None,
+        test_visits: true,
         governor,
         turns: settings.turns,
     };

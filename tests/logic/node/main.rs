@@ -71,4 +71,5 @@ mod unusable;
 mod upgrade;
 mod values;
 mod verify;
+mod visits;
 mod witness;

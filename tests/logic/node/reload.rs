@@ -29,6 +29,7 @@ pub(crate) fn as_started(net: &mut Net, slot: usize) -> Reconfiguration {
         expect: 1,
         two_node: TwoNode::Hold,
         witness: None,
+        test_visits: true,
         governor: GovernorRules::default(),
         turns: settings.turns,
     }

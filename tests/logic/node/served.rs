@@ -71,8 +71,27 @@ fn problem_outlasts_the_removal_until_another_one_works_or_lookups_are_turned_of
 }
 
 #[test]
-fn proxied_record_and_unreachable_resolver_are_ignored() {
-    for forced in [answer(vec![[198, 18, 0, 1].into()]), Some(LookupResult::Failed), Some(LookupResult::Skipped)] {
+fn resolver_that_gives_no_answer_twice_is_only_a_note() {
+    let mut net = after_removal(None);
+    net.resolver.forced = Some(LookupResult::Failed);
+    let lookups = net.resolver.lookups;
+    net.run_until("each server has asked once", 200_000, |net| net.resolver.lookups == lookups + 3);
+    net.run(1000);
+    assert_kinds(&net, &[]);
+    assert_eq!(net.messages(400), [""; 0]);
+    assert_kinds(&net, &[ProblemKind::Unresolved]);
+    assert!(net.node(0).status().notes[0].text.starts_with("the resolver gives no answer for www.example.org"));
+    // The note also ends if no removal is left to look up.
+    net.maintain(2, false, None).unwrap();
+    net.run(10_000);
+    net.resolver.forced = None;
+    net.run(70_000);
+    assert_kinds(&net, &[]);
+}
+
+#[test]
+fn proxied_record_and_skipped_lookup_are_ignored() {
+    for forced in [answer(vec![[198, 18, 0, 1].into()]), Some(LookupResult::Skipped)] {
         let mut net = after_removal(forced);
         assert_eq!(net.messages(400), [""; 0]);
         assert_kinds(&net, &[]);

@@ -358,7 +358,8 @@ fn dialable(key: &str, text: &Text<'_>, usual: u16, findings: &mut Findings) -> 
     Ok(address)
 }
 
-const CLUSTER_KEYS: [&str; 8] = ["name", "seeds", "key_file", "profile", "expect", "two_node", "witness", "resolver"];
+const CLUSTER_KEYS: [&str; 9] =
+    ["name", "seeds", "key_file", "profile", "expect", "two_node", "witness", "resolver", "test_visits"];
 
 fn cluster(table: &Table<'_>, usual_port: u16, findings: &mut Findings) -> Result<Cluster, Reported> {
     let name = value::name(table, "name", "\"example\"", findings);
@@ -380,6 +381,7 @@ fn cluster(table: &Table<'_>, usual_port: u16, findings: &mut Findings) -> Resul
     let two_node = choice(table, "two_node", &TwoNode::NAMES, findings);
     let witness = witness(table, two_node, findings);
     let resolver = super::Resolver::read(table, findings);
+    let test_visits = table.truth("test_visits", findings);
     Ok(Cluster {
         name: name?,
         seeds: seeds?,
@@ -389,6 +391,7 @@ fn cluster(table: &Table<'_>, usual_port: u16, findings: &mut Findings) -> Resul
         two_node: two_node?,
         witness: witness?,
         resolver: resolver?,
+        test_visits: test_visits?.unwrap_or(true),
     })
 }
 

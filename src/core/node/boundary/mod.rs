@@ -42,6 +42,7 @@ use crate::types::status::{
     RenewedStatus, TurnPhase,
 };
 use crate::types::tag::Text;
+use crate::types::visit::{Finding, Visit};
 
 pub use self::settings::{Settings, SettingsError};
 
@@ -106,6 +107,8 @@ pub enum Input {
         /// The result.
         result: Result<(), String>,
     },
+    /// The answer to the [`Output::Visit`] with this number.
+    Visited(u64, Box<Finding>),
     /// The check of one of this node's applications has seen this certificate.
     Certificate(AppName, Certificate),
     /// A run has ended.
@@ -249,6 +252,8 @@ pub enum Output {
         /// The request, the addresses to try, and the timeout.
         app: Box<App>,
     },
+    /// Make a test visit, and answer with [`Input::Visited`].
+    Visit(Box<Visit>),
     /// End a check whose result is no longer needed.
     EndCheck {
         /// The check's number.

@@ -57,6 +57,8 @@ pub struct Settings {
     pub two_node: TwoNode,
     /// An address that tells one of two nodes whether its own network works.
     pub witness: Option<TcpCheck>,
+    /// Whether to make test visits.
+    pub test_visits: bool,
     /// How careful removals are.
     pub governor: GovernorRules,
     /// The rules for turns.

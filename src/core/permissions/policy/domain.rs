@@ -43,6 +43,35 @@ pub fn records(config: &BTreeMap<String, String>) -> impl Iterator<Item = &str> 
     config.get(RECORD).into_iter().flat_map(|names| names.split_whitespace())
 }
 
+/// The names in the setting `record`, each once, with their `zone` and without the final dot.
+pub fn full_names(config: &BTreeMap<String, String>) -> Vec<String> {
+    let zone = config.get("zone").map(|zone| zone.trim_end_matches('.'));
+    let mut names: Vec<String> = Vec::new();
+    for name in records(config) {
+        let is_in = |zone: &str| format!(".{}", name.to_lowercase()).ends_with(&format!(".{}", zone.to_lowercase()));
+        let name = match zone {
+            Some(zone) if name == "@" => zone.to_owned(),
+            Some(zone) if !name.ends_with('.') && !is_in(zone) => format!("{name}.{zone}"),
+            _ => name.trim_end_matches('.').to_owned(),
+        };
+        if !names.iter().any(|known| known.eq_ignore_ascii_case(&name)) {
+            names.push(name);
+        }
+    }
+    names
+}
+
+/// `name` in Punycode and lower case, without the final dot.
+pub fn normalized(name: &str) -> String {
+    to_ascii(name).unwrap_or(name.into()).trim_end_matches('.').to_ascii_lowercase()
+}
+
+/// Whether `name` is one of the [`normalized`] `names`, or lies below a wildcard among them.
+pub fn is_among(name: &str, names: &[impl AsRef<str>]) -> bool {
+    let name = normalized(name);
+    names.iter().map(AsRef::as_ref).any(|it| it.strip_prefix('*').map_or(it == name, |suffix| name.ends_with(suffix)))
+}
+
 /// A name that cannot be converted stays as it is, so that it does not hold up the others.
 fn convert_each(names: &str, convert: impl Fn(&str) -> Option<String>) -> Option<Cow<'static, str>> {
     let converted: Vec<_> = names.split_whitespace().map(|name| convert(name).ok_or(name)).collect();

@@ -81,7 +81,7 @@ open_enum! {
         Shared = "shared",
         /// An address that was removed from DNS is still served well after the TTL.
         StillServed = "still-served",
-        /// A published name has never resolved on this node.
+        /// A published name has never resolved on this node, or the resolver does not answer.
         Unresolved = "unresolved",
         /// One more failure would cost the majority.
         LastMajority = "last-majority",
@@ -101,6 +101,14 @@ open_enum! {
         Tcp = "tcp",
         /// An interface or `auto` has no address, or two servers publish the same one.
         Address = "address",
+        /// A site does not answer at a published address, although it does at another one.
+        UnreachableAddress = "unreachable-address",
+        /// This node cannot tell whether a site answers at a published address.
+        UntestedAddress = "untested-address",
+        /// A check connects to a published name, or gets another site than that name has.
+        WrongCheck = "wrong-check",
+        /// Two handlers write the same record.
+        SharedRecord = "shared-record",
         /// Only nodes of another cluster speak to this one.
         Strangers = "strangers",
         /// Another live node has this node's name.
@@ -232,6 +240,9 @@ impl ProblemKind {
             | Self::Udp
             | Self::Tcp
             | Self::Address
+            | Self::UnreachableAddress
+            | Self::WrongCheck
+            | Self::SharedRecord
             | Self::Strangers
             | Self::NameConflict
             | Self::Overflow
@@ -262,7 +273,7 @@ impl ProblemKind {
             | Self::Takeover
             | Self::DryRun
             | Self::Other(_) => Level::Warning,
-            Self::Unresolved | Self::Unverified | Self::Protection => Level::Note,
+            Self::Unresolved | Self::UntestedAddress | Self::Unverified | Self::Protection => Level::Note,
         }
     }
 
@@ -290,6 +301,9 @@ impl ProblemKind {
                 Chat::Silent("failed updates, files and actions have their own messages")
             }
             Self::Unresolved => Chat::Silent("the zone may be private"),
+            Self::UnreachableAddress | Self::UntestedAddress | Self::WrongCheck | Self::SharedRecord => {
+                Chat::Silent("each server tests the setup for itself")
+            }
             Self::HandlerWarning => Chat::Silent("the run has succeeded"),
             Self::Witness
             | Self::Seed

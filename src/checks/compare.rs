@@ -1,0 +1,130 @@
+//! Compares the page that a check gets with the pages that the published names get from the same server.
+//!
+//! One site can answer two names differently: it may repeat the name, redirect to its main name or to HTTPS, or put a
+//! token into each page. So names are left out of the comparison, redirects within the site are followed, and a page
+//! with a title counts by its title. Called for a test visit.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use picored_core::config::{App, CheckMethod, CheckTls, HttpCheck, HttpOptions, Trust};
+use picored_core::types::visit::{Finding, OtherPage};
+use url::{Host, Position};
+
+use super::Prober;
+use super::http::Answer;
+use super::request::MAX_REDIRECTS;
+
+/// How much of a body is read. Half of that is compared, so that the length of a repeated name does not move the end.
+const READ_BYTES: usize = 16 * 1024;
+/// The `Host` of a request for the server's default site.
+const NO_NAME: &str = "127.0.0.1";
+
+/// A response, and the request that got it.
+struct Page {
+    check: HttpCheck,
+    status: u16,
+    digest: u64,
+}
+
+/// The requests of one comparison.
+struct Comparison<'a> {
+    prober: &'a Prober,
+    app: &'a App,
+    check: &'a HttpCheck,
+    /// The hosts that a page may repeat, the longest first.
+    hosts: Vec<String>,
+}
+
+impl Prober {
+    /// `None` if a page is missing or varies.
+    pub(super) async fn compare(&self, app: &App, check: &HttpCheck, names: &[String]) -> Option<Finding> {
+        let visible = check.visible_url();
+        let own_host = &visible[Position::BeforeHost..Position::AfterPort];
+        let mut hosts = [names, &[visible.host_str()?.to_owned(), NO_NAME.to_owned()]].concat();
+        hosts.extend(hosts.clone().iter().map(|host| format!("{host}:{}", app.check.port())));
+        hosts.sort_by_key(|host| std::cmp::Reverse(host.len()));
+        let it = Comparison { prober: self, app, check, hosts };
+
+        let own = async || Some(it.pages(own_host, check.options.redirects.is_some()).await?.pop()?.digest);
+        let seen = own().await?;
+        // A published name without a site of its own is only the target of a CNAME, and the check names the real site.
+        let default = match visible.domain() {
+            Some(_) => it.pages(NO_NAME, false).await.and_then(|pages| Some(pages.first()?.digest)),
+            None => None,
+        };
+        let (mut other, mut is_complete) = (None, true);
+        for name in names {
+            let host = check.url.port().map_or_else(|| name.clone(), |port| format!("{name}:{port}"));
+            match it.pages(&host, true).await {
+                Some(pages) if pages.iter().any(|page| page.digest == seen) => return Some(Finding::Right),
+                Some(pages) if Some(pages.first()?.digest) == default => {}
+                Some(mut pages) => other = other.or(Some((name, host, pages.pop()?))),
+                None => is_complete = false,
+            }
+        }
+        let Some((name, host, page)) = other else { return is_complete.then_some(Finding::Right) };
+        // In this order, backends that take turns do not look like two stable sites.
+        if it.pages(&host, true).await?.pop()?.digest != page.digest || own().await? != seen {
+            return None;
+        }
+        let host = page.check.visible_url()[Position::BeforeHost..Position::AfterPort].to_owned();
+        let mut url = page.check.url;
+        url.set_query(None);
+        if page.status == 404 {
+            url.set_path("/");
+        }
+        Some(Finding::OtherPage(OtherPage { name: name.clone(), digests: [seen, page.digest], url, host }))
+    }
+}
+
+impl Comparison<'_> {
+    /// The response to the check's request with `host`, and if it `follows` them, to each redirect within the site.
+    async fn pages(&self, host: &str, follows: bool) -> Option<Vec<Page>> {
+        let first = self.request(host);
+        let (mut pages, mut next) = (Vec::new(), Some(first.clone()));
+        while let Some(check) = next.take().filter(|_| pages.len() <= MAX_REDIRECTS) {
+            let answer = self.prober.fetch(self.app, &check, if check.stream { 0 } else { READ_BYTES }).await.ok()?;
+            let hop = answer.redirect.as_ref().filter(|_| follows).and_then(|it| it.follow(&first, &check).ok());
+            next = hop.map(|hop| hop.check).filter(|next| self.is_within_site(next));
+            pages.push(Page { check, status: answer.status, digest: self.digest(&answer) });
+        }
+        Some(pages)
+    }
+
+    /// The check with another `Host`. Its other headers and its credentials are meant for its own site alone.
+    fn request(&self, host: &str) -> HttpCheck {
+        let HttpOptions { protocol, proxy_protocol, .. } = (*self.check.options).clone();
+        let options = HttpOptions { protocol, proxy_protocol, redirects: Some(Trust::Anyone), ..Default::default() };
+        let mut check = HttpCheck {
+            method: CheckMethod::Get,
+            headers: vec![("host".into(), host.into())],
+            expect_status: Vec::new(),
+            options: Box::new(options),
+            ..self.check.clone()
+        };
+        let name = check.visible_url().host().filter(|_| check.tls.is_some()).map(|host| host.to_owned());
+        check.tls = name.map(|server_name| CheckTls { server_name, trust: Trust::Anyone });
+        check
+    }
+
+    /// Whether `next` stays at the check's address, and asks for one of the hosts, with or without `www`.
+    fn is_within_site(&self, next: &HttpCheck) -> bool {
+        let bare = |host: &str| host.trim_start_matches("www.").to_owned();
+        let host = next.visible_url().host().as_ref().map(Host::to_string).unwrap_or_default();
+        next.url.host() == self.check.url.host() && self.hosts.iter().any(|known| bare(known) == bare(&host))
+    }
+
+    fn digest(&self, answer: &Answer) -> u64 {
+        let text = match &answer.redirect {
+            Some(redirect) => redirect.location.split('?').next().unwrap_or_default().to_ascii_lowercase(),
+            None => String::from_utf8_lossy(&answer.body).to_ascii_lowercase(),
+        };
+        let text = self.hosts.iter().fold(text, |text, host| text.replace(host, ""));
+        let text = text.replace("www.", "").replace("https:", "http:");
+        let text = &text[..text.floor_char_boundary(READ_BYTES / 2)];
+        let title = text.split_once("<title").and_then(|(_, rest)| rest.split_once("</title"));
+        let mut hasher = DefaultHasher::new();
+        (answer.status, title.map_or(text, |(title, _)| title)).hash(&mut hasher);
+        hasher.finish()
+    }
+}

@@ -1,0 +1,145 @@
+//! Tests the requests of test visits, against servers that have a site for each name.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use picored_core::config::{Check, Trust};
+use picored_core::types::visit::{Finding, Question, Reply, Site, Visit};
+use picored_testkit::http::{Recorder, path, response};
+
+use super::{PATIENT, app, closed_port, configured};
+use crate::checks::Prober;
+
+const WWW: &str = "www.example.org";
+
+/// The status and the body or location for a request, by its number, its host without the port, and its path.
+type Pages = fn(usize, &str, &str) -> (u16, String);
+
+fn serve(pages: Pages) -> Recorder {
+    let count = AtomicUsize::new(0);
+    Recorder::start(move |request| {
+        let host = request.split("Host: ").nth(1).unwrap().split([':', '\r']).next().unwrap();
+        let port = request.split("Host: ").nth(1).unwrap().lines().next().unwrap().trim_start_matches(host);
+        let (status, text) = pages(count.fetch_add(1, Ordering::SeqCst), host, path(request));
+        let text = text.replace(":PORT", port);
+        if status == 301 { response(301, &format!("location: {text}\r\n"), "") } else { response(status, "", &text) }
+    })
+}
+
+async fn ask(question: Question) -> Finding {
+    let check = match &question {
+        Question::SamePage { check, .. } => Check::Http(check.clone()),
+        _ => Check::Ttl(PATIENT),
+    };
+    Prober::new(&[], Arc::default()).unwrap().visit(&Visit { number: 1, app: app(check, PATIENT), question }).await
+}
+
+/// Compares a check of `/health` that has these further keys with `names`.
+async fn compare(server: &Recorder, keys: &str, names: &[&str]) -> Finding {
+    let check = configured(&format!("http = '{}/health'{keys}", server.origin()), "key = { env = 'KEY' }");
+    ask(Question::SamePage { check, names: names.iter().map(ToString::to_string).collect() }).await
+}
+
+async fn replies(urls: &[String], addresses: &[&str]) -> Vec<Reply> {
+    let site = Site { urls: urls.iter().map(|url| url.parse().unwrap()).collect(), trust: Trust::Anyone };
+    let addresses: Vec<IpAddr> = addresses.iter().map(|it| it.parse().unwrap()).collect();
+    let Finding::Addresses(results) = ask(Question::Addresses { site, addresses, stays_local: true }).await else {
+        panic!("another finding");
+    };
+    results.into_iter().map(|it| it.reply).collect()
+}
+
+#[tokio::test]
+async fn each_address_is_asked_for_the_name_at_the_first_port_that_answers() {
+    let (server, (closed, _socket)) =
+        (serve(|_, host, _| (if host == WWW { 200 } else { 404 }, "".into())), closed_port());
+    let urls = [closed, server.address()].map(|it| format!("http://{WWW}:{}/", it.port()));
+    let refused = Reply::Failed("connection refused".into());
+    assert_eq!(replies(&urls, &["127.0.0.1", "127.0.44.3"]).await, [Reply::Status(200), refused]);
+}
+
+#[tokio::test]
+async fn redirect_is_followed_only_to_https_under_the_same_name() {
+    let server = serve(|_, _, path| (301, format!("https:/{path}:PORT/")));
+    let url = |to| [format!("http://{WWW}:{}/{to}", server.address().port())];
+    assert_eq!(replies(&url("login.example.org"), &["127.0.0.1"]).await, [Reply::Status(301)]);
+    let replies = replies(&url(WWW), &["127.0.0.1"]).await;
+    assert!(
+        matches!(&replies[..], [Reply::Failed(it)] if it.starts_with("after the redirect to HTTPS")),
+        "{replies:?}"
+    );
+}
+
+#[tokio::test]
+async fn default_site_is_another_page_and_the_suggested_check_gets_the_site() {
+    let cases: [(Pages, &str); 4] = [
+        (|_, host, _| (200, if host == WWW { "ok" } else { "Welcome" }.into()), "/health"),
+        (|_, host, _| (if host == WWW { 502 } else { 200 }, String::new()), "/health"),
+        (|_, host, _| (if host == WWW { 404 } else { 200 }, String::new()), "/"),
+        (|n, host, _| (200, if host == WWW { format!("<title>Shop</title>{n}") } else { "Welcome".into() }), "/health"),
+    ];
+    for (pages, expected) in cases {
+        let server = serve(pages);
+        let keys = ", headers = { X-Key = 'k' }, auth = { scheme = 'bearer', secret = 'key' }";
+        let Finding::OtherPage(page) = compare(&server, keys, &[WWW]).await else { panic!("{:?}", server.seen()) };
+        assert_eq!(page.url.as_str(), format!("{}{expected}", server.origin()));
+        assert_eq!(page.host, format!("{WWW}:{}", server.address().port()));
+        let has_secret = |it: &String| ["x-key", "authorization"].iter().any(|name| it.to_lowercase().contains(name));
+        assert!(!server.seen().iter().any(has_secret));
+    }
+}
+
+#[tokio::test]
+async fn one_site_under_several_names_is_no_other_page() {
+    let cases: [(Pages, Finding); 6] = [
+        (|_, host, _| (200, format!("<a href='http://{host}:PORT/'>").repeat(2000)), Finding::Right),
+        (|n, _, _| (200, format!("<title>Shop</title>{n}")), Finding::Right),
+        (|_, host, _| (301, format!("http://login.example.net/{host}")), Finding::Right),
+        (
+            |_, host, _| if host == "example.org" { (301, format!("http://{WWW}:PORT/")) } else { (200, "ok".into()) },
+            Finding::Right,
+        ),
+        (|n, _, _| (200, format!("{{\"requests\": {n}}}")), Finding::Unclear),
+        (|n, _, _| (200, format!("backend {}", n % 2)), Finding::Unclear),
+    ];
+    for (pages, expected) in cases {
+        let server = serve(pages);
+        assert_eq!(compare(&server, "", &["example.org"]).await, expected, "{:?}", server.seen());
+    }
+}
+
+#[tokio::test]
+async fn check_may_name_a_site_that_is_an_alias_of_the_published_name() {
+    let server = serve(|_, host, _| {
+        (
+            200,
+            match host {
+                "shop.example.net" => "shop",
+                WWW => "blog",
+                _ => "Welcome",
+            }
+            .into(),
+        )
+    });
+    let keys = ", headers = { Host = 'shop.example.net' }";
+    assert_eq!(compare(&server, keys, &["servers.example.org"]).await, Finding::Right);
+    assert!(matches!(compare(&server, keys, &[WWW]).await, Finding::OtherPage(_)));
+}
+
+#[tokio::test]
+async fn name_leads_elsewhere_unless_all_its_addresses_are_this_servers() {
+    // An address stands for a name that resolves to it. Nothing is sent to it.
+    let prober = Prober::new(&[], Arc::default()).unwrap();
+    for (published, name, expected) in [
+        ("198.51.100.1", "localhost", Finding::Right),
+        ("198.51.100.1", "198.51.100.1", Finding::Right),
+        ("198.51.100.1", "172.31.255.2", Finding::Right),
+        ("198.51.100.1", "198.51.100.2", Finding::OtherServer),
+        ("172.31.255.1", "172.31.255.2", Finding::OtherServer),
+    ] {
+        let mut app = app(Check::Ttl(PATIENT), PATIENT);
+        app.publish = vec![published.parse().unwrap()];
+        assert_eq!(prober.destination(&app, name).await, expected, "{name}");
+    }
+}

@@ -1,0 +1,183 @@
+//! Makes the requests of a test visit. The node decides what to ask, and what the answers mean.
+//!
+//! The requests are made one after another, so that a visit needs the memory of one check. None has the secrets or the
+//! headers of the application's check, and no name of a site is resolved to find its server.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::time::Duration;
+
+use picored_core::config::{App, CheckMethod, CheckTls, HttpCheck, HttpOptions, Reach, Trust};
+use picored_core::permissions::policy::closed_range;
+use picored_core::protocol::node_state::Symptom;
+use picored_core::types::visit::{AddressResult, Finding, Grade, Question, Reply, Site, Visit};
+use tokio::time::{Instant, timeout, timeout_at};
+use url::{Position, Url};
+
+use super::http::{self, Answer, Request, Transport};
+use super::{Prober, connect};
+use crate::net::tls;
+
+/// The shortest timeout of a request. A home page on another server can take longer than a local health endpoint.
+const MIN_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Prober {
+    /// Answers the question of `visit`.
+    pub async fn visit(&self, Visit { app, question, .. }: &Visit) -> Finding {
+        match question {
+            Question::Addresses { site, addresses, stays_local } => {
+                let mut results = Vec::new();
+                for &address in addresses {
+                    let source = source_for(address);
+                    let is_local = address.is_loopback() || source == Some(address);
+                    if !is_local && (*stays_local || !may_ask(address, source, &app.publish)) {
+                        continue;
+                    }
+                    let reply = match source {
+                        Some(_) => self.ask_site(app, site, address).await,
+                        None => Reply::NoRoute,
+                    };
+                    results.push(AddressResult { address, is_local, reply });
+                }
+                Finding::Addresses(results)
+            }
+            Question::SamePage { check, names } => self.compare(app, check, names).await.unwrap_or(Finding::Unclear),
+            Question::Destination(name) => self.destination(app, name).await,
+        }
+    }
+
+    /// Resolves `name` as the check of `app` does, and says whether it can lead to another server.
+    pub async fn destination(&self, app: &App, name: &str) -> Finding {
+        let Ok(Ok(found)) = timeout(MIN_TIMEOUT, self.resolve(&app.name, name, 0, &mut "")).await else {
+            return Finding::Unclear;
+        };
+        let found: Vec<_> = found.iter().map(SocketAddr::ip).collect();
+        let is_own = are_own(&found, &app.publish, |address| source_for(address) == Some(address));
+        if is_own { Finding::Right } else { Finding::OtherServer }
+    }
+
+    /// Asks for `site` at `address`, and returns the best reply to its URLs.
+    async fn ask_site(&self, app: &App, site: &Site, address: IpAddr) -> Reply {
+        let rank =
+            |reply: &Reply| (reply.grade(), matches!(reply, Reply::Status(_)), matches!(reply, Reply::Failed(_)));
+        let mut best = None;
+        for url in &site.urls {
+            let check = request_at(url, address, &site.trust);
+            let answer = self.fetch(app, &check, 0).await;
+            let next = answer.as_ref().ok().and_then(|answer| answer.redirect.as_ref()?.follow(&check, &check).ok());
+            let is_upgrade = |next: &HttpCheck| next.tls.is_some() && next.visible_url().host() == url.host();
+            if let Some(next) = next.map(|hop| hop.check).filter(|next| check.tls.is_none() && is_upgrade(next)) {
+                return match self.fetch(app, &next, 0).await {
+                    Ok(answer) => Reply::Status(answer.status),
+                    Err(Reply::Silent(reason)) => Reply::Silent(format!("after the redirect to HTTPS, {reason}")),
+                    Err(other) => Reply::Failed(format!("after the redirect to HTTPS, {other}")),
+                };
+            }
+            let reply = answer.map_or_else(|failure| failure, |answer| Reply::Status(answer.status));
+            if reply.grade() == Grade::Good {
+                return reply;
+            }
+            best = best.filter(|best| rank(best) >= rank(&reply)).or(Some(reply));
+        }
+        best.unwrap_or(Reply::NoRoute)
+    }
+
+    /// Sends one request without secrets, and keeps up to `kept_bytes` of the body.
+    pub(super) async fn fetch(&self, app: &App, check: &HttpCheck, kept_bytes: usize) -> Result<Answer, Reply> {
+        let config = match check.tls.as_ref().map(|tls| &tls.trust) {
+            None => None,
+            Some(Trust::Anyone) => Some(tls::without_resumption(&*tls::trusting_anyone().map_err(Reply::Silent)?)),
+            Some(trust) => Some(self.config(trust).await.map_err(Reply::Silent)?),
+        };
+        let config = config.map(|config| http::with_alpn(config, &check.options));
+        let limit = app.timeout.max(MIN_TIMEOUT);
+        let (deadline, mut doing, mut is_connected) = (Instant::now() + limit, "connecting", false);
+        let work = async {
+            let host = check.url.host_str().ok_or("the URL has no host")?.trim_matches(['[', ']']);
+            let addresses = self.resolve(&app.name, host, http::port(check)?, &mut doing).await?;
+            let stream = connect(host, &addresses, deadline, &mut doing).await?;
+            is_connected = true;
+            let transport = Transport::tcp(stream, &check.options).await?;
+            http::ask(&Request { check, secrets: &[], kept_bytes }, config, transport, &mut doing).await
+        };
+        let answer = timeout_at(deadline, work).await;
+        answer.unwrap_or_else(|_| Err(format!("timed out after {limit:?} {doing}"))).map_err(|reason| {
+            if is_connected || reason == Symptom::REFUSAL { Reply::Failed(reason) } else { Reply::Silent(reason) }
+        })
+    }
+}
+
+/// Whether all addresses that were `found` for a name lead to this server, which publishes `own`.
+fn are_own(found: &[IpAddr], own: &[IpAddr], is_local: impl Fn(IpAddr) -> bool) -> bool {
+    let is_public = |address: &IpAddr| Reach::of(*address) == Some(Reach::Public);
+    found.iter().all(|address| {
+        // An answer from the record has only published addresses, so the others in it belong to other servers.
+        let is_from_record = found.iter().any(|it| it.is_ipv4() == address.is_ipv4() && own.contains(it));
+        // A private address for a public site comes from a hosts file or a container network.
+        let is_inside = !is_public(address) && !own.is_empty() && own.iter().all(is_public);
+        address.is_loopback() || own.contains(address) || (!is_from_record && (is_inside || is_local(*address)))
+    })
+}
+
+/// A GET of `url` that connects to `address`, and reads only the head of the response.
+fn request_at(url: &Url, address: IpAddr, trust: &Trust) -> HttpCheck {
+    let mut target = url.clone();
+    target.set_ip_host(address).expect("an HTTP URL has a host");
+    let server_name = url.host().filter(|_| url.scheme() == "https");
+    HttpCheck {
+        url: target,
+        method: CheckMethod::Get,
+        headers: vec![("host".into(), url[Position::BeforeHost..Position::AfterPort].into())],
+        expect_status: Vec::new(),
+        expect_body: None,
+        stream: true,
+        tls: server_name.map(|name| CheckTls { server_name: name.to_owned(), trust: trust.clone() }),
+        options: Box::new(HttpOptions { redirects: Some(trust.clone()), ..HttpOptions::default() }),
+    }
+}
+
+/// The address from which this machine would send to `target`, if it has a usable one. Nothing is sent.
+fn source_for(target: IpAddr) -> Option<IpAddr> {
+    let any: IpAddr = if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0)).ok()?;
+    socket.connect((target, 9)).ok()?;
+    // A router can announce a default route to a machine that has only link-local and loopback addresses.
+    let source = socket.local_addr().ok()?.ip();
+    (target.is_loopback() || !matches!(closed_range(source), Some("link-local" | "loopback"))).then_some(source)
+}
+
+/// Whether to send a request from `source` to another machine's `address`. An address of a reserved range, as from an
+/// example, may belong to anybody. It is asked only in a test network, where the source is one of this server's `own`.
+fn may_ask(address: IpAddr, source: Option<IpAddr>, own: &[IpAddr]) -> bool {
+    match closed_range(address) {
+        range @ Some("documentation" | "benchmarks") => {
+            source.is_some_and(|source| closed_range(source) == range && own.contains(&source))
+        }
+        _ => Reach::of(address).is_some(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn local_address_is_another_servers_if_it_comes_with_a_published_one() {
+        let [own, local] = [1, 2].map(|last| IpAddr::from([192, 0, 2, last]));
+        assert_eq!([&[local][..], &[own, local]].map(|found| are_own(found, &[own], |_| true)), [true, false]);
+    }
+
+    #[test]
+    fn reserved_addresses_are_asked_only_from_a_published_one_of_their_kind() {
+        let ip = |text: &str| text.parse::<IpAddr>().unwrap();
+        for (address, source, expected) in [
+            ("10.0.0.2", "10.0.0.9", true),
+            ("192.0.2.2", "192.0.2.1", true),
+            ("192.0.2.2", "192.0.2.9", false),
+            ("192.0.2.2", "10.0.0.1", false),
+            ("169.254.0.2", "10.0.0.1", false),
+        ] {
+            let own = [ip("192.0.2.1"), ip("10.0.0.1")];
+            assert_eq!(may_ask(ip(address), Some(ip(source)), &own), expected, "{address} from {source}");
+        }
+    }
+}

@@ -1,0 +1,22 @@
+//! Connects the owner `visits` with the rest of the node.
+
+use super::Node;
+use crate::types::time::Now;
+use crate::types::visit::Finding;
+
+impl Node {
+    /// Repeats all test visits soon, because an operator may have repaired something.
+    pub fn repeat_visits(&mut self) {
+        self.visits.repeat();
+    }
+
+    pub(super) fn tick_visits(&mut self, now: Now) {
+        self.visits.tick(&self.known, now, || self.dispatcher.published_names(&self.known));
+        self.visits.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
+    }
+
+    pub(super) fn on_visited(&mut self, now: Now, number: u64, finding: &Finding) {
+        self.visits.on_finding(&self.known, now, number, finding);
+        self.visits.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
+    }
+}

@@ -1,0 +1,134 @@
+//! Test visits: what the node asks the shell to find out about a site, and the answers. `visits` interprets them.
+
+use std::net::IpAddr;
+
+use url::Url;
+
+use crate::config::{App, HttpCheck, Trust};
+
+/// One task for the shell.
+#[derive(Clone, Debug)]
+pub struct Visit {
+    /// No other visit of this node has this number.
+    pub number: u64,
+    /// The application, with the addresses that this node publishes now.
+    pub app: App,
+    /// What to find out.
+    pub question: Question,
+}
+
+/// What a [`Visit`] is to find out.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Question {
+    /// Whether the site answers at each address.
+    Addresses {
+        /// The request.
+        site: Site,
+        /// Addresses that members publish.
+        addresses: Vec<IpAddr>,
+        /// Whether to ask only the addresses of this machine.
+        stays_local: bool,
+    },
+    /// Whether the check gets the same page as one of the published names gets from the check's server.
+    SamePage {
+        /// The check.
+        check: HttpCheck,
+        /// The published names.
+        names: Vec<String>,
+    },
+    /// Whether this name, which the check connects to, can lead to another server.
+    Destination(String),
+}
+
+/// How visitors ask for a site. A redirect to HTTPS under the same name is followed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Site {
+    /// The URLs to try, until one answers. Their host is sent to the server, and is never resolved.
+    pub urls: Vec<Url>,
+    /// Which certificates are trusted.
+    pub trust: Trust,
+}
+
+/// The answer to a [`Question`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Finding {
+    /// The result for each address that was asked.
+    Addresses(Vec<AddressResult>),
+    /// The check gets the site's page, or its name leads only to this server.
+    Right,
+    /// The pages vary or do not arrive, or the name does not resolve.
+    Unclear,
+    /// The check gets another page than the name.
+    OtherPage(OtherPage),
+    /// The check's name can lead to another server.
+    OtherServer,
+}
+
+/// What one address has answered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AddressResult {
+    /// The address.
+    pub address: IpAddr,
+    /// Whether this machine has the address, so that the request has not left it.
+    pub is_local: bool,
+    /// The reply.
+    pub reply: Reply,
+}
+
+/// The reply to a request for a site.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Reply {
+    /// This machine has no route or no address for that family.
+    NoRoute,
+    /// No connection was accepted or refused, for this reason.
+    Silent(String),
+    /// The server has refused the connection or sent no response, for this reason.
+    Failed(String),
+    /// A response with this status.
+    Status(u16),
+}
+
+/// How well a [`Reply`] shows that the site is there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Grade {
+    /// Not at all.
+    Bad,
+    /// A healthy site may answer so, if it needs a login or has no home page.
+    Plausible,
+    /// A status that observers accept.
+    Good,
+}
+
+impl Reply {
+    /// Its grade.
+    pub const fn grade(&self) -> Grade {
+        match self {
+            Self::Status(200..=399) => Grade::Good,
+            Self::Status(401 | 404) => Grade::Plausible,
+            _ => Grade::Bad,
+        }
+    }
+}
+
+impl std::fmt::Display for Reply {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::NoRoute => f.write_str("no route"),
+            Self::Silent(reason) | Self::Failed(reason) => f.write_str(reason),
+            Self::Status(status) => write!(f, "status {status}"),
+        }
+    }
+}
+
+/// Two pages that differ, each of which was the same when it was requested again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OtherPage {
+    /// The published name.
+    pub name: String,
+    /// The digests of the check's page and of the name's.
+    pub digests: [u64; 2],
+    /// The URL at which a check gets the site on this server.
+    pub url: Url,
+    /// The `Host` header that it needs.
+    pub host: String,
+}

@@ -1,0 +1,282 @@
+//! Judges whether a site answers at the published addresses of this node and of a few other members.
+//!
+//! A failure alone proves nothing, because a firewall may admit only a CDN. It counts if another address answers in the
+//! same visit. A request to this node's own address passes no firewall, so its answer says little about the others.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::ops::Bound::{Excluded, Unbounded};
+use std::time::Duration;
+
+use url::Position;
+
+use super::{INTERVAL, RECHECK, REPEATS, RETRY, Schedule};
+use crate::cluster::known::Known;
+use crate::cluster::view::Member;
+use crate::config::{App, Reach};
+use crate::protocol::node_state::AppState;
+use crate::types::address::Family;
+use crate::types::name::NodeName;
+use crate::types::snapshot::MemberState;
+use crate::types::status::{ProblemKind, ProblemStatus};
+use crate::types::text::list;
+use crate::types::time::Instant;
+use crate::types::visit::{AddressResult, Grade, Question, Reply, Site};
+
+/// A node visits this many of the members that follow it by name. So each member has that many visitors too.
+const MAX_VISITED: usize = 3;
+/// An address that has never answered must fail this long for a warning.
+const NEW_PATIENCE: Duration = Duration::from_secs(10);
+/// One that has answered may be restarting, and must fail this long. So must any address for a note.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// A text names this many addresses.
+const MAX_NAMED: usize = 4;
+
+#[derive(Debug)]
+pub(super) struct Addresses {
+    site: Site,
+    stays_local: bool,
+    pub(super) schedule: Schedule,
+    targets: Vec<Target>,
+    /// The addresses that have answered since this node's start, including those of members that are away.
+    answered: BTreeSet<IpAddr>,
+    /// How long a member's own check needs to report a failure. Such a failure has its own problem.
+    detection: Duration,
+}
+
+#[derive(Debug)]
+struct Target {
+    member: NodeName,
+    generation: u64,
+    address: IpAddr,
+    is_own: bool,
+    /// Whether the member gossips at a private address, so that it may be behind the same NAT as this node.
+    is_near: bool,
+    /// Whether the member may be dead, which would be its own problem.
+    is_suspect: bool,
+    failure: Option<Failure>,
+}
+
+/// The same verdict on an address in one or more visits in a row.
+#[derive(Debug)]
+struct Failure {
+    verdict: Verdict,
+    reply: Reply,
+    since: Instant,
+    visits: u32,
+    is_reported: bool,
+}
+
+/// What it means that an address has not answered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Verdict {
+    /// Visitors probably fail there too.
+    Fault,
+    /// This node cannot use the address's family.
+    NoFamily,
+    /// The way from this node may be closed on purpose.
+    Untested,
+}
+
+type Visit<'a> = [(&'a Target, &'a AddressResult)];
+
+/// The verdict on one address of `visit`. `None` if there is nothing to report.
+fn judge(visit: &Visit<'_>, target: &Target, result: &AddressResult) -> Option<Verdict> {
+    let best = |counts: fn(&Target) -> bool| {
+        visit.iter().filter(|(it, _)| counts(it)).map(|(_, it)| it.reply.grade()).max().unwrap_or(Grade::Bad)
+    };
+    let (grade, of_all) = (result.reply.grade(), best(|_| true));
+    // Neither a firewall nor a list of allowed clients answers like this.
+    let is_from_site = matches!(result.reply, Reply::Status(404 | 500..));
+    let expected = if target.is_own || is_from_site { of_all } else { best(|it| !it.is_own) };
+    if grade > Grade::Bad && grade >= expected {
+        return None;
+    }
+    let family = || visit.iter().filter(|(it, _)| Family::of(it.address) == Family::of(target.address));
+    let is_silent = |result: &AddressResult| matches!(result.reply, Reply::Silent(_) | Reply::NoRoute);
+    let fails_at_nat =
+        |(it, result): &(&Target, &AddressResult)| it.is_own && !result.is_local && result.reply.grade() == Grade::Bad;
+    if target.is_own && (!result.is_local || is_silent(result)) {
+        // Many NATs do not lead back inside. The other members test this address.
+        (of_all == Grade::Bad).then_some(Verdict::Untested)
+    } else if result.reply == Reply::NoRoute {
+        Some(Verdict::NoFamily)
+    } else if expected == Grade::Bad || (!target.is_own && target.is_near && family().any(fails_at_nat)) {
+        Some(Verdict::Untested)
+    } else if family().all(|(it, result)| !it.is_own && is_silent(result)) {
+        // Nothing shows that this node's route for the family works.
+        Some(Verdict::NoFamily)
+    } else {
+        Some(Verdict::Fault)
+    }
+}
+
+/// The addresses of this node and of the members that it visits, as far as their own checks pass.
+fn targets(known: &Known, app: &App) -> Vec<Target> {
+    let (own, members) = (&known.settings.name, known.view.members());
+    let serves = |(_, member): &(&NodeName, &Member)| {
+        member.state.is_active() && member.apps.get(&app.name).is_some_and(|it| it.up && it.state == AppState::Up)
+    };
+    let others = members.range::<NodeName, _>((Excluded(own), Unbounded)).chain(members.range::<NodeName, _>(..own));
+    let chosen = members.get_key_value(own).filter(serves).into_iter().chain(others.filter(serves).take(MAX_VISITED));
+    let own_addresses = known.addresses.published(app);
+    let mut targets: Vec<Target> = Vec::new();
+    for (name, member) in chosen {
+        for &address in &member.apps[&app.name].publish {
+            if targets.iter().all(|it| it.address != address) {
+                targets.push(Target {
+                    member: name.clone(),
+                    generation: member.generation,
+                    address,
+                    is_own: own_addresses.contains(&address),
+                    is_near: Reach::of(member.address.ip()) == Some(Reach::Private),
+                    is_suspect: member.state == MemberState::Suspect,
+                    failure: None,
+                });
+            }
+        }
+    }
+    targets
+}
+
+impl Addresses {
+    /// Continues `before` if it asks for the same site. An address that is new, or whose member is back, is asked at once.
+    pub(super) fn update(before: Option<Self>, known: &Known, app: &App, site: Site, stays_local: bool) -> Self {
+        let mut new = before.filter(|it| it.site == site).unwrap_or_else(|| Self {
+            site,
+            stays_local,
+            schedule: Schedule::default(),
+            targets: Vec::new(),
+            answered: BTreeSet::new(),
+            detection: Duration::ZERO,
+        });
+        new.detection = app.time_to_down().map_or(Duration::ZERO, |(_, hanging)| app.interval + hanging);
+        let mut old = std::mem::replace(&mut new.targets, targets(known, app));
+        let mut has_news = false;
+        for target in &mut new.targets {
+            match old.iter_mut().find(|it| (it.address, it.generation) == (target.address, target.generation)) {
+                Some(same) => target.failure = same.failure.take(),
+                None => has_news = true,
+            }
+        }
+        if has_news {
+            new.schedule.hurry();
+            let apps = known.view.members().values().filter_map(|member| member.apps.get(&app.name));
+            new.answered = apps.flat_map(|it| &it.publish).filter(|it| new.answered.contains(it)).copied().collect();
+        }
+        new
+    }
+
+    pub(super) fn start(&mut self, now: Instant, number: u64) -> Option<Question> {
+        (!self.targets.is_empty() && self.schedule.is_due(now)).then(|| {
+            self.schedule.start(now, number);
+            let addresses = self.targets.iter().map(|it| it.address).collect();
+            Question::Addresses { site: self.site.clone(), addresses, stays_local: self.stays_local }
+        })
+    }
+
+    pub(super) fn finish(&mut self, now: Instant, results: &[AddressResult]) {
+        let result_of = |target: &Target| results.iter().find(|it| it.address == target.address);
+        let visit: Vec<_> = self.targets.iter().filter_map(|it| Some((it, result_of(it)?))).collect();
+        let verdicts: Vec<_> = self.targets.iter().map(|it| judge(&visit, it, result_of(it)?)).collect();
+        for (target, verdict) in self.targets.iter_mut().zip(verdicts) {
+            let before = target.failure.take();
+            let Some(AddressResult { reply, .. }) = result_of(target) else { continue };
+            let Some(verdict) = verdict else {
+                self.answered.extend((reply.grade() > Grade::Bad).then_some(target.address));
+                continue;
+            };
+            let same = before.filter(|it| it.verdict == verdict);
+            let was_reported = same.as_ref().is_some_and(|it| it.is_reported);
+            let (since, visits) = same.map_or((now, 1), |it| (it.since, it.visits.saturating_add(1)));
+            let is_new_fault = verdict == Verdict::Fault && !self.answered.contains(&target.address);
+            let patience = self.detection.max(if is_new_fault { NEW_PATIENCE } else { PATIENCE });
+            let is_reported = was_reported || (visits >= REPEATS && now.since(since) >= patience && !target.is_suspect);
+            target.failure = Some(Failure { verdict, reply: reply.clone(), since, visits, is_reported });
+        }
+        let failures = || self.targets.iter().filter_map(|it| it.failure.as_ref());
+        let faults = failures().filter(|it| it.verdict == Verdict::Fault);
+        match faults.map(|it| if it.is_reported { RECHECK } else { RETRY }).min() {
+            Some(pause) => self.schedule.finish(now, pause),
+            None if failures().next().is_some() => self.schedule.back_off(now),
+            None => self.schedule.finish(now, INTERVAL),
+        }
+    }
+
+    /// One problem for each verdict that has lasted. `node` is this node.
+    pub(super) fn problems(&self, node: &NodeName, app: &App) -> impl Iterator<Item = ProblemStatus> {
+        [Verdict::Fault, Verdict::Untested, Verdict::NoFamily].into_iter().filter_map(|it| self.problem(node, app, it))
+    }
+
+    fn problem(&self, node: &NodeName, app: &App, verdict: Verdict) -> Option<ProblemStatus> {
+        let failed = self.targets.iter().filter_map(|target| Some((target, target.failure.as_ref()?)));
+        let failed: Vec<_> = failed.filter(|(_, it)| it.verdict == verdict && it.is_reported).collect();
+        let (first, url) = (failed.first()?.0.address, &self.site.urls[0]);
+        let places = failed.iter().map(|(it, failure)| format!("{} ({}: {})", it.address, it.member, failure.reply));
+        let (places, name) = (list(&Vec::from_iter(places), MAX_NAMED), url.host_str()?);
+        let ports = self.site.urls.iter().filter_map(|url| Some(url.port_or_known_default()?.to_string()));
+        let ports = Vec::from_iter(ports).join(" or ");
+        let other_port = match app.port.is_none() && app.observe.is_none() {
+            true => " If visitors use another port, set `port` in [[app]].",
+            false => "",
+        };
+        Some(match verdict {
+            Verdict::Fault => {
+                let text = format!("{name} does not answer {node} at {places}, but it does at another address");
+                let target = if first.is_ipv6() { format!("[{first}]") } else { first.to_string() };
+                let remedy = format!(
+                    "Let the web server listen there, open port {ports} in the firewall, or remove the address from \
+                     `publish`.{other_port} To try it: curl -iL --connect-to '::{target}:' {}",
+                    &url[..Position::AfterPath]
+                );
+                ProblemKind::UnreachableAddress.about(&app.name, text, remedy)
+            }
+            Verdict::Untested => {
+                let text = format!("{node} cannot confirm that {name} answers visitors at {places}");
+                let remedy = format!(
+                    "That is expected behind a NAT, or a firewall that admits only a CDN. Otherwise check that port \
+                     {ports} is open.{other_port}"
+                );
+                ProblemKind::UntestedAddress.about(&app.name, text, remedy)
+            }
+            Verdict::NoFamily => {
+                let family = Family::of(first);
+                let text = format!("{node} cannot test {name} over {family}: it does not reach {places}");
+                ProblemKind::UntestedAddress.about(
+                    &app.name,
+                    text,
+                    format!("That is expected if {node} has no {family}."),
+                )
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Trust;
+
+    #[test]
+    fn address_is_asked_again_after_hours_if_it_answers_and_with_a_backoff_if_it_is_untested() {
+        let (address, member) = (IpAddr::from([192, 0, 2, 1]), NodeName::new("web2").unwrap());
+        let target =
+            Target { member, generation: 1, address, is_own: false, is_near: false, is_suspect: false, failure: None };
+        let mut addresses = Addresses {
+            site: Site { urls: Vec::new(), trust: Trust::Anyone },
+            stays_local: false,
+            schedule: Schedule::default(),
+            targets: vec![target],
+            answered: BTreeSet::new(),
+            detection: Duration::ZERO,
+        };
+        let mut pause_after = |status| {
+            let now = addresses.schedule.due;
+            assert!(addresses.start(now, 1).is_some() && addresses.start(now + INTERVAL, 2).is_none());
+            addresses.finish(now, &[AddressResult { address, is_local: false, reply: Reply::Status(status) }]);
+            addresses.schedule.due.since(now).as_secs()
+        };
+        assert_eq!([200, 403, 403, 403, 200, 403].map(&mut pause_after), [6 * 3600, 5, 10, 20, 6 * 3600, 5]);
+        assert_eq!([403; 20].map(pause_after)[19], 6 * 3600);
+    }
+}

@@ -1,0 +1,190 @@
+//! Test visits: whether a site answers at its published addresses, and whether its check sees that site.
+//!
+//! Each node reports what it has seen itself, so there is no gossip. No decision reads the results. `plan` derives the
+//! requests from the config, `addresses` judges the published addresses, and `own_check` judges this node's check.
+//!
+//! Visits start during the node's housekeeping and use no randomness, so they cost no wake-up of their own.
+
+mod addresses;
+mod own_check;
+mod plan;
+
+use std::time::Duration;
+
+use self::addresses::Addresses;
+use self::own_check::OwnCheck;
+use crate::cluster::known::Known;
+use crate::config::App;
+use crate::node::boundary::{Notice, Output};
+use crate::node::effect::Outbox;
+use crate::types::name::AppName;
+use crate::types::status::{Level, ProblemStatus};
+use crate::types::time::{Instant, Now};
+use crate::types::visit::{Finding, Visit};
+
+/// The pause while all is well. A visit can cost as much traffic as a minute of gossip.
+const INTERVAL: Duration = Duration::from_secs(6 * 3600);
+/// The pause while a fault is being confirmed, and the first step of the backoff.
+const RETRY: Duration = Duration::from_secs(5);
+/// The pause while there is a warning.
+const RECHECK: Duration = Duration::from_secs(30);
+/// A warning needs the same fault in this many visits in a row.
+const REPEATS: u32 = 3;
+/// The plans are renewed at most this often after a change of the view, because that takes all members.
+const MIN_PLAN_AGE: Duration = Duration::from_secs(3);
+/// They are also renewed at this age, because a handler's report can add names.
+const MAX_PLAN_AGE: Duration = Duration::from_secs(60);
+
+/// When a question is asked next. Only one visit for it runs at a time.
+#[derive(Debug, Default)]
+struct Schedule {
+    due: Instant,
+    running: Option<u64>,
+    backoff: Duration,
+}
+
+impl Schedule {
+    fn is_due(&self, now: Instant) -> bool {
+        self.running.is_none() && self.due <= now
+    }
+
+    /// Asks as soon as the running visit has ended.
+    fn hurry(&mut self) {
+        (self.due, self.backoff) = Default::default();
+    }
+
+    fn start(&mut self, now: Instant, number: u64) {
+        (self.due, self.running) = (now + INTERVAL, Some(number));
+    }
+
+    fn finish(&mut self, now: Instant, pause: Duration) {
+        (self.due, self.running, self.backoff) = (self.due.min(now + pause), None, Duration::ZERO);
+    }
+
+    /// Finishes a visit that has shown nothing. The pause doubles each time.
+    fn back_off(&mut self, now: Instant) {
+        let pause = (self.backoff * 2).clamp(RETRY, INTERVAL);
+        self.finish(now, pause);
+        self.backoff = pause;
+    }
+}
+
+/// The visits for one of this node's applications.
+#[derive(Debug)]
+struct Visited {
+    app: AppName,
+    addresses: Option<Addresses>,
+    check: Option<OwnCheck>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Visits {
+    apps: Vec<Visited>,
+    /// When the plans were made, and the revision of the view then. `None` if they are outdated.
+    planned: Option<(Instant, u64)>,
+    started: u64,
+    /// The warnings that have been logged, each with the time at which it began.
+    warnings: Vec<ProblemStatus>,
+    pub(crate) out: Outbox,
+}
+
+impl Visits {
+    /// Follows the config and the members, and starts one visit that is due. `names` lists the published names, each with
+    /// its application. Called about once a second.
+    pub(crate) fn tick(&mut self, known: &Known, now: Now, names: impl FnOnce() -> Vec<(AppName, String)>) {
+        if !known.is_ready() {
+            return;
+        }
+        let revision = known.view.revision();
+        let max_age = |planned| if planned == revision { MAX_PLAN_AGE } else { MIN_PLAN_AGE };
+        if self.planned.is_none_or(|(at, planned)| now.at.since(at) >= max_age(planned)) {
+            self.planned = Some((now.at, revision));
+            self.plan(known, &names());
+            self.report(known, now);
+        }
+        let number = self.started + 1;
+        // The applications take turns, so that the retries of some do not starve the others.
+        let first = self.started.checked_rem(self.apps.len() as u64).unwrap_or(0);
+        let (later, sooner) = self.apps.split_at_mut(first as usize);
+        let visit = sooner.iter_mut().chain(later).find_map(|visited| {
+            let question = visited.check.as_mut().and_then(|it| it.start(now.at, number));
+            let question = question.or_else(|| visited.addresses.as_mut()?.start(now.at, number))?;
+            let app = known.settings.apps.iter().find(|app| app.name == visited.app)?;
+            Some(Visit { number, app: App { publish: known.addresses.published(app), ..app.clone() }, question })
+        });
+        if let Some(visit) = visit {
+            self.started = number;
+            self.out.output(Output::Visit(Box::new(visit)));
+        }
+    }
+
+    /// Repeats all visits, with the config that the node has at the next tick.
+    pub(crate) fn repeat(&mut self) {
+        self.planned = None;
+        for visited in &mut self.apps {
+            visited.addresses.iter_mut().for_each(|it| it.schedule.hurry());
+            visited.check.iter_mut().for_each(|it| it.schedule.hurry());
+        }
+    }
+
+    fn plan(&mut self, known: &Known, names: &[(AppName, String)]) {
+        let mut before = std::mem::take(&mut self.apps);
+        for app in &known.settings.apps {
+            let names: Vec<_> = names.iter().filter(|(of, _)| *of == app.name).map(|(_, name)| name.as_str()).collect();
+            let old = before.iter_mut().find(|it| it.app == app.name);
+            let (addresses, check) = old.map(|it| (it.addresses.take(), it.check.take())).unwrap_or_default();
+            let is_trial = known.membership.identity().address.ip().is_loopback();
+            let site = plan::site(app, &names, is_trial).filter(|_| known.settings.test_visits);
+            let is_alone = known.view.claims(&app.name).len() < 2;
+            let check = plan::check_question(app, &names, site.as_ref(), is_alone)
+                .map(|question| OwnCheck::update(check, known, app, question));
+            let addresses = site.map(|site| Addresses::update(addresses, known, app, site, is_trial));
+            if addresses.is_some() || check.is_some() {
+                self.apps.push(Visited { app: app.name.clone(), addresses, check });
+            }
+        }
+    }
+
+    /// Takes the result of a visit, unless its plan has changed since.
+    pub(crate) fn on_finding(&mut self, known: &Known, now: Now, number: u64, finding: &Finding) {
+        for visited in &mut self.apps {
+            if let Some(addresses) = visited.addresses.as_mut().filter(|it| it.schedule.running == Some(number)) {
+                addresses.finish(now.at, if let Finding::Addresses(results) = finding { results } else { &[] });
+            } else if let Some(check) = visited.check.as_mut().filter(|it| it.schedule.running == Some(number)) {
+                check.finish(now.at, finding);
+            }
+        }
+        self.report(known, now);
+    }
+
+    fn findings(&self, known: &Known) -> Vec<ProblemStatus> {
+        let mut found = Vec::new();
+        for visited in &self.apps {
+            let Some(app) = known.settings.apps.iter().find(|app| app.name == visited.app) else { continue };
+            found.extend(visited.check.as_ref().and_then(|it| it.problem(app)));
+            found.extend(visited.addresses.iter().flat_map(|it| it.problems(&known.settings.name, app)));
+        }
+        found
+    }
+
+    /// The warnings and the notes.
+    pub(crate) fn problems(&self, known: &Known) -> impl Iterator<Item = ProblemStatus> {
+        self.warnings.iter().cloned().chain(self.findings(known).into_iter().filter(|it| it.level == Level::Note))
+    }
+
+    /// Renews the warnings, and logs those that have begun or ended.
+    fn report(&mut self, known: &Known, now: Now) {
+        let mut before = std::mem::take(&mut self.warnings);
+        for warning in self.findings(known).into_iter().filter(|it| it.level != Level::Note) {
+            match before.iter().position(|it| (&it.kind, &it.subject) == (&warning.kind, &warning.subject)) {
+                Some(index) => self.warnings.push(ProblemStatus { since: before.remove(index).since, ..warning }),
+                None => {
+                    let warning = warning.since(now.wall);
+                    self.out.notice(Notice::Problem { problem: Box::new(warning.clone()), is_over: false });
+                    self.warnings.push(warning);
+                }
+            }
+        }
+        before.into_iter().for_each(|it| self.out.notice(Notice::Problem { problem: Box::new(it), is_over: true }));
+    }
+}
