@@ -220,7 +220,7 @@ fn size(bytes: Option<u64>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use picored_core::types::status::OperatorHoldStatus;
+    use picored_core::types::status::{OperatorHoldStatus, Protection, ProtectionStatus};
 
     use super::*;
     use crate::diagnostics::explain::tests::{noon, site};
@@ -234,6 +234,8 @@ mod tests {
     fn the_site_comes_first_then_what_needs_attention_then_the_node() {
         let mut status = site();
         status.cluster = "example".into();
+        let (state, answer) = (Protection::Unprotected, "not protected: the reason".into());
+        status.protection = vec![ProtectionStatus { app: "www".into(), state, text: answer }];
         status.problems = vec![ProblemStatus {
             kind: "seed".into(),
             since: "2026-01-31T11:58:00.000Z".into(),
@@ -272,12 +274,11 @@ www (www.example.org): 2 of 4 servers in DNS
   web3  not in DNS  192.0.2.3  since 2026-01-29 08:00 UTC (2 days ago): the server does not answer
   web4  in DNS      192.0.2.4
   last written by web4 at 11:50:00 UTC (10 min ago)
+  not protected: the reason
 
 Needs attention:
 - since 11:58:00 UTC (2 min ago): the seed 192.0.2.9:7946 does not answer over UDP
   Check the address in cluster.seeds.
-- only 3 of 4 servers are reachable: if one more dies now, it stays in DNS
-  Repair the others. If they are gone for good, run `picored forget web3`.
 - an operator holds web4 on web1: it stays in DNS if it fails
   To end this, run `picored release web4` on web1.
 

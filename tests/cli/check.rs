@@ -163,7 +163,10 @@ fn check_warns_of_what_a_handler_would_refuse() {
         section("login", record, both).replace("api = \"http://", "api = \"http://me:hunter2@"),
         section("quoted", &format!("{record}\nttl = \"redis://me:hunter2@db\""), both),
     ];
-    let said = warnings(&site.config(&(front.to_owned() + &sections.concat())));
+    // Each has a name of its own.
+    let sections =
+        sections.iter().zip('a'..).map(|(it, label)| it.replace("www.example.org", &format!("{label}.example.org")));
+    let said = warnings(&site.config(&(front.to_owned() + &sections.collect::<String>())));
     assert!(!said.contains("hunter2"), "{said}");
     let found: Vec<&str> = said.split("warning: ").skip(1).collect();
     let expected = [

@@ -141,6 +141,7 @@ fn status_json_has_everything() {
         "operator_holds",
         "pid",
         "problems",
+        "protection",
         "quorum",
         "receipts",
         "rejected_orders",

@@ -286,6 +286,7 @@ async fn state_directory_of_0_5_0_opens_whole() {
         .handler_from("hook", "builtin:webhook", &hook)
         .handler_from("broken", "builtin:webhook", QUIET);
     restore("0.5.0", &setup.state_dir).await;
+    DirBuilder::new().mode(0o700).create(setup.state_dir.join("cache")).unwrap();
     warm_cache::copy_to(&setup.state_dir.join("cache"));
     // Reports reach back 90 days, so the history moves to an hour ago.
     let path = setup.state_dir.join("uptime");
@@ -301,7 +302,8 @@ async fn state_directory_of_0_5_0_opens_whole() {
 
     let _other = site.start(&site.setup("web2", "127.0.0.1:0").seed(node.address().await));
     let is_owed = |line: &Line| line["delivery"] == "hook/4" || line["delivery"] == "hook/8";
-    let delivered = node.logs("what it owed", 2, |it| has_ended(it, "hook") && it["ended_as"] == "done" && is_owed(it)).await;
+    let delivered =
+        node.logs("what it owed", 2, |it| has_ended(it, "hook") && it["ended_as"] == "done" && is_owed(it)).await;
     assert_eq!(delivered.iter().map(|line| &line["delivery"]).collect::<Vec<_>>(), ["hook/4", "hook/8"]);
     assert_eq!(node.told(&["get", "motd"]).await, (Some(0), "hello\n".into(), String::new()));
     let (_, uptime, _) = node.told(&["uptime"]).await;

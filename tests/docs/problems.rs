@@ -3,7 +3,7 @@
 use picored_core::types::status::{Chat, ProblemKind};
 
 use super::assert_same;
-use super::pages::{page, rows};
+use super::pages::{page, rows, sections};
 
 #[test]
 fn every_kind_of_problem_is_documented() {
@@ -11,6 +11,7 @@ fn every_kind_of_problem_is_documented() {
         let chat = if matches!(kind.chat(), Chat::Hears(_)) { "yes" } else { "no" };
         format!("`{kind}` | {} | {chat}", kind.level().as_str())
     };
-    let documented = rows(&page("docs/problems.md")).iter().map(|cells| cells[..3].join(" | ")).collect();
+    let kinds = sections(&page("docs/problems.md")).into_iter().find(|it| it.title == "Kinds").unwrap();
+    let documented = rows(&kinds.text).iter().map(|cells| cells[..3].join(" | ")).collect();
     assert_same("docs/problems.md", "rows", &documented, &ProblemKind::KNOWN.iter().map(row).collect());
 }

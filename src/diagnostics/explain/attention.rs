@@ -434,17 +434,6 @@ mod tests {
     }
 
     #[test]
-    fn warns_when_one_more_failure_would_lose_the_majority() {
-        let text = "only 3 of 4 servers are reachable: if one more dies now, it stays in DNS";
-        let remedy = "Repair the others. If they are gone for good, run `picored forget web3`.";
-        assert_eq!(of(&with_dead_server(), &Deliveries::default(), noon()), [(text.into(), remedy.into())]);
-        let mut status = with_dead_server();
-        status.members.push(server(5, "alive", "up"));
-        status.known_size = 5;
-        assert_eq!(of(&status, &Deliveries::default(), noon()), [], "three of five are still a majority");
-    }
-
-    #[test]
     fn mismatch_during_an_upgrade_advises_finishing_it() {
         let mut status = site();
         for (member, release) in status.members.iter_mut().zip(["0.2.0", "0.1.0", "0.1.0", "0.1.0"]) {

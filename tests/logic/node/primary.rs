@@ -168,10 +168,11 @@ fn restart_of_all_servers_adds_no_replica_while_the_primary_stays_off() {
         (0..3).for_each(|machine| net.kill(machine));
         net.run(5000);
         (1..3).for_each(|machine| net.boot(machine));
-        assert_eq!(net.messages(120).len(), 1, "it has no primary");
+        assert_eq!(net.messages(120).len(), 2, "web1 is down, and there is no primary");
         assert_eq!((net.record(), net.roles(2)), (names([0]), ["", "", "web2 web3"].map(String::from)));
         net.promote(1);
-        assert_eq!(net.messages(20), ["All clear: web2 is the only primary of www. www.example.org has web2."]);
+        let all_clear = "All clear: web2 is the only primary of www. www.example.org has web2.";
+        assert_eq!(net.messages(20), [all_clear, "Update: web1 is out of DNS: www.example.org has web2."]);
         net.assert_roles(1);
     }
 }

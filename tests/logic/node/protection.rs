@@ -94,6 +94,18 @@ fn a_failed_server_has_one_message_until_it_is_forgotten() {
 }
 
 #[test]
+fn the_last_majority_depends_on_the_size_of_the_cluster() {
+    for (count, kinds) in [(4, vec![ProblemKind::LastMajority]), (5, vec![])] {
+        let mut net = Net::settled(1, count);
+        net.kill(2);
+        net.run(30_000);
+        assert_eq!(answer(&net, 0).1, kinds);
+        let remedy = "Repair web3. If it is gone for good, run `picored forget web3`.";
+        assert!(net.node(0).status().problems.iter().all(|it| it.remedy == remedy));
+    }
+}
+
+#[test]
 fn a_dead_third_node_is_reported_to_a_chat_for_applications() {
     let mut net = Net::new(1);
     let on = vec![EventKind::AppUp, EventKind::AppDown];
@@ -202,7 +214,7 @@ fn a_server_that_starts_a_little_later_after_a_power_cut_is_no_incident() {
 #[test]
 fn a_stop_becomes_a_failure_after_ten_minutes_unless_maintenance_came_first() {
     for is_maintained in [false, true] {
-        let mut net = site(4, |_| {});
+        let mut net = site(5, |_| {});
         if is_maintained {
             maintain(&mut net, 3);
             net.run(10_000);

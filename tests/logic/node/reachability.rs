@@ -12,6 +12,9 @@ use picored_sim::{Tcp, What};
 
 use crate::net::{Net, address, seeds};
 
+/// The only problem of two healthy servers without a witness.
+const TWO_SERVERS: [&str; 1] = ["unprotected"];
+
 /// The kinds of the problems that a node shows now.
 fn kinds(net: &Net, slot: usize) -> Vec<String> {
     net.node(slot).status().problems.into_iter().map(|problem| problem.kind.to_string()).collect()
@@ -113,7 +116,7 @@ fn a_seed_that_does_not_answer_is_named_with_the_protocols() {
         net.network.tcp = Tcp::Open;
         net.start(0);
         net.run(15_000);
-        assert_eq!(kinds(&net, 1), [""; 0]);
+        assert_eq!(kinds(&net, 1), TWO_SERVERS);
         assert_eq!(logged(&net), [line(1, "seed", false), line(1, "seed", true)]);
     }
 }
@@ -139,7 +142,7 @@ fn another_cluster_name_and_another_key_are_told_apart() {
         net.run(15_000);
         assert!(text(&net, 2).contains(expected), "{}", text(&net, 2));
         assert!(text(&net, 1).contains(expected), "{}", text(&net, 1));
-        assert_eq!(kinds(&net, 0), [""; 0]);
+        assert_eq!(kinds(&net, 0), TWO_SERVERS);
     }
 }
 
@@ -157,7 +160,7 @@ fn a_handler_on_only_one_node_is_reported_by_all() {
     for slot in 0..2 {
         assert_eq!(kinds(&net, slot), ["one-handler"]);
         assert!(
-            text(&net, slot).ends_with("if web1 dies, it stays in DNS, because no other server has the handler dns")
+            text(&net, slot).contains("if web1 dies, it stays in DNS, because no other server has the handler dns")
         );
     }
     net.kill(2);
@@ -229,7 +232,7 @@ fn a_seed_that_advertises_an_unreachable_family_is_reported_until_that_changes()
     assert!(text(&net, 1).contains(expected), "{}", text(&net, 1));
     start_with(&mut net, 0, ipv6(0), ipv6(0), ipv6(0));
     net.run(30_000);
-    assert_eq!(kinds(&net, 1), [""; 0]);
+    assert_eq!(kinds(&net, 1), TWO_SERVERS);
 }
 
 #[test]

@@ -77,7 +77,8 @@ fn a_queue_that_stands_still_is_reported_once() {
 
 #[test]
 fn a_long_queue_that_moves_is_no_problem() {
-    let mut net = start(site(1, |it| it.turns.drain.wait = Some(std::time::Duration::from_secs(1900))), 2, |_, _| {});
+    let slow = site(1, |it| it.turns.drain.wait = Some(std::time::Duration::from_secs(1900)));
+    let mut net = start(slow, 2, |_, settings| settings.two_node = picored_core::config::TwoNode::Hold);
     net.deploy("v1");
     net.run(3_800_000);
     net.finish("v1", 2);
