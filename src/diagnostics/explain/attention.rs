@@ -354,7 +354,7 @@ mod tests {
     use picored_core::dispatcher::stored_delivery::LastEnd;
     use picored_core::types::status::FaultStatus;
 
-    use super::super::tests::{noon, server, site as with_dead_server};
+    use super::super::tests::{noon, site as with_dead_server};
     use super::*;
 
     /// The text and remedy of each problem.

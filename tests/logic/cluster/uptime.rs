@@ -507,9 +507,9 @@ fn a_server_that_is_lost_in_a_power_cut_has_an_outage_until_it_returns_or_is_for
             assert!(outage.partial && !outage.planned && outage.length_ms > 25_000, "{}", outage.length_ms);
         }
         if returns {
-            simulation.start(2)
+            simulation.start(2);
         } else {
-            simulation.forget(0, 2).unwrap()
+            simulation.forget(0, 2).unwrap();
         }
         simulation.run(secs(60));
         assert!(simulation.uptime(0).outages.iter().all(|it| it.until.is_some()));
@@ -518,7 +518,8 @@ fn a_server_that_is_lost_in_a_power_cut_has_an_outage_until_it_returns_or_is_for
 
 #[test]
 fn an_unseen_server_that_was_rebooting_has_no_outage_until_it_is_overdue() {
-    let reboots: [(fn(&mut Simulation), Cause); 2] = [
+    type Reboot = fn(&mut Simulation);
+    let reboots: [(Reboot, Cause); 2] = [
         (|it| it.stop(2), Cause::Unreachable),
         (|it| assert_eq!(it.run_in_turn(2, Command::Halt), 0), Cause::FailedTurn),
     ];
