@@ -15,9 +15,14 @@ use super::http::Answer;
 use super::request::MAX_REDIRECTS;
 
 /// How much of a body is read. Half of that is compared, so that the length of a repeated name does not move the end.
-const READ_BYTES: usize = 16 * 1024;
+pub(super) const READ_BYTES: usize = 16 * 1024;
 /// The `Host` of a request for the server's default site.
 const NO_NAME: &str = "127.0.0.1";
+
+/// The title of a page in lower case.
+pub(super) fn title(page: &str) -> Option<&str> {
+    Some(page.split_once("<title")?.1.split_once("</title")?.0)
+}
 
 /// A response, and the request that got it.
 struct Page {
@@ -122,9 +127,8 @@ impl Comparison<'_> {
         let text = self.hosts.iter().fold(text, |text, host| text.replace(host, ""));
         let text = text.replace("www.", "").replace("https:", "http:");
         let text = &text[..text.floor_char_boundary(READ_BYTES / 2)];
-        let title = text.split_once("<title").and_then(|(_, rest)| rest.split_once("</title"));
         let mut hasher = DefaultHasher::new();
-        (answer.status, title.map_or(text, |(title, _)| title)).hash(&mut hasher);
+        (answer.status, title(text).unwrap_or(text)).hash(&mut hasher);
         hasher.finish()
     }
 }

@@ -13,6 +13,7 @@ use picored_core::types::visit::{AddressResult, Finding, Grade, Question, Reply,
 use tokio::time::{Instant, timeout, timeout_at};
 use url::{Position, Url};
 
+use super::compare::{READ_BYTES, title};
 use super::http::{self, Answer, Request, Transport};
 use super::{Prober, connect};
 use crate::net::tls;
@@ -25,17 +26,23 @@ impl Prober {
     pub async fn visit(&self, Visit { app, question, .. }: &Visit) -> Finding {
         match question {
             Question::Addresses { site, addresses, stays_local } => {
-                let mut results = Vec::new();
+                let (mut results, mut first_own) = (Vec::new(), None);
                 for &address in addresses {
                     let source = source_for(address);
                     let is_local = address.is_loopback() || source == Some(address);
                     if !is_local && (*stays_local || !may_ask(address, source, &app.publish)) {
                         continue;
                     }
-                    let reply = match source {
-                        Some(_) => self.ask_site(app, site, address).await,
+                    let mut reply = match source {
+                        Some(_) => self.ask_site(app, site, address, 0).await.0,
                         None => Reply::NoRoute,
                     };
+                    if is_local && reply.grade() == Grade::Good && app.publish.contains(&address) {
+                        let first = *first_own.get_or_insert(address);
+                        if first != address && self.have_other_titles(app, site, [first, address]).await {
+                            reply = Reply::Failed(format!("it has another site than {first}, perhaps a default one"));
+                        }
+                    }
                     results.push(AddressResult { address, is_local, reply });
                 }
                 Finding::Addresses(results)
@@ -55,30 +62,45 @@ impl Prober {
         if is_own { Finding::Right } else { Finding::OtherServer }
     }
 
-    /// Asks for `site` at `address`, and returns the best reply to its URLs.
-    async fn ask_site(&self, app: &App, site: &Site, address: IpAddr) -> Reply {
+    /// Whether two addresses of this server give pages with different titles, each of them twice.
+    pub(super) async fn have_other_titles(&self, app: &App, site: &Site, addresses: [IpAddr; 2]) -> bool {
+        let mut titles = Vec::new();
+        for address in [addresses, addresses].concat() {
+            let page = String::from_utf8_lossy(&self.ask_site(app, site, address, READ_BYTES).await.1).to_lowercase();
+            titles.push(title(&page).map(|it| it.replace(&address.to_string(), "")));
+            if titles.len() == 2 && titles[0] == titles[1] {
+                return false;
+            }
+        }
+        titles[..2] == titles[2..]
+    }
+
+    /// Asks for `site` at `address`. Returns the best reply to its URLs, and up to `kept_bytes` of a good one's body.
+    async fn ask_site(&self, app: &App, site: &Site, address: IpAddr, kept_bytes: usize) -> (Reply, Vec<u8>) {
         let rank =
             |reply: &Reply| (reply.grade(), matches!(reply, Reply::Status(_)), matches!(reply, Reply::Failed(_)));
         let mut best = None;
         for url in &site.urls {
             let check = request_at(url, address, &site.trust);
-            let answer = self.fetch(app, &check, 0).await;
+            let answer = self.fetch(app, &check, kept_bytes).await;
             let next = answer.as_ref().ok().and_then(|answer| answer.redirect.as_ref()?.follow(&check, &check).ok());
             let is_upgrade = |next: &HttpCheck| next.tls.is_some() && next.visible_url().host() == url.host();
             if let Some(next) = next.map(|hop| hop.check).filter(|next| check.tls.is_none() && is_upgrade(next)) {
-                return match self.fetch(app, &next, 0).await {
-                    Ok(answer) => Reply::Status(answer.status),
+                let reply = match self.fetch(app, &next, kept_bytes).await {
+                    Ok(answer) => return (Reply::Status(answer.status), answer.body),
                     Err(Reply::Silent(reason)) => Reply::Silent(format!("after the redirect to HTTPS, {reason}")),
                     Err(other) => Reply::Failed(format!("after the redirect to HTTPS, {other}")),
                 };
+                return (reply, Vec::new());
             }
-            let reply = answer.map_or_else(|failure| failure, |answer| Reply::Status(answer.status));
+            let (reply, body) =
+                answer.map_or_else(|failure| (failure, Vec::new()), |it| (Reply::Status(it.status), it.body));
             if reply.grade() == Grade::Good {
-                return reply;
+                return (reply, body);
             }
             best = best.filter(|best| rank(best) >= rank(&reply)).or(Some(reply));
         }
-        best.unwrap_or(Reply::NoRoute)
+        (best.unwrap_or(Reply::NoRoute), Vec::new())
     }
 
     /// Sends one request without secrets, and keeps up to `kept_bytes` of the body.

@@ -60,6 +60,24 @@ async fn each_address_is_asked_for_the_name_at_the_first_port_that_answers() {
 }
 
 #[tokio::test]
+async fn own_addresses_differ_only_if_each_has_a_stable_title_of_its_own() {
+    let rows: [(Pages, bool); 3] = [
+        (|number, _, _| (200, format!("<title>{}</title>", ["Shop", "Welcome"][number % 2])), true),
+        (|number, _, _| (200, format!("<title>Shop</title>{number}")), false),
+        (|number, _, _| (200, format!("<title>{number} visits</title>")), false),
+    ];
+    for (pages, differs) in rows {
+        // One server stands for both addresses, which are asked in turn.
+        let server = serve(pages);
+        let url = format!("http://{WWW}:{}/", server.address().port()).parse().unwrap();
+        let (site, prober) =
+            (Site { urls: vec![url], trust: Trust::Anyone }, Prober::new(&[], Arc::default()).unwrap());
+        let app = app(Check::Ttl(PATIENT), PATIENT);
+        assert_eq!(prober.have_other_titles(&app, &site, [server.address().ip(); 2]).await, differs);
+    }
+}
+
+#[tokio::test]
 async fn redirect_is_followed_only_to_https_under_the_same_name() {
     let server = serve(|_, _, path| (301, format!("https:/{path}:PORT/")));
     let url = |to| [format!("http://{WWW}:{}/{to}", server.address().port())];

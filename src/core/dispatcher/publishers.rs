@@ -8,6 +8,7 @@ use crate::cluster::known::Known;
 use crate::node::effect::AppPublisher;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Scope;
+use crate::types::event::EventKind;
 use crate::types::name::{AppName, NodeName};
 
 impl Dispatcher {
@@ -41,6 +42,10 @@ impl Dispatcher {
             name: own.map(|it| &it.name).or_else(|| Some(&known.handlers.remote.get(&scope.0)?.name)).cloned(),
             tag: own.is_none_or(|it| !known.mode(it).is_per_node()).then_some(scope.0),
             is_dns: has_names(&scope),
+            // The leader may decide after the event's run, and then only a `reconcile` brings the new set.
+            misses_runs: own.is_some_and(|it| {
+                !known.mode(it).reconciles && (has_names(&scope) || !it.on.contains(&EventKind::AppDown))
+            }),
             is_failing: records.as_ref().is_some_and(|it| it.failure.is_some()),
             is_confirmed: records.is_none_or(|it| !it.has_receipts || it.receipt.is_some() || it.success.is_some()),
             unusable: self.unusable(known, &scope).into_iter().cloned().collect(),

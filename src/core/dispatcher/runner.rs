@@ -83,10 +83,11 @@ impl Dispatcher {
     }
 
     /// Whether one of the `running` members could run the handler with the digest `name`, if all others were gone.
-    pub(crate) fn can_run(known: &Known, name: ShortDigest, running: &BTreeSet<&NodeName>) -> bool {
+    /// `None` if the last verification has failed on each one that could.
+    pub(crate) fn can_run(known: &Known, name: ShortDigest, running: &BTreeSet<&NodeName>) -> Option<bool> {
         let own = known.settings.handlers.iter().map(|it| &it.name).find(|it| ShortDigest::of_name(it) == name);
         let handler = own.or_else(|| Some(&known.handlers.remote.get(&name)?.name));
-        let mut claims = running.iter().filter_map(|node| {
+        let claims = running.iter().filter_map(|node| {
             let state = known.node_states.get(node)?;
             Some(Candidate { node, tag: state.handler(name)?, ready: state.ready, failing: &state.failing })
         });
@@ -96,7 +97,12 @@ impl Dispatcher {
             (it.tag.component.is_some() || !it.ready) && refusal.is_none_or(|refusal| !it.failing.contains(&refusal))
         };
         let agreed = agreed_among(known, handler, claims.clone());
-        agreed.is_some_and(|agreed| claims.any(|it| agreed.includes(it.tag) && works(&it)))
+        let mut able = claims.filter(|it| agreed.is_some_and(|agreed| agreed.includes(it.tag)) && works(it)).peekable();
+        if able.peek().is_none() {
+            return Some(false);
+        }
+        let doubt = handler.map(ShortDigest::of_doubt);
+        able.any(|it| doubt.is_none_or(|doubt| !it.failing.contains(&doubt))).then_some(true)
     }
 
     /// The first live node that has rolled back this component of `handler` because it failed.

@@ -1,7 +1,8 @@
 //! Nodes that could take a publisher over prove that they reach its provider, with dry runs that send only declared reads.
 //!
 //! A node does so when it gets another token, and in rotation: the wall clock gives each `reconcile_every` to one follower.
-//! That takes no message, and adds as many reads as the runner sends. Only a lasting failure enters the node state.
+//! That takes no message, and adds as many reads as the runner sends. A failure enters the node state at once, but
+//! is a problem only if it lasts.
 //!
 //! A read does not prove the right to write. So a runner tells the members with which token it has written.
 
@@ -41,6 +42,8 @@ pub(super) struct Verifier {
     /// The last period of the rotation that this node has looked at.
     period: Option<u64>,
     failures: u32,
+    /// Whether the last verification has failed.
+    is_doubted: bool,
     reason: String,
     pub(super) reached: Option<Wall>,
 }
@@ -72,6 +75,7 @@ impl Dispatcher {
         let Some(verifier) = self.books.get_mut(handler).map(|book| &mut book.verifier) else { return };
         if verifier.access.replace(access) != Some(access) {
             let rank = known.view.members().keys().take_while(|name| **name <= known.settings.name).count();
+            // A new token has a clean record, but proves nothing yet: the doubt stays until its first dry run.
             (verifier.due, verifier.failures, verifier.reached) = (Some(now + STAGGER * rank as u32), 0, None);
         }
     }
@@ -150,8 +154,11 @@ impl Dispatcher {
                     false => handler.reconcile_every * refused(known, name).count().max(1) as u32,
                 };
                 verifier.due = Some(now.at + pause);
+                let was_doubted = std::mem::replace(&mut verifier.is_doubted, true);
                 if verifier.failures >= MAX_FAILURES && !was_refused {
                     self.out.push(Effect::Refused(name.clone(), true));
+                } else if !was_doubted {
+                    self.out.push(Effect::Announce);
                 }
             }
         }
@@ -160,6 +167,9 @@ impl Dispatcher {
     fn record_reached(&mut self, known: &Known, now: Now, handler: &HandlerName) {
         if let Some(verifier) = self.books.get_mut(handler).map(|book| &mut book.verifier) {
             (verifier.due, verifier.failures, verifier.reached) = (None, 0, Some(now.wall));
+            if std::mem::take(&mut verifier.is_doubted) {
+                self.out.push(Effect::Announce);
+            }
         }
         if stored(known, handler).is_some_and(|it| it.is_refused) {
             self.out.push(Effect::Refused(handler.clone(), false));
@@ -213,12 +223,11 @@ impl Dispatcher {
 
     /// The failed verifications for this node's state.
     pub(super) fn refusal_tags(&self, known: &Known) -> impl Iterator<Item = ShortDigest> {
-        known
-            .settings
-            .handlers
-            .iter()
-            .filter(|it| self.is_refused(known, it))
-            .map(|it| ShortDigest::of_refusal(&it.name))
+        let is_doubted = |it: &Handler| self.books.get(&it.name).is_some_and(|book| book.verifier.is_doubted);
+        known.settings.handlers.iter().filter_map(move |it| match self.is_refused(known, it) {
+            true => Some(ShortDigest::of_refusal(&it.name)),
+            false => is_doubted(it).then(|| ShortDigest::of_doubt(&it.name)),
+        })
     }
 
     pub(super) fn verification_problems(&self, known: &Known, handler: &Handler) -> Vec<ProblemStatus> {

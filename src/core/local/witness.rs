@@ -8,11 +8,13 @@
 //! one does not reconcile after it again. The quorum disk of cluster managers is similar, but it arbitrates, and an
 //! operator has to run it.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use super::Local;
 use crate::cluster::dirty::Dirty;
 use crate::cluster::known::Known;
+use crate::cluster::view::Member;
 use crate::config::{App, Check, TcpCheck, TwoNode};
 use crate::local::health::Health;
 use crate::node::boundary::{Notice, Output};
@@ -79,6 +81,17 @@ impl Witness {
     }
 }
 
+/// Whether the witness is given as an address that another member has, and this node has not.
+fn is_witness_on_peer(known: &Known) -> bool {
+    let witness = known.settings.witness.as_ref().and_then(|it| it.host.parse::<IpAddr>().ok());
+    witness.filter(|it| !it.is_loopback()).is_some_and(|witness| {
+        let has_it =
+            |it: &Member| it.address.ip() == witness || it.apps.values().any(|app| app.publish.contains(&witness));
+        let mut owners = known.view.members().iter().filter(|(_, it)| !it.is_gone() && has_it(it)).peekable();
+        owners.peek().is_some() && owners.all(|(name, _)| *name != known.settings.name)
+    })
+}
+
 impl Local {
     /// Whether the witness has just answered.
     pub(crate) fn is_attested(&self, now: Instant) -> bool {
@@ -89,6 +102,7 @@ impl Local {
     pub(crate) fn survivor_rule(&self, known: &Known) -> SurvivorRule {
         match (known.settings.two_node, self.witness.as_ref().map(|it| it.health.state())) {
             (TwoNode::TrustSurvivor, _) => SurvivorRule::Trust,
+            (_, Some(_)) if is_witness_on_peer(known) => SurvivorRule::WitnessOnPeer,
             (_, Some(AppState::Up)) => SurvivorRule::Witness,
             (_, Some(_)) => SurvivorRule::SilentWitness,
             (TwoNode::Hold, None) => SurvivorRule::Hold,

@@ -260,6 +260,8 @@ pub(crate) struct AppPublisher {
     pub(crate) tag: Option<ShortDigest>,
     pub(crate) is_dns: bool,
     pub(crate) is_failing: bool,
+    /// Whether its `on` leaves out a run that a failover needs.
+    pub(crate) misses_runs: bool,
     /// Whether a run has succeeded, as far as its runs say so.
     pub(crate) is_confirmed: bool,
     /// The members that it cannot publish.
@@ -286,4 +288,13 @@ pub(crate) struct Unprotected {
     pub(crate) failed_servers: Vec<NodeName>,
     /// The publisher that no other server could run, if that is the reason.
     pub(crate) handler: Option<HandlerName>,
+}
+
+/// What the test visits of an application have found.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Doubt {
+    /// This node's check tests another site or server.
+    Check,
+    /// The site has not answered at an address of this member.
+    Address(NodeName),
 }

@@ -22,6 +22,7 @@ impl Node {
             is_majority: &|running| election.is_majority(known, running),
             is_voter: &|name| election.can_vote(known, name),
             publishers: &|app| dispatcher.publishers(known, app),
+            doubt: &|app| self.visits.doubt(known, app),
             can_run: &|handler, running| crate::dispatcher::Dispatcher::can_run(known, handler, running),
         };
         read(&facts, &protection::assess(known, &facts))

@@ -2,6 +2,7 @@
 
 use super::MAX_NAMES;
 use crate::cluster::known::Known;
+use crate::node::effect::Doubt;
 use crate::publisher::governor::Gate;
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::status::{ProblemKind, Protection};
@@ -38,6 +39,12 @@ pub(super) enum Gap<'a> {
         server: &'a NodeName,
         survivor: &'a NodeName,
     },
+    WitnessOnPeer {
+        server: &'a NodeName,
+        survivor: &'a NodeName,
+    },
+    /// A publisher does not subscribe to the runs that a failover needs.
+    MissedRuns(Option<HandlerName>),
     NoWriter {
         server: &'a NodeName,
         handler: Option<HandlerName>,
@@ -59,6 +66,9 @@ pub(super) enum Gap<'a> {
     OlderRelease(&'a NodeName),
     /// No run of a publisher has succeeded yet.
     Unconfirmed(Option<HandlerName>),
+    /// The last dry run of a publisher has failed on all other servers.
+    Unverified(&'a NodeName, Option<HandlerName>),
+    Doubt(Doubt),
 }
 
 fn describe(handler: &Option<HandlerName>) -> String {
@@ -70,7 +80,7 @@ impl Gap<'_> {
         match self {
             Self::NoPublisher | Self::OneServer(_) | Self::Hold { .. } => Protection::ByChoice,
             Self::Planned(..) | Self::Held(_) => Protection::PlannedWork,
-            Self::OlderRelease(_) | Self::Unconfirmed(_) => Protection::Unknown,
+            Self::OlderRelease(_) | Self::Unconfirmed(_) | Self::Unverified(..) | Self::Doubt(_) => Protection::Unknown,
             _ => Protection::Unprotected,
         }
     }
@@ -82,7 +92,10 @@ impl Gap<'_> {
 
     /// Whether the return of failed servers might end it.
     pub(super) const fn may_follow_from_a_failure(&self) -> bool {
-        !matches!(self, Self::TwoServers { .. } | Self::SilentWitness { .. })
+        !matches!(
+            self,
+            Self::TwoServers { .. } | Self::SilentWitness { .. } | Self::WitnessOnPeer { .. } | Self::MissedRuns(_)
+        )
     }
 
     /// The kind and the subject of its problem, unless another problem reports it.
@@ -115,6 +128,15 @@ impl Gap<'_> {
             Self::SilentWitness { server, survivor } => {
                 format!("{}, because {survivor} does not reach its witness", stays(server))
             }
+            Self::WitnessOnPeer { server, survivor } => {
+                format!("{}, because the witness of {survivor} is on {server}", stays(server))
+            }
+            Self::MissedRuns(handler) => format!("{} does not run after each failure", describe(handler)),
+            Self::Unverified(server, handler) => {
+                format!("the last dry run of {} has failed on all servers but {server}", describe(handler))
+            }
+            Self::Doubt(Doubt::Check) => "this server's check may pass while the site is down".to_owned(),
+            Self::Doubt(Doubt::Address(server)) => format!("a test visit has not found the site on {server}"),
             Self::NoWriter { server, handler, is_only_one } => {
                 let verb = if *is_only_one { "has" } else { "can run" };
                 format!("{}, because no other server {verb} {}", stays(server), describe(handler))
@@ -173,6 +195,10 @@ impl Gap<'_> {
                     .to_owned()
             }
             Self::SilentWitness { survivor, .. } => format!("Check `witness` in [cluster] on {survivor}, and the way to it."),
+            Self::WitnessOnPeer { .. } => {
+                "Set `witness` in [cluster] to an address outside both servers, and run `picored reload`.".to_owned()
+            }
+            Self::MissedRuns(_) => "Add \"reconcile\" to its `on` on every server, and run `picored reload`.".to_owned(),
             Self::NoWriter { is_only_one: true, .. } => {
                 "Give a second server the same [[handler]] section and token, and run `picored reload` there.".to_owned()
             }

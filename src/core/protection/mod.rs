@@ -14,7 +14,7 @@ use self::gap::{Absence, Gap};
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
-use crate::node::effect::{AppPublisher, ProtectionNews, Unprotected};
+use crate::node::effect::{AppPublisher, Doubt, ProtectionNews, Unprotected};
 use crate::protocol::node_state::{AppState, ShortDigest, SurvivorRule};
 use crate::publisher::governor::{Gate, Governor};
 use crate::types::name::{AppName, NodeName};
@@ -43,8 +43,9 @@ pub(crate) struct Facts<'a> {
     pub(crate) is_majority: &'a dyn Fn(&Running<'_>) -> bool,
     pub(crate) is_voter: &'a dyn Fn(&NodeName) -> bool,
     pub(crate) publishers: &'a dyn Fn(&AppName) -> Vec<AppPublisher>,
-    /// Whether one of these members could run the handler with this name.
-    pub(crate) can_run: &'a dyn Fn(ShortDigest, &Running<'_>) -> bool,
+    /// Whether one of these members could run the handler with this name, if that is known.
+    pub(crate) can_run: &'a dyn Fn(ShortDigest, &Running<'_>) -> Option<bool>,
+    pub(crate) doubt: &'a dyn Fn(&AppName) -> Option<Doubt>,
 }
 
 /// The answer for one application.
@@ -119,7 +120,8 @@ impl<'a> Question<'_, 'a> {
         };
         let planned = present.and(planned).map(|(server, absence)| Gap::Planned(server, absence));
         let unconfirmed = publishers.iter().find(|it| !it.is_confirmed).map(|it| Gap::Unconfirmed(it.name.clone()));
-        [lasting, planned, unconfirmed].into_iter().flatten().min()
+        let missed = publishers.iter().find(|it| it.misses_runs).map(|it| Gap::MissedRuns(it.name.clone()));
+        [lasting, planned, missed, unconfirmed, (facts.doubt)(app).map(Gap::Doubt)].into_iter().flatten().min()
     }
 
     /// A server that is away on purpose, as a whole or with this application.
@@ -193,6 +195,7 @@ impl<'a> Question<'_, 'a> {
         match state.map(|it| it.survivor_rule) {
             None => Some(Gap::OlderRelease(survivor)),
             Some(SurvivorRule::Undecided) => Some(Gap::TwoServers { server, survivor }),
+            Some(SurvivorRule::WitnessOnPeer) => Some(Gap::WitnessOnPeer { server, survivor }),
             Some(SurvivorRule::Hold) => Some(Gap::Hold { server, survivor }),
             // A server that starts has not asked its witness yet.
             Some(SurvivorRule::SilentWitness) if !is_back(survivor) => Some(Gap::SilentWitness { server, survivor }),
@@ -202,11 +205,17 @@ impl<'a> Question<'_, 'a> {
 
     /// Could one of the `others` run each publisher?
     fn writer_gap(&self, server: &'a NodeName, others: &Running<'a>) -> Option<Gap<'a>> {
-        let mut shared = self.publishers.iter().filter_map(|it| Some((it.tag?, &it.name)));
-        let (tag, handler) = shared.find(|(tag, _)| !(self.facts.can_run)(*tag, others))?;
-        let has_it = |member: &Member| !member.is_gone() && member.handlers.iter().flatten().any(|it| it.name == tag);
-        let is_only_one = self.known.view.members().iter().all(|(name, it)| has_it(it) == (name == server));
-        Some(Gap::NoWriter { server, handler: handler.clone(), is_only_one })
+        let shared = self.publishers.iter().filter_map(|it| Some((it.tag?, &it.name)));
+        let gaps = shared.filter_map(|(tag, handler)| {
+            let has_it = |it: &Member| !it.is_gone() && it.handlers.iter().flatten().any(|it| it.name == tag);
+            let is_only_one = || self.known.view.members().iter().all(|(name, it)| has_it(it) == (name == server));
+            match (self.facts.can_run)(tag, others) {
+                Some(true) => None,
+                Some(false) => Some(Gap::NoWriter { server, handler: handler.clone(), is_only_one: is_only_one() }),
+                None => Some(Gap::Unverified(server, handler.clone())),
+            }
+        });
+        gaps.min()
     }
 
     /// Would the governor replace `server` by a healthy one?
@@ -273,7 +282,9 @@ fn missing<'a>(known: &'a Known, facts: &Facts<'a>) -> Vec<&'a NodeName> {
 
 /// What notifiers need to know about these answers.
 pub(crate) fn news(known: &Known, facts: &Facts<'_>, answers: &[Answer<'_>]) -> ProtectionNews {
-    let is_settled = |it: &Answer<'_>| matches!(it.state(), Protection::Protected | Protection::ByChoice);
+    // Only this node knows its test visits, and behind a CDN they never succeed.
+    let is_settled =
+        |it: &Answer<'_>| matches!(it.gap, None | Some(Gap::Doubt(_))) || it.state() == Protection::ByChoice;
     let unprotected = answers.iter().filter(|it| it.state() == Protection::Unprotected && !facts.is_first_setup);
     let unprotected = unprotected.filter_map(|answer| {
         let gap = answer.gap.as_ref().filter(|gap| !gap.has_own_notice())?;

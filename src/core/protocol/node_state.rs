@@ -128,6 +128,8 @@ pub enum SurvivorRule {
     Witness,
     /// Nothing, because its witness does not answer.
     SilentWitness,
+    /// Nothing, because its witness is on the other node and would die with it.
+    WitnessOnPeer,
 }
 
 /// An application in a node state.
@@ -279,6 +281,11 @@ impl ShortDigest {
     /// The digest that says that a node cannot reach the provider of a handler.
     pub(crate) fn of_refusal(handler: &HandlerName) -> Self {
         Self::of_scope(handler, "\0refused")
+    }
+
+    /// The digest that says that a node's last verification of a handler has failed, but not yet for long.
+    pub(crate) fn of_doubt(handler: &HandlerName) -> Self {
+        Self::of_scope(handler, "\0doubted")
     }
 
     /// The digest of the certificate of an application on a member.

@@ -203,6 +203,12 @@ impl Addresses {
         }
     }
 
+    /// A member at whose address the last visit has failed, unless this node only lacks the family.
+    pub(super) fn unanswered(&self) -> Option<&NodeName> {
+        let has_failed = |it: &&Target| it.failure.as_ref().is_some_and(|it| it.verdict != Verdict::NoFamily);
+        self.targets.iter().filter(|it| !it.is_suspect).find(has_failed).map(|it| &it.member)
+    }
+
     /// One problem for each verdict that has lasted. `node` is this node.
     pub(super) fn problems(&self, node: &NodeName, app: &App) -> impl Iterator<Item = ProblemStatus> {
         [Verdict::Fault, Verdict::Untested, Verdict::NoFamily].into_iter().filter_map(|it| self.problem(node, app, it))
@@ -222,7 +228,7 @@ impl Addresses {
         };
         Some(match verdict {
             Verdict::Fault => {
-                let text = format!("{name} does not answer {node} at {places}, but it does at another address");
+                let text = format!("{node} does not find {name} at {places}, but it does at another address");
                 let target = if first.is_ipv6() { format!("[{first}]") } else { first.to_string() };
                 let remedy = format!(
                     "Let the web server listen there, open port {ports} in the firewall, or remove the address from \

@@ -16,7 +16,7 @@ use self::own_check::OwnCheck;
 use crate::cluster::known::Known;
 use crate::config::App;
 use crate::node::boundary::{Notice, Output};
-use crate::node::effect::Outbox;
+use crate::node::effect::{Doubt, Outbox};
 use crate::types::name::AppName;
 use crate::types::status::{Level, ProblemStatus};
 use crate::types::time::{Instant, Now};
@@ -165,6 +165,14 @@ impl Visits {
             found.extend(visited.addresses.iter().flat_map(|it| it.problems(&known.settings.name, app)));
         }
         found
+    }
+
+    /// Why the visits do not confirm that the checks of `app` mean what visitors get.
+    pub(crate) fn doubt(&self, known: &Known, app: &AppName) -> Option<Doubt> {
+        let visited = self.apps.iter().find(|it| it.app == *app)?;
+        let app = known.settings.apps.iter().find(|it| it.name == *app)?;
+        let check = visited.check.as_ref().and_then(|it| it.problem(app)).map(|_| Doubt::Check);
+        check.or_else(|| Some(Doubt::Address(visited.addresses.as_ref()?.unanswered()?.clone())))
     }
 
     /// The warnings and the notes.

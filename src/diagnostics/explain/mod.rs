@@ -317,6 +317,10 @@ fn no_majority(status: &Status) -> Option<String> {
                 forget(status)
             ))
         }
+        _ if *size == 2 && status.witness.is_some() => Some(format!(
+            "{counts}; changes nothing while its witness does not answer. If the other server is gone for good, run {}.",
+            forget(status)
+        )),
         _ if *size == 2 => Some(format!(
             "{counts}; changes nothing. If the other server is gone for good, run {}. To let one of two act alone, set \
              `witness` in [cluster].",

@@ -227,3 +227,49 @@ fn a_stop_becomes_a_failure_after_ten_minutes_unless_maintenance_came_first() {
         assert_eq!((answer(&net, 0).1, messages(&net).len()), (kinds, 2 - usize::from(is_maintained)));
     }
 }
+
+#[test]
+fn a_witness_on_the_other_server_does_not_count() {
+    let host = picored_sim::published(0, 0)[0].to_string();
+    let net = site(2, |it| it.witness = Some(picored_core::config::TcpCheck { host, port: 443 }));
+    assert_eq!(text(&net, 0), "not protected: if web1 dies, it stays in DNS, because the witness of web2 is on web1");
+}
+
+#[test]
+fn a_dns_handler_needs_reconcile() {
+    let net = site(3, |it| it.handlers[0].on = vec![EventKind::AppUp, EventKind::AppDown]);
+    assert_eq!(text(&net, 0), "not protected: the handler dns does not run after each failure");
+}
+
+#[test]
+fn the_first_failed_dry_run_withdraws_the_answer_without_a_warning() {
+    let mut net = site(3, |_| {});
+    let leader = net.leader();
+    net.handlers.tokens = (0..3).map(|machine| (machine, if machine == leader { 1 } else { 2 })).collect();
+    net.handlers.revoked.insert(2);
+    net.run(45_000);
+    assert_eq!(answer(&net, leader), (Protection::Unknown, vec![]));
+    net.handlers.revoked.clear();
+    net.run(70_000);
+    assert_eq!((answer(&net, leader), messages(&net)), ((Protection::Protected, vec![]), vec![]));
+}
+
+#[test]
+fn planned_work_stays_planned_through_a_power_cut() {
+    for is_maintained in [false, true] {
+        let mut net = site(3, |_| {});
+        if is_maintained {
+            maintain(&mut net, 2);
+            net.run(10_000);
+        }
+        net.stop(2);
+        net.run(30_000);
+        (0..2).for_each(|machine| net.power_off(machine));
+        (0..2).for_each(|machine| net.start(machine));
+        let pages = |net: &Net| messages(net).iter().filter(|it| it.contains("unreachable")).count();
+        net.run(9 * MINUTE);
+        assert_eq!(pages(&net), 0);
+        net.run(3 * MINUTE);
+        assert_eq!(pages(&net), usize::from(!is_maintained), "{:?}", messages(&net));
+    }
+}

@@ -87,14 +87,17 @@ fn web_server_on_ipv4_only_is_a_warning_that_changes_nothing_and_ends_with_its_c
         assert_eq!(showing(&net, &UnreachableAddress), Vec::from_iter(0..count));
         let warning = found(&net, 0, &UnreachableAddress).unwrap();
         assert!(
-            warning.text.starts_with("www.example.org does not answer web1 at 2001:db8::1 (web1: connection refused)")
+            warning.text.starts_with("web1 does not find www.example.org at 2001:db8::1 (web1: connection refused)")
         );
         assert!(warning.remedy.ends_with("--connect-to '::[2001:db8::1]:' http://www.example.org/"), "{warning:?}");
         assert_eq!((net.messages(100), net.record()), (Vec::new(), names(0..count)));
         assert_eq!(found(&net, 0, &UnreachableAddress).unwrap().since, warning.since);
+        let answer = |net: &Net| net.node(0).status().protection.remove(0).state;
+        assert!(count == 1 || answer(&net) == "unknown");
         net.visits.replies.clear();
         net.run(32_000);
         assert_eq!(showing(&net, &UnreachableAddress), NONE);
+        assert!(count == 1 || answer(&net) == "protected");
     }
 }
 

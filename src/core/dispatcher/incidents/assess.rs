@@ -160,12 +160,17 @@ impl<'a> Assessment<'a> {
     /// New failures. Their notice waits until it can say what has happened to DNS.
     fn failure(&mut self, server: &NodeName, conditions: &[Condition<'_>]) -> Option<Notice> {
         let (mut new, mut changes, mut kind, mut is_unsettled) = (Vec::new(), Changes::new(), None, false);
+        let is_unseen = !self.known.view.members().contains_key(server);
         for condition in conditions {
             let Health::Down(cause) = condition.health else { continue };
             let before = self.reported(condition, cause);
             let is_new = match before {
                 _ if self.is_covered(condition, before) => false,
                 _ if is_part_of_turn(self.known, server, cause) => false,
+                // After a restart of all nodes, only the last notice says why a server is away.
+                Some(before) if before.is_planned && is_unseen => {
+                    before.is_server_wide && self.known.outlasts_reboot(server, self.known.started, self.known.seen)
+                }
                 // A server that left long ago is no news.
                 None => !cause.is_planned() || self.recent.contains(server),
                 Some(before) => before.is_planned && !cause.is_planned(),
@@ -173,7 +178,6 @@ impl<'a> Assessment<'a> {
             let Some(subscribed) = self.failure_kind(condition, cause).filter(|_| is_new) else { continue };
             // After planned work, an application may need a moment to start.
             // Servers also need different times to start after a power cut.
-            let is_unseen = !self.known.view.members().contains_key(server);
             is_unsettled |= before.is_some() || is_unseen || self.is_unsettled(condition);
             // The all-clear of a DNS failure says what the records have then.
             let is_in_dns = matches!(condition.obstacle, Some(Obstacle::Gate(_) | Obstacle::Pending));

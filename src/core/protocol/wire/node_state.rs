@@ -105,7 +105,7 @@ fields!(fixed Release { major, minor, patch });
 kinds!(Departure { 0 Stopped, 1 Left, 2 Forgotten });
 kinds!(AppState { 0 Unknown, 1 Up, 2 Down, 3 Maintenance });
 kinds!(Certificate { 0 Fine, 1 Unchecked, 2 Expiring { host, until } });
-kinds!(SurvivorRule { 0 Undecided, 1 Hold, 2 Trust, 3 Witness, 4 SilentWitness });
+kinds!(SurvivorRule { 0 Undecided, 1 Hold, 2 Trust, 3 Witness, 4 SilentWitness, 5 WitnessOnPeer });
 kinds!(LocalHealth { 0 Working, 1 Unproven, 2 Warning, 3 Failing });
 
 /// Releases up to 0.3 refuse a node state with a third mode, so the primary mode travels as the single mode and a flag.
