@@ -40,6 +40,7 @@ async fn start(site: &Site, configure: impl Fn(Setup) -> Setup) -> Vec<Node<'_>>
     let nodes: Vec<_> = setups.map(|it| site.start(&configure(addresses.iter().fold(it, Setup::seed)))).collect();
     for node in &nodes {
         node.sees(&NAMES).await;
+        node.shows("a leader", |status| status.quorum.then_some(())).await;
     }
     nodes
 }
