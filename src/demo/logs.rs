@@ -1,7 +1,7 @@
 //! The output of the demo's processes: the last lines of each, and the facts in the nodes' JSON log lines.
 //!
 //! They tell the demo when a node noticed something and which handler run changed the DNS record, to the microsecond. The
-//! logs are in a watch channel: [`super::process`] writes them, [`super::testbed`] and [`super::scenario`] wait on them.
+//! logs are in a watch channel: [`super::process`] writes them, [`super::testbed`] and `scenario` wait on them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, SystemTime};

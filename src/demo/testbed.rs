@@ -1,7 +1,7 @@
 //! Everything the demo sets up: a folder, a key, the DNS zone with its two servers, and three sites, each a node and a
 //! web server on a loopback address of its own.
 //!
-//! [`super::scenario`] starts and kills processes through it, and waits for the record and the logs.
+//! `scenario` starts and kills processes through it, and waits for the record and the logs.
 
 use std::collections::BTreeSet;
 use std::fs;
