@@ -14,7 +14,7 @@ use crate::diagnostics::uptime;
 /// As wide as a line's mark and time.
 const INDENT: usize = 13;
 
-/// Who reads the output.
+/// The format of the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Format {
     Short,

@@ -23,6 +23,7 @@ pub mod reports;
 pub mod restart;
 pub mod rollout;
 pub mod route;
+mod short_digest;
 pub mod turn;
 pub mod values;
 pub(crate) mod verdicts;

@@ -149,7 +149,7 @@ impl Event {
     }
 
     /// An event from the journal or from a message. These formats encode the origin as the first segment of the id.
-    /// A notice is worded anew for each run, so no decoded event is exempt from the fence.
+    /// The dispatcher rebuilds a notice for each run, so a decoded event always needs a leader.
     pub(crate) fn decoded(self) -> Self {
         let cause = self.id.split('/').next().and_then(|segment| segment.parse().ok());
         let is_manual = self.id.starts_with(Origin::MANUAL_PREFIX);

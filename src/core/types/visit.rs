@@ -120,7 +120,7 @@ impl std::fmt::Display for Reply {
     }
 }
 
-/// Two pages that differ, each of which was the same when it was requested again.
+/// Two different pages. A second request has confirmed that each is stable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OtherPage {
     /// The published name.

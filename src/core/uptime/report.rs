@@ -122,7 +122,7 @@ fn lifetime(app: &AppName, segments: &[Segment], window: &Range<u64>) -> u64 {
     first.map_or(0, |first| end.saturating_sub(first.max(window.start)))
 }
 
-/// The bounds for a site that has existed for `lifetime`, of which the node has seen `total`.
+/// The lowest and highest possible uptime over the site's `lifetime`. `total` covers only the observed time.
 fn bounds(total: &Times, lifetime: u64) -> Bounds {
     let unknown_ms = Some(lifetime.saturating_sub(total.seen_ms)).filter(|it| *it > TOLERANCE_MS).unwrap_or(0);
     let served = total.seen_ms.saturating_sub(total.failed_ms + total.planned_ms);

@@ -91,7 +91,7 @@ impl Incidents {
         self.is_changed = true;
     }
 
-    /// Takes a new assessment. That also brings up the stops that have become overdue.
+    /// Stores a new assessment and schedules a review of all incidents, which also finds overdue stops.
     pub(crate) fn set_protection(&mut self, news: Option<ProtectionNews>) {
         self.is_changed |= news.is_some();
         self.protection = news;
