@@ -1,12 +1,13 @@
 //! The answers about DNS, how they are read, and the handler's section for them.
 
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
 use picored_core::config::MAX_RECORD_NAMES;
-use picored_core::permissions::policy::Target;
+use picored_core::permissions::policy::{Host, Target};
 
 use super::access::Access;
+use super::answers::place;
 use super::providers::Provider;
 use super::text::{quoted, setting};
 
@@ -35,6 +36,7 @@ pub(super) struct Dns {
     pub(super) dry_run: bool,
 }
 
+const DNS_PORT: u16 = 53;
 const DRY_RUN: &str = "# No failover yet: `picored status` only shows what would be written.\ndry_run = true\n";
 
 impl Dns {
@@ -65,6 +67,16 @@ impl Dns {
     /// `api`, unless it is the same for all of the provider's customers.
     pub(super) fn own_api(&self) -> Option<&str> {
         (self.provider.api_question.is_some() || self.api != self.provider.api).then_some(self.api.as_str())
+    }
+
+    /// Where the API or the name server accepts TCP connections, as HOST:PORT.
+    pub(super) fn host_and_port(&self) -> String {
+        let lacks_port = self.provider.is_name_server && place(&self.api, DNS_PORT).is_err();
+        let port = if lacks_port { DNS_PORT } else { self.target.port() };
+        match self.target.host() {
+            Host::Address(address) => SocketAddr::new(*address, port).to_string(),
+            Host::Name(name) => format!("{name}:{port}"),
+        }
     }
 
     pub(super) fn access(&self) -> Access<'_> {

@@ -20,6 +20,7 @@ mod site;
 mod site_questions;
 mod text;
 mod trial;
+mod witness;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -92,7 +93,8 @@ pub(super) struct Args {
     /// How many servers there will be: DNS changes only while more than half of them see each other
     #[arg(long, value_name = "NUMBER")]
     expect: Option<u16>,
-    /// For two servers without a third: an address that each reaches on its own way, or none
+    /// Lets one of two servers take the other out of DNS while it reaches this address, such as the DNS provider's API; or
+    /// none [default: asked at a terminal, else none]
     #[arg(long, value_name = "HOST:PORT")]
     witness: Option<String>,
     /// Make it a systemd service that starts at boot, with a user of its own [default: asked at a terminal, else no]

@@ -192,7 +192,8 @@ fn flags(args: &Args, answers: &Answers) -> Vec<String> {
     if let Some(expect) = answers.expect {
         add("--expect", &expect.to_string());
     }
-    if let Some(witness) = &answers.witness {
+    // Without the flag, the second of two servers would be offered a witness that the first has declined.
+    if let Some(witness) = answers.witness.as_deref().or((answers.expect == Some(2)).then_some(NONE)) {
         add("--witness", witness);
     }
     if let Some(operator) = &answers.operator {

@@ -7,10 +7,11 @@ use std::net::IpAddr;
 use picored_core::types::name::NodeName;
 use zeroize::Zeroizing;
 
-use super::answers::{Answers, GOOD_SIZE, NONE, place, seeds};
+use super::answers::{Answers, GOOD_SIZE, NONE, seeds};
 use super::dns::{self, Dns};
 use super::prompt::{Asker, Question};
 use super::providers::Provider;
+use super::witness::two_server_warning;
 use super::{Args, Choice, trial};
 use crate::cli::usage::UsageError;
 use crate::diagnostics::config_lint;
@@ -64,19 +65,19 @@ impl Questions<'_> {
         let answers = self.seeds(&answers)?;
         let answers = self.check(&answers, &records)?;
         let answers = self.size(answers)?;
-        // The witness has had its trial.
-        self.lint(&answers, self.tries() && answers.witness.is_none())?;
-        self.dns(answers, &record)
+        let mut warnings = warnings(&answers, self.tries())?;
+        if self.asks_for_witness(&answers) {
+            // That question comes after the provider, which it proposes.
+            let premature = two_server_warning(&Answers { expect: Some(2), seeds: Vec::new(), ..answers.clone() });
+            warnings.retain(|warning| Some(warning) != premature.as_ref());
+        }
+        self.ask.warn(warnings)?;
+        self.witness(self.dns(answers, &record)?)
     }
 
-    /// Shows what `picored check` would say about these answers. Only with `contacts` does it ask the check and the seeds.
+    /// Shows the [`warnings`] about these answers.
     pub(super) fn lint(&self, answers: &Answers, contacts: bool) -> anyhow::Result<()> {
-        let config = answers.config().map_err(anyhow::Error::msg)?;
-        self.ask.warn(if contacts {
-            crate::cli::handler::doubts(&config)
-        } else {
-            config_lint::without_asking(&config, None)
-        })
+        self.ask.warn(warnings(answers, contacts)?)
     }
 
     /// Whether the servers that the answers name may be contacted.
@@ -122,7 +123,7 @@ impl Questions<'_> {
         Ok(answers)
     }
 
-    /// How many nodes there will be, and who decides between two.
+    /// How many nodes there will be.
     fn size(&self, mut answers: Answers) -> anyhow::Result<Answers> {
         if self.args.expect.is_none() && self.args.witness.is_none() && self.ask.talks() {
             let question = Question {
@@ -140,45 +141,15 @@ impl Questions<'_> {
                 (answers.expect, answers.has_small_node) = (Some(GOOD_SIZE), true);
             }
         }
-        let is_one_of_two = answers.expect == Some(2) && answers.check.is_some();
-        if self.args.witness.is_none() && !(is_one_of_two && self.ask.talks()) {
-            return Ok(answers);
-        }
-        self.witness(&answers)
+        Ok(answers)
     }
 
     fn third_node(&self) -> anyhow::Result<bool> {
         self.ask.say(
-            "When one of two servers is silent, the other cannot tell whether it is dead or only the link is cut,\n\
-             and leaves it in DNS. A small third server decides: any machine elsewhere, without the website.\n\
-             Until that one runs, a dead server stays in DNS.",
+            "Two servers are enough. A small third one elsewhere, without the website, also decides between them\n\
+             when they cannot reach each other. With yes, a dead server stays in DNS until that one runs.",
         )?;
-        self.ask.confirm("--expect", "Will there be a third server", true)
-    }
-
-    fn witness(&self, answers: &Answers) -> anyhow::Result<Answers> {
-        if self.ask.talks() && self.args.witness.is_none() {
-            self.ask.say(
-                "Without a third server, a witness can decide: an address that each server reaches on its own way,\n\
-                 such as the provider's gateway, and that accepts TCP connections.\n\
-                 If only the link between the two servers breaks, each may take the other out of DNS.\n\
-                 With none, a dead server stays in DNS, and `picored status` warns about that.",
-            )?;
-        }
-        let question = Question {
-            flag: "--witness",
-            text: "The witness, HOST:PORT",
-            default: Some(String::new()),
-            given: self.args.witness.clone(),
-        };
-        let read = |text: &str| {
-            let witness = if matches!(text, "" | NONE) { None } else { Some(place(text, 443)?) };
-            answers.with(|it| it.witness = witness)
-        };
-        self.ask.ask(question, read, |answers| match &answers.witness {
-            Some(witness) if self.tries() => trial::reach(witness),
-            _ => Ok(()),
-        })
+        self.ask.confirm("--expect", "Will there be a third server", false)
     }
 
     fn dns(&self, answers: Answers, record: &Option<String>) -> anyhow::Result<Answers> {
@@ -342,6 +313,12 @@ impl Questions<'_> {
             }
         }
     }
+}
+
+/// What `picored check` would say about these answers. Only with `contacts` does it ask the check and the seeds.
+fn warnings(answers: &Answers, contacts: bool) -> anyhow::Result<Vec<String>> {
+    let config = answers.config().map_err(anyhow::Error::msg)?;
+    Ok(if contacts { crate::cli::handler::doubts(&config) } else { config_lint::without_asking(&config, None) })
 }
 
 /// A question without a default.

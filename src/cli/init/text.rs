@@ -51,8 +51,7 @@ fn cluster(Answers { seeds, cluster, key, expect, witness, .. }: &Answers) -> St
     };
     let witness = witness.as_ref().map_or_else(String::new, |witness| {
         format!(
-            "# Both servers reach this address, each on its own way. One of them that misses the other asks it, and if it \
-             answers, takes the other out of DNS.\nwitness = {}\n",
+            "# While one of two servers reaches this address, it may take the other out of DNS. The same on both.\nwitness = {}\n",
             quoted(witness)
         )
     });

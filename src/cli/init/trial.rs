@@ -80,17 +80,18 @@ fn app(keys: &str) -> Option<App> {
 /// The private addresses that the name in this URL stands for. It is only looked up: nothing is sent there.
 pub(super) fn private_addresses(target: &Target) -> Vec<IpAddr> {
     let Host::Name(name) = target.host() else { return Vec::new() };
+    let is_internal = |address: &IpAddr| closed_range(*address).is_some_and(|range| INTERNAL.contains(&range));
+    lookup(name.as_str()).into_iter().filter(is_internal).collect()
+}
+
+/// The addresses of a host name, in order and each once. Empty if the lookup fails.
+pub(super) fn lookup(name: &str) -> Vec<IpAddr> {
     let Ok(runtime) = crate::cli::runtime() else { return Vec::new() };
-    let lookup = async { tokio::time::timeout(LOOKUP, tokio::net::lookup_host((name.as_str(), target.port()))).await };
-    let found = runtime.block_on(lookup);
+    let found = runtime.block_on(async { tokio::time::timeout(LOOKUP, tokio::net::lookup_host((name, 0))).await });
     // Do not wait for a thread that is blocked on a silent resolver.
     runtime.shutdown_background();
     let Ok(Ok(found)) = found else { return Vec::new() };
-    let is_internal = |address: &IpAddr| closed_range(*address).is_some_and(|range| INTERNAL.contains(&range));
-    let mut found: Vec<_> = found.map(|address| address.ip()).filter(is_internal).collect();
-    found.sort();
-    found.dedup();
-    found
+    found.map(|address| address.ip()).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 /// Runs `work` with a prober for `app`.
