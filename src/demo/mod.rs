@@ -1,5 +1,5 @@
 //! `picored demo`: a website of three servers on this machine that survives a failed web server, a dead node and a bad
-//! release.
+//! release. With `--servers 2` it shows the first two failures on two servers.
 //!
 //! [`testbed`] sets it up, `scenario` runs the steps, `timeline` prints them. Everything is on loopback addresses and in
 //! a temporary directory; nothing needs root, and nothing is left behind. `picored demo dns` and `picored demo web` run
@@ -52,6 +52,9 @@ pub struct DemoArgs {
     /// Also show the evidence for each step, and where its time went
     #[arg(long, short)]
     verbose: bool,
+    /// How many servers: 3, or 2 with the DNS provider as their witness, which shows only the failovers
+    #[arg(long, value_name = "NUMBER", default_value_t = 3, value_parser = clap::value_parser!(u8).range(2..=3))]
+    servers: u8,
     #[command(subcommand)]
     part: Option<Part>,
 }
@@ -118,7 +121,7 @@ async fn run_demo(args: &DemoArgs, program: &str, interrupts: &mut Interrupts) -
         (false, false) => Format::Short,
     });
     let mut testbed = tokio::select! {
-        testbed = Testbed::set_up() => testbed?,
+        testbed = Testbed::set_up(args.servers) => testbed?,
         code = interrupts.next() => return Ok(code),
     };
     let result = tokio::select! {
@@ -138,8 +141,8 @@ async fn run_demo(args: &DemoArgs, program: &str, interrupts: &mut Interrupts) -
             kept.map(|()| true)
         }
         Ok(true) => {
-            let (text, command) =
-                ("Next, keep the servers running and break them yourself:", format!("{program} demo --keep"));
+            let text = "Next, keep the servers running and break them yourself:";
+            let command = format!("{program} demo{} --keep", if testbed.is_pair() { " --servers 2" } else { "" });
             timeline.propose(text, &command).map(|()| true).context("the output is closed")
         }
         result => result,
@@ -150,10 +153,14 @@ async fn run_demo(args: &DemoArgs, program: &str, interrupts: &mut Interrupts) -
 
 /// Runs the steps and returns whether all passed. If one failed, prints the last output of each process.
 async fn run_scenario(testbed: &mut Testbed, timeline: &Timeline) -> anyhow::Result<bool> {
+    let (count, witness) = match testbed.is_pair() {
+        true => ("Two", "One may remove the other while it reaches their witness, the DNS server's API.\n"),
+        false => ("Three", ""),
+    };
     timeline.print(&format!(
-        "Three servers on this machine share one DNS name. Each runs a site and picored.\n\
-         Watch them fail and recover: http://{}/\n\n",
-        testbed.sites[2].page
+        "{count} servers on this machine share one DNS name. Each runs a site and picored.\n\
+         {witness}Watch them fail and recover: http://{}/\n\n",
+        testbed.page()
     ))?;
     timeline.detail(&format!("websites on port {}, DNS on {}", testbed.web_port, testbed.dns))?;
     if let Some(visits) = scenario::run(testbed, timeline).await? {
@@ -204,14 +211,15 @@ fn what_to_try(testbed: &Testbed, program: &str) -> String {
          \n  ask DNS           dig @{} -p {} {RECORD} A +short\
          \n  use a browser     http://{}/\
          \n  see the members   {program} members --socket {}\
-         \n  add a handler     put its section into web1.toml to web3.toml in {}, and have each node\
+         \n  add a handler     put its section into web1.toml to web{}.toml in {}, and have each node\
          \n                    read its own: {program} reload --config FILE",
         socket.display(),
         socket.display(),
         dns.ip(),
         dns.port(),
-        testbed.sites[2].page,
+        testbed.page(),
         socket.display(),
+        testbed.sites.len(),
         testbed.config_path(0).parent().unwrap_or(Path::new("/")).display()
     );
     for (index, site) in testbed.sites.iter().enumerate() {

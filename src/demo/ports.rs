@@ -23,7 +23,7 @@ pub(super) struct Ports {
 
 impl Ports {
     /// Reserves the first block that is free for TCP and UDP at all `hosts`.
-    pub(super) fn reserve(hosts: &[Ipv4Addr; 3]) -> anyhow::Result<Self> {
+    pub(super) fn reserve(hosts: &[Ipv4Addr]) -> anyhow::Result<Self> {
         for first in RANGE.step_by(BLOCK_SIZE) {
             let reservation = match TcpListener::bind((hosts[0], first)) {
                 Err(error) if error.kind() == ErrorKind::AddrInUse => continue,

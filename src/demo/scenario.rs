@@ -64,8 +64,10 @@ async fn run_steps(
     tally: &watch::Sender<Tally>,
 ) -> Result<Visits, Abort> {
     let begin = SystemTime::now();
-    let title = "three servers started and found each other";
-    step(timeline, "nodes-joined", title, async {
+    let (count, every, all_published) =
+        if testbed.is_pair() { ("two", "both", "two-addresses") } else { ("three", "all three", "three-addresses") };
+    let title = format!("{count} servers started and found each other");
+    step(timeline, "nodes-joined", &title, async {
         for site in 0..testbed.sites.len() {
             testbed.start_web(site)?;
             testbed.start_node(site)?;
@@ -79,8 +81,8 @@ async fn run_steps(
     let mut writer = String::new();
     step(
         timeline,
-        "three-addresses",
-        &format!("all three addresses are in DNS for {}", RECORD.trim_end_matches('.')),
+        all_published,
+        &format!("{every} addresses are in DNS for {}", RECORD.trim_end_matches('.')),
         async {
             let (changed, run) = testbed.wait_for_record(begin, &all).await?;
             writer = run.node;
@@ -143,6 +145,31 @@ async fn run_steps(
     })
     .await?;
 
+    if !testbed.is_pair() {
+        run_handler_steps(testbed, timeline).await?;
+    }
+
+    let title = "meanwhile, a visitor fetched a page 20 times a second";
+    let mut seen = Tally::default();
+    step(timeline, "client", title, async {
+        // All is well again, so the visitor must be served again.
+        let since = *tally.borrow();
+        let served = |now: &Tally| now.requests - now.failures > since.requests - since.failures && !now.is_failing();
+        tally.subscribe().wait_for(served).await.context("the visitor stopped")?;
+        visitor.shutdown().await;
+        let seconds = visits_begin.elapsed();
+        seen = tally.borrow().closed(seconds);
+        // This node has run all the time.
+        let report = client::uptime(&testbed.socket_path(stopped), &Query { app: None, since: RETENTION }).await?;
+        let uptime = Some(report.and_then(|mut it| it.apps.pop()).context("the node has recorded no uptime")?);
+        Ok(Step { seconds, visits: Some(seen.into()), uptime, ..Step::default() })
+    })
+    .await?;
+    Ok(seen.into())
+}
+
+/// The steps that show the sandbox and a rolling deploy, on three servers.
+async fn run_handler_steps(testbed: &Testbed, timeline: &Timeline) -> Result<(), Abort> {
     let mut alert = None;
     step(timeline, "handler-replaced", "a handler (a sandboxed plugin) was replaced without a restart", async {
         alert.insert(Alert::install(testbed).await?).replace().await
@@ -166,25 +193,7 @@ async fn run_steps(
     step(timeline, "rolled-back", "the old release repaired that server", async {
         deploy.context("the handler is not installed")?.roll_back().await
     })
-    .await?;
-
-    let title = "meanwhile, a visitor fetched a page 20 times a second";
-    let mut seen = Tally::default();
-    step(timeline, "client", title, async {
-        // All is well again, so the visitor must be served again.
-        let since = *tally.borrow();
-        let served = |now: &Tally| now.requests - now.failures > since.requests - since.failures && !now.is_failing();
-        tally.subscribe().wait_for(served).await.context("the visitor stopped")?;
-        visitor.shutdown().await;
-        let seconds = visits_begin.elapsed();
-        seen = tally.borrow().closed(seconds);
-        // This node has run all the time.
-        let report = client::uptime(&testbed.socket_path(stopped), &Query { app: None, since: RETENTION }).await?;
-        let uptime = Some(report.and_then(|mut it| it.apps.pop()).context("the node has recorded no uptime")?);
-        Ok(Step { seconds, visits: Some(seen.into()), uptime, ..Step::default() })
-    })
-    .await?;
-    Ok(seen.into())
+    .await
 }
 
 /// Leaves a fault in place while the visitor goes on.

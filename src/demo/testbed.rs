@@ -1,4 +1,4 @@
-//! Everything the demo sets up: a folder, a key, the DNS zone with its two servers, and three sites, each a node and a
+//! Everything the demo sets up: a folder, a key, the DNS zone with its two servers, and two or three sites, each a node and a
 //! web server on a loopback address of its own.
 //!
 //! `scenario` starts and kills processes through it, and waits for the record and the logs.
@@ -57,8 +57,8 @@ pub struct Site {
 #[derive(Debug)]
 pub struct Testbed {
     /// The sites.
-    pub sites: [Site; 3],
-    /// The port that all three web servers have.
+    pub sites: Vec<Site>,
+    /// The port that all web servers have.
     pub web_port: u16,
     /// Where the DNS server listens.
     pub dns: SocketAddr,
@@ -72,19 +72,20 @@ pub struct Testbed {
 }
 
 impl Testbed {
-    /// Sets everything up; starts no process yet.
+    /// Sets everything up for two or three `servers`; starts no process yet.
     ///
     /// # Errors
     /// If a folder, file or socket cannot be made.
-    pub async fn set_up() -> anyhow::Result<Self> {
+    pub async fn set_up(servers: u8) -> anyhow::Result<Self> {
         let scratch = Scratch::new(&random_hex::<6>()?, "web1.sock")?;
         let logs = watch::Sender::new(Logs::default());
-        let ports = Ports::reserve(&[0, 1, 2].map(host))?;
-        let sites = [0, 1, 2].map(|index| {
-            let (name, address) = (NAMES[usize::from(index)], host(index));
+        let hosts: Vec<_> = (0..servers).map(host).collect();
+        let ports = Ports::reserve(&hosts)?;
+        let site = |(name, address)| {
             let [gossip, page] = [ports.gossip, ports.page].map(|port| SocketAddr::from((address, port)));
             Site { name, address, gossip, page, node: None, web: None }
-        });
+        };
+        let sites: Vec<_> = NAMES.into_iter().zip(hosts).map(site).collect();
         let web_port = ports.web;
 
         let local = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
@@ -135,6 +136,16 @@ impl Testbed {
         let name = format!("{} web server", site.name);
         site.web = Some(Process::start(&name, arguments.into_iter().chain([release_file]), &self.logs)?);
         Ok(())
+    }
+
+    /// Whether there are two servers, with the DNS server's API as their witness.
+    pub fn is_pair(&self) -> bool {
+        self.sites.len() == 2
+    }
+
+    /// The address of the last site's status page.
+    pub fn page(&self) -> SocketAddr {
+        self.sites[self.sites.len() - 1].page
     }
 
     /// The config file of the node of `site`.
@@ -256,11 +267,12 @@ fn write_private(path: &std::path::Path, bytes: &[u8]) -> anyhow::Result<()> {
 }
 
 /// The config of a node: what a person would write, with short times for the check.
-fn config(site: &Site, sites: &[Site; 3], web_port: u16, scratch: &Scratch, api: SocketAddr) -> String {
+fn config(site: &Site, sites: &[Site], web_port: u16, scratch: &Scratch, api: SocketAddr) -> String {
     let Site { name, address, gossip, page, .. } = site;
     let file = |file: String| quoted(&scratch.path().join(file).to_string_lossy());
     let others = sites.iter().filter(|other| other.name != *name);
     let seeds: Vec<_> = others.map(|other| quoted(&other.gossip.to_string())).collect();
+    let witness = if sites.len() == 2 { format!("witness = \"{api}\"\n") } else { String::new() };
     format!(
         r#"[node]
 name = "{name}"
@@ -273,7 +285,7 @@ drain_wait = "0s"    # no resolver caches the demo's record
 name = "demo"
 seeds = [{seeds}]
 key_file = {key_file}
-
+{witness}
 [web]
 listen = "{page}"
 

@@ -205,6 +205,26 @@ fn two_demos_at_once_complete_and_clean_up() {
 }
 
 #[test]
+fn the_survivor_of_two_servers_removes_the_dead_one() {
+    let _lock = serialize_demos();
+    let mut demo = Demo::start(&["--json", "--servers", "2"]);
+    let steps = demo.steps_until("client");
+    assert!(demo.end().0.success(), "{}", demo.stderr());
+    let sizes = steps.iter().map(|step| (step["step"].as_str().unwrap(), step["addresses"].as_array().map(Vec::len)));
+    let failovers = [("two-addresses", 2), ("web-stopped", 1), ("web-back", 2), ("node-killed", 1), ("node-back", 2)];
+    assert_eq!(Vec::from_iter(sizes.filter_map(|(name, size)| Some((name, size?)))), failovers);
+    let (killed, client) = (&steps[4], &steps[6]);
+    assert_ne!(killed["handler_node"], killed["node"], "{killed}");
+    assert!(client["failures"].as_u64().unwrap() < client["fixed_record_failures"].as_u64().unwrap(), "{client}");
+    demo.assert_nothing_is_left();
+
+    for count in ["1", "4"] {
+        let mut refused = Demo::start(&["--servers", count]);
+        assert!(!refused.end().0.success() && refused.stderr().contains("2..=3"), "{}", refused.stderr());
+    }
+}
+
+#[test]
 fn the_output_for_people_fits_a_screen_and_has_details_on_request() {
     let _lock = serialize_demos();
     let [short, verbose] = [Demo::start(&[]), Demo::start(&["--verbose"])].map(|mut demo| {
