@@ -1,4 +1,4 @@
-"""The sites of visitors.py: clusters of three servers with nginx in front of an application, and their DNS.
+"""The sites of visitors.py: clusters of two or three servers with nginx in front of an application, and their DNS.
 
 One more host, the hub, has BIND, the resolver unbound, and this process with its clients.
 """
@@ -69,6 +69,7 @@ admin_socket = "{directory}/{node}.sock"
 name = "bench"
 key_file = "{directory}/key"
 seeds = {seeds}
+{witness}
 [[app]]
 name = "www"
 publish = ["{address}"]
@@ -172,11 +173,11 @@ def laboratory(picored: str, ttl: int) -> Iterator[Lab]:
 
 
 class Site:
-    """Three servers, of which the last will fail."""
+    """Two or three servers, of which the last will fail. The witness of two is the name server, as `init` proposes."""
 
-    def __init__(self, lab: Lab, index: int, fault: str, has_recipe: bool) -> None:
+    def __init__(self, lab: Lab, index: int, servers: int, fault: str, has_recipe: bool) -> None:
         self.lab, self.fault, self.has_recipe = lab, fault, has_recipe
-        self.nodes = [3 * index + it for it in (1, 2, 3)]
+        self.nodes = [3 * index + it for it in range(1, servers + 1)]
         self.victim = self.nodes[-1]
         self.fixed_name = f"site{index}-fixed"
         self.names = [f"site{index}-{it}" for it in range(RESOLVERS)]
@@ -208,6 +209,7 @@ class Site:
                 address=address(node),
                 directory=lab.directory,
                 seeds=json.dumps([f"{address(it)}:7946" for it in self.nodes if it != node]),
+                witness=f'witness = "{address(HUB)}:53"' if len(self.nodes) == 2 else "",
                 hub=address(HUB),
                 names=json.dumps(self.names),
                 ttl=lab.ttl,
@@ -234,7 +236,7 @@ class Site:
     def is_ready(self) -> bool:
         def has_backups(node: int) -> bool:
             text = "".join(it.read_text() for it in self.lab.directory.glob(f"{node}.backups/[!.]*"))
-            return text.count("backup;") == 2 and text.count("add element") == 3
+            return text.count("backup;") == len(self.nodes) - 1 and text.count("add element") == len(self.nodes)
 
         return self.record() == set(map(address, self.nodes)) and (not self.has_recipe or all(map(has_backups, self.nodes)))
 

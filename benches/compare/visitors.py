@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures the visits that real clients lose when one of three servers fails, and prints the table of docs/visitors.md.
+"""Measures the visits that real clients lose when one server of a site fails, and prints a table of docs/visitors.md.
 
 It compares a fixed record, picored, and picored with docs/recipes/backups.md. docs/visitors.md describes the method.
 """
@@ -155,15 +155,15 @@ def totals(cells: list[Cell]) -> str:
     return f"new: {total(new)}; connected: {total(connected)}"
 
 
-def report(cells: list[Cell], clients: list[str], removals: dict[Site, float]) -> None:
+def report(cells: list[Cell], faults: list[str], clients: list[str], removals: dict[Site, float]) -> None:
     print(f"Lost visits, new / connected\n\n| fault | client | {' | '.join(SETUPS)} |\n|---|---|---|---|---|")
-    for fault, client in itertools.product(FAULTS, clients):
+    for fault, client in itertools.product(faults, clients):
         row = {it.setup: it for it in cells if (it.site.fault, it.client) == (fault, client)}
         shares = " | ".join(f"{share(row[it].new)} / {share(row[it].connected)}" for it in SETUPS)
         print(f"|{f' {fault}' if client == clients[0] else ''} | {client} | {shares} |")
     for setup in SETUPS:
         print(f"\n{setup}: {totals([it for it in cells if it.setup == setup])}")
-        for fault in FAULTS:
+        for fault in faults:
             these = [it for it in cells if (it.setup, it.site.fault) == (setup, fault)]
             removal = "" if setup == FIXED else f", out of DNS after {removals[these[0].site]:.1f} s"
             print(f"  {fault}{removal}: {totals(these)}")
@@ -174,13 +174,16 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("picored", type=os.path.abspath)
     parser.add_argument("--clients", nargs="+", choices=CLIENTS, default=list(CLIENTS))
+    parser.add_argument("--faults", nargs="+", choices=FAULTS, default=list(FAULTS), metavar="FAULT", help="%(choices)s")
+    parser.add_argument("--servers", type=int, choices=(2, 3), default=3, help="two have a witness (default: 3)")
     parser.add_argument("--ttl", type=int, default=60, help="the record's TTL (default: 60)")
     parser.add_argument("--seconds", type=int, default=300, help="how long the fault lasts (default: 300)")
     arguments = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with laboratory(arguments.picored, arguments.ttl) as lab:
         # The first site has the recipe, so its first node compiles both handlers for all others.
-        sites = [Site(lab, index, *it) for index, it in enumerate(itertools.product(FAULTS, [True, False]))]
+        kinds = itertools.product(arguments.faults, [True, False])
+        sites = [Site(lab, index, arguments.servers, *it) for index, it in enumerate(kinds)]
         lab.start_dns(sites)
         clients = {name: CLIENTS[name](lab) for name in arguments.clients}
         for site in sites:
@@ -193,7 +196,8 @@ def main() -> None:
             for site, client in itertools.product(sites, clients)
             for setup in ([RECIPE] if site.has_recipe else [FIXED, PICORED])
         ]
-        report(cells, list(clients), Run(clients, arguments.ttl, arguments.seconds).measure(sites, cells))
+        removals = Run(clients, arguments.ttl, arguments.seconds).measure(sites, cells)
+        report(cells, arguments.faults, list(clients), removals)
 
 
 if __name__ == "__main__":
