@@ -88,14 +88,17 @@ class Machine:
             echo '{USER} ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/{USER}
         """)
 
-    def attempt(self, script: str, user: str = "root", stdin: str = "") -> subprocess.CompletedProcess[str]:
-        """Runs a script in the user's home directory, until its first failure."""
+    def command(self, script: str, user: str = "root") -> list[str]:
+        """The command that runs a script in the user's home directory, until its first failure."""
         home = "/root" if user == "root" else f"/home/{user}"
+        environment = ["env", "--ignore-environment", f"PATH={PATH}", f"HOME={home}", "LANG=C.UTF-8"]
         enter = ["nsenter", "--all", f"--target={self.systemd}"]
         become = ["setpriv", f"--reuid={user}", f"--regid={user}", "--init-groups", "env", f"--chdir={home}"]
+        return [*environment, *enter, *become, "bash", "--norc", "-euo", "pipefail", "-c", script]
+
+    def attempt(self, script: str, user: str = "root", stdin: str = "") -> subprocess.CompletedProcess[str]:
         return subprocess.run(
-            [*enter, *become, "bash", "--norc", "-euo", "pipefail", "-c", script],
-            env={"PATH": PATH, "HOME": home, "LANG": "C.UTF-8"},
+            self.command(script, user),
             input=stdin,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,

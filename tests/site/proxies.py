@@ -13,9 +13,7 @@ Each site has a network without a route out, and all sites run at once. A server
 import ctypes
 import json
 import os
-import pty
 import re
-import select
 import shutil
 import subprocess
 import sys
@@ -29,6 +27,7 @@ from typing import Any
 
 from machines import CLONE_NEWNET, ip, on_each, report, wait_for
 from pages import ROOT
+from terminal import talk
 
 PICORED = Path(os.environ.get("PICORED", ROOT / "target/debug/picored")).resolve()
 NAME = "www.example.org"
@@ -196,26 +195,7 @@ class Server:
         self.application = self.start(f"nginx -e stderr -c {self.lab}/application.conf")
 
     def talk(self, command: str, answers: dict[str, str]) -> tuple[str, str]:
-        """Runs a command at a terminal. Returns the dialogue and the result."""
-        keyboard, terminal = pty.openpty()
-        process = subprocess.Popen(
-            [*self.enter, "sh", "-ec", command], stdin=terminal, stderr=terminal, stdout=subprocess.PIPE, text=True
-        )
-        os.close(terminal)
-        shown = ""
-        while True:
-            assert select.select([keyboard], [], [], 180)[0], f"it waits for something else:\n{shown}"
-            try:
-                shown += os.read(keyboard, 4096).decode().replace("\r", "")
-            except OSError:
-                break
-            # Remarks are indented.
-            if re.fullmatch(r"\S.*: ", prompt := shown.rpartition("\n")[2]):
-                assert shown.count(prompt) == 1, f"the obvious answer is refused:\n{shown}"
-                os.write(keyboard, (next((it for text, it in answers.items() if text in prompt), "") + "\n").encode())
-        result = process.communicate()[0]
-        assert process.returncode == 0, shown
-        return shown, result
+        return talk([*self.enter, "sh", "-ec", command], answers)
 
     def init_with_flags(self, flags: str = "", environment: str = "") -> tuple[str, str]:
         """The config that `init --yes` would write now, and what it says."""
@@ -322,11 +302,11 @@ def drill(name: str, lab: Path) -> None:
     report(f"{name}: a server whose application is dead leaves DNS")
 
 
-def run_apart(name: str) -> None:
+def run_apart(name: str, script: str = __file__) -> None:
     """Runs one drill as process 1 of a new namespace, so that everything it has started ends with it."""
     with tempfile.TemporaryDirectory() as lab:
         unshare = ["setpriv", "--pdeathsig=KILL", "unshare", "--pid", "--fork", "--kill-child", "--mount-proc"]
-        result = subprocess.run([*unshare, sys.executable, "-B", __file__, "--inside", name, lab])
+        result = subprocess.run([*unshare, sys.executable, "-B", script, "--inside", name, lab])
         if result.returncode != 0:
             for log in sorted(Path(lab).glob("*.log")):
                 print(f"== {name}: {log.name}", *log.read_text().splitlines()[-20:], sep="\n")

@@ -1,0 +1,67 @@
+#!/usr/bin/env python3
+"""Types the commands of docs/two-servers.md as printed, from two servers without picored to the end of the drill.
+
+Usage: PICORED=target/debug/picored tests/site/two_servers.py
+
+The machines are those of tutorial.py, and the DNS provider is BIND. $PICORED stands for the result of `cargo build`.
+"""
+
+import re
+
+from internet import Internet
+from machines import USER, Machine, network, report, wait_for
+from pages import sections
+from terminal import talk
+from tutorial import prepare
+
+PAGE = sections("docs/two-servers.md")
+MAX_COMMANDS = 10
+
+
+def commands() -> list[tuple[str, str]]:
+    """Each command of the page, and the output that the page shows for it."""
+    found: list[tuple[str, str]] = []
+    text = "".join(section.text for section in PAGE.values())
+    for language, block in re.findall(r"^```(sh|console)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL):
+        command, _, output = block.removeprefix("$ ").partition("\n")
+        found += [(command, output)] if language == "console" else [(line, "") for line in block.splitlines()]
+    return found
+
+
+def answer_init(internet: Internet, computer: Machine, command: str) -> None:
+    answers = dict(re.findall(r"^\| ([A-Z][^|]*) \| `([^`]*)`", PAGE["Set them up"].text, re.MULTILINE))
+    provider = {"The DNS provider": "rfc2136", "name server": "ns1.example.org", "Paste it": internet.dns_token.strip()}
+    shown, _ = talk(computer.command(f"{command} >&2", USER), answers | provider)
+    assert "The witness, HOST:PORT or none [ns1.example.org:53]" in shown, shown
+
+
+def wait_for_output(computer: Machine, command: str, output: str) -> None:
+    wait_for(f"`{command}` begins with: {output}", lambda: computer.attempt(command, USER).stdout.startswith(output))
+
+
+def main() -> None:
+    build, *steps = commands()
+    assert build == ("cargo build --release", "") and len(steps) < MAX_COMMANDS, steps
+    with network() as lan:
+        internet = Internet(lan)
+        computer = internet.boot("computer", 100)
+        web1, web2 = servers = [internet.boot(f"web{number}", number) for number in (1, 2)]
+        prepare(internet, computer, servers)
+        records = []
+        for command, output in steps:
+            if command.endswith("picored init"):
+                answer_init(internet, computer, command)
+            elif output:
+                wait_for_output(computer, command, output)
+                records.append(internet.record())
+            else:
+                computer.run(command, USER)
+            report(command)
+        assert records == [[web1.ipv4, web2.ipv4], [web1.ipv4]], records
+        internet.wait_for_record(web1, web2)
+        wait_for("both say OK", lambda: all(server.succeeds("picored status --check") for server in servers))
+    report(f"{1 + len(steps)} commands set up two servers, and a frozen one left DNS and returned")
+
+
+if __name__ == "__main__":
+    main()
