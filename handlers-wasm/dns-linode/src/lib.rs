@@ -71,7 +71,8 @@ impl Handler for Linode {
 
 impl Records for Linode {
     const NAME: &'static str = "Linode";
-    const PROPAGATION_DELAY: u32 = 60;
+    /// The Linode plugins of certbot and lego wait as long.
+    const PROPAGATION_DELAY: u32 = 120;
 
     fn list(&mut self, zone: &Zone) -> Result<Vec<Entry>, Failure> {
         // Records have relative names, so nothing else would show that the id belongs to another zone.

@@ -72,7 +72,7 @@ impl Handler for Porkbun {
                 return Err(config::invalid("api_key", "is the secret key: write the key that starts with pk1_"));
             }
             let api = Api::configured(Self::NAME, API, "/dns", explain)?;
-            let pace = Pace::configured()?;
+            let pace = Pace::configured(event.attempt)?;
             let mut porkbun = Self { api, api_key, zone: encoded(zone.label()), pace, warnings: Vec::new() };
             let outcome = zone.write_records(&mut porkbun)?;
             if porkbun.warnings.is_empty() {

@@ -2,6 +2,9 @@
 //!
 //! A large change does not fit into one run at that rate. The run then ends before its timeout, and the next one
 //! continues from the records that it lists.
+//!
+//! A run cannot see the other handlers of the account. If they exceed the limit together, it ends with `retry-after`,
+//! after which the host runs them one at a time.
 
 use std::time::{Duration, Instant};
 
@@ -14,23 +17,30 @@ const MAX_RUN: Duration = Duration::from_secs(15);
 /// The times of one run's requests.
 pub(crate) struct Pace {
     interval_ms: u32,
+    /// The pause after a refused burst. It grows with each try, because 503 may also mean an outage.
+    backoff_ms: u32,
     deadline: Instant,
     /// The earliest start of the next request.
     next: Instant,
 }
 
 impl Pace {
-    pub(crate) fn configured() -> Result<Self, Failure> {
+    pub(crate) fn configured(attempt: u32) -> Result<Self, Failure> {
         let (interval_ms, now) = (config::number("request_interval_ms", 1000, 0..=5000)?, Instant::now());
-        Ok(Self { interval_ms, deadline: now + MAX_RUN, next: now })
+        Ok(Self { interval_ms, backoff_ms: attempt.saturating_mul(1000), deadline: now + MAX_RUN, next: now })
     }
 
     /// Sends the request when its turn has come. Other clients may share the limit, and a proxy in front of the API
-    /// answers a burst with 503, so the request is repeated once after that status.
+    /// answers a burst with 503 and no `Retry-After`, so the request is repeated once after that status.
     pub(crate) fn send(&mut self, request: Request) -> Result<Response, Failed> {
-        match self.send_once(request.clone()) {
-            Err(Failed { failure: Failure::Retry(reason), .. }) if reason.contains(": status 503") => {
-                self.send_once(request)
+        let is_burst = |reason: &str| reason.contains(": status 503");
+        let answer = match self.send_once(request.clone()) {
+            Err(Failed { failure: Failure::Retry(reason), .. }) if is_burst(&reason) => self.send_once(request),
+            answer => answer,
+        };
+        match answer {
+            Err(Failed { kind, failure: Failure::Retry(reason) }) if is_burst(&reason) => {
+                Err(Failed { kind, failure: Failure::RetryAfter(Delay { milliseconds: self.backoff_ms, reason }) })
             }
             answer => answer,
         }

@@ -3,7 +3,7 @@
 //! It decides nothing about records. It does not wait for a change to propagate, because an accepted change is final
 //! and appears in the next listing.
 
-use picored_handler::http::{Explained, Failed, Request, encoded};
+use picored_handler::http::{Explained, Failed, Request, Response, encoded};
 use picored_handler::rrset::Target;
 use picored_handler::{Failure, config};
 use roxmltree::Document;
@@ -16,8 +16,8 @@ const PER_PAGE: u32 = 20;
 /// No name has that many pages of sets.
 const MAX_PAGES: u32 = 20;
 
-/// Error codes that are transient, although their status blames the request: a concurrent change, or throttling.
-const TRANSIENT: [&str; 4] = ["ConcurrentModification", "PriorRequestNotComplete", "Throttling", "ThrottlingException"];
+/// Error codes that ask for fewer requests. They come with status 400.
+const THROTTLING: [&str; 3] = ["PriorRequestNotComplete", "Throttling", "ThrottlingException"];
 /// The messages of `InvalidChangeBatch` for a set that changed after it was read. All others are permanent.
 const CHANGED_MEANWHILE: [&str; 3] =
     ["but it already exists", "but it was not found", "do not match the current values"];
@@ -40,7 +40,7 @@ impl Api {
         let mut from = format!("name={}", encoded(&target.record));
         for _ in 0..MAX_PAGES {
             let url = format!("{}?{from}&maxitems={PER_PAGE}", self.rrset);
-            let answer = Request::new("GET", &url).explained_by(explain).send()?;
+            let answer = send(Request::new("GET", &url))?;
             let page = Page::read(&answer.body)?;
             found.extend(page.sets.into_iter().filter(|set| is_own(target, &set.name)));
             match page.next {
@@ -59,9 +59,13 @@ impl Api {
     /// Applies a batch of changes.
     pub(crate) fn write(&self, batch: &str) -> Result<(), Failed> {
         let request = Request::new("POST", &format!("{}/", self.rrset)).body("application/xml", batch.into());
-        request.explained_by(explain).send()?;
-        Ok(())
+        send(request).map(drop)
     }
+}
+
+fn send(request: Request) -> Result<Response, Failed> {
+    let is_throttled = |answer: &Response| error(&answer.body).is_some_and(|(code, _)| THROTTLING.contains(&&*code));
+    request.explained_by(explain).throttled_if(is_throttled).send()
 }
 
 /// Validates a hosted zone's id, because an invalid one could change the request's path. Amazon's tools also write it
@@ -78,8 +82,9 @@ fn checked(id: String) -> Result<String, Failure> {
     Err(config::invalid("zone_id", format_args!("`{id}` is not a hosted zone id such as Z1D633PJN98FT9")))
 }
 
-/// An error is either an `Error` element with a code, or an element named after its code with one or more messages.
-fn explain(answer: &[u8]) -> Option<Explained> {
+/// The code and the text of an error. It is either an `Error` element with a code, or an element named after its code
+/// with one or more messages.
+fn error(answer: &[u8]) -> Option<(String, String)> {
     let document = Document::parse(str::from_utf8(answer).ok()?).ok()?;
     let texts = |name: &'static str| {
         let nodes = document.descendants().filter(move |node| node.has_tag_name(name));
@@ -87,11 +92,14 @@ fn explain(answer: &[u8]) -> Option<Explained> {
     };
     let code = texts("Code").next().unwrap_or(document.root_element().tag_name().name());
     let messages: Vec<&str> = texts("Message").collect();
-    let text = messages.join("; ");
+    (!messages.is_empty()).then(|| (code.to_string(), messages.join("; ")))
+}
+
+fn explain(answer: &[u8]) -> Option<Explained> {
+    let (code, text) = error(answer)?;
     // One such message is enough, because the other complaints are then about an outdated batch.
     let lost_race = code == "InvalidChangeBatch" && CHANGED_MEANWHILE.iter().any(|words| text.contains(words));
-    let passing = lost_race || TRANSIENT.contains(&code);
-    (!messages.is_empty()).then(|| Explained { text: format!("{text} ({code})"), passing })
+    Some(Explained { text: format!("{text} ({code})"), passing: lost_race || code == "ConcurrentModification" })
 }
 
 #[cfg(test)]
@@ -108,7 +116,10 @@ mod tests {
                  <Message>no</Message></Error><RequestId>b7ebc957</RequestId></ErrorResponse>"
             )
         };
-        assert_eq!(explained(&error("Throttling")), Some(("no (Throttling)".to_string(), true)));
+        assert_eq!(
+            explained(&error("ConcurrentModification")),
+            Some(("no (ConcurrentModification)".to_string(), true))
+        );
         assert_eq!(explained(&error("AccessDenied")), Some(("no (AccessDenied)".to_string(), false)));
         let batch = format!(
             "<InvalidChangeBatch {space}><Messages><Message>a</Message><Message>b &amp; c</Message></Messages>\

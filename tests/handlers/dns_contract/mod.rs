@@ -54,8 +54,8 @@ const FIRST_RUN: Change = Change { before: &[], healthy: &["192.0.2.1", "192.0.2
 fn lag(name: &str) -> u32 {
     match name {
         "dns-powerdns" | "dns-rfc2136" => 0,
-        "dns-linode" | "dns-route53" => 60,
-        "dns-desec" | "dns-digitalocean" | "dns-hetzner" | "dns-ovh" | "dns-vultr" => 120,
+        "dns-route53" => 60,
+        "dns-desec" | "dns-digitalocean" | "dns-hetzner" | "dns-linode" | "dns-ovh" | "dns-vultr" => 120,
         "examples/dns-google/handler.js" | "fixtures/plain-dns" => 120,
         "dns-cloudflare" | "dns-gandi" | "dns-porkbun" => 300,
         _ => panic!("add the lag of {name}"),

@@ -19,9 +19,13 @@ async fn plain_program() {
 fn desec_api(zone: &mut Zone, request: &Request) -> Answer {
     match (request.method.as_str(), &request.below("/domains/example.org/rrsets/")[..]) {
         ("GET", []) => {
-            let name = request.query("subname").unwrap();
-            let show = |(kind, ttl, values)| json!({ "subname": name, "type": kind, "ttl": ttl, "records": values });
-            Ok(zone.sets(name).into_iter().map(show).collect())
+            let names = zone.names().into_iter().filter(|name| request.query("subname").is_none_or(|it| it == *name));
+            let sets = names.flat_map(|name| {
+                let show =
+                    move |(kind, ttl, values)| json!({ "subname": name, "type": kind, "ttl": ttl, "records": values });
+                zone.sets(name).into_iter().map(show)
+            });
+            Ok(sets.collect())
         }
         ("PATCH", []) => {
             for set in items(&request.json) {

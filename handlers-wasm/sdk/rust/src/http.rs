@@ -26,6 +26,9 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// Some servers refuse requests without a user agent.
 const USER_AGENT: &str = concat!("picored-handler/", env!("CARGO_PKG_VERSION"));
 
+/// Follows the status in the reason of a failure that [`Request::throttled_if`] has recognized.
+const THROTTLED: &str = " (throttled)";
+
 /// A request to be sent.
 #[derive(Clone, Debug)]
 pub struct Request {
@@ -34,6 +37,7 @@ pub struct Request {
     passing: Option<u16>,
     transient: Option<u16>,
     transient_html: Option<u16>,
+    is_throttled: fn(&Response) -> bool,
 }
 
 /// Parses the body of a non-2xx response in an API's error format.
@@ -53,7 +57,7 @@ impl Request {
     pub fn new(method: &str, url: &str) -> Self {
         let (method, url) = (method.to_string(), url.to_string());
         let inner = http::Request { method, url, headers: Vec::new(), body: Vec::new() };
-        Self { inner, explain: |_| None, passing: None, transient: None, transient_html: None }
+        Self { inner, explain: |_| None, passing: None, transient: None, transient_html: None, is_throttled: |_| false }
             .header("user-agent", USER_AGENT)
     }
 
@@ -107,6 +111,13 @@ impl Request {
         self
     }
 
+    /// Treats the non-2xx responses that `is_throttled` accepts like status 429, for an API that reports its rate limit
+    /// in another way.
+    pub fn throttled_if(mut self, is_throttled: fn(&Response) -> bool) -> Self {
+        self.is_throttled = is_throttled;
+        self
+    }
+
     /// Sends the request. A status other than 2xx is an error.
     pub fn send(self) -> Result<Response, Failed> {
         self.checked(http::fetch(&self.inner))
@@ -133,7 +144,7 @@ impl Request {
         }
         let is_html = response.body.trim_ascii_start().starts_with(b"<");
         let is_transient = [self.transient, self.transient_html.filter(|_| is_html)].contains(&Some(response.status));
-        Err(match bad_status(&self.subject(), &response, self.explain) {
+        Err(match bad_status(&self.subject(), &response, self.explain, (self.is_throttled)(&response)) {
             Failed { kind, failure: Failure::Permanent(reason) } if is_transient => {
                 Failed { kind, failure: Failure::Retry(reason) }
             }
@@ -225,11 +236,11 @@ fn refused(subject: &str, error: http::Error) -> Failed {
 }
 
 /// Converts a non-2xx response.
-fn bad_status(subject: &str, response: &Response, explain: Explain) -> Failed {
+fn bad_status(subject: &str, response: &Response, explain: Explain, is_throttled: bool) -> Failed {
     let status = response.status;
     let explained = explain(&response.body);
     let message = explained.as_ref().map_or(response.body.as_slice(), |explained| explained.text.as_bytes());
-    let mut reason = format!("{subject}: status {status}");
+    let mut reason = format!("{subject}: status {status}{}", if is_throttled { THROTTLED } else { "" });
     match (status, response.header("location")) {
         (300..400, Some(target)) => {
             let target = shortened(target.as_bytes());
@@ -239,7 +250,8 @@ fn bad_status(subject: &str, response: &Response, explain: Explain) -> Failed {
         _ => {}
     }
     let failure = match status {
-        429 | 503 => match response.header("retry-after").and_then(milliseconds) {
+        _ if is_throttled || matches!(status, 429 | 503) => match response.header("retry-after").and_then(milliseconds)
+        {
             Some(milliseconds) => Failure::RetryAfter(Delay { milliseconds, reason }),
             None => Failure::Retry(reason),
         },
@@ -248,6 +260,15 @@ fn bad_status(subject: &str, response: &Response, explain: Explain) -> Failed {
         _ => Failure::Permanent(reason),
     };
     Failed { kind: "status".to_string(), failure }
+}
+
+/// Whether the server wants no further requests for now.
+pub(crate) fn is_rate_limit(failure: &Failure) -> bool {
+    match failure {
+        Failure::RetryAfter(_) => true,
+        Failure::Retry(reason) => reason.contains(": status 429") || reason.contains(THROTTLED),
+        Failure::Permanent(_) => false,
+    }
 }
 
 /// Parses a `retry-after` in seconds. A date is ignored, and the usual backoff applies.
@@ -287,7 +308,7 @@ mod tests {
     }
 
     fn failed(subject: &str, response: &Response) -> Failed {
-        bad_status(subject, response, |_| None)
+        bad_status(subject, response, |_| None, false)
     }
 
     #[test]
@@ -341,7 +362,7 @@ mod tests {
             let text = str::from_utf8(body).ok()?.strip_prefix("E:")?.to_string();
             Some(Explained { passing: text == "busy", text })
         };
-        let failure = |status, body| bad_status("GET u", &response(status, &[], body), explain).failure;
+        let failure = |status, body| bad_status("GET u", &response(status, &[], body), explain, false).failure;
         let Failure::Permanent(reason) = failure(400, "E:no such thing") else { panic!("retried") };
         assert_eq!(reason, "GET u: status 400: no such thing");
         let Failure::Retry(reason) = failure(400, "E:busy") else { panic!("not retried") };
@@ -349,6 +370,18 @@ mod tests {
         assert!(matches!(failure(500, "E:no such thing"), Failure::Retry(_)), "a 5xx status is always retried");
         let Failure::Permanent(reason) = failure(400, "<html>") else { panic!("retried") };
         assert_eq!(reason, "GET u: status 400: <html>");
+    }
+
+    #[test]
+    fn throttled_response_is_a_rate_limit_whatever_its_status() {
+        let failure =
+            |status, is_throttled| bad_status("GET u", &response(status, &[], "no"), |_| None, is_throttled).failure;
+        assert!(matches!(failure(400, true), Failure::Retry(reason) if reason == "GET u: status 400 (throttled): no"));
+        for (status, is_throttled, expected) in
+            [(400, true, true), (429, false, true), (400, false, false), (500, false, false)]
+        {
+            assert_eq!(is_rate_limit(&failure(status, is_throttled)), expected, "{status} {is_throttled}");
+        }
     }
 
     #[test]

@@ -25,6 +25,7 @@ pub use self::batches::Batches;
 pub use self::records::{Entry, Records};
 pub use self::sequence::Sequence;
 pub use self::sets::RecordSets;
+use crate::http::is_rate_limit;
 use crate::rrset::Target;
 use crate::{Delay, Failure, Outcome, cluster, config, name};
 
@@ -119,15 +120,6 @@ fn parse_names(zone: &str, records: &str) -> Result<(Vec<String>, Vec<Failure>),
 fn reason(failure: &Failure) -> &str {
     let (Failure::Permanent(reason) | Failure::Retry(reason) | Failure::RetryAfter(Delay { reason, .. })) = failure;
     reason
-}
-
-/// Whether the provider wants no further requests for now.
-fn is_rate_limit(failure: &Failure) -> bool {
-    match failure {
-        Failure::RetryAfter(_) => true,
-        Failure::Retry(reason) => reason.contains(": status 429"),
-        Failure::Permanent(_) => false,
-    }
 }
 
 /// One failure with each reason once. It is retried if a retry may help any of the names.

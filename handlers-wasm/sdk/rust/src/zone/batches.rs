@@ -4,8 +4,8 @@
 
 use std::cell::RefCell;
 
-use super::{Zone, is_rate_limit};
-use crate::http::Failed;
+use super::Zone;
+use crate::http::{Failed, is_rate_limit};
 use crate::rrset::Target;
 use crate::write::{Extent, Step, write};
 use crate::{Failure, Outcome};
