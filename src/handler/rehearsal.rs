@@ -55,6 +55,8 @@ fn judge(end: &RunEnd, requests: &[RecordedRequest]) -> Verification {
         }
         _ if has_passed && has_read => Verification::Reached,
         _ if has_passed => Verification::Inconclusive,
+        // A rate limit says nothing about this server, whether or not it names a time.
+        _ if requests.iter().any(|it| it.answer == "429") => Verification::Inconclusive,
         _ => Verification::Failed(end.text().to_owned()),
     }
 }
@@ -104,6 +106,7 @@ mod tests {
             (&done, vec![request(true, "401")], Verification::Inconclusive),
             (&failure, vec![request(true, "401")], failed.clone()),
             (&failure, vec![request(false, "denied")], failed),
+            (&failure, vec![request(true, "429")], Verification::Inconclusive),
             (&failure, vec![request(true, "200"), request(false, "204")], Verification::Reached),
             (&failure, vec![request(false, "204")], Verification::Inconclusive),
             (

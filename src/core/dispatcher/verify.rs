@@ -1,8 +1,9 @@
 //! Nodes that could take a publisher over prove that they reach its provider, with dry runs that send only declared reads.
 //!
 //! A node does so when it gets another token, and in rotation: the wall clock gives each `reconcile_every` to one follower.
-//! That takes no message, and adds as many reads as the runner sends. A failure enters the node state at once, but
-//! is a problem only if it lasts.
+//! That takes no message, and adds as many reads as the runner sends. The periods of several handlers begin at different
+//! times, because they may share a provider's rate limit. A failure enters the node state at once, but is a problem only
+//! if it lasts.
 //!
 //! A read does not prove the right to write. So a runner tells the members with which token it has written.
 
@@ -28,7 +29,7 @@ use crate::types::time::{Instant, Now, Wall};
 const MAX_FAILURES: u32 = 3;
 /// The longest pause between them. Together they leave an operator time to replace a token on all servers.
 const MAX_PAUSE: Duration = Duration::from_secs(60);
-/// The time between the dry runs of two nodes that get a new token together.
+/// The time between the dry runs of two nodes, or two handlers, that get a new token together.
 const STAGGER: Duration = Duration::from_secs(2);
 
 /// The verification of one handler on this node.
@@ -54,6 +55,16 @@ fn needs_proof(known: &Known, handler: &Handler) -> bool {
     mode.has_role && mode.has_one_runner() && handler.has_access(Access::Network)
 }
 
+/// The handlers that need proof.
+fn verified(known: &Known) -> impl Iterator<Item = &Handler> {
+    known.settings.handlers.iter().filter(|it| needs_proof(known, it))
+}
+
+/// The place of `handler` among them.
+fn position(known: &Known, handler: &HandlerName) -> u32 {
+    verified(known).position(|it| it.name == *handler).unwrap_or_default() as u32
+}
+
 fn stored<'a>(known: &'a Known, handler: &HandlerName) -> Option<&'a StoredRole> {
     known.settings.stored_roles.get(handler)
 }
@@ -67,16 +78,16 @@ pub(super) fn refused<'a>(known: &'a Known, handler: &HandlerName) -> impl Itera
 impl Dispatcher {
     /// Asks the shell to look for changed token files.
     pub(crate) fn watch_tokens(&mut self, known: &Known) {
-        let handlers = known.settings.handlers.iter().filter(|it| needs_proof(known, it));
-        self.out.outputs(handlers.map(|it| Output::ReadAccess(it.name.clone())));
+        self.out.outputs(verified(known).map(|it| Output::ReadAccess(it.name.clone())));
     }
 
     pub(crate) fn on_access(&mut self, known: &Known, now: Instant, handler: &HandlerName, access: ProviderAccess) {
         let Some(verifier) = self.books.get_mut(handler).map(|book| &mut book.verifier) else { return };
         if verifier.access.replace(access) != Some(access) {
             let rank = known.view.members().keys().take_while(|name| **name <= known.settings.name).count();
+            let due = now + STAGGER * (rank as u32 + position(known, handler));
             // A new token has a clean record, but proves nothing yet: the doubt stays until its first dry run.
-            (verifier.due, verifier.failures, verifier.reached) = (Some(now + STAGGER * rank as u32), 0, None);
+            (verifier.due, verifier.failures, verifier.reached) = (Some(due), 0, None);
         }
     }
 
@@ -85,19 +96,21 @@ impl Dispatcher {
         if self.is_refused(known, handler)
             && let Some(book) = self.books.get_mut(&handler.name)
         {
-            book.verifier.due = Some(now);
+            book.verifier.due = Some(now + STAGGER * position(known, &handler.name));
         }
     }
 
     /// Starts the dry runs that are due.
     pub(crate) fn verify_due(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
-        for handler @ Handler { name, .. } in &known.settings.handlers {
+        let count = verified(known).count() as u64;
+        for (position, handler @ Handler { name, .. }) in (0..).zip(verified(known)) {
             let Some(verifier) = self.books.get_mut(name).map(|book| &mut book.verifier) else { continue };
             let is_able = verifier.running.is_none() && verifier.access.is_some_and(|it| it.has_declared_reads);
-            if !(is_able && known.is_ready() && facts.has_quorum && needs_proof(known, handler)) {
+            if !(is_able && known.is_ready() && facts.has_quorum) {
                 continue;
             }
-            let period = now.wall.0 / (handler.reconcile_every.as_millis() as u64).max(1);
+            let every = (handler.reconcile_every.as_millis() as u64).max(1);
+            let period = (now.wall.0 + every * position / count) / every;
             let is_new_period = verifier.period.replace(period).is_some_and(|last| last != period);
             let is_due = match verifier.due {
                 Some(due) => due <= now.at,

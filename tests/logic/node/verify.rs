@@ -68,6 +68,33 @@ fn followers_take_turns_and_add_one_read_in_each_period() {
 }
 
 #[test]
+fn handlers_verify_at_different_times() {
+    let mut net = Net::new(1);
+    net.configure(|it| {
+        it.handlers[0].reconcile_every = Duration::from_secs(60);
+        for zone in 1..6 {
+            it.handlers.push(it.handlers[0].clone());
+            it.handlers[zone].name = format!("zone{zone}").parse().unwrap();
+        }
+    });
+    net.settle(3);
+    let follower = (net.leader() + 1) % 3;
+    // The dry runs of a time, and the most in one second.
+    let count = |net: &mut Net, seconds: u64| {
+        let each = (0..seconds).map(|_| {
+            net.run(1000);
+            std::mem::take(&mut net.handlers.dry_runs).len()
+        });
+        each.fold((0, 0), |(sum, max), count| (sum + count, count.max(max)))
+    };
+    net.handlers.tokens.insert(follower, 1);
+    // The first dry run of one handler may meet the regular one of another.
+    let (sum, max) = count(&mut net, 60);
+    assert!(sum >= 6 && max <= 2, "{sum} {max}");
+    assert_eq!(count(&mut net, 240), (12, 1));
+}
+
+#[test]
 fn dry_runs_add_no_gossip() {
     let traffic = [false, true].map(|has_tokens| {
         let mut net = Net::new(1);
