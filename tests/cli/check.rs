@@ -80,6 +80,25 @@ fn check_warns_about_two_handlers_for_one_name() {
 }
 
 #[test]
+fn check_warns_about_reads_that_use_up_a_quota() {
+    let site = Site::new();
+    let good = site.good();
+    let head = good[..good.find("[[handler]]").unwrap()].to_owned();
+    let token = site.at("desec-token");
+    std::fs::write(&token, "a-token-for-the-test").unwrap();
+    std::fs::set_permissions(&token, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
+    for (every, warns) in [("5m", false), ("30s", true)] {
+        let config = format!(
+            "{head}[[handler]]\nprovider = 'desec'\nzone = 'example.org'\nrecord = ['@', 'www', 'shop', 'api']\n\
+             token_file = '{}'\nreconcile_every = '{every}'\n",
+            token.display()
+        );
+        let text = warnings(&site.config(&config));
+        assert_eq!(text.contains("warning: handler dns sends deSEC about "), warns, "{text}");
+    }
+}
+
+#[test]
 fn check_warns_two_nodes_without_a_witness() {
     let site = Site::new();
     let two = site.good().replace(", \"127.0.0.3:7946\"", "");

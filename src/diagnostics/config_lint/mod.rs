@@ -10,6 +10,7 @@ mod events;
 mod fallback;
 mod managed;
 pub(crate) mod named_files;
+mod quotas;
 mod records;
 mod script;
 mod seeds;
@@ -71,6 +72,7 @@ pub(crate) fn without_asking(config: &Config, known: Option<usize>) -> Vec<Strin
         .chain(managed::warnings(config))
         .chain(config.handlers.iter().filter_map(events::warning))
         .chain(size::warnings(config, size))
+        .chain(quotas::warnings(config, size))
         .chain(config.shared_records(&config.handlers).iter().map(sentence))
         .collect()
 }
