@@ -6,8 +6,13 @@
 //! - The address stays while two members confirm it.
 //! - Another one replaces it if at least two members name it, and they are most of those that name any.
 //! - A node without an address believes a single member only if it has evidence of its own for that address.
+//! - A node that knows only one other member, dead or alive, takes its answer for `advertise`. `publish` takes that
+//!   answer if it is the advertised address.
 //!
-//! So no single member can make a node publish somebody else's address, or change a working one.
+//! So among three or more, no single member can make a node publish somebody else's address, or change a working one. One
+//! of two can, but only if the other has `auto` in `advertise` too.
+
+mod problem;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -30,7 +35,7 @@ pub(crate) enum Purpose {
 }
 
 /// The answers of one round of questions.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Survey {
     /// The address that each answering member saw.
     pub(crate) seen: Vec<IpAddr>,
@@ -38,6 +43,8 @@ pub(crate) struct Survey {
     pub(crate) is_complete: bool,
     /// Whether this node knows at most one other member, dead or alive.
     pub(crate) is_only_peer: bool,
+    /// The address that this node has advertised so far.
+    pub(crate) advertised: IpAddr,
     /// Addresses that this node has published or advertised.
     pub(crate) own: BTreeSet<IpAddr>,
 }
@@ -82,6 +89,8 @@ struct Slot {
     found: BTreeMap<Family, Found>,
     /// The addresses of the last survey, for messages.
     seen: Vec<IpAddr>,
+    /// An address that the last survey has left in place, and the other one that the only peer saw.
+    dispute: Option<(IpAddr, IpAddr)>,
 }
 
 /// All sources of this node. It is empty and idle if the config has only literal addresses.
@@ -91,6 +100,8 @@ pub(crate) struct DynamicAddresses {
     slots: BTreeMap<(Purpose, AddressSource), Slot>,
     changes: Vec<AddressChange>,
     has_news: bool,
+    /// [`Survey::is_only_peer`] of the last survey.
+    is_only_peer: bool,
 }
 
 impl DynamicAddresses {
@@ -100,7 +111,7 @@ impl DynamicAddresses {
         let keys: BTreeSet<_> = published.chain(advertise.map(|source| (Purpose::Advertise, source.clone()))).collect();
         self.slots.retain(|key, _| keys.contains(key));
         for key in keys {
-            let new = Slot { pending_since: Some(now), found: BTreeMap::new(), seen: Vec::new() };
+            let new = Slot { pending_since: Some(now), found: BTreeMap::new(), seen: Vec::new(), dispute: None };
             self.slots.entry(key).or_insert(new);
         }
         // The shell stops reporting when no source is left.
@@ -118,9 +129,11 @@ impl DynamicAddresses {
         self.slots.iter().map(|((_, source), slot)| (source, slot)).filter(|(source, _)| source.interface.is_none())
     }
 
-    /// Whether `auto` has no address, or one that this machine has lost.
-    pub(crate) fn lacks_address(&self) -> bool {
-        self.auto().any(|(_, slot)| slot.found.is_empty() || slot.found.values().any(|it| it.lost_at.is_some()))
+    /// Whether `auto` has no address or a lost or disputed one, or other rules apply than in the last survey.
+    pub(crate) fn needs_full_survey(&self, is_only_peer: bool) -> bool {
+        let is_lost = |slot: &Slot| slot.found.values().any(|it| it.lost_at.is_some());
+        is_only_peer != self.is_only_peer
+            || self.auto().any(|(_, slot)| slot.found.is_empty() || is_lost(slot) || slot.dispute.is_some())
     }
 
     /// Whether `auto` still waits for its first result.
@@ -156,15 +169,22 @@ impl DynamicAddresses {
     }
 
     pub(crate) fn record_survey(&mut self, survey: &Survey) {
+        self.is_only_peer = survey.is_only_peer;
+        self.count_votes(survey, Purpose::Advertise);
+        self.count_votes(survey, Purpose::Publish);
+    }
+
+    fn count_votes(&mut self, survey: &Survey, purpose: Purpose) {
+        let advertised = self.advertised(survey.advertised).unwrap_or(survey.advertised);
         let interfaces = self.interfaces.as_deref().unwrap_or_default();
-        for (key, slot) in self.slots.iter_mut().filter(|((_, source), _)| source.interface.is_none()) {
+        for (key, slot) in self.slots.iter_mut().filter(|(key, _)| key.0 == purpose && key.1.interface.is_none()) {
             slot.seen.clone_from(&survey.seen);
             for family in Family::ALL {
                 let current = slot.found.get(&family).filter(|found| found.lost_at.is_none()).map(|it| it.address);
                 let seen: Vec<_> = survey.seen.iter().copied().filter(|it| Family::of(*it) == family).collect();
                 let votes: Vec<_> = seen.iter().filter_map(|seen| stable(&key.1, *seen, interfaces)).collect();
                 // The only peer is the only node that dials the advertised address, so nobody knows it better.
-                let is_authority = key.0 == Purpose::Advertise && survey.is_only_peer;
+                let is_authority = survey.is_only_peer && (purpose == Purpose::Advertise || votes == [advertised]);
                 let has_evidence = |address: IpAddr| {
                     is_authority
                         || is_local(address, interfaces)
@@ -178,6 +198,10 @@ impl DynamicAddresses {
                 }
             }
             slot.pending_since.take_if(|_| !slot.found.is_empty());
+            slot.dispute = survey.seen.first().filter(|_| survey.is_only_peer).and_then(|seen| {
+                let kept = slot.found.get(&Family::of(*seen))?.address;
+                (stable(&key.1, *seen, interfaces) != Some(kept)).then_some((kept, *seen))
+            });
         }
     }
 
@@ -237,34 +261,6 @@ impl DynamicAddresses {
     pub(crate) fn advertised(&self, current: IpAddr) -> Option<IpAddr> {
         let (_, slot) = self.slots.iter().find(|((purpose, _), _)| *purpose == Purpose::Advertise)?;
         slot.found.get(&Family::of(current)).or(slot.found.values().next()).map(|found| found.address)
-    }
-
-    /// What is wrong with the first source that has no address, and what to do.
-    pub(crate) fn problem(&self) -> Option<(String, String)> {
-        // An advertised address that nobody has confirmed matters only if it does not work, which is reported anyway.
-        let counts = |key: &(Purpose, AddressSource)| key.0 == Purpose::Publish || key.1.interface.is_some();
-        let is_empty = |slot: &Slot| slot.pending_since.is_none() && slot.found.is_empty();
-        let ((purpose, source), slot) = self.slots.iter().find(|(key, slot)| counts(key) && is_empty(slot))?;
-        let (key, needs) = (purpose.key(), source.needs());
-        let private = format!("If a private address is meant, write \"{source}/private\".");
-        let seen: BTreeSet<_> = slot.seen.iter().map(ToString::to_string).collect();
-        let seen = seen.into_iter().collect::<Vec<_>>().join(", ");
-        Some(match &source.interface {
-            Some(name) => (
-                format!("the interface {name} in `{key}` has no {needs}"),
-                format!("Compare with `ip address show {name}`. {}", if source.allows_private { "" } else { &private })
-                    .trim_end()
-                    .to_owned(),
-            ),
-            None if !slot.seen.is_empty() && !slot.seen.iter().any(|seen| source.admits(*seen)) => (
-                format!("auto in `{key}` has no {needs}: the other servers see this one at {seen}"),
-                format!("Name the public interface or address instead. {private}"),
-            ),
-            None => (
-                format!("auto in `{key}` has no address: no two other servers agree on where they see this one"),
-                "Add a server outside this one's network, or name an interface or an address instead.".to_owned(),
-            ),
-        })
     }
 }
 

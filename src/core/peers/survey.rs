@@ -110,7 +110,8 @@ impl Peers {
     }
 
     fn start_round(&mut self, known: &Known, now: Instant) {
-        let is_full = std::mem::take(&mut self.survey.is_in_doubt) || known.addresses.lacks_address();
+        let is_only_peer = self.other_names(known).len() <= 1;
+        let is_full = std::mem::take(&mut self.survey.is_in_doubt) || known.addresses.needs_full_survey(is_only_peer);
         let count = if is_full { MAX_ASKED } else { 1 };
         let active = known.membership.active().filter(|member| !known.node_states.has_left(member));
         let mut asked = active.map(|member| member.address).sample(&mut self.rng, count);
@@ -132,6 +133,13 @@ impl Peers {
         known.membership.members().map(|(member, _)| member).filter(|member| !known.node_states.has_left(member))
     }
 
+    /// Their names, and those of the members from before this node's start.
+    fn other_names<'a>(&'a self, known: &'a Known) -> BTreeSet<&'a NodeName> {
+        let remembered = self.exchange.remembered.iter().map(|(member, _)| member);
+        let remembered = remembered.filter(|member| **member != known.settings.name);
+        Self::others(known).map(|member| &member.name).chain(remembered).collect()
+    }
+
     fn end_round(&mut self, known: &mut Known, now: Instant) {
         let Some(Round { started, is_full, seen, .. }) = self.survey.round.take() else { return };
         if !is_full {
@@ -140,13 +148,13 @@ impl Peers {
             return;
         }
         let name = &known.settings.name;
-        let remembered = self.exchange.remembered.iter().map(|(member, _)| member).filter(|member| *member != name);
-        let others = Self::others(known).map(|member| &member.name).chain(remembered).chain(seen.keys());
-        let others = others.collect::<BTreeSet<_>>().len();
+        let others = self.other_names(known).into_iter().chain(seen.keys()).collect::<BTreeSet<_>>().len();
+        let advertised = known.settings.advertise.ip();
         let claimed = known.claims.values().flatten().filter(|(_, member)| member.as_ref() == Some(name));
-        let own = claimed.map(|(address, _)| *address).chain([known.settings.advertise.ip()]).collect();
+        let own = claimed.map(|(address, _)| *address).chain([advertised]).collect();
         let (is_complete, is_only_peer) = (seen.len() == others, others <= 1);
-        known.addresses.record_survey(&Survey { seen: seen.into_values().collect(), is_complete, is_only_peer, own });
+        let seen = seen.into_values().collect();
+        known.addresses.record_survey(&Survey { seen, is_complete, is_only_peer, advertised, own });
         self.survey.next = started + if known.addresses.is_starting() { TIMEOUT } else { INTERVAL };
     }
 

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use picored_core::config::{AddressSource, Seed};
-use picored_core::node::Notice;
+use picored_core::node::{Notice, Settings};
 use picored_core::protocol::message::Message;
 use picored_core::types::address::{InterfaceAddress, Lifetime};
 use picored_core::types::event::EventKind;
@@ -37,11 +37,16 @@ impl Net {
     /// Starts a node that the others see at `seen`, and whose interface has only `own`. It publishes and advertises
     /// `auto`.
     fn start_auto(&mut self, slot: usize, seen: SocketAddr, own: &str) {
+        self.start_auto_with(slot, seen, own, |_| {});
+    }
+
+    fn start_auto_with(&mut self, slot: usize, seen: SocketAddr, own: &str, change: impl FnOnce(&mut Settings)) {
         let mut settings = self.settings(slot);
         settings.seeds = vec![Seed::Address(public(0))];
         settings.advertise = SocketAddr::new(ip(own), 7946);
         settings.advertise_from = Some(AddressSource { allows_private: true, ..source(None) });
         (settings.apps[0].publish, settings.apps[0].publish_from) = (Vec::new(), vec![source(None)]);
+        change(&mut settings);
         self.start_at(slot, seen, settings);
         self.set_eth0(slot, &[(own, Lifetime::Leased)]);
     }
@@ -203,4 +208,89 @@ fn literal_addresses_and_interfaces_ask_nobody() {
         net.run(100);
         assert!((0..3).all(|slot| !net.node(slot).plans_survey()));
     }
+}
+
+/// A public node, and one behind a NAT whose settings `change` has adjusted.
+fn two_with_nat(seed: u64, change: impl FnOnce(&mut Settings)) -> Net {
+    let mut net = Net::new(seed);
+    net.set_witness(true);
+    net.start_auto_with(0, public(0), "203.0.113.1", |it| it.advertise_from = None);
+    net.start_auto_with(1, public(1), "192.168.0.2", change);
+    net.run(60_000);
+    assert!(net.has_only(&["203.0.113.1", "203.0.113.2"]), "{:?}", net.addresses(&www()));
+    net
+}
+
+fn published(net: &Net, slot: usize) -> Vec<IpAddr> {
+    net.node(slot).status().members.remove(slot).apps.remove(0).publish
+}
+
+#[test]
+fn one_of_two_publishes_the_new_address_that_it_advertises() {
+    for seed in seeds(3) {
+        let mut net = two_with_nat(seed, |_| {});
+        net.translate_address(1, ip("203.0.113.77"));
+        net.run_until("it is published", 10_000, |net| net.has_only(&["203.0.113.1", "203.0.113.77"]));
+        net.run(60_000);
+        assert!(net.all_see_up(2) && net.has_only(&["203.0.113.1", "203.0.113.77"]));
+        let warns = |notice: &Notice| matches!(notice, Notice::Problem { problem, .. } if problem.kind == "address");
+        assert!(!net.notices().any(|(_, notice)| warns(notice)), "seed {seed}");
+    }
+}
+
+#[test]
+fn one_of_two_follows_to_a_private_address_only_if_it_may() {
+    let mut net = two_with_nat(1, |it| it.apps[0].publish_from[0].allows_private = true);
+    net.translate_address(1, ip("100.64.0.2"));
+    net.run(20_000);
+    assert_eq!((published(&net, 1), net.address_problem(1)), (vec![ip("100.64.0.2")], None));
+
+    let mut net = two_with_nat(1, |_| {});
+    net.translate_address(1, ip("100.64.0.2"));
+    net.run(20_000);
+    assert_eq!(published(&net, 1), [public(1).ip()]);
+    assert!(net.address_problem(1).unwrap().ends_with("the only other server sees this one at 100.64.0.2"));
+    net.translate_address(1, public(1).ip());
+    net.run(20_000);
+    assert_eq!(net.address_problem(1), None);
+}
+
+#[test]
+fn one_of_two_with_a_fixed_advertised_address_says_that_it_cannot_follow() {
+    let fixed = |it: &mut Settings| (it.advertise, it.advertise_from) = (public(1), None);
+    let mut net = two_with_nat(1, fixed);
+    assert_eq!(
+        net.address_problem(1).unwrap(),
+        "auto in `publish` would keep 203.0.113.2 if the NAT got a new address"
+    );
+    net.start_auto(2, public(2), "203.0.113.3");
+    net.run(20_000);
+    assert_eq!(net.address_problem(1), None, "a third server can confirm a new address");
+
+    let mut net = two_with_nat(1, fixed);
+    net.translate_address(1, ip("203.0.113.77"));
+    net.run(20_000);
+    assert_eq!(published(&net, 1), [public(1).ip()]);
+    assert!(net.address_problem(1).unwrap().ends_with("the only other server sees this one at 203.0.113.77"));
+}
+
+#[test]
+fn one_of_two_that_gossips_over_a_vpn_says_why_it_has_no_address() {
+    let mut net = Net::new(1);
+    net.start_auto(0, public(0), "203.0.113.1");
+    let vpn = SocketAddr::new(ip("100.64.0.2"), 7946);
+    net.start_auto_with(1, vpn, "100.64.0.2", |it| it.advertise_from = None);
+    net.run(40_000);
+    assert!(net.address_problem(1).unwrap().ends_with("see this one at 100.64.0.2"));
+    assert!(net.has_only(&["203.0.113.1"]));
+}
+
+#[test]
+fn a_stopped_third_server_does_not_make_the_second_an_authority() {
+    let mut net = with_nat(1);
+    net.stop(1);
+    net.run(30_000);
+    net.translate_address(2, ip("203.0.113.77"));
+    net.run(20_000);
+    assert_eq!(published(&net, 2), [public(2).ip()]);
 }

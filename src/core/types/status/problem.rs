@@ -99,7 +99,7 @@ open_enum! {
         Udp = "udp",
         /// Members cannot reach this node over TCP.
         Tcp = "tcp",
-        /// An interface or `auto` has no address, or two servers publish the same one.
+        /// An interface or `auto` has no address or cannot follow a new one, or two servers publish the same one.
         Address = "address",
         /// A site does not answer at a published address, although it does at another one.
         UnreachableAddress = "unreachable-address",
