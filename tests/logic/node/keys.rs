@@ -12,7 +12,7 @@ use crate::net::{Net, address, names, node_name, seeds, wanted};
 /// The key with which [`Net`] starts its nodes.
 const OLD: u8 = 7;
 const NEW: u8 = 8;
-const STEPS: [&[u8]; 3] = [&[OLD, NEW], &[NEW, OLD], &[NEW]];
+pub(crate) const STEPS: [&[u8]; 3] = [&[OLD, NEW], &[NEW, OLD], &[NEW]];
 
 fn keyring(keys: &[u8]) -> Keyring {
     let key = |index: usize| ClusterKey::new([keys[index]; 32]);
@@ -28,7 +28,7 @@ fn replace(net: &mut Net, slot: usize, keys: &[u8]) {
 }
 
 /// Gives `slots` these keys one after the other, and waits until they know of each other's.
-fn step(net: &mut Net, slots: std::ops::Range<usize>, keys: &[u8], pause_ms: u64) {
+pub(crate) fn step(net: &mut Net, slots: std::ops::Range<usize>, keys: &[u8], pause_ms: u64) {
     for slot in slots.clone() {
         assert_eq!(impact(net, slot, keys).cut_off, [], "{keys:?} on {slot}");
         replace(net, slot, keys);

@@ -28,6 +28,7 @@ mod name_conflict;
 mod net;
 mod observe;
 mod own_seed;
+mod pair;
 mod persist;
 mod primary;
 mod probation;
