@@ -255,6 +255,8 @@ fn summary(config: &Config) -> String {
         count(config.handlers.len(), "handler"),
     );
     summary.extend(config.apps.iter().filter_map(pace));
+    let observed = |app: &App| format!("app {}: only observed here, as it has no `publish` and `check`\n", app.name);
+    summary.extend(config.observed.iter().map(observed));
     summary
 }
 

@@ -182,6 +182,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         machine_boot: boot_id(),
         tags: node.tags.clone(),
         apps: apps.clone(),
+        observed: config.observed.clone(),
         maintained: state.with_notes(maintenance.ends),
         maintained_by_clock: maintenance.by_clock,
         held: holds.ends,

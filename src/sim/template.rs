@@ -231,6 +231,15 @@ impl Template {
         self.apps.iter().map(own).collect()
     }
 
+    /// The applications with observers, as a machine has them that only observes.
+    pub(crate) fn observed(&self) -> Vec<App> {
+        let observed = |app: &App| {
+            let check = Check::Http(app.observe.clone()?.check);
+            Some(App { publish: Vec::new(), publish_from: Vec::new(), check, ..app.clone() })
+        };
+        self.apps.iter().filter_map(observed).collect()
+    }
+
     /// The interfaces that the applications publish, after this many changes of their addresses.
     pub(crate) fn interfaces_of(&self, machine: usize, renumberings: u8) -> Vec<InterfaceAddress> {
         let sources = self.apps.iter().flat_map(|app| &app.publish_from);

@@ -21,6 +21,7 @@ pub(super) fn named_by(config: &Config, warnings: &mut Vec<String>) -> BTreeSet<
         handlers,
         secrets,
         registries,
+        observed: _,
         node: _,
         operator,
         files: _,

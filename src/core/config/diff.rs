@@ -168,6 +168,7 @@ pub fn diff(old: &Config, new: &Config, replaced: &BTreeSet<HandlerName>) -> Pla
         node,
         cluster,
         apps,
+        observed,
         handlers,
         files,
         actions,
@@ -185,8 +186,9 @@ pub fn diff(old: &Config, new: &Config, replaced: &BTreeSet<HandlerName>) -> Pla
     restart.extend(differing([("metrics.listen", *metrics != new.metrics), ("web", *web != new.web)]));
 
     let mut changes = Vec::new();
-    let by_name = |apps: &[App]| apps.iter().map(|app| (app.name.clone(), app.clone())).collect();
-    each(Subject::App, &by_name(apps), &by_name(&new.apps), |_, old, new| app_keys(old, new), &mut changes);
+    let by_name = |apps: [&[App]; 2]| apps.into_iter().flatten().map(|app| (app.name.clone(), app.clone())).collect();
+    let (old_apps, new_apps) = (by_name([apps, observed]), by_name([&new.apps, &new.observed]));
+    each(Subject::App, &old_apps, &new_apps, |_, old, new| app_keys(old, new), &mut changes);
     let by_name = |all: &[Handler]| all.iter().map(|handler| (handler.name.clone(), handler.clone())).collect();
     let keys = |name: &HandlerName, old: &Handler, new: &Handler| {
         handler_keys(old, new, replaced.contains(name) && !is_held(old, new))
@@ -350,8 +352,9 @@ fn app_keys(old: &App, new: &App) -> Vec<String> {
         selection,
     } = old;
     let Selection { priority, min_up, mode, fallback, fallback_after } = selection;
+    let has_check = !old.is_only_observed() || !new.is_only_observed();
     differing([
-        ("check", *check != new.check),
+        ("check", has_check && *check != new.check),
         ("fall", *fall != new.fall),
         ("fallback", *fallback != new.selection.fallback),
         ("fallback_after", *fallback_after != new.selection.fallback_after),

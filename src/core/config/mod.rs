@@ -95,8 +95,10 @@ pub struct Config {
     pub node: Node,
     /// `[cluster]`
     pub cluster: Cluster,
-    /// `[[app]]`, in the order of the file.
+    /// Each `[[app]]` that runs on this node, in the order of the file.
     pub apps: Vec<App>,
+    /// Each `[[app]]` that this node only observes. It has no addresses, and its check is that of `observe`.
+    pub observed: Vec<App>,
     /// `[[handler]]`, in the order of the file.
     pub handlers: Vec<Handler>,
     /// `[file.NAME]`
@@ -358,6 +360,11 @@ pub struct App {
 }
 
 impl App {
+    /// Whether its section has neither `publish` nor `check`, so that it runs only on other nodes.
+    pub(crate) fn is_only_observed(&self) -> bool {
+        self.publish.is_empty() && self.publish_from.is_empty()
+    }
+
     /// The port of its endpoints: `port`, or else the check's port; 0 if there is neither.
     pub fn endpoint_port(&self) -> u16 {
         self.port.unwrap_or_else(|| self.check.port())

@@ -1,11 +1,11 @@
 //! Applications of other members, probed from outside: an owner's own check does not notice that no other node reaches
 //! the application.
 //!
-//! The observers of an application are chosen by rendezvous hash among the members that have it and are configured to
-//! observe it. So all nodes agree without messages. An observer lists in its node state the members that it reached
-//! once and cannot reach any more. If there are at least two observers and more than half of them say so, the
-//! application counts as down there. Similar majorities are used by Route 53 (18% of its checkers) and Cloudflare (most
-//! of its regions).
+//! The observers of an application are chosen by rendezvous hash among the members that are configured to observe it,
+//! with or without having it. So all nodes agree without messages. An observer lists in its node state the members that
+//! it reached once and cannot reach any more. If there are at least two observers and more than half of them say so,
+//! the application counts as down there. Similar majorities are used by Route 53 (18% of its checkers) and Cloudflare
+//! (most of its regions).
 //!
 //! They judge IPv4 and IPv6 separately (`sight`), and the same majority can report one family alone. The leader
 //! upholds their verdict until one of them reports that it reaches the application again (`publisher::verdicts`).
@@ -33,7 +33,7 @@ use crate::types::address::Family;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
 
-/// The members that observe an application, and how many observers each of them wants.
+/// The members that observe an application, and how many observers each of them wants: none if it lacks the application.
 type Observers = BTreeMap<NodeName, u8>;
 
 /// The applications of each member that their observers report down, each with the newest report.
@@ -65,23 +65,24 @@ impl Local {
 
     /// Chooses what this node observes, from the members as they are now.
     pub(super) fn choose_observed(&mut self, known: &Known, now: Instant) {
-        let is_observed = known.settings.apps.iter().any(|app| app.observe.is_some());
-        if !is_observed && self.observe.sights.is_empty() && self.observe.recalled.is_empty() {
+        let own = || known.settings.apps.iter().chain(&known.settings.observed).filter(|app| app.observe.is_some());
+        if own().next().is_none() && self.observe.sights.is_empty() && self.observe.recalled.is_empty() {
             return;
         }
         let active = || known.view.members().iter().filter(|(_, member)| member.state.is_active());
-        let own = known.settings.apps.iter().filter(|app| app.observe.is_some());
-        let observers = own.map(|app| {
+        let outside = known.outside_observers();
+        let observers = own().map(|app| {
             let having =
                 active().filter_map(|(name, member)| Some((name.clone(), member.apps.get(&app.name)?.observers)));
-            (app.name.clone(), having.filter(|(_, observers)| *observers > 0).collect())
+            let outside = outside.iter().filter(|it| it.only_observes(&app.name)).map(|it| (it.node.clone(), 0));
+            (app.name.clone(), outside.chain(having.filter(|(_, observers)| *observers > 0)).collect())
         });
         let observers: BTreeMap<AppName, Observers> = observers.collect();
         let is_same = observers == self.observe.chosen_from;
         let mut sights = BTreeMap::new();
-        for app in &known.settings.apps {
+        for app in own() {
             let (Some(observe), Some(observers)) = (&app.observe, observers.get(&app.name)) else { continue };
-            for (name, count) in observers.iter().filter(|(name, _)| **name != known.settings.name) {
+            for (name, count) in observers.iter().filter(|(name, count)| **name != known.settings.name && **count > 0) {
                 let key = (app.name.clone(), name.clone());
                 let is_chosen = if is_same {
                     self.observe.sights.contains_key(&key)

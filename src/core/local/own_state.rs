@@ -111,6 +111,7 @@ impl Local {
             local_health: LocalHealth::Working,
             holding: Self::holding_tags(known),
             sees_down: self.sees_down_tags(known),
+            observes: known.settings.observed.iter().map(|app| ShortDigest::of_app(&app.name)).collect(),
             release: Release::OWN,
             tags: known.settings.tags.clone(),
             is_stopping: self.draining.is_some(),
@@ -125,7 +126,9 @@ impl Local {
         const OVERHEAD: usize = 16;
         let mut used = None;
         let mut fits = |apps: &[AppReport], size: usize| {
-            let required = || apps.iter().map(AppReport::size).sum::<usize>() + wire::size(&known.settings.tags);
+            let observed = known.settings.observed.len() * size_of::<ShortDigest>();
+            let required =
+                || apps.iter().map(AppReport::size).sum::<usize>() + wire::size(&known.settings.tags) + observed;
             let used = used.get_or_insert_with(required);
             *used += size + OVERHEAD;
             *used <= ROOM_FOR_APPS

@@ -21,6 +21,8 @@ pub struct Reconfiguration {
     pub tags: Tags,
     /// All of its applications.
     pub apps: Vec<App>,
+    /// All applications that it only observes.
+    pub observed: Vec<App>,
     /// All of its handlers.
     pub handlers: Vec<Handler>,
     /// Where to look for members.
@@ -49,13 +51,25 @@ impl Node {
         if self.known.is_leaving {
             return Err(SettingsError::Leaving);
         }
-        let Reconfiguration { tags, apps, handlers, seeds, expect, two_node, witness, test_visits, governor, turns } =
-            new;
+        let Reconfiguration {
+            tags,
+            apps,
+            observed,
+            handlers,
+            seeds,
+            expect,
+            two_node,
+            witness,
+            test_visits,
+            governor,
+            turns,
+        } = new;
         let handler_tags = handlers.iter().map(|handler| HandlerTag::new(handler, None)).collect();
         let apps_said = apps.iter().map(AppReport::new).collect();
         let state = NodeState { tags, apps: apps_said, handlers: handler_tags, ..self.own_state(u64::MAX) };
         state_fits(&state)?;
         (self.known.settings.tags, self.known.settings.turns) = (state.tags, turns);
+        self.known.settings.observed = observed;
         self.local(now, |it, known| it.replace_apps(known, now.at, apps));
         let handlers = self.originals.carry_over(&self.known.settings.handlers, handlers);
         let old = std::mem::replace(&mut self.known.settings.handlers, handlers);

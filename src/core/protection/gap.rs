@@ -208,8 +208,9 @@ impl Gap<'_> {
                     .to_owned()
             }
             Self::FewObservers(_) => {
-                "Observers need three servers with this application and `observers`. Add one, or remove `observers` and \
-                 `observe`."
+                "Set `observers = 2` or more, and `observe`, in this [[app]] on three servers. On a server without the \
+                 site, leave out `publish` and `check`; it counts once all servers have picored 0.6.0 or later. Or remove \
+                 `observers` and `observe`."
                     .to_owned()
             }
             _ => String::new(),

@@ -306,6 +306,8 @@ pub struct NodeState {
     pub work: Option<Box<WorkReport>>,
     /// Whether the owner would decide alone if it were the only one left of two.
     pub survivor_rule: SurvivorRule,
+    /// The applications that the owner observes without having them.
+    pub observes: Vec<ShortDigest>,
     /// What only a later release can read.
     pub later: Later,
 }
@@ -338,6 +340,7 @@ impl NodeState {
             turn: None,
             work: None,
             survivor_rule: SurvivorRule::Undecided,
+            observes: Vec::new(),
             later: Later::default(),
         }
     }
@@ -365,6 +368,11 @@ impl NodeState {
     /// The entry of the application with this name.
     pub fn app(&self, name: &AppName) -> Option<&AppReport> {
         self.apps.iter().find(|app| app.name == *name)
+    }
+
+    /// Whether the owner observes `app` without having it.
+    pub(crate) fn only_observes(&self, app: &AppName) -> bool {
+        !self.observes.is_empty() && self.observes.contains(&ShortDigest::of_app(app))
     }
 
     /// The entry of the handler with this name.

@@ -31,6 +31,11 @@ impl Release {
         (self.major, self.minor) >= (0, 6)
     }
 
+    /// Whether nodes of this release count an observer that does not have the application.
+    pub fn counts_outside_observers(self) -> bool {
+        (self.major, self.minor) >= (0, 6)
+    }
+
     /// Whether nodes of this release report the symptoms of their applications.
     pub fn reports_symptoms(self) -> bool {
         (self.major, self.minor) >= (0, 5)

@@ -33,6 +33,11 @@ impl ShortDigest {
         Self::of_bytes(name.as_bytes())
     }
 
+    /// The digest of an application's name.
+    pub(crate) fn of_app(name: &AppName) -> Self {
+        Self::of_bytes(name.as_str().as_bytes())
+    }
+
     /// The digest of an application on a member.
     pub(crate) fn of_sight(app: &AppName, member: &NodeName) -> Self {
         Self::of_bytes([app.as_str(), member.as_str()].join("\0").as_bytes())

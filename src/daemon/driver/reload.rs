@@ -276,6 +276,7 @@ pub(super) fn reconfiguration(config: &Config, handlers: Vec<Handler>) -> Reconf
     Reconfiguration {
         tags: config.node.tags.clone(),
         apps: config.apps.clone(),
+        observed: config.observed.clone(),
         handlers,
         seeds: config.cluster.seeds.clone(),
         expect: config.cluster.expect,

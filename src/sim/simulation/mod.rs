@@ -122,6 +122,8 @@ pub struct Simulation {
     pub without_handlers: BTreeSet<usize>,
     /// The same for applications.
     pub without_apps: BTreeSet<usize>,
+    /// Whether those machines still observe the applications that have observers.
+    pub observes_without_apps: bool,
     /// The provider's moods. In half of its answers it has one of them. If there are none, it always works.
     pub moods: Vec<Mood>,
     /// If set, the next run that changes a DNS record gets no answer, and takes effect after this time.
@@ -184,6 +186,7 @@ impl Simulation {
             run_ends: BTreeMap::new(),
             without_handlers: BTreeSet::new(),
             without_apps: BTreeSet::new(),
+            observes_without_apps: false,
             moods: Vec::new(),
             next_write_takes: None,
             runs: BTreeMap::new(),

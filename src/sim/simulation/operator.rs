@@ -42,6 +42,7 @@ impl Simulation {
         let new = Machine::new(machine);
         let state = self.machines.get(machine).unwrap_or(&new);
         let (disk, template) = (&state.disk, &self.template);
+        let only_observes = self.observes_without_apps && self.without_apps.contains(&machine);
         Settings {
             name: state.name.clone(),
             cluster: template.cluster.clone(),
@@ -66,6 +67,7 @@ impl Simulation {
             machine_boot: state.boots.to_string(),
             tags: Default::default(),
             apps: if self.without_apps.contains(&machine) { Vec::new() } else { template.apps_of(machine) },
+            observed: if only_observes { template.observed() } else { Vec::new() },
             maintained: disk.maintained.iter().cloned().collect(),
             maintained_by_clock: state.was_rebooted,
             held: disk.held.iter().cloned().collect(),

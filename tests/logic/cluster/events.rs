@@ -24,10 +24,34 @@ fn upgrade(simulation: &mut Simulation, mark: u8) {
 }
 
 fn reload(simulation: &mut Simulation, machine: usize) {
-    let Settings { tags, apps, mut handlers, seeds, expect, two_node, witness, test_visits, governor, turns, .. } =
-        simulation.node(machine).unwrap().settings().clone();
+    let Settings {
+        tags,
+        apps,
+        observed,
+        mut handlers,
+        seeds,
+        expect,
+        two_node,
+        witness,
+        test_visits,
+        governor,
+        turns,
+        ..
+    } = simulation.node(machine).unwrap().settings().clone();
     handlers[1].timeout += Duration::from_millis(1);
-    let new = Reconfiguration { tags, apps, handlers, seeds, expect, two_node, witness, test_visits, governor, turns };
+    let new = Reconfiguration {
+        tags,
+        apps,
+        observed,
+        handlers,
+        seeds,
+        expect,
+        two_node,
+        witness,
+        test_visits,
+        governor,
+        turns,
+    };
     // A node that is leaving refuses it.
     let _ = simulation.reconfigure(machine, new);
 }

@@ -11,7 +11,8 @@ use rand::{RngExt, SeedableRng};
 use crate::known::{assert_none, storms};
 use crate::setting::{secs, settle, with_observers};
 
-/// One to six servers with drawn settings. Some lack the site or the handler, and one may be away already.
+/// One to six servers with drawn settings. Some lack the handler or the site, which they may still observe. One may be
+/// away already.
 fn layout(seed: u64) -> Simulation {
     let mut rng = StdRng::seed_from_u64(seed.rotate_left(24));
     let count = [1, 2, 2, 2, 3, 3, 3, 4, 5, 6][rng.random_range(0..10)];
@@ -31,6 +32,10 @@ fn layout(seed: u64) -> Simulation {
     let mut site = Simulation::new(seed, System::Picored, template, count);
     let mut some = |one_in| (1..count).filter(|_| rng.random_ratio(1, one_in)).collect();
     (site.without_apps, site.without_handlers, site.checks.unwitnessed) = (some(5), some(4), some(5));
+    if site.template().apps[0].observe.is_some() && seed.is_multiple_of(2) {
+        site.observes_without_apps = true;
+        site.without_apps.extend((count > 2).then_some(count - 1));
+    }
     let mut site = settle(site, count);
     if mode == Mode::Primary {
         (1..count).for_each(|replica| site.set_apps(replica, false));
@@ -84,12 +89,14 @@ fn an_answer_that_experiments_contradict_is_noticed() {
     // The nodes have not announced their new rule yet.
     let trusts = |site: &mut Simulation| {
         for machine in 0..2 {
-            let Settings { tags, apps, handlers, seeds, expect, witness, test_visits, governor, turns, .. } =
-                site.settings(machine);
+            let Settings {
+                tags, apps, observed, handlers, seeds, expect, witness, test_visits, governor, turns, ..
+            } = site.settings(machine);
             let two_node = TwoNode::TrustSurvivor;
             let config = Reconfiguration {
                 tags,
                 apps,
+                observed,
                 handlers,
                 seeds,
                 expect,

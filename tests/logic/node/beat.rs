@@ -22,6 +22,7 @@ fn beating(seed: u64) -> Net {
     let new = Reconfiguration {
         tags: settings.tags,
         apps: vec![app],
+        observed: Vec::new(),
         handlers,
         seeds,
         expect: 1,

@@ -104,6 +104,7 @@ fn any_node_state(rng: &mut StdRng) -> Report {
         departure: None,
         reasons: Default::default(),
         later: Later::default(),
+        observes: vec![],
         failing: vec![],
         holding: some(rng, |rng| ShortDigest::new(&rng.random())),
         sees_down: some(rng, |rng| ShortDigest::new(&rng.random())),

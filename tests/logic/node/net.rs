@@ -176,9 +176,33 @@ impl Net {
 
     /// The config that a node has now.
     pub(crate) fn running_config(&self, machine: usize) -> Reconfiguration {
-        let Settings { tags, apps, handlers, seeds, expect, two_node, witness, test_visits, governor, turns, .. } =
-            self.node(machine).settings().clone();
-        Reconfiguration { tags, apps, handlers, seeds, expect, two_node, witness, test_visits, governor, turns }
+        let Settings {
+            tags,
+            apps,
+            observed,
+            handlers,
+            seeds,
+            expect,
+            two_node,
+            witness,
+            test_visits,
+            governor,
+            turns,
+            ..
+        } = self.node(machine).settings().clone();
+        Reconfiguration {
+            tags,
+            apps,
+            observed,
+            handlers,
+            seeds,
+            expect,
+            two_node,
+            witness,
+            test_visits,
+            governor,
+            turns,
+        }
     }
 
     pub(crate) fn run(&mut self, ms: u64) {

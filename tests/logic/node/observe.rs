@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use picored_core::node::Notice;
+use picored_core::node::{Notice, Reconfiguration};
 use picored_core::protocol::node_state::AppState;
 use picored_core::types::event::EventKind;
-use picored_core::types::status::AppStatus;
+use picored_core::types::status::{AppStatus, Protection};
 use picored_sim::What;
 
 use crate::net::{Net, names, node_name, seeds, www};
@@ -187,4 +187,66 @@ fn a_hold_on_the_application_ends_no_verdict() {
     net.with_node(other, |node, now| node.hold(now, &"www".parse().unwrap(), Some(Duration::from_secs(15)))).unwrap();
     net.run(60_000);
     assert_eq!(net.record(), names([other]));
+}
+
+/// A primary, its backup, and a third node that only observes them.
+fn with_outside_observer(seed: u64) -> Net {
+    let mut net = Net::new(seed);
+    net.set_observers(2);
+    net.configure(|it| it.priorities = vec![1, 2]);
+    (net.without_apps, net.observes_without_apps) = ([2].into(), true);
+    (0..3).for_each(|slot| net.start(slot));
+    net.run(60_000);
+    assert_eq!(net.record(), names([0]));
+    net
+}
+
+fn protection(net: &Net) -> Vec<Protection> {
+    (0..3).map(|slot| net.node(slot).status().protection.remove(0).state).collect()
+}
+
+#[test]
+fn a_node_without_the_application_observes_it_and_never_has_it() {
+    for seed in seeds(3) {
+        let mut net = with_outside_observer(seed);
+        assert_eq!(protection(&net), [const { Protection::Protected }; 3]);
+        net.set_hidden(0, true);
+        net.run_until("the backup is in", 60_000, |net| net.record() == names([1]));
+        assert_eq!(app_on(&net, 0, 0).unreached_by, names([1, 2]));
+        net.set_hidden(0, false);
+        net.run_until("the primary is back", 300_000, |net| net.record() == names([0]));
+        net.kill(2);
+        net.run(60_000);
+
+        let events = [EventKind::AppUp, EventKind::AppDown].map(|kind| net.events(kind)).concat();
+        assert!(!events.is_empty() && events.iter().all(|(_, member)| member != "web3"), "{events:?}");
+        assert!(net.node(0).status().members[2].apps.is_empty());
+        assert_eq!((net.checks.started.get(&2), accusers(&net, 2).len()), (None, 0));
+    }
+}
+
+#[test]
+fn an_outside_observer_alone_removes_nobody() {
+    let mut net = with_outside_observer(1);
+    net.checks.blind = [2].into();
+    net.run(120_000);
+    assert_eq!((net.record(), accusers(&net, 0)), (names([0]), [2].into()));
+    assert_eq!(net.events(EventKind::AppDown), []);
+}
+
+#[test]
+fn a_reload_removes_and_adds_an_outside_observer() {
+    let mut net = with_outside_observer(1);
+    let config = net.running_config(2);
+    net.reconfigure(2, Reconfiguration { observed: Vec::new(), ..config.clone() }).unwrap();
+    net.run(5000);
+    assert_eq!(protection(&net), [const { Protection::Unprotected }; 3]);
+    let problems = net.node(0).status().problems;
+    assert!(problems.iter().any(|it| it.remedy.contains("leave out `publish` and `check`")), "{problems:?}");
+    net.set_hidden(0, true);
+    net.run(60_000);
+    assert_eq!((net.record(), accusers(&net, 0)), (names([0]), [1].into()));
+
+    net.reconfigure(2, config).unwrap();
+    net.run_until("the backup is in", 60_000, |net| net.record() == names([1]));
 }

@@ -24,6 +24,7 @@ pub(crate) fn as_started(net: &mut Net, slot: usize) -> Reconfiguration {
     Reconfiguration {
         tags: settings.tags,
         apps,
+        observed: settings.observed,
         handlers,
         seeds,
         expect: 1,

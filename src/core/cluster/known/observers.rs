@@ -1,4 +1,7 @@
 //! Counts the reports of observers. `local` derives the view from the tallies, and the leader its verdicts.
+//!
+//! An *outside observer* observes an application that it does not have. Earlier releases do not know of it, and would
+//! choose other observers than this one. So it counts only while no such release runs, and all nodes still agree.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,9 +37,17 @@ impl Tally<'_> {
 impl Known {
     /// Whether enough of the `running` members observe `app` on `member` for a verdict.
     pub(crate) fn can_observe(&self, app: &AppName, member: &NodeName, running: &BTreeSet<&NodeName>) -> bool {
-        let running = running.iter().filter_map(|name| self.node_states.get(name));
+        let running = running.iter().copied().chain([member]).filter_map(|name| self.node_states.get(name));
         let count = self.node_states.get(member).and_then(|it| it.app(app)).map_or(0, |it| it.observers);
         observers(app, member, running, count).len() >= MIN_OBSERVERS
+    }
+
+    /// The active members that count as outside observers of some application.
+    pub(crate) fn outside_observers(&self) -> Vec<&NodeState> {
+        let active = self.view.members().iter().filter(|(_, member)| member.state.is_active());
+        let active = active.filter_map(|(name, _)| self.node_states.get(name));
+        let outside: Vec<_> = active.clone().filter(|it| !it.observes.is_empty()).collect();
+        if outside.is_empty() || counts_outside_observers(active) { outside } else { Vec::new() }
     }
 
     /// A tally for each failure that an observer reports or the leader upholds. Nearly always there is none.
@@ -77,9 +88,41 @@ impl Known {
 fn observers<'a>(
     app: &AppName,
     member: &NodeName,
-    running: impl Iterator<Item = &'a NodeState>,
+    running: impl Iterator<Item = &'a NodeState> + Clone,
     count: u8,
 ) -> Vec<&'a NodeName> {
-    let eligible = running.filter(|it| it.app(app).is_some_and(|own| own.observers > 0));
+    let counts_outside = counts_outside_observers(running.clone());
+    let eligible = running
+        .filter(|it| it.app(app).is_some_and(|own| own.observers > 0) || counts_outside && it.only_observes(app));
     rendezvous::observers(app, member, eligible.map(|it| &it.node), count.into())
+}
+
+fn counts_outside_observers<'a>(mut running: impl Iterator<Item = &'a NodeState>) -> bool {
+    running.all(|it| it.release.counts_outside_observers())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::node_state::tests::node_state;
+    use crate::protocol::node_state::{AppState, Release};
+
+    #[test]
+    fn an_outside_observer_counts_only_for_its_application_and_without_earlier_releases() {
+        let mut states = ["web1", "web2", "third", "other"].map(|name| node_state(name, 1, 1, AppState::Up));
+        states.iter_mut().for_each(|state| state.apps[0].observers = 3);
+        for (state, app) in states[2..].iter_mut().zip(["www", "mail"]) {
+            (state.apps, state.observes) = (Vec::new(), vec![ShortDigest::of_app(&app.parse().unwrap())]);
+        }
+        let chosen = |states: &[NodeState]| -> BTreeSet<String> {
+            let chosen = observers(&states[0].apps[0].name, &states[0].node, states.iter(), 3);
+            chosen.into_iter().map(ToString::to_string).collect()
+        };
+        assert_eq!(chosen(&states), ["third".into(), "web2".into()].into());
+        for old in [0, 1, 3] {
+            let mut mixed = states.clone();
+            mixed[old].release = Release { major: 0, minor: 5, patch: 0 };
+            assert_eq!(chosen(&mixed), ["web2".into()].into(), "{old}");
+        }
+    }
 }

@@ -1,5 +1,5 @@
 //! `[[app]]`: an application on this machine, its published addresses, and the timing of its checks. `app_check` reads
-//! the check itself.
+//! the check itself. A section with `observe`, and with neither `publish` nor `check`, only observes other machines.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -34,6 +34,8 @@ pub(super) const KEYS: [&str; 17] = [
     "fallback",
     "fallback_after",
 ];
+/// The keys that describe an application on this machine, besides `publish` and `check`.
+const LOCAL_KEYS: [&str; 7] = ["port", "tags", "priority", "min_up", "mode", "fallback", "fallback_after"];
 /// The maximum number of observers of an application.
 const MAX_OBSERVERS: u32 = 16;
 
@@ -68,8 +70,10 @@ fn app(
     let seconds = Duration::from_secs;
     let millis = Duration::from_millis;
     let name = name(table, "name", "\"www\"", findings);
-    let publish = publish(table, findings);
-    let check = app_check::check(table, secrets, findings);
+    let has = |key: &str| table.get(key).is_some();
+    let only_observes = (has("observe") || has("observers")) && !has("publish") && !has("check");
+    let publish = if only_observes { Ok(Default::default()) } else { publish(table, findings) };
+    let check = (!only_observes).then(|| app_check::check(table, secrets, findings));
     let interval = duration(table, "interval", seconds(5), millis(100)..=seconds(3600), findings);
     // The timeout may be longer than the interval: checks of one app never overlap, so the next one then starts late.
     let timeout = duration(table, "timeout", seconds(2), millis(50)..=seconds(60), findings);
@@ -80,19 +84,20 @@ fn app(
         }
         _ => Ok(None),
     };
-    let speaks_itself = matches!(check, Ok(Check::Ttl(_)));
+    let speaks_itself = matches!(check, Some(Ok(Check::Ttl(_))));
     // A single beat counts, because the next one may be far off.
     let rise = count(table, "rise", if speaks_itself { 1 } else { 2 }, 1..=100, findings);
     let fall = count(table, "fall", 3, 1..=100, findings);
-    let observe = observe(table, matches!(&check, Ok(Check::Http(check)) if check.stream), findings);
+    let observe = observe(table, matches!(&check, Some(Ok(Check::Http(check))) if check.stream), findings);
     let port = port(table, findings);
-    let tags = tags.read(table, findings);
+    let own_tags = tags.read(table, findings);
     let selection = selection(table, findings);
     let keys = ["interval", "timeout", "retry_interval", "fall"];
     for key in keys.into_iter().filter(|key| speaks_itself && table.get(key).is_some()) {
         let help = "leave it out: the application is down as soon as a beat is late or reports a failure";
         findings.report(table.place_of(key), format!("`{key}` has no effect on a ttl check"), help);
     }
+    let check = check.unwrap_or_else(|| observer_check(table, &observe, tags, findings));
     let (publish, publish_from) = publish?;
     Ok(App {
         name: name?,
@@ -106,9 +111,32 @@ fn app(
         fall: fall?,
         observe: observe?,
         port: port?,
-        tags: tags?,
+        tags: own_tags?,
         selection: selection?,
     })
+}
+
+/// The check of a section that only observes, after the rules for such a section.
+fn observer_check(
+    table: &Table<'_>,
+    observe: &Result<Option<Observe>, Reported>,
+    tags: &mut TagReader,
+    findings: &mut Findings,
+) -> Result<Check, Reported> {
+    for key in LOCAL_KEYS.into_iter().filter(|key| table.get(key).is_some()) {
+        let message =
+            format!("`{key}` has no effect: without `publish` and `check`, this server only observes the app");
+        findings.report(
+            table.place_of(key),
+            message,
+            "leave it out, or add `publish` and `check` if the app runs here",
+        );
+    }
+    tags.reserve_for_observed(table, findings);
+    match observe.clone()? {
+        Some(observe) => Ok(Check::Http(observe.check)),
+        None => Err(table.missing("observe", "\"https://www.example.org/health\"", findings)),
+    }
 }
 
 fn port(table: &Table<'_>, findings: &mut Findings) -> Result<Option<u16>, Reported> {

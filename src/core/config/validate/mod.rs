@@ -41,8 +41,8 @@ use super::error::{Findings, Reported, all};
 use super::files::{ConfigFile, merged};
 use super::raw::{Table, Text, document};
 use super::{
-    Cluster, Config, Drain, GovernorRules, Handler, MAX_APPS, MAX_EXPECT, MAX_HANDLERS, MAX_SEEDS, MAX_TEXT_LEN, Node,
-    Operator, Profile, Seed, TcpCheck, TwoNode, Web, grants,
+    App, Cluster, Config, Drain, GovernorRules, Handler, MAX_APPS, MAX_EXPECT, MAX_HANDLERS, MAX_SEEDS, MAX_TEXT_LEN,
+    Node, Operator, Profile, Seed, TcpCheck, TwoNode, Web, grants,
 };
 use crate::permissions::policy::{host_name_problem, port_slip, quoted};
 use crate::types::name::NodeName;
@@ -145,10 +145,12 @@ pub(super) fn config(
     let metrics = metrics(&root, findings);
     let web = web(&root, findings);
     let registries = registry::registries(&root, findings);
+    let (observed, apps) = apps?.into_iter().partition(App::is_only_observed);
     Ok(Config {
         node: node?,
         cluster: cluster?,
-        apps: apps?,
+        apps,
+        observed,
         handlers: short::mark(handlers?, short, texts),
         files: files.read?,
         actions: actions.read?,

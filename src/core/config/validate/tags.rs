@@ -7,6 +7,7 @@ use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, as_scalar, wrong_type};
 use super::at_most;
 use super::value::parse_name;
+use crate::protocol::node_state::ShortDigest;
 use crate::types::name::TagKey;
 use crate::types::tag::{self, MAX_TAG_BYTES, MAX_TAGS, MAX_TEXT_LEN, Tags};
 
@@ -17,6 +18,19 @@ pub(super) struct TagReader {
 }
 
 impl TagReader {
+    /// Counts an application that the node only observes. Its digest shares a datagram with the node's tags.
+    pub(super) fn reserve_for_observed(&mut self, table: &Table<'_>, findings: &mut Findings) {
+        let had_room = self.bytes <= MAX_TAG_BYTES;
+        self.bytes += size_of::<ShortDigest>();
+        if had_room && self.bytes > MAX_TAG_BYTES {
+            let message = format!(
+                "the tags and the apps that this server only observes take {} bytes up to here, the limit is {MAX_TAG_BYTES}",
+                self.bytes
+            );
+            findings.report(table.place(), message, "use fewer or shorter tags");
+        }
+    }
+
     /// The tags of `section`.
     pub(super) fn read(&mut self, section: &Table<'_>, findings: &mut Findings) -> Result<Tags, Reported> {
         let Some(table) = section.table("tags", "`tags`", None, findings)? else { return Ok(Tags::new()) };

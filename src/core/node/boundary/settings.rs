@@ -71,6 +71,8 @@ pub struct Settings {
     pub tags: Tags,
     /// This node's applications.
     pub apps: Vec<App>,
+    /// The applications that it observes on other nodes without having them.
+    pub observed: Vec<App>,
     /// Applications in maintenance, and when that ends by itself, as [`Output::Maintain`](super::Output::Maintain) gave them.
     pub maintained: BTreeMap<AppName, Term>,
     /// Whether the machine was rebooted since `maintained` was kept. Then only its wall clock tells when maintenance

@@ -58,6 +58,7 @@ pub struct Report {
     intermittent: u64,
     work: Option<Box<WorkReport>>,
     survivor_rule: SurvivorRule,
+    observes: Vec<ShortDigest>,
     later: Later,
 }
 
@@ -91,7 +92,7 @@ struct Description {
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
     optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, departure, has_files, local_health, turn,
-        refused, intermittent, work, survivor_rule;
+        refused, intermittent, work, survivor_rule, observes;
     later
 });
 fields!(growing Description {
@@ -244,6 +245,7 @@ impl From<&NodeState> for Report {
             turn: node_state.turn,
             work: node_state.work.clone(),
             survivor_rule: node_state.survivor_rule,
+            observes: node_state.observes.clone(),
             refused: apps_with(node_state, Symptom::Refused),
             intermittent: apps_with(node_state, Symptom::Intermittent),
             tags: if node_state.apps.is_empty() { node_state.tags.clone() } else { Tags::new() },
@@ -335,6 +337,7 @@ impl Report {
             turn: self.turn,
             work: self.work,
             survivor_rule: self.survivor_rule,
+            observes: self.observes,
             tags,
             later,
         })

@@ -328,6 +328,20 @@ fn optional_fields_follow_the_released_bytes() {
 }
 
 #[test]
+fn observed_applications_follow_the_released_bytes_and_fit_beside_tags() {
+    let plain = NodeState::nothing("x".repeat(63).parse().unwrap(), 1 << 48);
+    let mut said = NodeState { observes: vec![ShortDigest::new(&[1; 32])], ..plain.clone() };
+    let (released, sent) = (bytes(&Report::from(&plain)), bytes(&Report::from(&said)));
+    assert!(sent[1..].starts_with(&released[1..]) && sent.ends_with(&[0, 1, 1, 1, 1, 1]), "{sent:?}");
+    assert_eq!(Report::read(&mut &sent[..]).unwrap().complete(None).as_ref(), Some(&said));
+
+    said.observes = vec![said.observes[0]; MAX_APPS];
+    let rest = crate::types::tag::MAX_TAG_BYTES - MAX_APPS * size_of::<ShortDigest>();
+    said.tags = [("k".parse().unwrap(), Text::new(&"x".repeat(rest - 1)).unwrap())].into();
+    assert!(size(&Report::from(&said)) < MAX_BROADCAST);
+}
+
+#[test]
 fn departure_follows_the_released_bytes() {
     let plain = NodeState { leaving: Some(1), keeps_vote: true, ..node_state("web1", 1, 7, AppState::Up) };
     for departure in Departure::ALL {

@@ -313,6 +313,22 @@ fn commands_and_beats_are_read() {
 }
 
 #[test]
+fn an_app_without_publish_and_check_is_only_observed() {
+    let config = valid("observer.toml");
+    let ([mail], [www]) = (&config.apps[..], &config.observed[..]) else { panic!("{config:?}") };
+    assert_eq!((mail.name.as_str(), www.name.as_str(), www.interval), ("mail", "www", Duration::from_secs(1)));
+
+    let (_, text) = configs("valid").into_iter().find(|(name, _)| name == "observer.toml").unwrap();
+    let moved = Config::parse(&text.replace("/health", "/up")).unwrap();
+    let plan = picored_core::config::diff::diff(&config, &moved, &Default::default());
+    assert_eq!(plan.to_string(), "app www: changed observe");
+
+    let tags = format!("[node]\ntags = {{ a = \"{0}\", b = \"{0}\" }}", "x".repeat(254));
+    let errors = Config::parse(&text.replace("[node]", &tags)).unwrap_err().to_string();
+    assert!(errors.contains("only observes take 514 bytes"), "{errors}");
+}
+
+#[test]
 fn files_actions_and_tags_are_read() {
     let config = valid("managed.toml");
     let texts = |tags: &Tags| tags.iter().map(|(key, text)| format!("{key}={text}")).collect::<Vec<_>>();
