@@ -63,6 +63,8 @@ pub(crate) enum Arrival {
     },
     /// The next step of a `picored maintenance run`.
     Caller(usize, CallerStep),
+    /// The release on this machine crashes, or has restarted.
+    Crash(usize),
     /// A job is due on all machines, and again after this period.
     Jobs(Duration),
     /// The provider carries out what a run requested, even though that run has ended.
@@ -121,6 +123,8 @@ pub(crate) struct Machine {
     pub(crate) runs_command: bool,
     /// Whether the last such work has broken them.
     pub(crate) is_broken: bool,
+    /// Whether their release has crashed, and has not restarted yet.
+    pub(crate) has_crashed: bool,
     /// Whether its applications are out of reach for all others.
     pub(crate) is_hidden: bool,
     /// Whether its last verdict on its own applications was `down`, even if that was before a restart.
@@ -178,6 +182,7 @@ impl Machine {
             runs_action: false,
             runs_command: false,
             is_broken: false,
+            has_crashed: false,
             is_hidden: false,
             calls_app_down: false,
             leaves: false,
@@ -224,7 +229,8 @@ impl Machine {
 
     /// Whether its applications answer their own checks.
     pub(crate) const fn serves(&self) -> bool {
-        self.app_answers && !self.refuses && !self.runs_action && !self.runs_command && !self.is_broken
+        let is_restarting = self.runs_action || self.runs_command || self.has_crashed;
+        self.app_answers && !self.refuses && !is_restarting && !self.is_broken
     }
 
     /// Whether other nodes can reach its applications.

@@ -1,7 +1,7 @@
 //! The drain before the work: the node leaves DNS and the proxies' files, and waits until no resolver can have its
 //! addresses. It gives up if the site turns out to need it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::own::Own;
@@ -9,8 +9,8 @@ use super::phases::give_back;
 use super::policy::{self, Obstacle};
 use super::{Facts, OwnApp, Turns, watch};
 use crate::cluster::known::Known;
-use crate::protocol::node_state::{AppState, Symptom};
-use crate::types::name::{AppName, NodeName};
+use crate::protocol::node_state::AppState;
+use crate::types::name::AppName;
 use crate::types::status::TurnPhase;
 use crate::types::time::Instant;
 
@@ -18,16 +18,15 @@ use crate::types::time::Instant;
 const MARGIN: Duration = Duration::from_secs(2);
 /// The first and the longest pause after a drain that was given up. It doubles, because each attempt changes DNS twice.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(600));
-/// The same after a drain that has cost visits, and after an obstacle whose end the node sees.
-const OVERLOAD_PAUSES: (Duration, Duration) = (Duration::from_secs(120), Duration::from_secs(1800));
+/// The same after an obstacle whose end the node sees.
 const OBSTACLE_PAUSES: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(600));
 /// A published application counts as stalled, and not as broken, for `recover_within` and at least this long.
 const MIN_STALL: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub(super) struct Draining {
-    /// The applications that must leave, each with the other members that were steadily healthy before.
-    must_leave: BTreeMap<AppName, BTreeSet<NodeName>>,
+    /// The applications that must leave DNS before the work.
+    must_leave: BTreeSet<AppName>,
     /// The applications that were healthy at some time in the queue.
     pub(super) healthy_since_order: BTreeSet<AppName>,
     /// How many drains in a row were given up, and why the last one was.
@@ -64,18 +63,8 @@ pub(super) fn serving<'a>(known: &Known, facts: &Facts<'a>, own: &Own) -> Vec<&'
 }
 
 pub(super) fn begin(known: &Known, facts: &Facts<'_>, own: &mut Own) {
-    let steady = |app: &AppName| {
-        // The previous attempt may have left its traces in their checks.
-        let was_steady = |name: &NodeName| own.drain.must_leave.get(app).is_some_and(|before| before.contains(name));
-        // A server without visitors gives the others no load.
-        let others = policy::others_with(known, app).filter(|_| facts.apps[app].is_published);
-        others
-            .filter(|(name, it)| it.up && (it.symptom != Symptom::Intermittent || was_steady(name)))
-            .map(|(name, _)| name.clone())
-            .collect()
-    };
     let leaving = serving(known, facts, own).into_iter().filter(|app| can_leave(known, facts, app));
-    own.drain.must_leave = leaving.map(|app| (app.clone(), steady(app))).collect();
+    own.drain.must_leave = leaving.cloned().collect();
     own.enter(known, TurnPhase::Draining);
 }
 
@@ -85,7 +74,7 @@ impl Own {
         let is_watched = watch::is_watched_elsewhere(known, self.turn.job);
         let mut end = self.since;
         for (name, app) in &facts.apps {
-            let (listing, must_leave) = (app.listing?, self.drain.must_leave.contains_key(*name));
+            let (listing, must_leave) = (app.listing?, self.drain.must_leave.contains(*name));
             match listing.cached_until.filter(|_| !app.is_published) {
                 None if must_leave => return None,
                 Some(until) if listing.is_handled => end = end.max(until + MARGIN),
@@ -99,15 +88,6 @@ impl Own {
         Some(end)
     }
 
-    /// An application that has begun to fail on at least half of the servers that took over its visitors.
-    fn overloaded(&self, known: &Known) -> Option<&AppName> {
-        let is_overloaded = |(app, steady): &(&AppName, &BTreeSet<NodeName>)| {
-            let others = policy::others_with(known, app).filter(|(name, _)| steady.contains(*name));
-            !steady.is_empty() && others.filter(|(_, it)| policy::fails(it)).count() * 2 >= steady.len()
-        };
-        self.drain.must_leave.iter().find(is_overloaded).map(|(app, _)| app)
-    }
-
     fn give_up_drain(&mut self, known: &Known, reason: String, (first, max): (Duration, Duration)) {
         let pause = first.saturating_mul(2_u32.saturating_pow(self.drain.failures)).min(max);
         (self.drain.failure, self.drain.retry_at) = (reason, known.seen.at + pause);
@@ -119,7 +99,7 @@ impl Own {
 impl Turns {
     /// Why a drain that has begun must not lead to the work.
     pub(super) fn drain_obstacle(&self, known: &Known, facts: &Facts<'_>, own: &Own) -> Option<Obstacle> {
-        let (name, apps) = (&known.settings.name, Vec::from_iter(own.drain.must_leave.keys()));
+        let (name, apps) = (&known.settings.name, Vec::from_iter(&own.drain.must_leave));
         self.stop(known, (name, own.turn.has_failed), own.turn.job)
             .or_else(|| self.danger(known, facts, name, own.turn.work, &apps))
     }
@@ -132,11 +112,10 @@ impl Turns {
                 !known.settings.maintained.contains_key(*name)
                     && self.healthy_others(known, &known.settings.name, name) == 0
             };
-            if !own.drain.must_leave.contains_key(*name)
-                && can_leave(known, facts, name)
+            if can_leave(known, facts, name)
                 && (app.is_published || app.listing.is_some_and(|it| it.is_listed) || is_last())
             {
-                own.drain.must_leave.insert((*name).clone(), BTreeSet::new());
+                own.drain.must_leave.insert((*name).clone());
             }
         }
     }
@@ -149,9 +128,7 @@ impl Turns {
         // Work that does not start, for example because the disk is full, must not block the other servers either.
         let is_working = own.turn.phase == TurnPhase::Working;
         let is_late = own.has_held(known, drained_at.is_none() || is_working, known.settings.turns.drain.timeout);
-        if let Some(app) = own.overloaded(known) {
-            own.give_up_drain(known, format!("{app} failed on other servers without it"), OVERLOAD_PAUSES);
-        } else if obstacle.as_ref().is_some_and(|it| is_late || *it != Obstacle::NoLeader) {
+        if obstacle.as_ref().is_some_and(|it| is_late || *it != Obstacle::NoLeader) {
             // An election is no reason to start over.
             own.give_up_drain(known, "the site could not do without it".into(), OBSTACLE_PAUSES);
         } else if is_late && is_working {

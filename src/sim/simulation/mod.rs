@@ -362,6 +362,7 @@ impl Simulation {
             | Arrival::RunDone { machine, life, .. } => (*machine, *life),
             Arrival::Stream { id, step } => return self.on_stream_step(*id, *step),
             Arrival::Caller(caller, step) => return self.advance_caller(*caller, step),
+            Arrival::Crash(machine) => return self.advance_crashes(*machine),
             Arrival::Jobs(period) => return self.schedule_jobs(*period),
             Arrival::Late(asked) => {
                 self.write(None, asked, 1.0, true);
@@ -394,7 +395,7 @@ impl Simulation {
             Arrival::OrdersWritten { store, .. } => self.end_persist_orders(machine, store),
             Arrival::Told { input, .. } => self.tell(machine, *input),
             // These were handled above, as they need no program.
-            Arrival::Stream { .. } | Arrival::Caller(..) | Arrival::Jobs(_) | Arrival::Late(_) => {}
+            Arrival::Stream { .. } | Arrival::Caller(..) | Arrival::Crash(_) | Arrival::Jobs(_) | Arrival::Late(_) => {}
             Arrival::RunDone { run, .. } => self.end_run(machine, &run),
         }
     }

@@ -1,6 +1,7 @@
 //! The shell's part in turns: rolling actions, and the callers of `picored maintenance run`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use picored_core::config::Handler;
@@ -10,6 +11,7 @@ use picored_core::types::event::RunEnd;
 use picored_core::types::status::{TurnProgress, TurnStep};
 use picored_core::types::tag::Text;
 use picored_core::types::time::Instant;
+use rand::RngExt;
 
 use super::Simulation;
 use crate::machine::Arrival;
@@ -24,6 +26,10 @@ const MAX_DAEMON_ABSENCE: Duration = Duration::from_secs(120);
 pub(super) const WORK_TAKES: Duration = Duration::from_secs(4);
 /// How long a machine takes from the command that reboots it until it is up again.
 const REBOOT_TAKES: Duration = Duration::from_secs(40);
+/// For how many seconds a crashing release runs, and how many it takes to restart. The default checks miss the shortest
+/// crashes.
+const UPTIME: Range<u64> = 20..90;
+const DOWNTIME: Range<u64> = 5..20;
 
 /// What the command of a `picored maintenance run` does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,6 +97,10 @@ pub struct Turns {
     pub fragile_releases: BTreeSet<Text>,
     /// The machines that have such a release, and have had no visitors yet.
     fragile: BTreeSet<usize>,
+    /// The values with which the applications crash now and then, whatever the load.
+    pub crashing_releases: BTreeSet<Text>,
+    /// The machines that have such a release, each with the time of its next crash or restart.
+    crashing: BTreeMap<usize, Instant>,
     /// When rolling handlers call their action.
     pub calls: Calls,
     /// The callers so far.
@@ -265,15 +275,38 @@ impl Simulation {
         }
     }
 
+    /// Lets the applications of `machine` crash now and then, until it gets another release.
+    pub fn start_crashing(&mut self, machine: usize) {
+        let seconds = if self.machines[machine].has_crashed { DOWNTIME } else { UPTIME };
+        let at = self.now + Duration::from_secs(self.rng.random_range(seconds));
+        self.turns.crashing.insert(machine, at);
+        self.arrivals.push(at, Arrival::Crash(machine));
+    }
+
+    pub(super) fn advance_crashes(&mut self, machine: usize) {
+        if self.turns.crashing.get(&machine).is_some_and(|at| *at <= self.now) {
+            let crashes = !self.machines[machine].has_crashed;
+            self.change(Some(machine), if crashes { "its release crashes" } else { "its release has restarted" });
+            self.machines[machine].has_crashed = crashes;
+            self.start_crashing(machine);
+        }
+    }
+
     pub(super) fn end_rolling_action(&mut self, machine: usize, run: &Invocation, end: &RunEnd) {
         self.change(Some(machine), format!("its rolling action ends: {}", end.word()));
         let state = &mut self.machines[machine];
         state.runs_action = false;
         if matches!(end, RunEnd::Done { .. }) {
-            state.is_broken = run.snapshot.values.values().any(|it| self.turns.bad_releases.contains(&it.text));
+            let is_among =
+                |releases: &BTreeSet<Text>| run.snapshot.values.values().any(|it| releases.contains(&it.text));
+            (state.is_broken, state.has_crashed) = (is_among(&self.turns.bad_releases), false);
             self.oracle.turns.on_work_done(self.now, machine);
-            let is_fragile = run.snapshot.values.values().any(|it| self.turns.fragile_releases.contains(&it.text));
+            let is_fragile = is_among(&self.turns.fragile_releases);
             _ = if is_fragile { self.turns.fragile.insert(machine) } else { self.turns.fragile.remove(&machine) };
+            self.turns.crashing.remove(&machine);
+            if is_among(&self.turns.crashing_releases) {
+                self.start_crashing(machine);
+            }
             let (handler, calls) = (run.delivery.key.handler.clone(), vec![self.rolling_call(run)]);
             self.tell(machine, Input::RollingCallsDone { handler, calls });
         }

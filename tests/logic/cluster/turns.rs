@@ -79,9 +79,10 @@ impl Operator {
     fn deploy(&mut self, simulation: &mut Simulation, machine: usize, is_bad: bool) {
         self.releases += 1;
         let text = format!("v{}", self.releases).parse().unwrap();
-        let releases = match simulation.rng().random() {
-            true => &mut simulation.turns.bad_releases,
-            false => &mut simulation.turns.fragile_releases,
+        let releases = match simulation.rng().random_range(0..3) {
+            0 => &mut simulation.turns.bad_releases,
+            1 => &mut simulation.turns.fragile_releases,
+            _ => &mut simulation.turns.crashing_releases,
         };
         releases.extend(is_bad.then(|| Clone::clone(&text)));
         simulation.set_value(machine, &release(), Some(text)).ok();
@@ -174,6 +175,11 @@ fn storm(seed: u64, template: Template, count: usize) -> Simulation {
     let (mut troubles, mut operator) = (Troubles::default(), Operator::default());
     simulation.turns.calls = if simulation.rng().random_ratio(1, 3) { Calls::Always } else { Calls::OnChange };
     operator.deploy(&mut simulation, 0, false);
+    // Turns keep a crashing release from most servers, so some sites have one from the start.
+    if simulation.rng().random_ratio(1, 5) {
+        simulation.turns.crashing_releases.insert("v1".parse().unwrap());
+        (0..count).for_each(|machine| simulation.start_crashing(machine));
+    }
     for _ in 0..simulation.rng().random_range(20..45) {
         match simulation.rng().random_range(0..12) {
             0..3 => troubles.storm(&mut simulation),

@@ -150,17 +150,33 @@ fn a_rare_check_is_brought_forward_and_judges_the_work() {
 }
 
 #[test]
-fn a_drain_is_given_up_if_the_others_fail_under_its_load() {
+fn a_rollback_from_a_crashing_release_finishes_and_a_bad_release_still_stops() {
+    for seed in seeds(2) {
+        let mut net = with_long_drains(seed);
+        net.deploy("v1");
+        net.finish("v1", 3);
+        (0..3).for_each(|machine| net.start_crashing(machine));
+        net.run(60_000);
+        net.deploy("v0");
+        net.run_until("all have gone back", 600_000, |net| net.reached("v0").len() == 3);
+        net.finish("v0", 3);
+        net.deploy_bad("v2");
+        net.run(600_000);
+        assert_eq!((net.reached("v2").len(), net.record().len()), (1, 2));
+    }
+}
+
+#[test]
+fn no_rollback_begins_on_the_last_healthy_server() {
     let mut net = with_long_drains(1);
-    net.admit_visitors();
-    [1.0, 0.35, 0.35].into_iter().enumerate().for_each(|(machine, it)| net.set_capacity(machine, it));
-    net.run_in_turn(0, Command::Restart);
-    net.run(1_200_000);
-    assert_eq!(net.turns.started, []);
-    assert!(net.chat().iter().any(|text| text.contains("www failed on other servers without it")), "{:?}", net.chat());
-    net.set_demand(0.3);
-    net.run(1_500_000);
-    net.finish("Restart", 1);
+    net.deploy("v0");
+    net.run_until("one is out", 30_000, |net| net.record().len() == 2);
+    let last = (0..3).find(|it| net.own_phase(*it) == Some(TurnPhase::Draining)).unwrap();
+    net.turns.bad_releases.insert("v0".parse().unwrap());
+    (0..3).filter(|it| *it != last).for_each(|machine| net.set_apps(machine, false));
+    net.run(400_000);
+    assert!(!net.reached("v0").contains(&last));
+    assert_eq!(net.record(), names([last]));
 }
 
 /// The days are left out. One night has an outage of all servers, which begins at another point of the turns for each seed.
