@@ -139,17 +139,22 @@ impl Health {
     /// Makes an application that is up unknown after this node was paused, until one good result. A beat cannot be asked
     /// for, so it stands until its `ttl` ends. Returns whether the state changed.
     pub fn expire_result(&mut self, now: Instant) -> bool {
-        match self.schedule {
-            _ if self.state != AppState::Up => return false,
-            Schedule::Beat(by) | Schedule::LastCall(by) if now < by => return false,
-            Schedule::Beat(_) | Schedule::LastCall(_) | Schedule::Late => {}
-            // The answers of running checks may be from before the pause.
-            Schedule::Due(_) | Schedule::Running(_) | Schedule::Passed => {
-                (self.running, self.overlap, self.schedule) = (Vec::new(), None, Schedule::Due(now));
-            }
+        let has_valid_beat = matches!(self.schedule, Schedule::Beat(by) | Schedule::LastCall(by) if now < by);
+        let expires = self.state == AppState::Up && !has_valid_beat;
+        if expires {
+            self.require_new_result(now);
         }
-        self.state = AppState::Unknown;
-        true
+        expires
+    }
+
+    /// Keeps the application from being up until a check that starts from now on has passed, or a beat has come.
+    pub fn require_new_result(&mut self, now: Instant) {
+        if matches!(self.schedule, Schedule::Due(_) | Schedule::Running(_) | Schedule::Passed) {
+            (self.running, self.overlap, self.schedule) = (Vec::new(), None, Schedule::Due(now));
+        }
+        if self.state == AppState::Up {
+            self.state = AppState::Unknown;
+        }
     }
 
     /// The application's state.

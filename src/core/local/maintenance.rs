@@ -1,7 +1,8 @@
 //! Maintenance: an operator removes this node's applications from DNS, for a while or until they are put back.
 //!
 //! The node state names maintenance as the application's state, so that every member acts on it. The application is not
-//! up, and only the gate `never-empty` can delay its removal. Its checks go on. Maintenance survives a restart.
+//! up, and only the gate `never-empty` can delay its removal. Its checks go on, but it returns only after a new one, because
+//! the work may have broken it since the last. Maintenance survives a restart.
 
 use std::time::Duration;
 
@@ -10,8 +11,10 @@ use crate::cluster::known::Known;
 use crate::node::boundary::Output;
 use crate::node::effect::Effect;
 use crate::protocol::message::MaintenanceOrder;
+use crate::protocol::node_state::AppState;
 use crate::types::maintenance::Term;
 use crate::types::name::AppName;
+use crate::types::status::TurnPhase;
 use crate::types::time::{Instant, Now, Wall};
 
 /// An application in maintenance, with the end and the note of that.
@@ -29,6 +32,15 @@ pub struct Maintenance {
     pub apps: Vec<Maintained>,
     /// The applications that stay published because they are up nowhere else.
     pub kept: Vec<AppName>,
+}
+
+/// Whether a turn keeps `app` out, and `maintenance off` may end that. It does not end a drain, whose results are the
+/// baseline for the work.
+fn is_held_by_turn(known: &Known, app: &AppName) -> bool {
+    known.node_states.get(&known.settings.name).is_some_and(|own| {
+        own.app(app).is_some_and(|it| it.state == AppState::Maintenance)
+            && own.turn.is_none_or(|turn| turn.phase != TurnPhase::Draining)
+    })
 }
 
 impl Local {
@@ -50,7 +62,10 @@ impl Local {
             self.clock.counts_maintenance(&app);
             match order.on {
                 true => drop(known.settings.maintained.insert(app, term.clone())),
-                false => drop(known.settings.maintained.remove(&app)),
+                false if known.settings.maintained.remove(&app).is_some() || is_held_by_turn(known, &app) => {
+                    self.check_before_return(known, now.at, &app);
+                }
+                false => {}
             }
         }
         self.maintenance_changed(known);
@@ -77,10 +92,18 @@ impl Local {
     }
 
     pub(super) fn maintenance_due(&mut self, known: &mut Known, now: Now) {
-        let before = known.settings.maintained.len();
-        known.settings.maintained.retain(|_, term| term.until.is_none_or(|until| until > now.wall));
-        if known.settings.maintained.len() != before {
+        let is_over = |_: &AppName, term: &mut Term| term.until.is_some_and(|until| until <= now.wall);
+        let ended: Vec<_> = known.settings.maintained.extract_if(.., is_over).collect();
+        ended.iter().for_each(|(app, _)| self.check_before_return(known, now.at, app));
+        if !ended.is_empty() {
             self.maintenance_changed(known);
+        }
+    }
+
+    fn check_before_return(&mut self, known: &Known, now: Instant, app: &AppName) {
+        if let Some((_, health)) = known.settings.apps.iter().zip(&mut self.health).find(|(it, _)| it.name == *app) {
+            self.out.outputs(health.running().map(|number| Output::EndCheck { number }));
+            health.require_new_result(now);
         }
     }
 

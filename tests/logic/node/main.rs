@@ -24,6 +24,7 @@ mod incidents;
 mod keys;
 mod local_faults;
 mod lost_majority;
+mod maintenance;
 mod name_conflict;
 mod net;
 mod observe;

@@ -9,8 +9,8 @@
 //!
 //! A member that refuses connections counts as off, as long as another one is known to accept them.
 //!
-//! A member that an operator has taken out may stay, but is never added. In the primary mode no member is added,
-//! because a failed check means that it is a replica.
+//! A member that an operator has taken out may stay, but is never added. It has not failed, so it brings back no member
+//! that has. In the primary mode no member is added, because a failed check means that it is a replica.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -85,7 +85,9 @@ impl Governed {
         let policy = self.standby.policy.as_ref();
         let is_held = claims.iter().any(|it| self.is_reserved(it));
         if policy.is_none_or(|policy| policy.mode == Mode::All) {
-            let recent = self.removed_in_this_failure();
+            let is_taken_out = |member: &NodeName| claims[member].standing == AppCondition::TakenOut;
+            let mut recent = if running.keys().any(is_taken_out) { Vec::new() } else { self.removed_in_this_failure() };
+            recent.extend(&self.published_in_outage);
             let restored: Vec<_> = failing.iter().copied().filter(|member| recent.contains(member)).collect();
             if !restored.is_empty() {
                 return restored;
@@ -115,6 +117,6 @@ impl Governed {
             next = next.min(failure.at);
             gap <= MAX_GAP
         });
-        chain.map(|(member, _)| member).chain(&self.published_in_outage).collect()
+        chain.map(|(member, _)| member).collect()
     }
 }
