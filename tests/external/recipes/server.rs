@@ -21,7 +21,7 @@ const NODE_KEY: [u8; 32] = [9; 32];
 /// Records a reload, and sends the signal of Debian's `ExecReload`. A stopped service counts as started. HAProxy
 /// loses a signal that arrives during a reload, so its reload ends only when it has reported the result.
 const SYSTEMCTL: &str = r#"#!/bin/sh -e
-[ "$1" = reload-or-restart ]
+[ "${1#try-}" = reload-or-restart ]
 [ -e "/run/$2.main" ] || exit 0
 echo reload >> "/run/$2.reloads"
 [ "$2" = haproxy ] || { kill -s HUP "$(cat "/run/$2.main")"; exit; }
