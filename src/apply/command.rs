@@ -13,7 +13,8 @@ use std::path::Path;
 use std::process::{self, Child, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use picored_core::config::Command;
+use picored_core::config::{Command, Spoken};
+use picored_core::types::name::ActionName;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::{Access, AtFlags, CWD, Mode, accessat};
 use rustix::io::Errno;
@@ -46,6 +47,8 @@ pub(super) struct Runnable<'c> {
     env: BTreeMap<String, String>,
     redact: Redact,
     timeout: Duration,
+    /// The section of the config that has the timeout.
+    section: String,
 }
 
 impl<'c> Runnable<'c> {
@@ -61,7 +64,13 @@ impl<'c> Runnable<'c> {
             .verify_file(&command.program)
             .map_err(|error| error.context(&format!("cannot run {}", command.program.display())))?;
         let (directory, redact) = (Path::new("/"), Box::new(str::to_owned));
-        Ok(Self { command, user, credentials, directory, env: BTreeMap::new(), redact, timeout })
+        let section = "its [file] section".to_owned();
+        Ok(Self { command, user, credentials, directory, env: BTreeMap::new(), redact, timeout, section })
+    }
+
+    /// Names the action in messages about its timeout.
+    pub(super) fn of_action(self, name: &ActionName) -> Self {
+        Self { section: format!("[action.{name}]"), ..self }
     }
 
     /// Sets the working directory, unless an untrusted user could redirect it or plant a symlink in it.
@@ -123,7 +132,8 @@ impl<'c> Runnable<'c> {
             None => {
                 let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
                 lock.wait_for_command()?;
-                (ErrorKind::Timeout, format!("was killed after its timeout of {:?}", self.timeout))
+                let (limit, section) = (Spoken(self.timeout), &self.section);
+                (ErrorKind::Timeout, format!("was killed after its timeout of {limit} (raise `timeout` in {section})"))
             }
         };
         let output = output.finish(&self.redact);

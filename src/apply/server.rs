@@ -78,7 +78,7 @@ fn managed_file<'c>(config: &'c Config, name: &FileName) -> Result<&'c ManagedFi
 fn run_action(settings: &Settings, config: &Config, name: &ActionName, arguments: &[String]) -> Result<String, Error> {
     let action = config.actions.get(name).ok_or_else(|| Error::denied(format!("the config has no [action.{name}]")))?;
     action.admit(arguments, None).map_err(|error| Error::new(ErrorKind::Shape, error))?;
-    let runnable = Runnable::verify(&action.command, action.user.as_deref(), action.timeout)?;
+    let runnable = Runnable::verify(&action.command, action.user.as_deref(), action.timeout)?.of_action(name);
     let runnable = prepare(runnable, config, action, arguments, settings.read_secrets)?;
     runnable.run(arguments, &acquire(settings, &format!("action-{name}"))?)
 }

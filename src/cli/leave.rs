@@ -8,6 +8,7 @@ use anyhow::bail;
 use picored_core::types::status::{Status, state};
 
 use super::client::Daemon;
+use super::maintenance::{LONG_WAIT, TTL_CAUSE};
 use crate::admin::client::{self, ClientError};
 use crate::admin::{Leave, Leaving};
 use crate::diagnostics::explain::names;
@@ -97,5 +98,8 @@ fn print(answer: &Leaving) {
         let wait = Duration::from_millis(wait);
         let _ =
             super::print(&format!("{} is leaving: it stops {wait:?} after its addresses have left DNS\n", answer.node));
+        if wait > LONG_WAIT {
+            super::note(&format!("{TTL_CAUSE}, unless `drain_wait` is set. `picored leave --now` ends it\n"));
+        }
     }
 }

@@ -1,7 +1,6 @@
 //! `picored maintenance`: takes a node's applications out of DNS for a while, and puts them back.
 
 use std::ffi::OsString;
-use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -67,6 +66,8 @@ struct OnArgs {
 }
 
 /// End a server's maintenance, or a turn that has failed or is stuck
+///
+/// An application returns to DNS when a new check has passed.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored maintenance off\n  picored maintenance off www --server web2")]
 struct OffArgs {
@@ -111,6 +112,10 @@ struct Target {
 
 /// How long to wait until the addresses are out of DNS and managed files.
 const MAX_RECEIPT_WAIT: Duration = Duration::from_secs(30);
+/// A longer wait for resolvers is explained, and counted down in these steps.
+pub(super) const LONG_WAIT: Duration = Duration::from_secs(120);
+pub(super) const TTL_CAUSE: &str =
+    "The wait is the record's TTL, or what remains of an earlier and longer one, plus the provider's lag";
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 pub(super) fn duration(text: &str) -> Result<Duration, &'static str> {
@@ -235,6 +240,20 @@ pub(super) fn warn_of_dry_runs(status: &Status) {
     super::warn(&dry.map(|handler| warning(&handler.name)).collect::<Vec<_>>());
 }
 
+/// Waits for resolvers to forget `server`, and shows the time that is left.
+async fn count_down(wait: Duration, server: &str, mut cause: String) {
+    let mut left = wait;
+    loop {
+        super::note(&format!("waiting {} until resolvers have forgotten {server}\n", Spoken(left)));
+        if left <= LONG_WAIT {
+            return tokio::time::sleep(left).await;
+        }
+        super::note(&std::mem::take(&mut cause));
+        tokio::time::sleep(LONG_WAIT).await;
+        left -= LONG_WAIT;
+    }
+}
+
 /// Waits until the `maintained` applications of `server` are out of DNS, and then for `wait` or as long as resolvers may
 /// remember the records.
 async fn wait_until_gone(
@@ -273,11 +292,14 @@ async fn wait_until_gone(
         return Ok(());
     }
     let ttl = status.dns.iter().filter(|dns| is_one(&dns.app)).filter_map(|dns| dns.ttl).max();
+    let cause = if wait.is_none() {
+        format!("{TTL_CAUSE}. To wait less, interrupt this and repeat it with --wait=TIME\n")
+    } else {
+        String::new()
+    };
     let wait = wait.unwrap_or_else(|| Drain::default_wait(ttl.map(Duration::from_secs)));
     let server = server.map_or("this server", NodeName::as_str);
-    // The wait goes on if nobody reads this.
-    let _ = writeln!(std::io::stderr(), "waiting {} until resolvers have forgotten {server}", Spoken(wait));
-    tokio::time::sleep(wait).await;
+    count_down(wait, server, cause).await;
 
     let members = client::status(socket).await?.status.members;
     let mut own = members.iter().filter(|member| member.name == name).flat_map(|member| &member.apps);

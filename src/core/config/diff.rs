@@ -60,7 +60,7 @@ pub enum Subject {
     File,
     /// An `[action.NAME]`.
     Action,
-    /// `[node]`. Only its tags can change.
+    /// `[node]`. Only its tags and the times of a drain can change.
     Node,
     /// `[operator]`, and the `[[registry]]` rules for signed sections.
     Operator,
@@ -209,7 +209,14 @@ pub fn diff(old: &Config, new: &Config, replaced: &BTreeSet<HandlerName>) -> Pla
     let source = |_: &SecretName, old: &SecretSource, new: &SecretSource| differing([("source", old != new)]);
     each(Subject::Secret, secrets, &new.secrets, source, &mut changes);
     let sections = [
-        (Subject::Node, differing([("tags", node.tags != new.node.tags)])),
+        (
+            Subject::Node,
+            differing([
+                ("drain_timeout", node.drain.timeout != new.node.drain.timeout),
+                ("drain_wait", node.drain.wait != new.node.drain.wait),
+                ("tags", node.tags != new.node.tags),
+            ]),
+        ),
         (Subject::Cluster, live),
         (Subject::Governor, governor_keys(governor, &new.governor)),
         (Subject::Turns, turn_keys(turns, &new.turns)),
@@ -256,7 +263,7 @@ fn differing<const N: usize>(keys: [(&str, bool); N]) -> Vec<String> {
     keys.into_iter().filter(|(_, differs)| *differs).map(|(key, _)| key.to_owned()).collect()
 }
 
-/// The changed keys of `[node]` that need a restart: all but the tags, because peers, sockets and state depend on them.
+/// The changed keys of `[node]` that need a restart, because peers, sockets, state or the service depend on them.
 fn node_keys(old: &Node, new: &Node) -> Vec<String> {
     let Node {
         name,
@@ -265,7 +272,7 @@ fn node_keys(old: &Node, new: &Node) -> Vec<String> {
         advertise_from,
         state_dir,
         admin_socket,
-        drain,
+        drain: _,
         drain_on_term,
         leave_on_stop,
         tags: _,
@@ -276,8 +283,6 @@ fn node_keys(old: &Node, new: &Node) -> Vec<String> {
         ("node.advertise", *advertise != new.advertise || *advertise_from != new.advertise_from),
         ("node.state_dir", *state_dir != new.state_dir),
         ("node.admin_socket", *admin_socket != new.admin_socket),
-        ("node.drain_timeout", drain.timeout != new.drain.timeout),
-        ("node.drain_wait", drain.wait != new.drain.wait),
         ("node.drain_on_term", *drain_on_term != new.drain_on_term),
         ("node.leave_on_stop", *leave_on_stop != new.leave_on_stop),
     ])

@@ -8,6 +8,7 @@ use super::reconcile::LATE_WRITE_MARGIN;
 use super::reports::handler_of;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
+use crate::config::Drain;
 use crate::node::effect::Listing;
 use crate::protocol::node_state::{NodeState, Version};
 use crate::protocol::receipt::Scope;
@@ -27,6 +28,8 @@ struct Exposure {
     listing: Listing,
     /// Since when no record and no file has had this node.
     out_since: Option<Instant>,
+    /// When the last answer with this node expires, whatever `drain_wait` says.
+    expires: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -66,17 +69,23 @@ impl Dispatcher {
             // A node without a majority would not hear that it is published again.
             let is_out = !listing.is_possible && !is_published(app) && known.sees_majority();
             let out_since = is_out.then(|| before.and_then(|it| it.out_since).unwrap_or(now));
-            listing.cached_until = out_since.map(|since| {
-                let until = since.max(corrected.get(app).copied().unwrap_or(since))
-                    + listing.cache_time(known.settings.turns.drain);
-                match before.and_then(|it| it.listing.cached_until) {
+            let removed_at = |since: Instant| since.max(corrected.get(app).copied().unwrap_or(since));
+            let rules = known.settings.turns.drain;
+            let expires = out_since.map(|since| {
+                let until = removed_at(since) + listing.cache_time(Drain { wait: None, ..rules });
+                match before.and_then(|it| it.expires) {
                     Some(fixed) if now.since(since) > REPORT_DELAY && corrected.get(app).is_none_or(|at| *at < now) => {
                         fixed
                     }
                     earlier => until.max(earlier.unwrap_or(until)),
                 }
             });
-            (app.clone(), Exposure { listing, out_since })
+            // A reload may set or remove `drain_wait` during the wait.
+            listing.cached_until = match rules.wait {
+                Some(_) => out_since.map(|since| removed_at(since) + listing.cache_time(rules)),
+                None => expires,
+            };
+            (app.clone(), Exposure { listing, out_since, expires })
         });
         self.exposures = Exposures { apps: apps.collect(), updated: (now, version) };
     }

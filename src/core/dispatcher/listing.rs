@@ -79,6 +79,7 @@ fn add_records(listing: &mut Listing, known: &Known, records: &Records<'_>) {
     let (own, Records { scope, states, failure, .. }) = (&known.settings.name, records);
     listing.is_handled = true;
     listing.ttl = listing.ttl.max(records.ttl);
+    listing.current_ttl = listing.current_ttl.max(records.success.and_then(|it| it.dns.ttl).or(records.ttl));
     listing.is_complete &=
         !records.has_receipts || records.has(known, own) == Some(true) || records.is_disabled(known, own);
     // If all names fail, the fault may be the runner's, and the next node may succeed.

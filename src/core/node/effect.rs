@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::{Notice, Output};
 use crate::cluster::known::handlers::Component;
-use crate::config::Drain;
+use crate::config::{Drain, Spoken};
 use crate::lifecycle::{Probation, Verdict};
 use crate::protocol::identity::Identity;
 use crate::protocol::message::Message;
@@ -53,6 +53,8 @@ pub(crate) struct Listing {
     pub(crate) writable: BTreeSet<AppName>,
     /// For how long resolvers may use an earlier answer for its applications, if that is known.
     pub(crate) ttl: Option<Duration>,
+    /// The same by the TTL that the records have now.
+    pub(crate) current_ttl: Option<Duration>,
     /// Until when resolvers may have its addresses. `None` while it may be published.
     pub(crate) cached_until: Option<Instant>,
 }
@@ -61,6 +63,18 @@ impl Listing {
     /// For how long visitors may still come after a removal.
     pub(crate) fn cache_time(&self, rules: Drain) -> Duration {
         if self.is_handled { rules.wait_for(self.ttl) } else { Duration::ZERO }
+    }
+
+    /// Explains [`Self::cache_time`] to an operator.
+    pub(crate) fn cache_cause(&self, rules: Drain) -> String {
+        match (rules.wait, self.ttl) {
+            (Some(wait), _) => format!("`drain_wait` is {}", Spoken(wait)),
+            (None, None) => "no handler has reported a TTL".into(),
+            _ if self.ttl > self.current_ttl => {
+                "resolvers may still have the record with an earlier, longer TTL".into()
+            }
+            (None, Some(ttl)) => format!("the record's TTL and the provider's lag are {}", Spoken(ttl)),
+        }
     }
 }
 

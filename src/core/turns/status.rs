@@ -27,6 +27,22 @@ fn activity(phase: TurnPhase, work: TurnWork) -> String {
     }
 }
 
+/// Describes a drain that is out of DNS and has this time `left`. The time is rounded, because commands print each new
+/// text.
+fn drain_activity(known: &Known, facts: &Facts<'_>, left: Duration) -> String {
+    let listings = facts.apps.values().filter_map(|app| app.listing).filter(|it| it.is_handled);
+    let cached = listings.filter(|it| it.cached_until > Some(known.seen.at)).max_by_key(|it| it.cached_until);
+    let cause = cached.map(|it| format!(": {}", it.cache_cause(known.settings.turns.drain))).unwrap_or_default();
+    let (seconds, remedy) = match left.as_secs() {
+        seconds @ ..60 => (seconds.max(1).next_multiple_of(10), ""),
+        ..90 => (60, ""),
+        seconds => {
+            ((seconds + 30) / 60 * 60, ". To wait less, set `drain_wait` in its [node] and run `picored reload`")
+        }
+    };
+    format!("waits about {} until its visitors are gone{cause}{remedy}", Spoken(Duration::from_secs(seconds)))
+}
+
 /// The remedy for a turn that makes no progress.
 fn stuck_remedy(node: &NodeName, phase: TurnPhase, work: TurnWork) -> String {
     let off = format!("`picored maintenance off --server {node}`");
@@ -68,10 +84,7 @@ impl Turns {
             }
             _ if next.is_some() => activity(TurnPhase::Waiting, work),
             (TurnPhase::Draining, _) => match own.drained_at(known, facts) {
-                Some(at) => {
-                    let wait = Duration::from_secs(at.since(own.since).as_secs().max(1));
-                    format!("waits {} until its visitors are gone", Spoken(wait))
-                }
+                Some(at) => drain_activity(known, facts, at.since(known.seen.at)),
                 None => {
                     let handlers = facts.apps.values().filter_map(|app| app.listing).flat_map(|it| &it.awaited);
                     format!(
@@ -161,7 +174,13 @@ impl Turns {
             };
             TurnStatus { text, ..status }
         });
-        let holders = self.registry.iter().map(|(holder, record)| self.holder_status(known, facts, holder, record));
+        let holders = self.registry.iter().map(|(holder, record)| {
+            let status = self.holder_status(known, facts, holder, record);
+            if *holder == known.settings.name && status.phase == TurnPhase::Draining {
+                return TurnStatus { text: self.own_activity(known, facts, status.work == TurnWork::Action), ..status };
+            }
+            status
+        });
         holders.chain(waiting).collect()
     }
 

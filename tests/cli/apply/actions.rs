@@ -76,6 +76,7 @@ fn timeout_kills_the_process_group() {
     let host = Host::new(&(action("a", "trap '' TERM; sleep 600 & echo $!; wait") + "timeout = \"2s\"\n"));
     let error = host.start(&run("a", &[])).response().unwrap_err();
     assert_eq!(error.kind, Timeout, "{error}");
+    assert!(error.reason.contains("raise `timeout` in [action.a]"), "{error}");
     let background: u32 = error.reason.rsplit(' ').next().unwrap().parse().unwrap();
     until_done(CEILING, "the background process ends", || process_state(background).is_none());
 }

@@ -94,6 +94,11 @@ fn each_edit_makes_its_plan() {
         // Changes that a running node applies.
         ("seeds = [\"127.0.0.2:7946\"]", "seeds = [\"127.0.0.3:7946\"]", "cluster: changed seeds"),
         ("[cluster]", "tags = { zone = \"fra\" }\n[cluster]", "node: changed tags"),
+        (
+            "[cluster]",
+            "drain_wait = \"5s\"\ndrain_timeout = \"1m\"\n[cluster]",
+            "node: changed drain_timeout, drain_wait",
+        ),
         ("fall = 3", "port = 80\ntags = { a = \"b\" }", "app www: changed port, tags"),
         ("/etc/hosts\"", "/etc/other\"\nblock = true\nmode = \"0600\"", "file hosts: changed block, mode, path"),
         ("{ip} {member}", "{ip}", "file hosts: changed lines"),

@@ -210,3 +210,70 @@ fn a_command_waits_until_the_proxy_has_written_its_file() {
     assert_eq!(file.apps.values().map(|set| set.endpoints.len()).sum::<usize>(), 2);
     net.finish("Restart", 1);
 }
+
+/// Starts a command that has to wait for a record whose TTL was an hour until just now.
+fn wait_for_an_earlier_ttl() -> (Net, usize) {
+    let hour = site(1, |it| {
+        it.turns.drain.wait = None;
+        it.handlers[0].config.insert("ttl".into(), "3600".into());
+    });
+    let mut net = start(hour, 3, |_, _| {});
+    for machine in 0..3 {
+        let mut config = net.running_config(machine);
+        config.handlers[0].config.insert("ttl".into(), "60".into());
+        net.reconfigure(machine, config).unwrap();
+    }
+    net.run(60_000);
+    let caller = net.run_in_turn(0, Command::Restart);
+    net.run(20_000);
+    (net, caller)
+}
+
+fn set_drain_wait(net: &mut Net, seconds: Option<u64>) {
+    let mut config = net.running_config(0);
+    config.turns.drain.wait = seconds.map(std::time::Duration::from_secs);
+    net.reconfigure(0, config).unwrap();
+}
+
+#[test]
+fn a_long_drain_names_its_cause_and_its_remedy_and_counts_down() {
+    let (mut net, caller) = wait_for_an_earlier_ttl();
+    let shown = net.turns.callers[caller].shown.clone();
+    assert!(shown.contains("an earlier, longer TTL") && shown.contains("`drain_wait`"), "{shown}");
+    assert_eq!(net.turns_on(0)[0].text, shown);
+    let minutes = |net: &Net| {
+        let text = net.turns.callers[caller].shown.strip_prefix("waits about ").unwrap();
+        text.split_once('m').unwrap().0.parse::<u64>().unwrap()
+    };
+    let first = minutes(&net);
+    net.run(600_000);
+    assert_eq!(minutes(&net), first - 10);
+    net.run((first - 11) * 60_000);
+    assert_eq!(net.turns.started, []);
+    net.run_until("it starts", 120_000, |net| !net.turns.started.is_empty());
+}
+
+#[test]
+fn an_ordinary_drain_blames_no_earlier_ttl() {
+    let mut net = start(site(1, |it| it.turns.drain.wait = None), 3, |_, _| {});
+    let caller = net.run_in_turn(0, Command::Restart);
+    net.run(30_000);
+    let shown = &net.turns.callers[caller].shown;
+    assert!(
+        shown.ends_with("s until its visitors are gone: the record's TTL and the provider's lag are 1m"),
+        "{shown}"
+    );
+}
+
+#[test]
+fn a_reload_of_drain_wait_changes_a_drain_that_has_begun() {
+    let (mut net, _) = wait_for_an_earlier_ttl();
+    set_drain_wait(&mut net, Some(600));
+    net.run(300_000);
+    // The earlier TTL counts again in full.
+    set_drain_wait(&mut net, None);
+    net.run(2_700_000);
+    assert_eq!(net.turns.started, []);
+    set_drain_wait(&mut net, Some(600));
+    net.run_until("it starts", 2000, |net| !net.turns.started.is_empty());
+}
