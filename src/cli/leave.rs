@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::bail;
+use picored_core::config::Spoken;
 use picored_core::types::status::{Status, state};
 
 use super::client::Daemon;
@@ -95,9 +96,12 @@ fn print(answer: &Leaving) {
         let _ = super::print(&format!("{app} is healthy on no other server, so its addresses stay in DNS\n"));
     }
     if let Some(wait) = answer.drain_wait_ms.filter(|_| answer.kept.is_empty()) {
-        let wait = Duration::from_millis(wait);
-        let _ =
-            super::print(&format!("{} is leaving: it stops {wait:?} after its addresses have left DNS\n", answer.node));
+        let wait = Duration::from_secs(wait.div_ceil(1000));
+        let _ = super::print(&format!(
+            "{} is leaving: it stops {} after its addresses have left DNS\n",
+            answer.node,
+            Spoken(wait)
+        ));
         if wait > LONG_WAIT {
             super::note(&format!("{TTL_CAUSE}, unless `drain_wait` is set. `picored leave --now` ends it\n"));
         }

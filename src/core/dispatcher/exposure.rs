@@ -16,7 +16,7 @@ use crate::protocol::reports::RunReport;
 use crate::types::name::AppName;
 use crate::types::time::Instant;
 
-/// The records are read at most this often, unless this node's own state changes.
+/// The records are read at most this often, unless this node's own state or `drain_wait` changes.
 const MAX_AGE: Duration = Duration::from_millis(200);
 /// The report with a run's TTL may arrive this long after its receipt.
 const REPORT_DELAY: Duration = Duration::from_secs(2);
@@ -35,7 +35,7 @@ struct Exposure {
 #[derive(Debug, Default)]
 pub(super) struct Exposures {
     apps: BTreeMap<AppName, Exposure>,
-    updated: (Instant, Option<Version>),
+    updated: (Instant, (Option<Version>, Drain)),
 }
 
 fn timeout(known: &Known, scope: &Scope) -> Duration {
@@ -57,8 +57,9 @@ impl Dispatcher {
     /// Follows the applications that are not published here. With `needs_all`, as in a turn, it follows the others too.
     pub(crate) fn update_exposures(&mut self, known: &Known, facts: &Facts<'_>, needs_all: bool) {
         let (now, own) = (known.seen.at, &known.settings.name);
-        let version = known.node_states.get(own).map(NodeState::version);
-        if version == self.exposures.updated.1 && now.since(self.exposures.updated.0) < MAX_AGE {
+        let rules = known.settings.turns.drain;
+        let inputs = (known.node_states.get(own).map(NodeState::version), rules);
+        if inputs == self.exposures.updated.1 && now.since(self.exposures.updated.0) < MAX_AGE {
             return;
         }
         let corrected = self.late_writes_corrected(known);
@@ -70,7 +71,6 @@ impl Dispatcher {
             let is_out = !listing.is_possible && !is_published(app) && known.sees_majority();
             let out_since = is_out.then(|| before.and_then(|it| it.out_since).unwrap_or(now));
             let removed_at = |since: Instant| since.max(corrected.get(app).copied().unwrap_or(since));
-            let rules = known.settings.turns.drain;
             let expires = out_since.map(|since| {
                 let until = removed_at(since) + listing.cache_time(Drain { wait: None, ..rules });
                 match before.and_then(|it| it.expires) {
@@ -87,7 +87,7 @@ impl Dispatcher {
             };
             (app.clone(), Exposure { listing, out_since, expires })
         });
-        self.exposures = Exposures { apps: apps.collect(), updated: (now, version) };
+        self.exposures = Exposures { apps: apps.collect(), updated: (now, inputs) };
     }
 
     /// For each application, by when its runner has undone a failed write that may have published this node late.

@@ -15,7 +15,7 @@ use crate::types::status::TurnPhase;
 use crate::types::time::Instant;
 
 /// Added to the wait for visitors, for resolvers that round the TTL and for requests in flight.
-const MARGIN: Duration = Duration::from_secs(2);
+pub(super) const MARGIN: Duration = Duration::from_secs(2);
 /// The first and the longest pause after a drain that was given up. It doubles, because each attempt changes DNS twice.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(600));
 /// The same after an obstacle whose end the node sees.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::policy::{self, Obstacle};
 use super::registry::Record;
-use super::{Facts, Turns, queue};
+use super::{Facts, Turns, drain, queue};
 use crate::cluster::known::Known;
 use crate::config::Spoken;
 use crate::node::effect::TurnNews;
@@ -31,16 +31,19 @@ fn activity(phase: TurnPhase, work: TurnWork) -> String {
 /// text.
 fn drain_activity(known: &Known, facts: &Facts<'_>, left: Duration) -> String {
     let listings = facts.apps.values().filter_map(|app| app.listing).filter(|it| it.is_handled);
-    let cached = listings.filter(|it| it.cached_until > Some(known.seen.at)).max_by_key(|it| it.cached_until);
+    let cached = listings
+        .filter(|it| it.cached_until.is_some_and(|at| known.seen.at < at + drain::MARGIN))
+        .max_by_key(|it| it.cached_until);
     let cause = cached.map(|it| format!(": {}", it.cache_cause(known.settings.turns.drain))).unwrap_or_default();
     let (seconds, remedy) = match left.as_secs() {
-        seconds @ ..60 => (seconds.max(1).next_multiple_of(10), ""),
+        seconds @ ..60 => ((seconds + 1).next_multiple_of(10), ""),
         ..90 => (60, ""),
         seconds => {
             ((seconds + 30) / 60 * 60, ". To wait less, set `drain_wait` in its [node] and run `picored reload`")
         }
     };
-    format!("waits about {} until its visitors are gone{cause}{remedy}", Spoken(Duration::from_secs(seconds)))
+    let bound = if left.as_secs() < 60 { "at most" } else { "about" };
+    format!("waits {bound} {} until its visitors are gone{cause}{remedy}", Spoken(Duration::from_secs(seconds)))
 }
 
 /// The remedy for a turn that makes no progress.
