@@ -151,7 +151,7 @@ pub(super) static PROVIDERS: &[Provider] = &[
         file: "linode-token",
         zone_id: Some("the number in the URL of the domain's page"),
         ttl: 30,
-        propagation_delay: 60,
+        propagation_delay: 120,
         ..USUAL
     },
     Provider {
