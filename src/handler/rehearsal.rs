@@ -1,4 +1,5 @@
-//! Dry runs that no operator has asked for: those of a section with `dry_run = true`, and those that verify a provider.
+//! Dry runs that no operator has asked for: those of a section with `dry_run = true`, those that verify a provider, and
+//! those that the node lets only read.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use picored_core::types::snapshot::Snapshot;
 use picored_core::types::text::list;
 use ring::digest::{Context, SHA256};
 
-use super::capabilities::Report;
+use super::capabilities::{Recorded, Report};
 use super::egress::stub::Mode;
 use super::runtime::text::{SHORT, clean};
 use super::{Host, Loaded};
@@ -62,6 +63,19 @@ fn judge(end: &RunEnd, requests: &[RecordedRequest]) -> Verification {
 }
 
 impl Loaded {
+    /// Makes a strict dry run, which ends as changed if it would have written.
+    pub async fn read_only(self: &Arc<Self>, event: Event, snapshot: Arc<Snapshot>) -> (RunEnd, Recorded) {
+        let (end, recorded) = self.strict_dry_run(event, snapshot).await;
+        let changed = recorded.requests.iter().any(is_withheld);
+        let end = match end {
+            RunEnd::Done { text, attributes, .. } => RunEnd::Done { changed, text, attributes },
+            // The failure may be due to a stubbed reply.
+            _ if changed => RunEnd::Done { changed, text: String::new(), attributes: Vec::new() },
+            failure => failure,
+        };
+        (end, recorded)
+    }
+
     /// Finds out whether this server reaches the provider, with a strict dry run for each event up to the first failure.
     pub async fn verify(self: &Arc<Self>, events: Vec<Event>, snapshot: Arc<Snapshot>) -> Verification {
         let mut result = Verification::Inconclusive;

@@ -127,6 +127,8 @@ pub(crate) struct Machine {
     pub(crate) has_crashed: bool,
     /// Whether its applications are out of reach for all others.
     pub(crate) is_hidden: bool,
+    /// Whether its uplink has failed.
+    pub(crate) is_offline: bool,
     /// Whether its last verdict on its own applications was `down`, even if that was before a restart.
     pub(crate) calls_app_down: bool,
     /// Whether it was stopped, told to leave or forgotten, and has not been started since.
@@ -184,6 +186,7 @@ impl Machine {
             is_broken: false,
             has_crashed: false,
             is_hidden: false,
+            is_offline: false,
             calls_app_down: false,
             leaves: false,
             is_removed: false,
@@ -235,7 +238,7 @@ impl Machine {
 
     /// Whether other nodes can reach its applications.
     pub(crate) fn is_reached(&self) -> bool {
-        self.is_up() && self.serves() && !self.is_hidden
+        self.is_up() && self.serves() && !self.is_hidden && !self.is_offline
     }
 
     /// Whether a program runs on it, even if it stands still.

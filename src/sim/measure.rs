@@ -82,6 +82,12 @@ impl Truth<'_> {
         self.machines[machine].is_up()
     }
 
+    /// Whether a request of `visitor` gets to the published addresses of `server`.
+    pub(crate) fn has_site_path(&self, visitor: usize, server: usize) -> bool {
+        visitor == server
+            || !self.network.are_sites_closed && [visitor, server].iter().all(|it| !self.machines[*it].is_offline)
+    }
+
     /// Whether `observer` has no reason to call `subject` down.
     fn is_false(&self, observer: usize, subject: usize) -> bool {
         // A node that restarts greets, is answered, and is then a member again.

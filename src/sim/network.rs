@@ -165,6 +165,8 @@ pub struct Network {
     /// If set, each datagram that is sent is added here.
     pub captured: Option<Vec<Datagram>>,
     pub(crate) packets: Packets,
+    /// Whether no machine reaches the site of another one.
+    pub(crate) are_sites_closed: bool,
     cuts: Vec<Cut>,
     ended: Vec<Cut>,
     next_cut: u64,

@@ -134,6 +134,11 @@ impl Zone {
         asked.0.iter().map(removed).collect()
     }
 
+    /// Whether the records lack an address that `asked` wants.
+    pub(crate) fn lacks(&self, asked: &Asked) -> bool {
+        asked.0.iter().any(|(app, change)| change.wanted.iter().any(|it| self.entries(app).all(|entry| entry != it)))
+    }
+
     /// Makes all additions and this share of the removals. Returns whether a record has changed.
     pub(crate) fn write(&mut self, asked: &Asked, share: f64, rng: &mut impl RngExt) -> bool {
         let mut changed = false;

@@ -12,7 +12,7 @@ use picored_core::types::time::Instant;
 use crate::machine::Machine;
 
 /// Visits are counted in steps of this length.
-const STEP: Duration = Duration::from_millis(250);
+pub(crate) const STEP: Duration = Duration::from_millis(250);
 /// Visitors give up after this many seconds, which bounds a queue.
 const MAX_QUEUE: f64 = 5.0;
 
@@ -50,6 +50,7 @@ struct Counts {
     all: f64,
     picored: f64,
     fixed: f64,
+    time: Duration,
 }
 
 pub(crate) struct Visitors {
@@ -60,14 +61,15 @@ pub(crate) struct Visitors {
     /// The records that some visitors still have, oldest first, each with the time of its write.
     records: VecDeque<(Instant, Record)>,
     counted_until: Instant,
-    pub(crate) counted_since: Instant,
     counts: Counts,
+    /// Visits before this time are left out of the count.
+    pub(crate) excused_until: Instant,
 }
 
 impl Visitors {
     pub(crate) fn new(now: Instant, ttl: Duration, fixed: Vec<usize>) -> Self {
         let (records, counts) = Default::default();
-        Self { ttl: ttl.max(STEP), demand: 1.0, fixed, records, counted_until: now, counted_since: now, counts }
+        Self { ttl: ttl.max(STEP), demand: 1.0, fixed, records, counted_until: now, counts, excused_until: now }
     }
 
     pub(crate) fn on_written(&mut self, now: Instant, record: Record) {
@@ -78,7 +80,7 @@ impl Visitors {
     pub(crate) fn advance(&mut self, now: Instant, machines: &mut [Machine]) {
         while self.counted_until + STEP <= now {
             self.counted_until = self.counted_until + STEP;
-            if !self.records.is_empty() {
+            if !self.records.is_empty() && self.counted_until > self.excused_until {
                 self.step(machines);
             }
         }
@@ -107,11 +109,12 @@ impl Visitors {
         let each = self.demand / self.fixed.len() as f64;
         self.counts.fixed += self.fixed.iter().map(|machine| served(&machines[*machine], each)).sum::<f64>();
         self.counts.all += self.demand;
+        self.counts.time += STEP;
     }
 
     /// The shares since the count began. `None` without any visit.
     pub(crate) fn served(&self) -> Option<Served> {
-        let Counts { all, picored, fixed } = self.counts;
+        let Counts { all, picored, fixed, .. } = self.counts;
         (all > 0.0).then(|| Served { picored: picored / all, fixed: fixed / all })
     }
 
@@ -120,14 +123,18 @@ impl Visitors {
         (self.counts.all - self.counts.picored) * STEP.as_secs_f64()
     }
 
+    pub(crate) const fn counted_time(&self) -> Duration {
+        self.counts.time
+    }
+
     pub(crate) fn restart_count(&mut self) {
-        (self.counts, self.counted_since) = (Counts::default(), self.counted_until);
+        self.counts = Counts::default();
     }
 }
 
 /// Cuts between the servers do not keep visitors from reaching them.
 fn accepts(machine: &Machine) -> bool {
-    machine.is_there() && machine.serves() && !machine.is_hidden
+    machine.is_there() && machine.serves() && !machine.is_hidden && !machine.is_offline
 }
 
 fn served(machine: &Machine, visits: f64) -> f64 {

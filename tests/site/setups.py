@@ -146,8 +146,13 @@ def drill(lab: Path) -> None:
     primary.start(RUN_NGINX)
     wait_for_visitors_at(primary)
     report("the backup replaced the primary while its website was down")
-    for port in "port1", "vpn1":
-        ip(f"link set {port} down")
+    ip("link set vpn1 down")
+    wait_for("the backup has read the record", lambda: "only read" in backup.attempt(f"{PICORED} status --json").stdout)
+    status = backup.attempt(f"{PICORED} status").stdout
+    assert "its site still answers" in status and "1 of 2 servers in DNS" in status, status
+    wait_for_visitors_at(primary)
+    report("the primary stayed while only the VPN was broken")
+    ip("link set port1 down")
     wait_for_visitors_at(backup)
     report("the backup replaced the primary that lost its network")
 

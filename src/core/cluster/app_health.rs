@@ -64,6 +64,8 @@ pub struct AppHealth {
     pub is_held: bool,
     /// Whether its member still answers most of the voters, although the leader does not hear it.
     pub is_unconfirmed: bool,
+    /// Whether its member is down, and it counts as up because its site still answers.
+    pub is_answering: bool,
     /// The address family over which most of its observers do not reach it, while they do over the other.
     pub unreached_family: Option<Family>,
     /// Its endpoints while it is up.

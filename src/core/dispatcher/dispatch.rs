@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::reads::Read;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::dispatcher::ledger::{Backoff, Delivery, ScopeKey};
@@ -12,6 +13,7 @@ use crate::node::boundary::{Invocation, Notice, Output};
 use crate::types::digest::Digest;
 use crate::types::event::{DeliveryId, Outcome, RunEnd, StopReason};
 use crate::types::name::HandlerName;
+use crate::types::role::Contact;
 use crate::types::status::LastRun;
 use crate::types::time::{Instant, Now};
 
@@ -34,6 +36,7 @@ impl Dispatcher {
         let mut yielded = self.yielded_scopes(known, facts);
         let publishes = |key: &ScopeKey| known.scope_mode(key).is_some_and(|it| it.publishes && it.has_one_runner());
         yielded.extend(self.ledger.behind_rate_limit(publishes));
+        yielded.extend(self.awaiting_probe(known, facts));
         move |key| !waiting.contains(&key.handler) && !yielded.contains(key)
     }
 
@@ -71,10 +74,14 @@ impl Dispatcher {
             }
             self.draft_receipt(known, facts, now, &delivery);
             let Some(handler) = known.handler(&delivery.key) else { continue };
-            let (snapshot, is_recovery) = match known.mode(handler).has_single_scope() {
+            let read = self.start_read(known, facts, now, &delivery);
+            let (mut snapshot, is_recovery) = match known.mode(handler).has_single_scope() {
                 true => self.start_single(known, facts, handler),
                 false => (Arc::new(Self::snapshot(known, facts, handler, delivery.key.app.as_ref())), false),
             };
+            if let (Some(Read::Record), Some(app)) = (read, &delivery.key.app) {
+                Self::narrow_to_own(known, app, Arc::make_mut(&mut snapshot));
+            }
             let has_turn = self.start_rolling(known, facts, handler);
             let done_calls = self.done_calls(known, facts, handler);
             let queued = now.at.since(delivery.since);
@@ -85,19 +92,27 @@ impl Dispatcher {
                 has_turn,
                 done_calls,
                 is_recovery,
+                is_read_only: read.is_some(),
             })));
         }
     }
 
+    /// Acts on the end of a run. With the `version` that ran comes whether it has crashed.
     pub(crate) fn on_run_done(
         &mut self,
         known: &Known,
+        facts: &Facts<'_>,
         now: Now,
         id: &DeliveryId,
-        (end, took): (RunEnd, Duration),
-        version: Option<Digest>,
-        is_crash: bool,
+        (end, took, contact): (RunEnd, Duration, Contact),
+        version: Option<(Digest, bool)>,
     ) {
+        let read = self.reads.remove(id);
+        let end = match &read {
+            Some((key, read)) => self.end_read(known, facts, now, (id, key, *read), (end, took, contact)),
+            None => Some(end),
+        };
+        let Some(end) = end else { return };
         let has_turn = self.books.get(&id.handler).is_some_and(|book| book.runs.has_turn);
         let key = ScopeKey { handler: id.handler.clone(), app: None };
         let is_deploy = known.scope_mode(&key).is_some_and(|it| it.is_deploy);
@@ -123,9 +138,12 @@ impl Dispatcher {
             self.keep(now, &delivery, outcome, &end);
             let draft = self.drafts.remove(&delivery.id);
             self.issue_receipt(known, draft.as_ref(), &end);
+            if let Some(draft) = draft.as_ref().filter(|_| read.is_none()) {
+                self.record_try(known, facts, now, (&delivery.key, draft), &end);
+            }
             self.record_end(known, now.at, &delivery, &end);
             self.report_outcome(known, now.at, &delivery, outcome);
-            self.report_run(known, now, &delivery.key, draft.as_ref(), &end);
+            self.report_run(known, now, &delivery.key, draft.as_ref(), (&end, contact));
             self.record_live_run(known, now, &delivery.key, &end);
             self.end_notice(known, now, &delivery.key, outcome);
             self.record_change(known, now.at, &delivery, &end);
@@ -153,9 +171,10 @@ impl Dispatcher {
                     run_ms: took.as_secs_f64() * 1000.0,
                 });
             }
-            let run = Run { kind: delivery.event.kind, end: &end, started: now.at.before(took), is_crash };
+            let kind = delivery.event.kind;
             self.end(delivery, outcome, Some(end.clone()), took);
-            if let Some(version) = version {
+            if let Some((version, is_crash)) = version.filter(|_| read.is_none()) {
+                let run = Run { kind, end: &end, started: now.at.before(took), is_crash };
                 self.judge_run(known, now, (id, outcome), version, run);
             }
         }

@@ -31,12 +31,14 @@ mod listing;
 mod manual;
 pub(crate) mod mode;
 mod names;
+mod offline;
 mod one_shot;
 mod persist;
 mod proxies;
 mod publishers;
 mod queue_copies;
 mod queues;
+mod reads;
 mod receipt;
 mod recheck;
 mod reconcile;
@@ -58,6 +60,7 @@ mod stand_in;
 mod status;
 mod stock;
 pub mod stored_delivery;
+mod survivor;
 mod unusable;
 mod upgrade;
 mod value_result;
@@ -109,6 +112,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) is_one_of_two: bool,
     /// Members that this node has only heard of since it started.
     pub(crate) unseen: &'a BTreeSet<Place>,
+    /// Until when each silent member may answer this node's own question.
+    pub(crate) answer_deadlines: &'a BTreeMap<NodeName, Instant>,
     /// The cluster-wide values.
     pub(crate) values: &'a Store,
     /// Whether they are on the disk, and no newer ones are about to arrive.
@@ -152,6 +157,9 @@ pub(crate) struct Dispatcher {
     ledger: Ledger,
     /// The receipt of each run in progress, to be gossiped when the run succeeds.
     drafts: BTreeMap<DeliveryId, Receipt>,
+    reads: reads::Reads,
+    probed: offline::Probed,
+    survivor: survivor::Survivor,
     books: BTreeMap<HandlerName, HandlerBook>,
     scopes: scope::Scopes,
     runners: RefCell<runner::RunnerCache>,
@@ -181,6 +189,9 @@ impl Dispatcher {
         Self {
             ledger: Ledger::default(),
             drafts: BTreeMap::new(),
+            reads: reads::Reads::new(),
+            probed: offline::Probed::new(),
+            survivor: survivor::Survivor::default(),
             books: BTreeMap::new(),
             scopes: scope::Scopes::default(),
             runners: RefCell::default(),

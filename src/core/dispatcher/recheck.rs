@@ -72,10 +72,8 @@ impl Dispatcher {
         scope.set(Timer::Recheck, (due > now).then_some(due));
     }
 
-    /// Two nodes that are cut off from each other may both write, and would undo each other's changes for ever, so they
-    /// skip the recheck.
     pub(super) fn on_recheck(&mut self, known: &Known, facts: &Facts<'_>, now: Now, key: &ScopeKey) {
-        if self.scopes.is_own(key) && !facts.is_one_of_two {
+        if self.scopes.is_own(key) {
             self.reconcile_scope(known, facts, now, key);
         } else {
             self.scopes.entry(key).recheck = None;

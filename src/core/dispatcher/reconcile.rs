@@ -11,11 +11,9 @@ use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::mode::Mode;
-use crate::dispatcher::rendezvous;
 use crate::lifecycle::{self, Request};
 use crate::types::event::{Event, EventKind};
 use crate::types::name::{AppName, HandlerName};
-use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now};
 
 /// A provider may carry out a request this long after the run that sent it has ended.
@@ -24,20 +22,6 @@ pub(super) const LATE_WRITE_MARGIN: Duration = Duration::from_secs(5);
 const HEAR_OF_EACH_OTHER: Duration = Duration::from_millis(600);
 
 impl Dispatcher {
-    /// Whether this node runs a scope in place of the missing one of two nodes. If that one is alive after all, what it
-    /// writes last must stay.
-    fn is_substitute(known: &Known, facts: &Facts<'_>, key: &ScopeKey) -> bool {
-        let is_for_one = known.scope_mode(key).is_some_and(Mode::has_one_runner);
-        // A node that was not seen since this node started may still be alive.
-        let unseen = facts.unseen.iter().map(|(name, _)| name);
-        let own = &known.settings.name;
-        let members = known.view.members().iter().filter(|(_, member)| member.state != MemberState::Left);
-        let others: Vec<_> = members.map(|(name, _)| name).chain(unseen).filter(|name| *name != own).collect();
-        let is_first =
-            || rendezvous::runner(&key.handler, key.scope(), others.iter().copied().chain([own])) == Some(own);
-        is_for_one && facts.is_one_of_two && (others.is_empty() || !is_first())
-    }
-
     /// Queues a `reconcile` for these applications, in the scopes that this node runs.
     pub(crate) fn reconcile_apps(&mut self, known: &Known, facts: &Facts<'_>, now: Now, apps: &[AppName]) {
         let is_one = |key: &&ScopeKey| key.app.as_ref().is_some_and(|app| apps.contains(app));
@@ -58,6 +42,7 @@ impl Dispatcher {
             if !known.scope_mode(key).is_some_and(Mode::has_single_scope) {
                 self.reconcile_scope(known, facts, now, key);
             }
+            self.await_report(known, facts, now.at, key);
             // The previous runner may start a last run before it hears of this.
             self.await_late_writes(known, now.at + HEAR_OF_EACH_OTHER, key);
             self.inherit_recheck(known, now.at, key);
@@ -113,29 +98,14 @@ impl Dispatcher {
             self.schedule_reconcile(now.at, &handler);
             // If it cannot be loaded, other nodes run it, so no delivery on this node would try again.
             self.on_version(known, now, &handler.name, lifecycle::Event::Request(Request::Load));
-            // A run that failed in place of the missing one of two nodes still has to be repeated.
-            let is_due = |it: &Self, key: &ScopeKey| {
-                !Self::is_substitute(known, facts, key)
-                    || it.scopes.get(key).is_some_and(|scope| scope.failed_at.is_some())
-            };
-            self.reconcile_where(known, facts, now, |it, key| key.handler == handler.name && is_due(it, key));
+            self.reconcile(known, facts, now, &handler.name);
         }
     }
 
     /// Queues a `reconcile` in each of the handler's scopes that this node runs.
     pub(super) fn reconcile(&mut self, known: &Known, facts: &Facts<'_>, now: Now, handler: &HandlerName) {
-        self.reconcile_where(known, facts, now, |_, key| key.handler == *handler);
-    }
-
-    fn reconcile_where(
-        &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        now: Now,
-        is_one: impl Fn(&Self, &ScopeKey) -> bool,
-    ) {
         if known.is_member() {
-            let keys: Vec<_> = self.scopes.own().filter(|key| is_one(self, key)).cloned().collect();
+            let keys: Vec<_> = self.scopes.own().filter(|key| key.handler == *handler).cloned().collect();
             for key in keys {
                 self.reconcile_scope(known, facts, now, &key);
             }

@@ -22,6 +22,7 @@ use crate::protocol::reports::{MAX_REASON, RunFailure, RunReport, StateOfNames};
 use crate::types::dns_report::DnsReport;
 use crate::types::event::{RunEnd, StopReason};
 use crate::types::name::NodeName;
+use crate::types::role::Contact;
 use crate::types::text::shorten;
 use crate::types::time::{Instant, Now};
 
@@ -76,6 +77,7 @@ pub(super) struct Failure {
     pub(super) since: Instant,
     last: Instant,
     pub(super) is_delay: bool,
+    pub(super) is_unreached: bool,
     pub(super) reason: String,
     pub(super) names: Vec<(String, u8)>,
     /// The state of each name. Empty for a handler without receipts.
@@ -106,9 +108,13 @@ impl Runs {
             Message::RunReport(Box::new(report.fit(&known.settings.name)))
         };
         match (&self.failure, &self.success) {
-            (Some(Failure { since, is_delay, reason, names, warning, .. }), _) => {
-                let failure =
-                    RunFailure { age: known.seen.at.since(*since), is_delay: *is_delay, reason: reason.clone() };
+            (Some(Failure { since, is_delay, is_unreached, reason, names, warning, .. }), _) => {
+                let failure = RunFailure {
+                    age: known.seen.at.since(*since),
+                    is_delay: *is_delay,
+                    reason: reason.clone(),
+                    is_unreached: *is_unreached,
+                };
                 let dns = DnsReport { names: names.clone(), warning: warning.clone(), ..DnsReport::default() };
                 vec![report(dns, Some(failure))]
             }
@@ -131,7 +137,7 @@ impl Dispatcher {
         now: Now,
         key: &ScopeKey,
         draft: Option<&Receipt>,
-        end: &RunEnd,
+        (end, contact): (&RunEnd, Contact),
     ) {
         let (Some(app), Some(handler)) = (&key.app, known.handler(key)) else { return };
         self.record_ignored_report(known, handler, end);
@@ -161,7 +167,8 @@ impl Dispatcher {
                 let earlier = before.and_then(|runs| runs.failure(known, &scope));
                 let age = earlier.map_or(Duration::ZERO, |earlier| now.at.since(earlier.since));
                 let FailedNames { reason, names, states } = self.failed_names(known, (handler, &scope), draft, end);
-                let failure = RunFailure { age, is_delay: matches!(end, RunEnd::RetryAfter(..)), reason };
+                let (is_delay, is_unreached) = (matches!(end, RunEnd::RetryAfter(..)), contact == Contact::Failed);
+                let failure = RunFailure { age, is_delay, reason, is_unreached };
                 (DnsReport { names, warning, ..DnsReport::default() }, Some(failure), states)
             }
         };
@@ -232,10 +239,11 @@ impl Dispatcher {
         let kept = before.iter().copied().filter(|_| failure.is_some());
         runs.unusable = unusable::bounded(unusable.into_iter().chain(kept));
         let must_govern = runs.unusable != before;
-        if let Some(RunFailure { age, is_delay, reason }) = failure {
+        if let Some(RunFailure { age, is_delay, reason, is_unreached }) = failure {
             let (since, reason) = (now.at.before(age), shorten(&reason, MAX_REASON));
             let DnsReport { names, warning, .. } = dns;
-            runs.failure = Some(Failure { node, since, last: now.at, is_delay, reason, names, states, warning });
+            runs.failure =
+                Some(Failure { node, since, last: now.at, is_delay, is_unreached, reason, names, states, warning });
         } else {
             let earlier = runs.success.as_ref().map(|success| success.cached_until).unwrap_or_default();
             let cached_until = earlier.max(now.at + dns.ttl.unwrap_or_default());

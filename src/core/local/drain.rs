@@ -114,7 +114,8 @@ impl Local {
     fn is_removable(known: &Known, listing: &Listing) -> bool {
         let own = &known.settings.name;
         let is_up_elsewhere = |app: &AppName| {
-            known.view.members().iter().any(|(name, it)| name != own && it.apps.get(app).is_some_and(|app| app.up))
+            let mut others = known.view.members().iter().filter(|(name, _)| *name != own);
+            others.any(|(name, it)| it.apps.get(app).is_some_and(|app| app.up) || known.site_answers(app, name))
         };
         known.sees_majority() && listing.writable.iter().any(is_up_elsewhere)
     }

@@ -4,9 +4,8 @@
 //! network works, and it decides alone. The witness says nothing about the other node, which may be alive and reach the
 //! witness too.
 //!
-//! So each node may remove the other one, once. The first node in rank for a scope has the last word there: the other
-//! one does not reconcile after it again. The quorum disk of cluster managers is similar, but it arbitrates, and an
-//! operator has to run it.
+//! So each node may remove the other one, unless its site answers (`visits`). `dispatcher::survivor` decides who has the last
+//! word. The quorum disk of cluster managers is similar, but it arbitrates, and an operator has to run it.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -18,22 +17,24 @@ use crate::cluster::view::Member;
 use crate::config::{App, Check, TcpCheck, TwoNode};
 use crate::local::health::Health;
 use crate::node::boundary::{Notice, Output};
+use crate::node::effect::Effect;
 use crate::protocol::node_state::{AppState, SurvivorRule};
 use crate::types::name::AppName;
 use crate::types::status::WitnessStatus;
 use crate::types::tag::Tags;
 use crate::types::time::Instant;
 
-/// How often the witness is asked while it is needed.
-const NEEDED: Duration = Duration::from_secs(1);
+/// How often the witness is asked when it has just become needed.
+const MIN_PAUSE: Duration = Duration::from_secs(1);
+/// The pause then grows with the time for which it has been needed, divided by this.
+const PAUSE_DIVISOR: u32 = 20;
+const MAX_PAUSE: Duration = Duration::from_secs(30);
 /// How often it is asked otherwise, so that an operator learns in time if it does not answer.
 const AT_REST: Duration = Duration::from_secs(60);
 /// How long an answer may take.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// This many failures in a row are reported.
 const FALL: u32 = 3;
-/// How long an answer counts, from the time of the question.
-const COUNTS: Duration = Duration::from_secs(3);
 
 /// This node's witness. It is probed like an application.
 #[derive(Debug)]
@@ -41,8 +42,11 @@ pub(crate) struct Witness {
     app: App,
     health: Health,
     asked: Instant,
-    /// When the last good answer was asked for.
-    attested: Option<Instant>,
+    needed_since: Option<Instant>,
+    /// Until when the last answer counts.
+    attested_until: Instant,
+    /// Whether the last question has had no answer.
+    has_missed: bool,
 }
 
 impl Witness {
@@ -66,17 +70,19 @@ impl Witness {
                 selection: Default::default(),
             },
             asked: now,
-            attested: None,
+            needed_since: None,
+            attested_until: now,
+            has_missed: false,
         }
     }
 
     fn attests(&self, now: Instant) -> bool {
-        self.attested.is_some_and(|asked| now.since(asked) < COUNTS)
+        now < self.attested_until
     }
 
     /// When the witness is to be asked next, or when its last answer stops counting.
     pub(crate) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
-        let ends = self.attested.filter(|_| self.attests(now)).map(|asked| asked + COUNTS);
+        let ends = Some(self.attested_until).filter(|_| self.attests(now));
         [self.health.poll_timeout(), ends].into_iter().flatten().min()
     }
 }
@@ -123,8 +129,17 @@ impl Local {
     /// Asks the witness more often while it is needed.
     pub(crate) fn need_witness(&mut self, now: Instant, is_needed: bool) {
         let Some(witness) = &mut self.witness else { return };
-        let interval = if is_needed { NEEDED } else { AT_REST };
-        if std::mem::replace(&mut witness.app.interval, interval) != interval && is_needed {
+        if is_needed != witness.needed_since.is_some() {
+            witness.needed_since = is_needed.then_some(now);
+            self.doubt_witness(now);
+        }
+    }
+
+    /// Discards the last answer. While the witness is needed, it is asked at once.
+    pub(crate) fn doubt_witness(&mut self, now: Instant) {
+        let Some(witness) = &mut self.witness else { return };
+        witness.attested_until = now;
+        if witness.needed_since.is_some() {
             witness.health.hurry(now);
         }
     }
@@ -149,10 +164,17 @@ impl Local {
         let Some(witness) = self.witness.as_mut().filter(|it| it.health.running() == Some(number)) else {
             return;
         };
-        if result.is_ok() {
-            witness.attested = Some(witness.asked);
-        }
-        if witness.app.interval == NEEDED {
+        let has_missed = std::mem::replace(&mut witness.has_missed, result.is_err());
+        witness.app.interval = AT_REST;
+        if let Some(since) = witness.needed_since {
+            witness.app.interval = (now.since(since) / PAUSE_DIVISOR).clamp(MIN_PAUSE, MAX_PAUSE);
+            if result.is_ok() {
+                // It counts until the next answer is overdue, whose question comes with a jitter.
+                witness.attested_until = witness.asked + witness.app.interval.mul_f64(1.1) + TIMEOUT;
+                if has_missed {
+                    self.out.push(Effect::ProbeAgain);
+                }
+            }
             // The consequences are drawn in one place.
             known.dirty = Dirty::All;
         }

@@ -45,11 +45,17 @@ pub enum Safeguard {
     Stay,
     /// Members remember an event for as long as another node owes it.
     SharedQueue,
+    /// The survivor of two servers keeps the other one while its site answers.
+    SiteAnswers,
+    /// The survivor of two servers repeats its write.
+    SurvivorRetries,
+    /// A node that was offline probes a silent member again before it removes it.
+    SecondProbe,
 }
 
 impl Safeguard {
     /// All defences.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 22] = [
         Self::DownNoticeFilter,
         Self::BuddyNotice,
         Self::Confirmations,
@@ -69,6 +75,9 @@ impl Safeguard {
         Self::JobLease,
         Self::Stay,
         Self::SharedQueue,
+        Self::SiteAnswers,
+        Self::SurvivorRetries,
+        Self::SecondProbe,
     ];
 }
 

@@ -161,6 +161,8 @@ pub(crate) enum Effect {
     Fetch(SocketAddr, Message),
     /// Asks a member for a sign of life.
     Challenge(NodeName),
+    /// Probes the silent members once more, because this node may have been offline itself.
+    ProbeAgain,
     /// Ends a conversation.
     Close(Route),
     /// Gossips the receipt of a run.

@@ -36,6 +36,7 @@ mod restart;
 mod rollouts;
 mod settle;
 mod status;
+mod survivor;
 mod turns;
 mod uptime;
 mod visits;
@@ -195,8 +196,8 @@ impl Node {
     /// Handles one input.
     pub fn handle(&mut self, now: Now, input: Input) {
         match input {
-            // No decision reads a visit, so there is nothing to settle.
-            Input::Visited(..) => self.take(now, input),
+            // No decision reads this visit, so there is nothing to settle.
+            Input::Visited(number, _) if !self.visits.is_awaited(number) => self.take(now, input),
             _ => self.handle_all(now, [input]),
         }
     }
@@ -234,8 +235,11 @@ impl Node {
             }
             Input::Visited(number, finding) => self.on_visited(now, number, &finding),
             Input::Certificate(app, seen) => self.local(now, |it, known| it.on_certificate(known, &app, seen)),
-            Input::RunDone { id, end, took, version, is_crash } => {
-                self.dispatcher(now, |it, known, _| it.on_run_done(known, now, &id, (end, took), version, is_crash));
+            Input::RunDone { id, end, took, version, is_crash, contact } => {
+                let version = version.map(|version| (version, is_crash));
+                self.dispatcher(now, |it, known, facts| {
+                    it.on_run_done(known, facts, now, &id, (end, took, contact), version)
+                });
                 self.turns.on_run_done(&self.known, &id.handler);
             }
             Input::LoadHandlers => self.dispatcher(now, |it, known, _| it.load_next(known, now)),
@@ -375,6 +379,7 @@ impl Node {
             self.rollouts.poll_timeout(),
             self.turns.poll_timeout(),
             self.jobs.poll_timeout(),
+            self.visits.poll_timeout(known),
             Some(self.next_look).filter(|at| *at > now && !known.dirty.is_empty()),
             if dispatcher.is_idle() { None } else { next_delivery() },
         ];

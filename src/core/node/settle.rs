@@ -34,6 +34,7 @@ impl Node {
             let listing = self.own_listing();
             self.local(now, |it, known| it.drain_due(known, now.at, &listing));
         }
+        self.watch_absent(now);
         self.known.is_survivor = self.election(now, |it, known, facts| {
             it.lead_alone(known, facts, now);
             it.record_majority(known, now.at);

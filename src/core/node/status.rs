@@ -59,6 +59,8 @@ impl Node {
         let reported = reported.chain(self.peers.name_conflicts(self.known.seen.at));
         let reported = reported.chain(self.publisher.problems(self.known.seen));
         let reported = reported.chain(self.dispatcher.role_problems(&self.known));
+        let reported = reported.chain(self.dispatcher.split_problems(&self.known));
+        let reported = reported.chain(self.split_risks());
         let reported = reported.chain(self.dispatcher.served.problems());
         let reported = reported.chain(self.visits.problems(&self.known));
         let reported = reported.chain(self.dispatcher.incidents.overflows(&self.known));

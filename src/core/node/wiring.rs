@@ -59,6 +59,7 @@ pub(super) fn dispatcher_facts<'a>(
         told_until: election.told_until(now),
         is_one_of_two: election.is_one_of_two(known),
         unseen: peers.unseen(),
+        answer_deadlines: peers.answer_deadlines(),
         values: values.visible(),
         are_values_settled: values.is_settled(known),
     }
@@ -154,6 +155,7 @@ impl Node {
             }
             Effect::Fetch(from, question) => self.peers(now, |it, known| it.fetch(known, now.at, from, &question)),
             Effect::Challenge(member) => self.peers(now, |it, known| it.ask_member(known, now.at, &member)),
+            Effect::ProbeAgain => self.probe_again(now),
             Effect::Close(route) => self.peers(now, |it, _| it.close(route)),
             Effect::Receipt(receipt) => Peers::spread_receipt(&mut self.known, now.at, &receipt),
             Effect::Announce => self.announce(now.at),

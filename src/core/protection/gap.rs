@@ -62,6 +62,8 @@ pub(super) enum Gap<'a> {
     Planned(&'a NodeName, Absence),
     /// An operator holds the server.
     Held(&'a NodeName),
+    /// The other one of two servers is silent, but its site answers.
+    OnlySite(&'a NodeName),
     /// The survivor of two servers does not report its rule.
     OlderRelease(&'a NodeName),
     /// No run of a publisher has succeeded yet.
@@ -80,7 +82,11 @@ impl Gap<'_> {
         match self {
             Self::NoPublisher | Self::OneServer(_) | Self::Hold { .. } => Protection::ByChoice,
             Self::Planned(..) | Self::Held(_) => Protection::PlannedWork,
-            Self::OlderRelease(_) | Self::Unconfirmed(_) | Self::Unverified(..) | Self::Doubt(_) => Protection::Unknown,
+            Self::OnlySite(_)
+            | Self::OlderRelease(_)
+            | Self::Unconfirmed(_)
+            | Self::Unverified(..)
+            | Self::Doubt(_) => Protection::Unknown,
             _ => Protection::Unprotected,
         }
     }
@@ -157,6 +163,7 @@ impl Gap<'_> {
             Self::Planned(server, Absence::Starting) => format!("{server} is starting"),
             Self::Planned(server, Absence::Maintenance) => format!("{server} is in maintenance"),
             Self::Held(server) => format!("an operator holds {server}"),
+            Self::OnlySite(server) => format!("picored on {server} does not answer"),
             Self::OlderRelease(server) => format!("the release of {server} does not say whether it may act alone"),
             Self::Unconfirmed(handler) => format!("no run of {} has succeeded yet", describe(handler)),
         };

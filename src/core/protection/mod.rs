@@ -107,6 +107,8 @@ impl<'a> Question<'_, 'a> {
             return Some(Gap::NoPublisher);
         } else if let Some(publisher) = publishers.iter().find(|it| it.is_failing) {
             return Some(Gap::FailedUpdates(publisher.name.clone()));
+        } else if let Some(other) = known.absent.as_ref().filter(|other| known.site_answers(app, other)) {
+            return Some(Gap::OnlySite(other));
         } else if let ([only], false) = (&holders(known, app).collect::<Vec<_>>()[..], has_unseen) {
             return Some(Gap::OneServer(only));
         }

@@ -30,6 +30,11 @@ pub(crate) struct Episode {
 impl Episode {
     pub(crate) const MAX_DOUBLINGS: u8 = 3;
 
+    /// Whether a failure has moved with the visitors after an earlier stay.
+    pub(crate) const fn is_overload(self) -> bool {
+        self.doublings > 0
+    }
+
     pub(crate) fn entry(self, app: &AppName) -> Out {
         let tag = ShortDigest::of_shared_failure(app);
         Out { app: tag, member: tag, since: self.number, weight: self.doublings << 2 | self.phase as u8 }

@@ -96,6 +96,8 @@ pub struct RunFailure {
     pub is_delay: bool,
     /// The handler's message.
     pub reason: String,
+    /// Whether the run could not even connect. Earlier releases do not say.
+    pub is_unreached: bool,
 }
 
 /// A handler, as described to a node that lacks it.

@@ -1,7 +1,8 @@
 //! What the governor needs to know about the cluster, and what follows from its decisions.
 //!
 //! The leader decides which members are published, and the other nodes take over its decisions. A member that is down is
-//! taken out once it does not answer a majority of the voters either. A member that was out returns when the leader has
+//! taken out once it does not answer a majority of the voters either, unless it is one of two and its site answers.
+//! A member that was out returns when the leader has
 //! heard it itself, as others may be wrong about it. A failed check counts once `comparison` has confirmed it.
 
 use std::borrow::Cow;
@@ -90,6 +91,11 @@ impl Publisher {
         let timeout = Self::decided_within(known);
         let published: BTreeSet<_> = self.governor.published(app).cloned().collect();
         let is_unchecked = |member: &NodeName| known.view.members()[member].apps[app].state == AppState::Unknown;
+        // An answer of its site keeps a member where the handlers last found it, and never adds it.
+        let is_in_dns = |member: &NodeName| {
+            let receipts = known.published_last().filter(|(receipt, _)| receipt.app == *app);
+            receipts.map(|(receipt, _)| receipt.has_published(member)).max().unwrap_or(published.contains(member))
+        };
         for (member, claim) in &mut claims {
             match claim.standing {
                 // The view keeps it up through a restart or a pause. That is enough to stay, but not to enter.
@@ -112,6 +118,9 @@ impl Publisher {
                             claim.standing = AppCondition::Unknown;
                         }
                     }
+                }
+                AppCondition::MemberDown if known.site_answers(app, member) && is_in_dns(member) => {
+                    (claim.standing, claim.is_answering) = (AppCondition::Up, true);
                 }
                 AppCondition::MemberDown if published.contains(member) && !self.given_up.contains(member) => {
                     let since = *self.unconfirmed.entry(member.clone()).or_insert(now);

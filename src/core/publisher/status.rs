@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::Publisher;
 use crate::cluster::known::Known;
-use crate::config::{Selection, Spoken};
+use crate::config::{Mode, Selection, Spoken};
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::MemberState;
 use crate::types::status::{ProblemKind, ProblemStatus, SelectionStatus};
@@ -16,13 +16,32 @@ impl Publisher {
     pub(crate) fn problems(&self, now: Now) -> impl Iterator<Item = ProblemStatus> {
         self.governor.shared_failures().map(move |(app, since)| {
             let text = format!(
-                "the servers of {app} have shared a failure lately, so a failed check may not take a server out"
+                "several servers of {app} have failed lately, so a failed check may not take a server out"
             );
-            let remedy =
-                "Look for an overload, or a fault in something that they all use. This ends once they stay healthy. To \
-                     take out a broken server now, run `picored maintenance on` there.";
+            let cause = match self.governor.episode(app).is_some_and(|episode| episode.is_overload()) {
+                true => "The failure moves with the visitors, so look for an overload.",
+                false => "Look at what they have in common.",
+            };
+            let remedy = format!(
+                "{cause} This ends once most of them stay healthy. To take out a broken server now, run `picored maintenance \
+                 on` there."
+            );
             ProblemKind::Shared.about(app, text, remedy).since(now.wall.before(now.at.since(since)))
         })
+    }
+
+    /// The notes for a cluster of two servers that may each act alone.
+    pub(crate) fn split_risks(&self, known: &Known) -> Vec<ProblemStatus> {
+        let note = |app: &AppName| {
+            let policy = self.governor.policy(app).filter(|it| it.mode != Mode::Primary)?;
+            let priorities = Vec::from_iter(policy.priorities.values().copied()).try_into().ok()?;
+            let text = format!(
+                "if both servers run, and neither reaches the other or its site, visitors of {app} are switched between them"
+            );
+            let remedy = "That matters if each has its own copy of the data. A third node prevents it.";
+            policy.is_exclusive(priorities).then(|| ProblemKind::SplitRisk.about(app, text, remedy))
+        };
+        known.view.apps().filter_map(note).collect()
     }
 
     pub(crate) fn selection_status(&self, known: &Known, leader: Option<&NodeName>) -> Vec<SelectionStatus> {

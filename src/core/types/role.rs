@@ -54,6 +54,18 @@ pub struct ProviderAccess {
     pub has_declared_reads: bool,
 }
 
+/// Whether a run has reached another host. The greatest of several attempts counts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Contact {
+    /// It has not tried.
+    #[default]
+    Untried,
+    /// It has resolved no name or opened no connection.
+    Failed,
+    /// A host has accepted a connection.
+    Connected,
+}
+
 /// What dry runs have shown about the way to a provider. The greatest of several results counts.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verification {

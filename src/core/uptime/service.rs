@@ -37,7 +37,7 @@ impl Service {
     pub(crate) fn of(known: &Known, server: &NodeName, app: &AppName, is_overdue: bool) -> Self {
         let Some(member) = known.view.members().get(server) else { return Self::Unknown };
         let Some(seen) = member.apps.get(app) else { return Self::Unknown };
-        if seen.up {
+        if seen.up || known.site_answers(app, server) {
             return Self::Up;
         }
         let is_running = member.state.is_active();

@@ -42,6 +42,8 @@ pub(super) struct Addresses {
     answered: BTreeSet<IpAddr>,
     /// How long a member's own check needs to report a failure. Such a failure has its own problem.
     detection: Duration,
+    /// The best status of the other members in the last visit.
+    others_status: Option<u16>,
 }
 
 #[derive(Debug)]
@@ -149,6 +151,7 @@ impl Addresses {
             targets: Vec::new(),
             answered: BTreeSet::new(),
             detection: Duration::ZERO,
+            others_status: None,
         });
         new.detection = app.time_to_down().map_or(Duration::ZERO, |(_, hanging)| app.interval + hanging);
         let mut old = std::mem::replace(&mut new.targets, targets(known, app));
@@ -178,6 +181,11 @@ impl Addresses {
     pub(super) fn finish(&mut self, now: Instant, results: &[AddressResult]) {
         let result_of = |target: &Target| results.iter().find(|it| it.address == target.address);
         let visit: Vec<_> = self.targets.iter().filter_map(|it| Some((it, result_of(it)?))).collect();
+        let statuses = visit.iter().filter(|(target, _)| !target.is_own).filter_map(|(_, it)| match it.reply {
+            Reply::Status(status) if it.reply.grade() > Grade::Bad => Some(status),
+            _ => None,
+        });
+        self.others_status = statuses.min();
         let verdicts: Vec<_> = self.targets.iter().map(|it| judge(&visit, it, result_of(it)?)).collect();
         for (target, verdict) in self.targets.iter_mut().zip(verdicts) {
             let before = target.failure.take();
@@ -207,6 +215,20 @@ impl Addresses {
     pub(super) fn unanswered(&self) -> Option<&NodeName> {
         let has_failed = |it: &&Target| it.failure.as_ref().is_some_and(|it| it.verdict != Verdict::NoFamily);
         self.targets.iter().filter(|it| !it.is_suspect).find(has_failed).map(|it| &it.member)
+    }
+
+    /// The note for one of two servers whose sites work, but would not keep a server in DNS.
+    pub(super) fn split_risk(&self, app: &App) -> Option<ProblemStatus> {
+        let status = self.others_status.filter(|status| *status >= 300)?;
+        let text = format!(
+            "if only the link between the servers breaks, each removes the other, because the home page of {} has the status {status}",
+            app.name
+        );
+        Some(ProblemKind::SplitRisk.about(
+            &app.name,
+            text,
+            "Answer the other server's request for `/` with a status from 200 to 299.",
+        ))
     }
 
     /// One problem for each verdict that has lasted. `node` is this node.
@@ -275,6 +297,7 @@ mod tests {
             targets: vec![target],
             answered: BTreeSet::new(),
             detection: Duration::ZERO,
+            others_status: None,
         };
         let mut pause_after = |status| {
             let now = addresses.schedule.due;

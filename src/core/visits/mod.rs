@@ -1,16 +1,20 @@
 //! Test visits: whether a site answers at its published addresses, and whether its check sees that site.
 //!
-//! Each node reports what it has seen itself, so there is no gossip. No decision reads the results. `plan` derives the
-//! requests from the config, `addresses` judges the published addresses, and `own_check` judges this node's check.
+//! Each node reports what it has seen itself, so there is no gossip. `plan` derives the requests from the
+//! config, `addresses` judges the published addresses, and `own_check` judges this node's check. These visits start during the
+//! node's housekeeping and use no randomness, so they cost no wake-up of their own.
 //!
-//! Visits start during the node's housekeeping and use no randomness, so they cost no wake-up of their own.
+//! Only the results of `absent`, which asks for the missing one of two servers, influence a decision.
 
+mod absent;
 mod addresses;
 mod own_check;
 mod plan;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use self::absent::Absent;
 use self::addresses::Addresses;
 use self::own_check::OwnCheck;
 use crate::cluster::known::Known;
@@ -20,7 +24,7 @@ use crate::node::effect::{Doubt, Outbox};
 use crate::types::name::AppName;
 use crate::types::status::{Level, ProblemStatus};
 use crate::types::time::{Instant, Now};
-use crate::types::visit::{Finding, Visit};
+use crate::types::visit::{Finding, Question, Visit};
 
 /// The pause while all is well. A visit can cost as much traffic as a minute of gossip.
 const INTERVAL: Duration = Duration::from_secs(6 * 3600);
@@ -83,6 +87,7 @@ pub(crate) struct Visits {
     /// When the plans were made, and the revision of the view then. `None` if they are outdated.
     planned: Option<(Instant, u64)>,
     started: u64,
+    absent: Absent,
     /// The warnings that have been logged, each with the time at which it began.
     warnings: Vec<ProblemStatus>,
     pub(crate) out: Outbox,
@@ -110,12 +115,46 @@ impl Visits {
             let question = visited.check.as_mut().and_then(|it| it.start(now.at, number));
             let question = question.or_else(|| visited.addresses.as_mut()?.start(now.at, number))?;
             let app = known.settings.apps.iter().find(|app| app.name == visited.app)?;
-            Some(Visit { number, app: App { publish: known.addresses.published(app), ..app.clone() }, question })
+            Some((app, question))
         });
-        if let Some(visit) = visit {
-            self.started = number;
-            self.out.output(Output::Visit(Box::new(visit)));
+        if let Some((app, question)) = visit {
+            self.start(known, app, question);
         }
+    }
+
+    fn start(&mut self, known: &Known, app: &App, question: Question) {
+        self.started += 1;
+        let app = App { publish: known.addresses.published(app), ..app.clone() };
+        self.out.output(Output::Visit(Box::new(Visit { number: self.started, app, question })));
+    }
+
+    /// Asks for the sites of the missing one of two servers if that is due, and returns the applications that answer.
+    pub(crate) fn ask_absent(
+        &mut self,
+        known: &Known,
+        now: Instant,
+        names: impl FnOnce() -> Vec<(AppName, String)>,
+    ) -> BTreeSet<AppName> {
+        self.absent.update(known, now);
+        if self.absent.is_due(now) {
+            for (app, question) in self.absent.start(known, now, &names(), self.started + 1) {
+                self.start(known, app, question);
+            }
+        }
+        self.absent.answering()
+    }
+
+    pub(crate) fn hurry_absent(&mut self, now: Instant) {
+        self.absent.hurry(now);
+    }
+
+    /// Whether a decision may depend on the visit with this number.
+    pub(crate) fn is_awaited(&self, number: u64) -> bool {
+        self.absent.awaits(number)
+    }
+
+    pub(crate) fn poll_timeout(&self, known: &Known) -> Option<Instant> {
+        self.absent.poll_timeout(known)
     }
 
     /// Repeats all visits, with the config that the node has at the next tick.
@@ -130,7 +169,7 @@ impl Visits {
     fn plan(&mut self, known: &Known, names: &[(AppName, String)]) {
         let mut before = std::mem::take(&mut self.apps);
         for app in &known.settings.apps {
-            let names: Vec<_> = names.iter().filter(|(of, _)| *of == app.name).map(|(_, name)| name.as_str()).collect();
+            let names = plan::names_of(app, names);
             let old = before.iter_mut().find(|it| it.app == app.name);
             let (addresses, check) = old.map(|it| (it.addresses.take(), it.check.take())).unwrap_or_default();
             let is_trial = known.membership.identity().address.ip().is_loopback();
@@ -147,6 +186,7 @@ impl Visits {
 
     /// Takes the result of a visit, unless its plan has changed since.
     pub(crate) fn on_finding(&mut self, known: &Known, now: Now, number: u64, finding: &Finding) {
+        self.absent.finish(now.at, number, finding);
         for visited in &mut self.apps {
             if let Some(addresses) = visited.addresses.as_mut().filter(|it| it.schedule.running == Some(number)) {
                 addresses.finish(now.at, if let Finding::Addresses(results) = finding { results } else { &[] });
@@ -173,6 +213,14 @@ impl Visits {
         let app = known.settings.apps.iter().find(|it| it.name == *app)?;
         let check = visited.check.as_ref().and_then(|it| it.problem(app)).map(|_| Doubt::Check);
         check.or_else(|| Some(Doubt::Address(visited.addresses.as_ref()?.unanswered()?.clone())))
+    }
+
+    /// The notes for a cluster of two servers that may each act alone.
+    pub(crate) fn split_risks(&self, known: &Known) -> Vec<ProblemStatus> {
+        let note = |it: &Visited| {
+            it.addresses.as_ref()?.split_risk(known.settings.apps.iter().find(|app| app.name == it.app)?)
+        };
+        self.apps.iter().filter_map(note).collect()
     }
 
     /// The warnings and the notes.

@@ -7,6 +7,7 @@ use url::Url;
 
 use crate::config::{App, Check, CheckMethod, CheckProtocol, HttpCheck, Mode, Trust};
 use crate::permissions::policy::domain::is_among;
+use crate::types::name::AppName;
 use crate::types::visit::{Question, Site};
 
 /// An application with more names is not compared with its check, because each name takes requests.
@@ -35,6 +36,11 @@ fn site_name(app: &App, names: &[&str]) -> Option<String> {
         (_, Some(exact)) => Some((*exact).to_owned()),
         _ => names.first().map(|wildcard| wildcard.replacen('*', "www", 1)),
     }
+}
+
+/// Those of the published `names` that belong to `app`.
+pub(super) fn names_of<'a>(app: &App, names: &'a [(AppName, String)]) -> Vec<&'a str> {
+    names.iter().filter(|(of, _)| *of == app.name).map(|(_, name)| name.as_str()).collect()
 }
 
 /// How to ask for the site. `None` if it is not known to be a website. In a trial on one machine, whatever listens at

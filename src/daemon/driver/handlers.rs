@@ -125,8 +125,14 @@ impl Handlers {
             notices::started(&run.delivery, waited, None);
             self.metrics.run_began(name.as_str(), waited);
             self.metrics.run_ended(name.as_str(), Duration::ZERO);
-            let input =
-                Input::RunDone { id: run.delivery.id, end, took: Duration::ZERO, version: None, is_crash: false };
+            let input = Input::RunDone {
+                id: run.delivery.id,
+                end,
+                took: Duration::ZERO,
+                version: None,
+                is_crash: false,
+                contact: Default::default(),
+            };
             report(&self.reports, async { Report::Node(input) });
         }
     }

@@ -29,7 +29,7 @@ impl Runs {
     /// Starts a run that was due at `since`, and returns the log event of its start.
     pub(super) fn start(&self, loaded: &Arc<Loaded>, run: Invocation, since: Instant) -> LogEvent {
         let (loaded, version, metrics) = (Arc::clone(loaded), loaded.digest(), self.metrics.clone());
-        let Invocation { delivery, snapshot, queued, has_turn, done_calls, is_recovery } = run;
+        let Invocation { delivery, snapshot, queued, has_turn, done_calls, is_recovery, is_read_only } = run;
         let rolling = Rolling { has_turn, done_calls };
         let waited = queued + since.elapsed();
         let event = LogEvent::Started(Box::new(delivery.clone()), waited, version);
@@ -37,8 +37,12 @@ impl Runs {
         let failures = self.failures.clone();
         report(&self.reports, async move {
             let begun = Instant::now();
-            let (end, Recorded { log, actions, .. }, failure) =
-                loaded.run_and_record_failure(delivery.event, delivery.attempt, snapshot, rolling, is_recovery).await;
+            let (end, Recorded { log, actions, contact, .. }, failure) = if is_read_only {
+                let (end, recorded) = loaded.read_only(delivery.event, snapshot).await;
+                (end, recorded, None)
+            } else {
+                loaded.run_and_record_failure(delivery.event, delivery.attempt, snapshot, rolling, is_recovery).await
+            };
             let took = begun.elapsed();
             metrics.run_ended(delivery.key.handler.as_str(), took);
             let is_crash = failure.as_ref().is_some_and(Recording::is_crash);
@@ -46,7 +50,8 @@ impl Runs {
                 failures.save(delivery.key.handler, recording);
             }
             let calls = if matches!(end, RunEnd::Done { .. }) { actions } else { Vec::new() };
-            let input = Input::RunDone { id: delivery.id.clone(), end, took, version: Some(version), is_crash };
+            let input =
+                Input::RunDone { id: delivery.id.clone(), end, took, version: Some(version), is_crash, contact };
             Report::Ran { id: delivery.id, input, log, calls }
         });
         event

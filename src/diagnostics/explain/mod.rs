@@ -87,8 +87,10 @@ impl Application {
         let has_notes = |it: &ReceiptStatus| {
             status.dns.iter().any(|dns| dns.app == app && dns.handler == it.handler && names::differ(dns))
         };
-        let written =
-            receipts.iter().filter(|it| !has_notes(it)).map(|receipt| written(receipt, receipts.len() > 1, now));
+        let written = receipts
+            .iter()
+            .filter(|it| !has_notes(it))
+            .map(|receipt| written(status, receipt, receipts.len() > 1, now));
         let written = written.chain(names::notes(status, app, now));
         let foreign = status.foreign.iter().filter(|foreign| foreign.app == app).map(ToString::to_string);
         let unseen =
@@ -200,8 +202,10 @@ fn heading(status: &Status, app: &str, servers: &[Standing], receipts: &[&Receip
     records.sort_by_key(|record| record.to_ascii_lowercase());
     records.dedup_by(|a, b| a.eq_ignore_ascii_case(b));
     let total = plural(servers.iter().filter(|it| it.counts()).count() + unseen(status, app).len(), "server");
-    let healthy = servers.iter().filter(|it| it.is_healthy()).count();
-    let published = servers.iter().filter(|it| it.published == Some(true) && !it.is_partly_published).count();
+    let healthy = servers.iter().filter(|it| it.serves()).count();
+    let contents = status.contents(app);
+    let published = servers.iter().filter(|it| it.published == Some(true) && !it.is_partly_published).count()
+        + unseen(status, app).iter().filter(|name| contents.iter().any(|it| it.published.contains(name))).count();
     let partly = match servers.iter().filter(|it| it.is_partly_published).count() {
         0 => String::new(),
         count => format!(", {count} partly"),
@@ -211,7 +215,7 @@ fn heading(status: &Status, app: &str, servers: &[Standing], receipts: &[&Receip
         0 => String::new(),
         count => format!(", {count} on standby"),
     };
-    match (&status.contents(app)[..], &records[..]) {
+    match (&contents[..], &records[..]) {
         (_, []) => format!("{app}: {healthy} of {total} up{standby}"),
         ([], _) => format!("{app} ({names}): {healthy} of {total} up; no handler has confirmed the record"),
         _ => format!("{app} ({names}): {published} of {total} in DNS{partly}{standby}{none}"),
@@ -240,13 +244,15 @@ pub(crate) fn lines(standings: &[(&str, &Standing)], now: Wall) -> String {
 }
 
 fn written(
-    ReceiptStatus { handler, node, time, revision, .. }: &ReceiptStatus,
+    status: &Status,
+    ReceiptStatus { handler, app, node, time, revision, .. }: &ReceiptStatus,
     is_one_of_many: bool,
     now: Wall,
 ) -> String {
     let handler = handler.as_ref().filter(|_| is_one_of_many).map_or_else(String::new, |name| format!("{name}: "));
     match revision.as_str() {
         "" => format!("{handler}{node} started to write the record at {} and has not finished", moment(time, now)),
+        _ if standing::is_split(status, app) => format!("{handler}as {node} found or left it at {}", moment(time, now)),
         _ => format!("{handler}last written by {node} at {}", moment(time, now)),
     }
 }

@@ -3,8 +3,8 @@
 
 use picored_core::publisher::governor::Gate;
 use picored_core::types::status::{
-    AppStatus, DnsStatus, MaintenanceStatus, MemberStatus, NameStatus, ReceiptStatus, Status, UnreachedFamily, all,
-    state,
+    AppStatus, DnsStatus, MaintenanceStatus, MemberStatus, NameStatus, ProblemKind, ReceiptStatus, Status,
+    UnreachedFamily, all, state,
 };
 use picored_core::types::time::Wall;
 use serde::Serialize;
@@ -75,6 +75,8 @@ enum Updates {
     Work,
     NoMajority,
     Fail,
+    /// This server leaves the record to the other one of two, which it cannot reach.
+    Yielded,
     /// The operator of the zone has disabled its addresses.
     Disabled,
 }
@@ -82,6 +84,11 @@ enum Updates {
 /// The receipts of the DNS handlers of `app`.
 pub(crate) fn receipts<'a>(status: &'a Status, app: &str) -> Vec<&'a ReceiptStatus> {
     status.receipts.iter().filter(|receipt| receipt.app == app && receipt.record.is_some()).collect()
+}
+
+/// Whether two servers cannot reach each other, and both may be writing the records of `app`.
+pub(super) fn is_split(status: &Status, app: &str) -> bool {
+    status.problems.iter().any(|it| it.kind == ProblemKind::Split && it.subject == app)
 }
 
 /// `it is in maintenance until 2026-01-31 14:00:00 UTC (new disk)`
@@ -143,6 +150,7 @@ impl Standing {
             _ if dns.iter().any(is_disabled) => Updates::Disabled,
             false => Updates::NoMajority,
             true if dns.iter().any(|dns| dns.failure.is_some() && !names::differ(dns)) => Updates::Fail,
+            true if name.is_some_and(|app| is_split(status, app)) => Updates::Yielded,
             true => Updates::Work,
         };
         let gate = hold.and_then(|hold| Gate::ALL.into_iter().find(|it| it.as_str() == hold.reason));
@@ -219,6 +227,11 @@ impl Standing {
         self.trouble().is_none()
     }
 
+    /// Whether it is healthy, or its site is known to answer although its server does not.
+    pub(super) fn serves(&self) -> bool {
+        self.is_healthy() || self.reason.as_deref() == Some(Gate::SiteAnswers.as_str())
+    }
+
     /// Whether its server runs, and its own check or those of its observers fail.
     fn fails_check(&self) -> bool {
         !self.is_healthy() && !self.is_planned() && self.state != state::Member::Down
@@ -293,6 +306,7 @@ impl Standing {
             }
             (Some(false), true, Updates::Fail) => Some("it is healthy and should be in DNS, but DNS updates fail"),
             (Some(false), true, Updates::Disabled) => Some("it is healthy, but its addresses are disabled in the zone"),
+            (Some(false), true, Updates::Yielded) => Some("it is healthy, but leaves the record to the other server"),
             (Some(true), false, _) if !is_known => None,
             (Some(true), false, Updates::Work) if self.wanted && self.fails_check() => {
                 Some("it will be removed if it still fails after another server has passed")

@@ -81,7 +81,7 @@ pub(crate) fn problems(status: &Status, deliveries: &Deliveries, now: Wall) -> V
         // A planned removal is a problem only if a gate delays it.
         servers.retain(|it| !it.is_planned() || it.reason.is_some());
         // An application without a primary has an alarm.
-        if status.primaries(app).is_none() && !servers.is_empty() && !servers.iter().any(Standing::is_healthy) {
+        if status.primaries(app).is_none() && !servers.is_empty() && !servers.iter().any(Standing::serves) {
             found.push(ProblemKind::NoHealthyServer.about(app, format!("{app} is healthy on no server"), remedy()));
         }
         found.extend(super::shared_address::finding(app, &servers));
@@ -92,7 +92,7 @@ pub(crate) fn problems(status: &Status, deliveries: &Deliveries, now: Wall) -> V
         };
         for server in servers.iter().filter(|it| !it.is_well() && !is_returning(it)) {
             // A server that has just restarted is neither healthy nor known to fail.
-            let fails = !server.is_healthy() && server.app_state != Some(state::Health::Unknown);
+            let fails = !server.serves() && server.app_state != Some(state::Health::Unknown);
             let kind =
                 if fails && server.published == Some(true) { ProblemKind::FailedInDns } else { ProblemKind::Server };
             let (name, place, why) = (&server.member, server.place(), server.why().unwrap_or_default());

@@ -24,6 +24,7 @@ use picored_core::permissions::wants::{self, WantStatus};
 use picored_core::protocol::node_state::ShortDigest;
 use picored_core::types::dry_run::{RecordedCall, RecordedRequest};
 use picored_core::types::name::HandlerName;
+use picored_core::types::role::Contact;
 use picored_core::types::snapshot::Snapshot;
 use wasmtime::component::{Linker, LinkerInstance};
 
@@ -137,6 +138,14 @@ pub struct Recorded {
     pub actions: Vec<ShortDigest>,
     /// What it logged and printed.
     pub log: Vec<String>,
+    /// Whether it has reached another host.
+    pub contact: Contact,
+}
+
+impl From<Report> for Recorded {
+    fn from(Report { requests, calls, actions, log, contact, .. }: Report) -> Self {
+        Self { requests, calls, actions, log, contact }
+    }
 }
 
 /// What the capabilities observed during a run.
@@ -146,6 +155,7 @@ pub(crate) struct Report {
     pub(crate) output: Vec<(String, String)>,
     /// The guest's log lines, and then the end of what it printed.
     pub(crate) log: Vec<String>,
+    pub(crate) contact: Contact,
     /// The requests of a dry run, in order.
     pub(crate) requests: Vec<RecordedRequest>,
     /// The files and actions of a dry run, in order.

@@ -24,7 +24,7 @@ impl Loaded {
     pub async fn strict_dry_run(self: &Arc<Self>, event: Event, snapshot: Arc<Snapshot>) -> (RunEnd, Recorded) {
         let section = Arc::new(self.handler().with_declared_reads_only());
         let (end, report) = self.run_in(Mode::DryRun, section, event, 1, snapshot).await;
-        (end, Recorded { requests: report.requests, calls: report.calls, actions: report.actions, log: report.log })
+        (end, report.into())
     }
 }
 

@@ -13,10 +13,12 @@ pub(crate) mod stub;
 
 use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use picored_core::permissions::policy::Host;
+use picored_core::types::role::Contact;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -42,13 +44,16 @@ pub(crate) struct Egress {
     clock: RunClock,
     denied: OnceLock<String>,
     busy: OnceLock<String>,
+    has_tried: AtomicBool,
+    has_connected: AtomicBool,
 }
 
 impl Egress {
     /// All runs of a handler share `lookups`, which bounds its concurrent name lookups.
     pub(crate) fn new(mode: Mode, fence: Fence, secrets: Arc<Secrets>, lookups: Arc<Semaphore>) -> Arc<Self> {
         let clock = RunClock::new(fence.until());
-        Arc::new(Self { mode, fence, secrets, lookups, clock, denied: OnceLock::new(), busy: OnceLock::new() })
+        let (denied, busy, has_tried, has_connected) = Default::default();
+        Arc::new(Self { mode, fence, secrets, lookups, clock, denied, busy, has_tried, has_connected })
     }
 
     pub(crate) fn mode(&self) -> &Mode {
@@ -123,12 +128,22 @@ impl Egress {
         self.busy.get().map(String::as_str)
     }
 
+    /// Whether the run has reached another host so far.
+    pub(crate) fn contact(&self) -> Contact {
+        match [&self.has_tried, &self.has_connected].map(|it| it.load(Ordering::Relaxed)) {
+            [_, true] => Contact::Connected,
+            [true, false] => Contact::Failed,
+            [false, false] => Contact::Untried,
+        }
+    }
+
     /// All addresses of `host`, from one lookup.
     pub(crate) async fn resolve(&self, host: &Host, port: u16, limit: Duration) -> Result<Vec<IpAddr>, EgressError> {
         let name = match host {
             Host::Address(address) => return Ok(vec![*address]),
             Host::Name(name) => name,
         };
+        self.has_tried.store(true, Ordering::Relaxed);
         let asked = (name.clone(), port);
         let lookup = blocking(&self.lookups, move || asked.to_socket_addrs());
         let found = timeout(limit, lookup).await;
@@ -151,7 +166,10 @@ impl Egress {
         limit: Duration,
     ) -> Result<TcpStream, EgressError> {
         self.pass_fence().await?;
-        dial::connect(addresses, port, limit).await.map_err(|reasons| Kind::Connect.because(reasons))
+        self.has_tried.store(true, Ordering::Relaxed);
+        let stream = dial::connect(addresses, port, limit).await.map_err(|reasons| Kind::Connect.because(reasons))?;
+        self.has_connected.store(true, Ordering::Relaxed);
+        Ok(stream)
     }
 }
 

@@ -155,7 +155,7 @@ impl Loaded {
         snapshot: Arc<Snapshot>,
     ) -> (RunEnd, Recorded, Option<Recording>) {
         let (section, is_dry_run) = (Arc::new(self.handler().clone()), matches!(mode, Mode::DryRun));
-        let (end, report) = self.run_in(mode, section.clone(), event.clone(), attempt, snapshot.clone()).await;
+        let (end, mut report) = self.run_in(mode, section.clone(), event.clone(), attempt, snapshot.clone()).await;
         // A case cannot repeat a run that was fenced or never started.
         let can_replay = !matches!(&end, RunEnd::Stopped(reason, _) if !StopReason::OF_GUESTS.contains(reason));
         let recording = can_replay.then(|| Recording {
@@ -166,15 +166,11 @@ impl Loaded {
             snapshot,
             is_dry_run,
             ended_at: crate::telemetry::log::now(),
-            trace: report.trace,
+            trace: std::mem::take(&mut report.trace),
             end: end.clone(),
         });
         // A failed rolling action fails its turn, even if the handler ignores the error.
-        let end = report.failed_action.filter(|_| matches!(end, RunEnd::Done { .. })).map_or(end, RunEnd::Retry);
-        (
-            end,
-            Recorded { requests: report.requests, calls: report.calls, actions: report.actions, log: report.log },
-            recording,
-        )
+        let end = report.failed_action.take().filter(|_| matches!(end, RunEnd::Done { .. })).map_or(end, RunEnd::Retry);
+        (end, report.into(), recording)
     }
 }

@@ -180,7 +180,7 @@ impl Loaded {
     /// a live one.
     pub async fn dry_run(self: &Arc<Self>, event: Event, snapshot: Arc<Snapshot>) -> (RunEnd, Recorded) {
         let (end, report) = self.run_in(Mode::DryRun, self.handler.clone(), event, 1, snapshot).await;
-        (end, Recorded { requests: report.requests, calls: report.calls, actions: report.actions, log: report.log })
+        (end, report.into())
     }
 
     /// Runs a notifier once with a test message. That changes nothing in the cluster, so it needs no leader.
@@ -204,13 +204,15 @@ impl Loaded {
             let using = using.map_err(|error| Stop::new(StopReason::Load, error.to_string()))?;
             let right = if event.origin.needs_leader() { host.right.clone() } else { Arc::new(Right::forever()) };
             let fence = Fence::of_run(&section, right);
+            let egress = Egress::new(mode, fence, host.secrets(), lookups.clone());
             let run = Run {
                 host,
                 handler: &handler.name,
                 authority: Some(Authority { section: section.clone(), snapshot, stored: keyvalue }),
-                egress: Egress::new(mode, fence, host.secrets(), lookups.clone()),
+                egress: egress.clone(),
             };
-            Ok(invoke(&using.pre, program.script.as_ref(), run, &section, &event, attempt).await)
+            let (end, report) = invoke(&using.pre, program.script.as_ref(), run, &section, &event, attempt).await;
+            Ok((end, Report { contact: egress.contact(), ..report }))
         });
         let (end, report) = run.await.unwrap_or_else(|stop| (stop.into(), Report::default()));
         (if is_rehearsal { rehearsal::reword(end, &report) } else { end }, report)

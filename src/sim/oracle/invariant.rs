@@ -59,11 +59,15 @@ pub enum Invariant {
     Fence,
     /// A node calls an application protected exactly if the record would follow each single failure.
     OkIsTrue,
+    /// Of two healthy servers, the backup does not replace the primary while it can ask for it.
+    PrimaryStays,
+    /// A server that alone fails every check leaves DNS within a fifth of the stay plus a minute.
+    LoneFailureLeaves,
 }
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 29] = [
         Self::OneVersion,
         Self::RolloutMajority,
         Self::OneValue,
@@ -91,6 +95,8 @@ impl Invariant {
         Self::HonestUptime,
         Self::Fence,
         Self::OkIsTrue,
+        Self::PrimaryStays,
+        Self::LoneFailureLeaves,
     ];
 
     pub(crate) fn broken(self, text: impl Into<String>) -> Violation {

@@ -14,7 +14,9 @@ mod healed;
 mod history;
 mod incidents;
 mod invariant;
+mod lone;
 mod majority;
+mod pair;
 mod protection;
 mod stranding;
 mod turns;
@@ -125,6 +127,8 @@ pub(crate) struct Oracle {
     pub(crate) actions: Actions,
     pub(crate) events: Events,
     pub(crate) incidents: Incidents,
+    pub(crate) pair: pair::Pair,
+    lone: lone::LoneFailures,
     pub(crate) turns: Turns,
     pub(crate) work: work::Work,
     /// The phases that any node has reported, by handler and sequence number.
@@ -146,6 +150,8 @@ impl Oracle {
             actions: Actions::default(),
             events: Events::default(),
             incidents: Incidents::default(),
+            pair: pair::Pair::new(template),
+            lone: lone::LoneFailures::default(),
             turns: Turns::default(),
             work: work::Work::default(),
             phases: BTreeSet::new(),
@@ -156,11 +162,13 @@ impl Oracle {
     pub(crate) fn on_change(&mut self, truth: &Truth<'_>) {
         self.history.record(truth);
         self.actions.on_change(truth);
+        self.pair.on_change(truth);
     }
 
     /// Records that something goes wrong or is repaired now, at a server or at the provider.
     pub(crate) fn on_fault(&mut self, truth: &Truth<'_>) {
         self.stranding.record_fault(truth);
+        self.pair.on_change(truth);
     }
 
     /// Judges the `records` just before a fault or a write. Returns the mistakes.
@@ -177,6 +185,9 @@ impl Oracle {
     }
 
     fn stranded<'a>(&self, truth: &Truth<'_>, records: &'a Sets) -> Option<Vec<&'a AppName>> {
+        if truth.now < self.pair.excused_until() {
+            return None;
+        }
         self.stranding.judge(truth, &self.history, self.scaled(SETTLE_TIME), records, |app| self.follows_primary(app))
     }
 
@@ -192,6 +203,7 @@ impl Oracle {
         checks.entry(checker).or_default().record(now, app, is_good);
         if checker == subject {
             self.turns.on_check(now, subject, app, is_good);
+            self.lone.on_check(now, &app.name, subject, is_good);
         }
         if !is_good {
             self.turns.on_failed_check(now, subject, &app.name);

@@ -48,7 +48,8 @@ impl Simulation {
 
     pub(super) fn ask_witness(&mut self, machine: usize, number: u64, witness: &App) {
         self.checks.witness_requests += 1;
-        self.answer_check(machine, number, witness, !self.checks.unwitnessed.contains(&machine));
+        let answers = !self.checks.unwitnessed.contains(&machine) && !self.machines[machine].is_offline;
+        self.answer_check(machine, number, witness, answers);
     }
 
     pub(super) fn observe(&mut self, observer: usize, number: u64, app: &App) {

@@ -239,6 +239,31 @@ impl Simulation {
         cuts
     }
 
+    /// Closes or opens the way from each machine to the sites of the others, which cuts do not affect. Visitors get through.
+    pub fn close_site_paths(&mut self, are_closed: bool) {
+        self.fault(
+            None,
+            if are_closed { "no machine reaches another's site" } else { "the machines reach each other's sites" },
+        );
+        self.network.are_sites_closed = are_closed;
+        self.record_change();
+    }
+
+    /// The uplink of these machines fails. They reach only each other: no witness, no provider and no visitors.
+    pub fn go_offline(&mut self, group: &[usize]) -> Vec<CutId> {
+        let others = (0..self.len()).filter(|other| !group.contains(other)).collect();
+        self.fault(None, format!("the uplink of {group:?} fails"));
+        group.iter().for_each(|machine| self.machines[*machine].is_offline = true);
+        self.partition(&[group.to_vec(), others])
+    }
+
+    /// Ends an outage that [`Self::go_offline`] has begun with these cuts.
+    pub fn go_online(&mut self, group: &[usize], cuts: &[CutId]) {
+        self.fault(None, format!("the uplink of {group:?} works"));
+        group.iter().for_each(|machine| self.machines[*machine].is_offline = false);
+        self.mend(cuts);
+    }
+
     /// Cuts one machine off from all others.
     pub fn cut_off(&mut self, machine: usize) -> Vec<CutId> {
         let others = (0..self.len()).filter(|other| *other != machine).collect();

@@ -11,7 +11,7 @@ use crate::handlers::Role;
 use crate::oracle::Invariant;
 use crate::provider;
 use crate::trace::What;
-use crate::visitors::{Served, Visitors};
+use crate::visitors::{STEP, Served, Visitors};
 
 /// The invariant applies to faults of at least this many TTLs.
 const MIN_TTLS: u32 = 10;
@@ -54,6 +54,7 @@ impl Simulation {
     pub(super) fn advance_to(&mut self, time: Instant) {
         self.now = self.now.max(time);
         if let Some(visitors) = &mut self.visitors {
+            visitors.excused_until = self.oracle.pair.excused_until();
             visitors.advance(self.now, &mut self.machines);
         }
     }
@@ -82,16 +83,23 @@ impl Simulation {
         self.machines[machine].refuses = refuses;
     }
 
+    /// How long the record has had only a server that went away during a full split, each time until the other one's next write.
+    /// The visits of these times are not counted.
+    pub fn unnoticed_waits(&self) -> &[Duration] {
+        &self.oracle.pair.waits
+    }
+
     /// Ends a count of visits, and starts the next. Call it when a fault begins and when it ends, with no operator's order
     /// in between. A count that is long enough is judged.
     pub fn judge_visits(&mut self) -> Option<Served> {
-        let spreads_load = self.visited()?.0.selection.mode == Mode::All;
+        let mode = self.visited()?.0.selection.mode;
+        let is_judged = mode == Mode::All || mode == Mode::Single && self.len() == 2;
         let visitors = self.visitors.as_mut()?;
-        let is_long = self.now.since(visitors.counted_since) >= visitors.ttl * MIN_TTLS;
+        let is_long = visitors.counted_time() + STEP >= visitors.ttl * MIN_TTLS;
         let served = visitors.served();
         visitors.restart_count();
         if let Some(Served { picored, fixed }) = served
-            && spreads_load
+            && is_judged
             && is_long
             && picored < fixed - MAX_LOSS
         {

@@ -229,7 +229,11 @@ impl Simulation {
     /// Lets the oracle judge the DNS records before they or the faults change.
     fn judge_records(&mut self) {
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
-        let violations = self.oracle.judge_standbys(&truth, self.measures.records());
+        let mut violations = self.oracle.judge_standbys(&truth, self.measures.records());
+        // Storms without visitors have other reasons for a late removal, such as a hold or a failing provider.
+        violations.extend(
+            self.visitors.as_ref().and_then(|_| self.oracle.judge_lone_failures(&truth, self.measures.records())),
+        );
         for mistake in self.oracle.judge_records(&truth, self.measures.records()) {
             self.note(None, What::Wrong(mistake));
         }

@@ -6,6 +6,7 @@ use picored_core::config::{Handler, RunOn};
 use picored_core::node::{Input, Invocation};
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{RunEnd, StopReason};
+use picored_core::types::role::Contact;
 use picored_core::types::time::Instant;
 use rand::RngExt;
 
@@ -44,7 +45,11 @@ impl Simulation {
         self.open.insert((machine, life, id));
         let takes = if self.handlers.slow.contains(&machine) { SLOW_RUN } else { self.run_takes };
         let needs_turn = self.calls_rolling_action(machine, &handler, &invocation);
+        // A run keeps trying to connect, and succeeds if the machine is online before the timeout.
+        let is_offline = self.machines[machine].is_offline;
         let answer = match Role::of(&handler) {
+            Role::Dns if invocation.is_read_only => Answer::good(if is_offline { RUN_TIMEOUT } else { takes }),
+            Role::Dns if is_offline => Answer { takes: RUN_TIMEOUT, ..self.ask_provider(machine, &invocation, takes) },
             Role::Dns => self.ask_provider(machine, &invocation, takes),
             Role::Action => {
                 for violation in self.oracle.actions.on_start(self.now, machine, &invocation) {
@@ -101,7 +106,9 @@ impl Simulation {
         };
         let is_done = matches!(end, RunEnd::Done { .. });
         match role {
-            Role::Dns if is_done => self.writer = Some(machine),
+            Role::Dns if is_done => {
+                self.writer = Some(machine).filter(|_| !run.invocation.is_read_only).or(self.writer)
+            }
             Role::Dns => {
                 self.oracle.on_fault(&Truth { now: self.now, machines: &self.machines, network: &self.network });
             }
@@ -125,6 +132,7 @@ impl Simulation {
                 took: run.answer.takes,
                 version: run.version,
                 is_crash: false,
+                contact: if self.machines[machine].is_offline { Contact::Failed } else { Contact::Connected },
             },
         );
     }
@@ -138,6 +146,9 @@ impl Simulation {
         let is_late = self.now > run.began + run.answer.takes.max(RUN_TIMEOUT) + Duration::from_secs(1);
         if !role.is_local() && (is_late || has_no_right && run.handler.run_on == RunOn::One) {
             return Some(RunEnd::Stopped(StopReason::Fenced, "there is no leader".into()));
+        }
+        if self.machines[machine].is_offline && !role.is_local() {
+            return Some(RunEnd::Retry("timed out while connecting".into()));
         }
         let handlers = &self.handlers;
         if role == Role::Notifier {
@@ -160,15 +171,26 @@ impl Simulation {
         let Run { invocation, handler, answer, .. } = run;
         let done = |changed, attributes| RunEnd::Done { changed, text: String::new(), attributes };
         if matches!(role, Role::Dns | Role::Webhook)
+            && !invocation.is_read_only
             && handler.run_on == RunOn::One
             && let Some(violation) = self.oracle.on_request(&self.truth(), machine, &handler.name)
         {
             self.note(Some(machine), What::Broken(violation));
         }
         match role {
+            Role::Dns if invocation.is_read_only => {
+                let asked = Asked::new(invocation);
+                done(self.zone.lacks(&asked), self.zone.attributes(handler, &asked))
+            }
             Role::Dns => {
                 let asked = Asked::new(invocation);
+                let removed = self.zone.removed_by(&asked);
                 let changed = answer.late.is_none() && self.write(Some(machine), &asked, answer.share, false);
+                let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
+                // The other storms have causes that this oracle does not know, such as maintenance.
+                let violation =
+                    self.oracle.pair.on_write(&truth, machine, &removed).filter(|_| self.visitors.is_some());
+                violation.into_iter().for_each(|violation| self.note(Some(machine), What::Broken(violation)));
                 answer.failure.clone().unwrap_or_else(|| done(changed, self.zone.attributes(handler, &asked)))
             }
             Role::Notifier => {

@@ -10,6 +10,9 @@ use picored_core::types::visit::{AddressResult, Finding, Question, Reply, Visit}
 
 use super::Simulation;
 
+/// How long the daemon waits for a silent address.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
 /// Faults that only test visits notice, and what nodes have asked.
 #[derive(Debug, Default)]
 pub struct Visits {
@@ -23,6 +26,8 @@ pub struct Visits {
     pub own_checks: BTreeMap<usize, Finding>,
     /// How long a visit takes.
     pub takes: Duration,
+    /// Whether a visit to a silent address takes its timeout instead.
+    pub has_timeouts: bool,
     /// How many addresses were asked.
     pub requests: usize,
     /// How many questions about a check were asked.
@@ -38,14 +43,23 @@ impl Simulation {
             self.visits.questions += 1;
             self.visits.own_checks.get(&visitor).cloned().unwrap_or(Finding::Right)
         };
-        self.schedule_input(visitor, self.visits.takes, Input::Visited(visit.number, Box::new(finding)));
+        let is_silent = |it: &AddressResult| matches!(it.reply, Reply::Silent(_));
+        let hangs =
+            self.visits.has_timeouts && matches!(&finding, Finding::Addresses(all) if all.iter().any(is_silent));
+        self.schedule_input(
+            visitor,
+            if hangs { TIMEOUT } else { self.visits.takes },
+            Input::Visited(visit.number, Box::new(finding)),
+        );
     }
 
     fn visit_address(&self, visitor: usize, address: IpAddr) -> AddressResult {
         let is_local = self.machines[visitor].has_address(&address) && !self.visits.behind_nat.contains(&visitor);
         let server = self.publishers.get(&address).map(|it| &self.machines[*it]).filter(|it| it.has_address(&address));
         let is_open = !self.checks.broken.contains(&address);
+        let is_cut = self.publishers.get(&address).is_some_and(|server| !self.truth().has_site_path(visitor, *server));
         let usual = || match server {
+            _ if is_cut => Reply::Silent("timed out".into()),
             Some(server) if server.refuses => Reply::Failed(Symptom::REFUSAL.into()),
             Some(server) if (is_local && server.serves()) || (is_open && server.is_reached()) => Reply::Status(200),
             _ => Reply::Silent("timed out".into()),

@@ -230,11 +230,11 @@ fn a_flapping_member_costs_few_writes() {
             false,
             |what: &What| matches!(what, What::Notice(notice) if matches!(notice, Notice::Held { reason: Gate::Flap, .. })),
         );
-        for _ in 0..30 {
-            simulation.kill(2);
-            simulation.run(secs(10));
-            simulation.start(2);
-            simulation.run(secs(10));
+        for _ in 0..20 {
+            simulation.set_apps(2, false);
+            simulation.run(secs(15));
+            simulation.set_apps(2, true);
+            simulation.run(secs(15));
             flaps |= simulation.lines().any(|line| is_flap(&line.what));
         }
         let writes = simulation.report().writes - before;

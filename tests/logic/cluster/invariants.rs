@@ -13,6 +13,7 @@ use picored_core::types::status::Phase;
 use picored_sim::{Calls, Command, Invariant, Order, Simulation, System, Template, What};
 
 use crate::mixed::{dns, keys_after, release, with_interface};
+use crate::pair::{Layout, pair};
 use crate::setting::{secs, settled};
 use crate::turns::with_turns;
 
@@ -37,6 +38,9 @@ fn site(invariant: Invariant) -> Simulation {
     if invariant == Invariant::Fence {
         template = template.with_hook(&[EventKind::Reconcile]);
         template.handlers.last_mut().unwrap().values = vec![release()];
+    }
+    if invariant == Invariant::PrimaryStays {
+        return pair(1, Layout::Backup, false);
     }
     if invariant == Invariant::VerifiedTokens {
         // Its incident would stay open.
@@ -473,6 +477,72 @@ fn an_ordinary_run_after_a_regained_majority_is_fenced() {
         simulation.mend(&cuts);
         simulation.handlers.slow.clear();
         simulation.run(secs(120));
+    });
+}
+
+#[test]
+fn without_asking_its_site_a_broken_link_replaces_the_primary() {
+    control(Invariant::PrimaryStays, |simulation, has_bug| {
+        restart(simulation, 0..2, has_bug.then_some(Safeguards::without(Safeguard::SiteAnswers)));
+        simulation.run(secs(30));
+        let cuts = simulation.cut_off(0);
+        simulation.run(secs(60));
+        simulation.mend(&cuts);
+    });
+}
+
+#[test]
+fn without_a_second_probe_a_backup_that_was_offline_replaces_the_primary() {
+    control(Invariant::PrimaryStays, |simulation, has_bug| {
+        restart(simulation, 0..2, has_bug.then_some(Safeguards::without(Safeguard::SecondProbe)));
+        simulation.run(secs(30));
+        // The link stays broken, so only the site can answer.
+        let link = simulation.cut_off(0);
+        for outage in 20..30 {
+            simulation.run(secs(40));
+            let cuts = simulation.go_offline(&[1]);
+            simulation.run(secs(outage));
+            simulation.go_online(&[1], &cuts);
+        }
+        simulation.mend(&link);
+    });
+}
+
+/// The primary serves, and the backup dies just after it has published itself.
+#[test]
+fn without_retries_or_questions_two_servers_lose_visits() {
+    let bugs =
+        [(true, Safeguards::without(Safeguard::SurvivorRetries)), (false, Safeguards::without(Safeguard::SiteAnswers))];
+    for ((is_full_split, bug), has_bug) in bugs.into_iter().flat_map(|it| [(it, false), (it, true)]) {
+        let mut simulation = pair(1, if is_full_split { Layout::Backup } else { Layout::Equal }, false);
+        restart(&mut simulation, 0..2, has_bug.then_some(bug));
+        simulation.run(secs(30));
+        simulation.close_site_paths(is_full_split);
+        simulation.cut_off(0);
+        simulation.run(secs(if is_full_split { 12 } else { 900 }));
+        simulation.judge_visits();
+        let record = crate::outage::record(&simulation);
+        simulation.kill(*record.last().unwrap());
+        simulation.run(secs(if is_full_split { 4400 } else { 200 }));
+        simulation.set_demand(1.0);
+        let served = simulation.judge_visits().unwrap();
+        let is_broken = simulation.violations().iter().any(|it| it.invariant == Invariant::NoWorseThanFixed);
+        assert_eq!(served.picored < served.fixed - 0.05, has_bug, "{served:?}");
+        assert_eq!(is_broken, has_bug && is_full_split, "only a long count is judged");
+    }
+}
+
+#[test]
+fn a_broken_server_that_stays_for_minutes_is_found() {
+    control(Invariant::LoneFailureLeaves, |simulation, has_bug| {
+        simulation.admit_visitors();
+        simulation.bug = has_bug.then_some(|output| {
+            with_snapshot(output, "dns", |snapshot| snapshot.apps.values_mut().for_each(|set| set.claimed.clear()))
+        });
+        simulation.set_errors(2, 1.0);
+        simulation.run(secs(130));
+        simulation.bug = None;
+        simulation.set_errors(2, 0.0);
     });
 }
 

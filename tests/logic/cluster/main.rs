@@ -25,6 +25,7 @@ mod leader;
 mod mixed;
 mod oracle;
 mod outage;
+mod pair;
 mod primary;
 mod protection;
 mod reboots;

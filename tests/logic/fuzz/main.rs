@@ -231,7 +231,14 @@ impl Fuzz {
                     let (id, version) = (run.delivery.id, Some(digest::Digest::new([1; 32])));
                     self.nodes[node].handle(
                         now,
-                        Input::RunDone { id, end, took: Duration::from_millis(1), version, is_crash: false },
+                        Input::RunDone {
+                            id,
+                            end,
+                            took: Duration::from_millis(1),
+                            version,
+                            is_crash: false,
+                            contact: Default::default(),
+                        },
                     );
                 }
                 _ => {}

@@ -58,6 +58,7 @@ mod single_scope;
 mod stand_in;
 mod standby;
 mod stream;
+mod survivor;
 mod tags;
 mod trouble;
 mod turns;

@@ -169,7 +169,7 @@ fn addresses_of_members_lost_in_a_power_cut_are_known() {
         let address = net.settings(gone).apps[0].publish[0];
         let claims = |net: &Net| {
             let runs = net.runs();
-            let (at, _, run) = runs.last().expect("they may act");
+            let (at, _, run) = runs.iter().rfind(|(.., run)| !run.is_read_only).expect("they may act");
             (*at, run.snapshot.apps[&www()].claimed.contains(&address))
         };
         net.run_until("the first run", 60_000, |net| !net.runs().is_empty());
@@ -179,8 +179,9 @@ fn addresses_of_members_lost_in_a_power_cut_are_known() {
         let (after, has_claimed) = claims(&net);
         assert!(after > before && has_claimed);
         back.iter().for_each(|slot| net.set_apps(*slot, false));
-        net.run(400_000);
-        assert!(claims(&net).1, "running servers are better, even if their checks fail");
+        net.run(700_000);
+        let (last, has_claimed) = claims(&net);
+        assert!(last > after + 60_000 && has_claimed, "running servers are better, even if their checks fail");
     }
 }
 

@@ -74,6 +74,10 @@ pub(crate) struct Known {
     pub(crate) led_since: Option<Instant>,
     /// Whether this node is the survivor of two, and may decide.
     pub(crate) is_survivor: bool,
+    /// The other one of two servers, while it is suspected, down or unseen, and the config lets this node act alone.
+    pub(crate) absent: Option<NodeName>,
+    /// The applications whose site still answers on that server.
+    pub(crate) answering: BTreeSet<AppName>,
     /// Whether members from before this node's start still have time to return, before their addresses are removed.
     pub(crate) awaits_returns: bool,
 }
@@ -120,6 +124,8 @@ impl Known {
             is_leaving: false,
             led_since: None,
             is_survivor: false,
+            absent: None,
+            answering: BTreeSet::new(),
             awaits_returns: true,
             settings,
         }
@@ -137,6 +143,22 @@ impl Known {
     /// How long it takes to find a dead member.
     pub(crate) fn failover_time(&self) -> Duration {
         self.membership.probe_period() * 2 + self.membership.shortest_suspicion()
+    }
+
+    /// How long a silent member has to answer a question over TCP. Connecting may take three round trips, so that one
+    /// packet can get lost.
+    pub(crate) fn answer_time(&self) -> Duration {
+        self.membership.probe_timeout() * 3
+    }
+
+    /// Whether `member` is alive or only suspected.
+    pub(crate) fn is_active(&self, member: &NodeName) -> bool {
+        self.view.members().get(member).is_some_and(|it| it.state.is_active())
+    }
+
+    /// Whether `member` is silent, while `app` still answers at its published address.
+    pub(crate) fn site_answers(&self, app: &AppName, member: &NodeName) -> bool {
+        self.answering.contains(app) && self.absent.as_ref() == Some(member)
     }
 
     /// Whether there was a leader at the last look.

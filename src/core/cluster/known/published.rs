@@ -52,7 +52,13 @@ impl Known {
 
     /// Whether `member` has published an address for `app`, also before this node's start.
     pub(crate) fn has_claimed(&self, member: &NodeName, app: &AppName) -> bool {
-        self.claims.get(app).into_iter().flatten().any(|(_, owner)| owner.as_ref() == Some(member))
+        self.addresses_of(member, app).next().is_some()
+    }
+
+    /// The addresses that `member` has published for `app`, also before this node's start.
+    pub(crate) fn addresses_of(&self, member: &NodeName, app: &AppName) -> impl Iterator<Item = IpAddr> {
+        let claims = self.claims.get(app).into_iter().flatten();
+        claims.filter(move |(_, owner)| owner.as_ref() == Some(member)).map(|(address, _)| *address)
     }
 
     /// The newest receipt of an application, from the leader's choice or any handler that some node has, and its age.
@@ -91,6 +97,9 @@ impl Known {
     pub(crate) fn receipt_status(&self, records_of: impl Fn(&Receipt) -> Vec<String>) -> Vec<ReceiptStatus> {
         let status = |(receipt, handler): (&Receipt, Option<&Handler>)| {
             let members = self.view.claims(&receipt.app);
+            // The other one of two servers may not have been seen since this node started.
+            let unseen = self.absent.iter().filter(|it| !members.contains_key(*it));
+            let published = members.keys().chain(unseen).filter(|it| receipt.has_published(it));
             let records = records_of(receipt);
             ReceiptStatus {
                 handler: handler
@@ -101,7 +110,7 @@ impl Known {
                 node: receipt.node.to_string(),
                 time: Wall(receipt.epoch).rfc3339(),
                 revision: receipt.revision.clone(),
-                published: members.keys().filter(|it| receipt.has_published(it)).map(ToString::to_string).collect(),
+                published: published.map(ToString::to_string).collect(),
                 fallback: receipt.is_fallback(),
                 record: records.first().cloned(),
                 records,

@@ -138,7 +138,7 @@ impl<'a> Assessment<'a> {
     /// The event kind under which the handler subscribes to a failure, if it does.
     fn failure_kind(&self, condition: &Condition<'_>, cause: Cause<'_>) -> Option<EventKind> {
         let of_server = match cause {
-            Cause::Unreachable => Some(EventKind::MemberDown),
+            Cause::Unreachable | Cause::Link(_) => Some(EventKind::MemberDown),
             Cause::Stop => Some(EventKind::MemberLeft),
             _ => None,
         };

@@ -24,6 +24,8 @@ pub(super) enum Cause<'a> {
     /// The checks of its observers fail.
     Observers(Option<&'a str>),
     Unreachable,
+    /// This server cannot reach it, but its site answers.
+    Link(&'a NodeName),
     Maintenance,
     Stop,
 }
@@ -71,7 +73,7 @@ impl Cause<'_> {
     }
 
     pub(super) const fn is_server_wide(self) -> bool {
-        matches!(self, Self::Unreachable | Self::Stop)
+        matches!(self, Self::Unreachable | Self::Link(_) | Self::Stop)
     }
 }
 
@@ -86,6 +88,9 @@ impl<'a> Condition<'a> {
     ) -> Self {
         let member = member.filter(|_| !dead.contains(server) && !known.is_overdue(server));
         let health = member.map_or(Health::Down(Cause::Unreachable), |member| health(known, server, member, app));
+        let answers =
+            health == Health::Down(Cause::Unreachable) && app.is_some_and(|app| known.site_answers(app, server));
+        let health = if answers { Health::Down(Cause::Link(&known.settings.name)) } else { health };
         let is_role = app.is_some_and(|app| facts.governor.follows_primary(app));
         let health = if is_role && matches!(health, Health::Down(Cause::Check(_))) { Health::Standby } else { health };
         let mut records: Vec<_> = all.iter().filter(|it| Some(&it.scope.1) == app && it.has_receipts).collect();

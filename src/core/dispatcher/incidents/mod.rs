@@ -16,6 +16,7 @@ mod protection;
 mod replicate;
 mod served;
 mod shared;
+mod switches;
 mod takeover;
 mod turns;
 mod wording;
@@ -35,7 +36,7 @@ use crate::node::effect::ProtectionNews;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::{MAX_OPEN_INCIDENTS, Notified};
 use crate::types::event::{Event, EventKind, Origin, Outcome};
-use crate::types::name::{HandlerName, NodeName};
+use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::status::{Chat, Incident, ProblemKind, ProblemStatus};
 use crate::types::time::{Instant, Now, Wall};
 
@@ -68,6 +69,7 @@ pub(crate) struct Incidents {
 enum Draft {
     Changes(Changes),
     Majority,
+    Switch(AppName),
 }
 
 #[derive(Debug, Default)]
@@ -76,6 +78,8 @@ struct Notifier {
     /// What the current run reports.
     draft: Option<Draft>,
     has_majority_notice: bool,
+    /// The applications that this node has taken back from the other one of two servers, until that is reported.
+    switches: BTreeSet<AppName>,
     /// After a delivery was given up, the next one starts no sooner than this.
     paused_until: Instant,
     /// Set while this node is the one runner of the handler.
@@ -108,6 +112,13 @@ impl Incidents {
             let remedy = "Repair the servers that fail, or divide the applications between notifiers with `apps`.";
             Some(ProblemKind::Overflow.about(name, text, remedy).since(Wall(list.epoch)))
         })
+    }
+
+    pub(super) fn record_switch(&mut self, known: &Known, app: &AppName) {
+        for name in &known.handlers.notifiers {
+            self.notifiers.entry(name.clone()).or_default().switches.insert(app.clone());
+        }
+        self.resume();
     }
 
     /// Lets notifiers that have given up try again, because something has changed.
@@ -208,10 +219,12 @@ impl Dispatcher {
             }
             let epoch = self.incidents.notified.get(&ShortDigest::of_name(&handler.name)).map_or(0, |it| it.epoch);
             let id = format!("incident/{incident}/{state}/{epoch}");
+            // Only the notice of a switch changes no incident.
+            let draft = app.clone().filter(|_| changes.is_empty()).map_or(Draft::Changes(changes), Draft::Switch);
             attributes.extend([("incident".into(), incident), ("incident-state".into(), state.into())]);
             return Some((
                 Event { attributes, origin: Origin::Notice, ..Event::new(id, kind, app, server, now.wall) },
-                Draft::Changes(changes),
+                draft,
             ));
         }
     }
@@ -279,10 +292,14 @@ impl Dispatcher {
         let first = notices.fold(None, Option::or);
         // A rollback is over when it is reported, so it is no problem.
         let first = first.or_else(|| assessment.rollback(&self.rollouts.failed).filter(|_| !is_subject));
+        let switches = self.incidents.notifiers.get(&handler.name).into_iter().flat_map(|it| &it.switches);
+        let first = first.or_else(|| switches.filter(|_| !is_subject).find_map(|app| assessment.switch(app)));
         let waiting = assessment.waiting;
         let has_failure = self.reports.iter().any(|(scope, runs)| runs.failure(known, scope).is_some());
         self.incidents.is_timed |= has_failure || !waiting.is_empty();
-        self.incidents.notifiers.entry(key.handler).or_default().waiting = waiting;
+        let notifier = self.incidents.notifiers.entry(key.handler).or_default();
+        notifier.waiting = waiting;
+        notifier.switches.retain(|_| known.absent.is_some());
         first
     }
 
@@ -299,6 +316,11 @@ impl Dispatcher {
                 match draft {
                     Draft::Changes(changes) => self.record_notified(known, now, handler, changes),
                     Draft::Majority => self.record_majority_notice(handler),
+                    Draft::Switch(app) => {
+                        notifier.switches.remove(&app);
+                        // A new epoch gives the next notice another id.
+                        self.record_notified(known, now, handler, Changes::new());
+                    }
                 }
             }
             (Some(_), Outcome::Dead | Outcome::Permanent) => notifier.paused_until = now.at + PAUSE,

@@ -34,7 +34,7 @@ use crate::types::event::{DeliveryId, Event, Outcome, RunEnd};
 use crate::types::lookup::LookupResult;
 use crate::types::name::{AppName, HandlerName, NodeName, ValueKey};
 use crate::types::proven::ProvenByHandler;
-use crate::types::role::{ProviderAccess, StoredRole, Verification};
+use crate::types::role::{Contact, ProviderAccess, StoredRole, Verification};
 use crate::types::rollout::{Task, TaskEnd};
 use crate::types::snapshot::Snapshot;
 use crate::types::status::{
@@ -123,6 +123,8 @@ pub enum Input {
         version: Option<Digest>,
         /// Whether a retry stands for a script's own mistake, which counts against its version like a trap.
         is_crash: bool,
+        /// Whether the run has reached another host.
+        contact: Contact,
     },
     /// The rolling actions that a successful run has made in its turn. This comes before its [`Self::RunDone`].
     RollingCallsDone {
@@ -356,6 +358,8 @@ pub struct Invocation {
     /// Whether the snapshot has only inputs that have worked before. The run may then write a text that was
     /// [rejected](crate::types::rejection::Rejection).
     pub is_recovery: bool,
+    /// Whether the run may send only its declared reads. It must end as changed if it would have written.
+    pub is_read_only: bool,
 }
 
 /// Something that a person may want to know.

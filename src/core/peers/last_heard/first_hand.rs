@@ -21,7 +21,7 @@ use crate::protocol::route::{Connection, Route};
 use crate::types::name::NodeName;
 use crate::types::time::Instant;
 
-/// Connecting and answering may each take this many round trips, so that one packet can get lost.
+/// Answering may take this many round trips, so that one packet can get lost.
 const ROUND_TRIPS: u32 = 3;
 /// A member that has shown a sign of life has this many suspicion timeouts to rejoin.
 const REJOIN_TIMEOUTS: u32 = 2;
@@ -133,7 +133,7 @@ impl Peers {
                     open += 1;
                     self.challenge(route);
                 }
-                self.hearing.first_hand.deadlines.insert(name.clone(), now + round_trip * ROUND_TRIPS);
+                self.hearing.first_hand.deadlines.insert(name.clone(), now + known.answer_time());
                 let question = Question {
                     since,
                     generation: *generation,
@@ -148,6 +148,13 @@ impl Peers {
         self.hearing.first_hand.deadlines.retain(|name, _| questions.contains_key(name));
         self.hearing.first_hand.unconfirmed.retain(|name| known.node_states.get(name).is_some());
         self.hearing.first_hand.questions = questions;
+    }
+
+    /// Asks the silent members again, as if they had just fallen silent.
+    pub(crate) fn ask_silent_again(&mut self, known: &Known, now: Instant) {
+        self.hearing.first_hand.questions.clear();
+        self.ask_silent(known, now);
+        self.contact_soon(now);
     }
 
     /// Asks a member for a sign of life, and for its node state if that is unconfirmed.

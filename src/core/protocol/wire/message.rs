@@ -19,7 +19,6 @@ fields!(fixed Part { to, hash });
 fields!(fixed Entry { member, node_state });
 fields!(fixed Rest { known, unseen });
 fields!(growing DnsReport { foreign, names, ttl, warning, disabled });
-fields!(growing RunFailure { age, is_delay, reason });
 fields!(fixed StateOfNames { names, state });
 fields!(growing NameState { published, epoch, attempted, is_complete });
 fields!(growing QueueReport { scope, owed_for, owed, done, given_up, missing, copy });
@@ -30,6 +29,27 @@ fields!(fixed JobRelay { id, app, asker, choice });
 kinds!(JobChoice { 0 Node(name), 1 Changing, 2 NoCandidate });
 
 /// It ends its message, so it can grow without a length.
+impl Wire for RunFailure {
+    fn write(&self, to: &mut Vec<u8>) {
+        write_sized(to, |to| {
+            self.age.write(to);
+            self.is_delay.write(to);
+            self.reason.write(to);
+            write_optional(to, &[bytes(&self.is_unreached)], &Later::default());
+        });
+    }
+
+    fn read(from: &mut &[u8]) -> Option<Self> {
+        let fields = &mut read_sized(from)?;
+        Some(Self {
+            age: Wire::read(fields)?,
+            is_delay: Wire::read(fields)?,
+            reason: Wire::read(fields)?,
+            is_unreached: super::read_optional(fields)?,
+        })
+    }
+}
+
 impl Wire for RunReport {
     fn write(&self, to: &mut Vec<u8>) {
         self.handler.write(to);

@@ -112,7 +112,12 @@ fn one_of_each() -> Vec<Message> {
                 ttl: Some(Duration::from_millis(9)),
                 ..DnsReport::default()
             },
-            failure: Some(RunFailure { age: Duration::from_millis(8), is_delay: true, reason: "b".into() }),
+            failure: Some(RunFailure {
+                age: Duration::from_millis(8),
+                is_delay: true,
+                reason: "b".into(),
+                is_unreached: false,
+            }),
             unusable: Vec::new(),
             states: Vec::new(),
             component: None,
@@ -143,7 +148,8 @@ fn largest_reports_fit_into_a_datagram() {
         warning: Some("x".repeat(999)),
     };
     let (app, dns) = (AppName::new(&longest).unwrap(), found.validated());
-    let failure = Some(RunFailure { age: Duration::MAX, is_delay: false, reason: "x".repeat(MAX_REASON) });
+    let failure =
+        Some(RunFailure { age: Duration::MAX, is_delay: false, reason: "x".repeat(MAX_REASON), is_unreached: true });
     let names = DnsReport { names: dns.names.clone(), warning: dns.warning.clone(), ..DnsReport::default() };
     let success = RunReport {
         handler,

@@ -1,4 +1,6 @@
-//! The past failures of members, and the gate `flap`, which keeps a member out that has failed several times lately.
+//! The past failures of members, and the gate `flap`, which keeps a member out whose checks have failed several times lately.
+//!
+//! An unreachable member does not flap, because the fault may be in the network of those that miss it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,8 +17,8 @@ const HALF_LIFE: Duration = Duration::from_secs(600);
 const FLAPS: f64 = 1.5;
 /// Failures that weigh less are forgotten.
 const MIN_WEIGHT: f64 = 0.1;
-/// A removal after a shared failure is remembered with at least this weight, but adds none.
-const SHARED_WEIGHT: f64 = 0.25;
+/// Any other removal is remembered with at least this weight, but adds none.
+const BASE_WEIGHT: f64 = 0.25;
 
 /// A member that was removed because of a failure.
 #[derive(Clone, Copy, Debug)]
@@ -53,14 +55,14 @@ impl Failure {
 }
 
 impl Governed {
-    /// Records that `member` is removed because it has failed.
-    pub(super) fn record_failure(&mut self, now: Instant, member: NodeName, is_shared: bool) {
+    /// Records that `member` is removed because it has failed. It `may_flap` if its checks have failed, and not those of all.
+    pub(super) fn record_failure(&mut self, now: Instant, member: NodeName, may_flap: bool) {
         let earlier = self.failures.get(&member);
         let before = earlier.map_or(0.0, |failure| failure.weight(now));
         let (at, weight) = match earlier {
             Some(failure) if !failure.has_recovered => (failure.at, failure.weight),
-            _ if is_shared => (now, before.max(SHARED_WEIGHT)),
-            _ => (now, before + 1.0),
+            _ if may_flap => (now, before + 1.0),
+            _ => (now, before.max(BASE_WEIGHT)),
         };
         self.failures.insert(member, Failure { at, weight, up_since: None, is_back: false, has_recovered: false });
     }
@@ -84,7 +86,7 @@ impl Governed {
         for (member, failure) in self.failures.iter_mut().filter(|(_, failure)| !failure.is_back) {
             let is_shared = self.shared.is_staying() || claims.get(member).is_some_and(|claim| claim.is_shared);
             if published.contains_key(member) && is_shared {
-                (failure.weight, failure.is_back) = (SHARED_WEIGHT.max(failure.weight - 1.0), true);
+                (failure.weight, failure.is_back) = (BASE_WEIGHT.max(failure.weight - 1.0), true);
             }
         }
     }

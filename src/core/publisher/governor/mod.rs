@@ -7,11 +7,11 @@
 //! | reason | gates |
 //! |---|---|
 //! | an operator wants it (a leave, maintenance, an application that is gone from its node's config) | never empty |
-//! | its member is down | also: operator, quorum |
+//! | its member is down | also: operator, quorum, site answers |
 //! | its own node reports that its check fails | also: shared, panic |
 //! | most of its observers do not reach it | also: budget |
 //!
-//! Additions pass at once, except for a member that has failed several times lately (`flap`) and is not a primary. A gate
+//! Additions pass at once, except for a member whose checks have failed several times lately (`flap`) and is not a primary. A gate
 //! opens by itself when its cause is over. While no member is healthy, `outage` chooses the members that
 //! `never empty` keeps.
 //!
@@ -59,9 +59,11 @@ pub enum Gate {
     Operator,
     /// There is no leader, or no majority finds that the member is down.
     Quorum,
+    /// The member is the missing one of two, and its site still answers.
+    SiteAnswers,
     /// The members share the failure, so a removal would not help.
     Shared,
-    /// The member failed more than once lately, and has not been up for long enough since.
+    /// The member's checks failed more than once lately, and has not been up for long enough since.
     Flap,
     /// Too many members were removed lately.
     Budget,
@@ -71,8 +73,16 @@ pub enum Gate {
 
 impl Gate {
     /// All gates, in order.
-    pub const ALL: [Self; 7] =
-        [Self::NeverEmpty, Self::Operator, Self::Quorum, Self::Shared, Self::Flap, Self::Budget, Self::Panic];
+    pub const ALL: [Self; 8] = [
+        Self::NeverEmpty,
+        Self::Operator,
+        Self::Quorum,
+        Self::SiteAnswers,
+        Self::Shared,
+        Self::Flap,
+        Self::Budget,
+        Self::Panic,
+    ];
 
     /// The gate's name in JSON, events and metrics.
     pub const fn as_str(self) -> &'static str {
@@ -80,6 +90,7 @@ impl Gate {
             Self::NeverEmpty => "never-empty",
             Self::Operator => "operator",
             Self::Quorum => "quorum",
+            Self::SiteAnswers => "site-answers",
             Self::Shared => "shared",
             Self::Flap => "flap",
             Self::Budget => "budget",
@@ -98,7 +109,8 @@ impl Gate {
             Self::NeverEmpty => "no server is healthy, and a record is never emptied",
             Self::Operator => "an operator holds it",
             Self::Quorum => "no majority of the cluster agrees that it is down",
-            Self::Shared => "the servers have shared a failure lately, such as an overload, and removals did not help",
+            Self::SiteAnswers => "its site still answers, so only the link or its daemon is broken",
+            Self::Shared => "several servers have failed lately, so a removal might not help",
             Self::Flap => "it failed repeatedly, and must stay healthy for a while first",
             Self::Budget => "only its observers report it down, and too many others were removed within 5 minutes",
             Self::Panic => "too many checks fail at once to be believed",
@@ -350,9 +362,11 @@ impl Governed {
         }
         self.forgive_shared_failures(claims, &published);
         for member in std::mem::take(&mut self.displaced) {
-            let is_shared = claims.get(&member).is_some_and(|claim| claim.is_shared);
-            self.record_failure(now, member, is_shared);
+            let may_flap = claims.get(&member).is_some_and(|claim| claim.standing.fails_check() && !claim.is_shared);
+            self.record_failure(now, member, may_flap);
         }
+        let answering = published.keys().filter(|member| claims.get(*member).is_some_and(|claim| claim.is_answering));
+        delays.extend(answering.map(|member| (member.clone(), Gate::SiteAnswers)));
         family::withdraw_unreached(&mut published, claims);
         self.take(published, delays, standing)
     }
@@ -467,7 +481,7 @@ impl Governed {
         let ends = self.delays.iter().filter_map(|(member, gate)| match gate {
             Gate::Flap => self.failures.get(member)?.returns_at(&conditions.rules),
             Gate::Budget => self.spent(conditions.now).map(|(_, at)| at + BUDGET_WINDOW).min(),
-            Gate::NeverEmpty | Gate::Operator | Gate::Quorum | Gate::Shared | Gate::Panic => None,
+            Gate::NeverEmpty | Gate::Operator | Gate::Quorum | Gate::SiteAnswers | Gate::Shared | Gate::Panic => None,
         });
         let ends = ends.chain(self.shared.deadlines().into_iter().flatten());
         ends.chain(self.standby.fallback_at()).filter(|end| *end > conditions.now).min()

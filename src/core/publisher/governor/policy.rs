@@ -61,6 +61,11 @@ impl Policy {
         self.mode == Mode::All && self.priorities.values().all(|other| *other >= self.priority(member))
     }
 
+    /// Whether only one of two healthy members with these priorities is published.
+    pub fn is_exclusive(&self, [first, second]: [u8; 2]) -> bool {
+        self.mode != Mode::All || first != second && self.min_up < 2
+    }
+
     /// The `impaired` candidates serve only some clients. They may be published next to others, but take nobody's place.
     pub(super) fn choose<'a>(&self, candidates: &Candidates<'a>, impaired: &[&NodeName]) -> Choice<'a> {
         let sound = |members: &[&'a NodeName]| -> Vec<&'a NodeName> {

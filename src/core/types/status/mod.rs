@@ -520,7 +520,7 @@ pub struct HoldStatus {
     pub app: String,
     /// The member.
     pub member: String,
-    /// `never-empty`, `operator`, `quorum`, `shared`, `settle`, `flap`, `budget` or `panic`.
+    /// `never-empty`, `operator`, `quorum`, `site-answers`, `shared`, `settle`, `flap`, `budget` or `panic`.
     pub reason: String,
 }
 

@@ -93,6 +93,10 @@ open_enum! {
         Unseen = "unseen",
         /// The witness does not answer.
         Witness = "witness",
+        /// Two servers cannot reach each other, although the other one's site answers or it has undone a change.
+        Split = "split",
+        /// Two servers that are not published together may each publish itself in a split.
+        SplitRisk = "split-risk",
         /// A seed does not answer.
         Seed = "seed",
         /// Members cannot reach this node over UDP.
@@ -236,6 +240,7 @@ impl ProblemKind {
             | Self::Unprotected
             | Self::Unseen
             | Self::Witness
+            | Self::Split
             | Self::Seed
             | Self::Udp
             | Self::Tcp
@@ -273,7 +278,9 @@ impl ProblemKind {
             | Self::Takeover
             | Self::DryRun
             | Self::Other(_) => Level::Warning,
-            Self::Unresolved | Self::UntestedAddress | Self::Unverified | Self::Protection => Level::Note,
+            Self::Unresolved | Self::UntestedAddress | Self::Unverified | Self::Protection | Self::SplitRisk => {
+                Level::Note
+            }
         }
     }
 
@@ -286,7 +293,9 @@ impl ProblemKind {
             Self::Fallback => Chat::Hears(Incident::Fallback),
             Self::Primary => Chat::Hears(Incident::Primary),
             Self::Shared => Chat::Hears(Incident::Shared),
-            Self::NoHealthyServer | Self::FailedInDns | Self::Server | Self::Unseen => Chat::Hears(Incident::Server),
+            Self::NoHealthyServer | Self::FailedInDns | Self::Server | Self::Unseen | Self::Split => {
+                Chat::Hears(Incident::Server)
+            }
             Self::Local => Chat::Hears(Incident::Local),
             Self::Turn | Self::TurnStuck => Chat::Hears(Incident::Turn),
             Self::Release => {
@@ -294,7 +303,7 @@ impl ProblemKind {
             }
             Self::Certificate => Chat::Hears(Incident::Certificate),
             Self::Takeover => Chat::Hears(Incident::Takeover),
-            Self::Unverified | Self::Protection => Chat::Silent("nothing has failed"),
+            Self::Unverified | Self::Protection | Self::SplitRisk => Chat::Silent("nothing has failed"),
             Self::LastMajority | Self::Unprotected | Self::OneHandler => Chat::Hears(Incident::Protection),
             Self::NoHandler => Chat::Silent("no server is left to send it"),
             Self::FailedRun | Self::Version => {

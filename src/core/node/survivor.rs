@@ -1,0 +1,70 @@
+//! Connects the owners while one of two servers is missing, and the other one may act alone.
+
+use super::Node;
+use super::effect::Effect;
+use crate::config::TwoNode;
+use crate::membership::ablation::Safeguard;
+use crate::types::name::NodeName;
+use crate::types::snapshot::MemberState;
+use crate::types::status::ProblemStatus;
+use crate::types::time::Now;
+
+impl Node {
+    /// Whether the cluster has two servers, and the config lets this one act without the other.
+    fn may_become_survivor(&self) -> bool {
+        let settings = &self.known.settings;
+        (settings.two_node == TwoNode::TrustSurvivor || settings.witness.is_some())
+            && self.election.known_size(&self.known) == 2
+    }
+
+    /// What a split would cost two such servers.
+    pub(super) fn split_risks(&self) -> Vec<ProblemStatus> {
+        match self.may_become_survivor() {
+            true => [self.publisher.split_risks(&self.known), self.visits.split_risks(&self.known)].concat(),
+            false => Vec::new(),
+        }
+    }
+
+    fn absent_member(&self) -> Option<&NodeName> {
+        if !(self.may_become_survivor() && self.election.is_one_of_two(&self.known)) {
+            return None;
+        }
+        let mut members = self.known.view.members().iter();
+        let silent = members.find(|(_, it)| matches!(it.state, MemberState::Suspect | MemberState::Down));
+        silent.map(|(name, _)| name).or_else(|| self.unseen().pop_first())
+    }
+
+    /// Asks for the sites of the missing member, and acts on a change of their answers.
+    pub(super) fn watch_absent(&mut self, now: Now) {
+        let absent = self.absent_member().cloned();
+        if absent != self.known.absent {
+            self.known.absent = absent;
+            self.dispatcher(now, |it, known, facts| it.follow_absence(known, facts));
+        } else if absent.is_none() {
+            return;
+        }
+        let mut answering =
+            self.visits.ask_absent(&self.known, now.at, || self.dispatcher.published_names(&self.known));
+        self.visits.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
+        answering.retain(|_| self.known.safeguards.has(Safeguard::SiteAnswers));
+        let before = std::mem::replace(&mut self.known.answering, answering);
+        let changed = Vec::from_iter(&before ^ &self.known.answering);
+        let Some(member) = self.known.absent.clone().filter(|_| !changed.is_empty()) else { return };
+        if !before.is_subset(&self.known.answering) {
+            // This node's own network may be the cause.
+            self.local.doubt_witness(now.at);
+        }
+        self.known.dirty.add(&member);
+        if !self.known.is_active(&member) {
+            self.carry_out(now, Effect::Reconcile(changed));
+        }
+    }
+
+    /// Gives the silent members another chance to answer, because this node may have been offline itself.
+    pub(super) fn probe_again(&mut self, now: Now) {
+        if self.known.safeguards.has(Safeguard::SecondProbe) {
+            self.peers(now, |it, known| it.ask_silent_again(known, now.at));
+            self.visits.hurry_absent(now.at);
+        }
+    }
+}
