@@ -216,7 +216,7 @@ impl Publisher {
         self.unconfirmed.retain(|name, _| !self.given_up.contains(name));
         let conditions = Conditions { now, role, rules: known.settings.governor };
         let updates = self.governor.update(&conditions, seen.into_iter());
-        self.has_news |= self.governor.record_removals(now, facts.ttl);
+        self.governor.record_removals(now, facts.ttl);
         let mut changed = Vec::new();
         for (app, update) in updates {
             for (member, reason, standing) in update.delayed {
@@ -231,6 +231,8 @@ impl Publisher {
                 self.out.notice(Notice::Fallback { app: app.clone(), is_active });
             }
             if update.changed {
+                // The health of the new set may end a stay.
+                self.has_news |= self.governor.has_shared_failure(&app);
                 changed.push(app);
             }
         }

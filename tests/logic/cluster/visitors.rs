@@ -1,6 +1,8 @@
 //! Visitors are never worse off than with a fixed record: overload, and errors on all servers. Failures that are not
 //! shared must still remove their servers.
 
+use std::time::Duration;
+
 use picored_core::node::Notice;
 use picored_core::publisher::governor::Gate;
 use picored_sim::{Simulation, System, Template, What};
@@ -8,7 +10,7 @@ use rand::RngExt;
 
 use crate::known::storms;
 use crate::outage::{drawn_checks, record, record_becomes, with_checks_of_init};
-use crate::setting::{secs, seeds, settled};
+use crate::setting::{number, secs, seeds, settled};
 use crate::troubles::{nothing_is_wrong, publishes, what_was_done};
 
 /// A site with a chat and visitors, and a machine for each capacity. It has next to no load.
@@ -112,11 +114,12 @@ fn errors_on_all_servers_cause_few_writes_and_messages() {
 }
 
 #[test]
-fn each_stay_is_twice_as_long_as_the_last() {
+fn the_weakest_server_is_tested_after_a_fifth_of_each_stay_and_only_then_is_an_overload_claimed() {
     let mut simulation = staying(2);
-    for length in [300, 600] {
-        record_stays(&mut simulation, length - 30);
-        record_becomes(&mut simulation, &[0, 2], 40);
+    for (length, claims) in [(300, 0), (1200, 1), (2400, 1)] {
+        assert_eq!(messages(&simulation).iter().filter(|it| it.contains("overload")).count(), claims);
+        record_stays(&mut simulation, length / 5 - 30);
+        record_becomes(&mut simulation, &[0, 2], 110);
         record_becomes(&mut simulation, &[0, 1, 2], 40);
         simulation.run(secs(15));
     }
@@ -127,6 +130,7 @@ fn each_stay_is_twice_as_long_as_the_last() {
 fn a_new_leader_continues_the_stay() {
     for seed in seeds(2) {
         let mut simulation = staying(seed);
+        simulation.set_demand(3.6);
         simulation.run(secs(60));
         let (leader, sent) = (simulation.leader().unwrap(), messages(&simulation).len());
         simulation.stop_for_restart(leader);
@@ -156,11 +160,18 @@ fn a_dead_or_refusing_server_leaves_during_a_stay_and_is_reported() {
 }
 
 #[test]
-fn a_server_that_breaks_during_a_stay_leaves_at_its_end_and_is_reported() {
-    let mut simulation = staying(2);
-    simulation.set_demand(1.0);
+fn a_server_that_breaks_during_a_stay_is_named_at_once_and_leaves_after_a_minute() {
+    let mut simulation = three(2, 10);
+    for (errors, seconds) in [(1.0, 2), (0.0, 4), (1.0, 2), (0.0, 20)] {
+        (0..3).for_each(|machine| simulation.set_errors(machine, errors));
+        simulation.run(secs(seconds));
+    }
+    assert_eq!(shared_incidents(&simulation), 1, "{}", story(&simulation));
+    let sent = messages(&simulation).len();
     simulation.set_apps(2, false);
-    record_becomes(&mut simulation, &[0, 1], 310);
+    simulation.run(secs(8));
+    assert!(messages(&simulation)[sent..].iter().any(|it| it.contains("down on web3")), "{}", story(&simulation));
+    record_becomes(&mut simulation, &[0, 1], 60);
     record_stays(&mut simulation, 90);
     assert!(messages(&simulation).iter().any(|it| it.contains("web3 is out of DNS")), "{}", story(&simulation));
 }
@@ -225,9 +236,51 @@ fn failures_of_single_servers_start_no_stay() {
     }
 }
 
+/// Draws a dependency that fails for the servers one after the other, a server that then stays broken, and a light load.
+#[test]
+fn no_storm_without_overload_keeps_a_server_that_fails_alone() {
+    let mut stays = 0;
+    storms(12, |seed| {
+        let count = [2, 3, 3, 4, 5][(seed % 5) as usize];
+        let mut simulation = site(seed, drawn_checks(seed), [20, 60][(seed / 5 % 2) as usize], &vec![1.0; count]);
+        for machine in 0..count {
+            let capacity = simulation.rng().random_range(0.2..2.0);
+            simulation.set_capacity(machine, capacity);
+        }
+        let broken = simulation.rng().random_range(0..count);
+        for _ in 0..simulation.rng().random_range(1..=3) {
+            let (length, spread) =
+                (simulation.rng().random_range(2000..30_000), simulation.rng().random_range(1..15_000));
+            let mut changes = Vec::new();
+            for machine in 0..count {
+                let [down, up] = [0, length].map(|time| time + simulation.rng().random_range(0..spread));
+                changes.extend([(down, machine, 1.0), (up.max(down + 1), machine, 0.0)]);
+            }
+            changes.sort_by_key(|(time, ..)| *time);
+            let mut now = 0;
+            for (time, machine, errors) in changes {
+                simulation.run(Duration::from_millis(time - std::mem::replace(&mut now, time)));
+                simulation.set_errors(machine, errors);
+            }
+            let pause = simulation.rng().random_range(0..15);
+            simulation.run(secs(pause));
+        }
+        simulation.set_errors(broken, 1.0);
+        simulation.run(secs(600));
+        let is_named = |text: &&str| text.contains(&format!("www is down on web{}", broken + 1));
+        assert!(messages(&simulation).iter().any(is_named), "{}", story(&simulation));
+        stays += shared_incidents(&simulation);
+        simulation.set_errors(broken, 0.0);
+        publishes(&mut simulation, &Vec::from_iter(0..count), 700);
+    });
+    assert!(stays > 0 || number("PICORED_SEED").is_some(), "no storm has begun a stay");
+}
+
 /// Draws a load, errors everywhere, and a fault of one server that begins and ends at any time.
 #[test]
+#[expect(clippy::print_stdout, reason = "`--nocapture` shows the figures")]
 fn no_storm_with_load_serves_fewer_visits_than_a_fixed_record() {
+    let mut gains = Vec::new();
     storms(12, |seed| {
         let (count, ttl) = ([2, 3, 3, 3, 4, 5, 7][(seed % 7) as usize], [30, 60, 60, 60, 120][(seed % 5) as usize]);
         let mut template = drawn_checks(seed);
@@ -255,7 +308,7 @@ fn no_storm_with_load_serves_fewer_visits_than_a_fixed_record() {
             }
         }
         simulation.run(secs(10 * ttl - times[1]));
-        simulation.judge_visits();
+        gains.extend(simulation.judge_visits().map(|it| (it.picored - it.fixed) * 100.0));
         simulation.set_demand(0.1);
         (0..count).for_each(|machine| simulation.set_errors(machine, 0.0));
         simulation.run(secs(60));
@@ -273,4 +326,8 @@ fn no_storm_with_load_serves_fewer_visits_than_a_fixed_record() {
         simulation.judge_healed();
         nothing_is_wrong(&simulation);
     });
+    let [net, losses] =
+        [f64::INFINITY, 0.0].map(|most| gains.iter().map(|it| it.min(most)).sum::<f64>() / gains.len() as f64);
+    let worst = gains.iter().copied().fold(f64::INFINITY, f64::min);
+    println!("points against a fixed record: mean {net:+.3}, mean of the losses alone {losses:+.3}, worst {worst:+.2}");
 }

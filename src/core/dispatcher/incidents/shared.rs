@@ -20,8 +20,11 @@ impl Assessment<'_> {
         // The answer changes with time alone.
         self.waited(Subject::Covered);
         match condition.health {
+            // A server that fails alone is named at once.
             Health::Down(Cause::Check(_) | Cause::Observers(_)) => {
-                self.facts.governor.may_share_failure(self.known.seen.at, app, condition.server)
+                let may_share = |server| self.facts.governor.may_share_failure(self.known.seen.at, app, server);
+                let mut others = self.known.view.claims(app).keys().filter(|server| *server != condition.server);
+                may_share(condition.server) && others.any(may_share)
             }
             // A passing check is no all-clear yet.
             Health::Up => reported.is_some_and(|it| !it.is_server_wide && !it.is_planned),
@@ -42,17 +45,24 @@ impl Assessment<'_> {
     pub(super) fn shared_failure(&self, app: &AppName) -> Option<Notice> {
         let (known, governor) = (self.known, self.facts.governor);
         let is_shared = governor.has_shared_failure(app);
-        if is_shared == self.is_shared_failure_open(app) {
+        // One failure that follows a removal may be chance. If the retest moves it again, it comes with the visitors.
+        let is_overload = is_shared && governor.episode(app).is_some_and(|episode| episode.is_overload());
+        let open = (!self.open.is_empty()).then(|| self.open.get(&ShortDigest::of_shared_failure(app))).flatten();
+        if is_shared == open.is_some() && (!is_overload || open.is_some_and(|it| it.is_in_dns)) {
             return None;
         }
         let claims = known.view.claims(app);
         let failed: Vec<_> = claims.iter().filter(|(_, it)| it.standing.has_failed()).map(|(name, _)| name).collect();
-        let text = if is_shared {
+        let overload = "The failure has moved with the visitors more than once, which points to an overload.";
+        let text = if is_shared && open.is_some() {
+            format!("Update: the servers of {app} still stay published. {overload}")
+        } else if is_shared {
             let example = failed.iter().find_map(|it| Some(format!(" ({it}: {})", known.check_failure(app, it)?)));
             format!(
-                "The servers of {app} share a failure{}, so taking some out does not help. They stay published while their \
-                 checks fail. Look for an overload, or a fault in something that they all use.",
-                example.unwrap_or_default()
+                "The servers of {app} may share a failure{}, because several have failed. They stay published for now, unless \
+                 one keeps failing alone. {}",
+                example.unwrap_or_default(),
+                if is_overload { overload } else { "Look at what they have in common." }
             )
         } else if failed.is_empty() {
             format!("All clear: the shared failure of {app} is over.")
@@ -67,9 +77,16 @@ impl Assessment<'_> {
             app: Some(app.clone()),
             server: None,
             incident: format!("shared/{app}"),
-            state: if is_shared { "open" } else { "resolved" },
+            state: match (is_shared, open) {
+                (true, None) => "open",
+                (true, Some(_)) => "update",
+                (false, _) => "resolved",
+            },
             attributes: vec![("cause".into(), "shared".into()), wording::message(&text)],
-            changes: vec![(ShortDigest::of_shared_failure(app), is_shared.then(Reported::default))],
+            changes: vec![(
+                ShortDigest::of_shared_failure(app),
+                is_shared.then_some(Reported { is_in_dns: is_overload, ..Reported::default() }),
+            )],
         })
     }
 }

@@ -483,7 +483,7 @@ impl Governed {
             Gate::Budget => self.spent(conditions.now).map(|(_, at)| at + BUDGET_WINDOW).min(),
             Gate::NeverEmpty | Gate::Operator | Gate::Quorum | Gate::SiteAnswers | Gate::Shared | Gate::Panic => None,
         });
-        let ends = ends.chain(self.shared.deadlines().into_iter().flatten());
+        let ends = ends.chain(self.shared.deadline());
         ends.chain(self.standby.fallback_at()).filter(|end| *end > conditions.now).min()
     }
 }

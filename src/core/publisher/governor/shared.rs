@@ -4,8 +4,8 @@
 //! server recovers while most of the remaining ones have begun to fail, the failure has moved with the visitors. Errors that
 //! come and go on most servers need no removal to show that.
 //!
-//! During a stay, a server that breaks looks like an overloaded one. So each stay ends, and removals test the failure
-//! again. That costs visits, which is why the next stay is twice as long.
+//! During a stay, a server that breaks looks like an overloaded one. So each stay ends, early if most servers are healthy, and
+//! removals test the failure again. That costs visits, which is why the next stay is longer.
 //!
 //! If the returning visitors change nobody's health, load was not the cause after all. A first stay then ends early.
 //!
@@ -24,11 +24,11 @@ use crate::types::time::Instant;
 
 /// The length of the first stay.
 const FIRST_STAY: Duration = Duration::from_secs(300);
-/// A shared failure is over when the published members have been healthy for the stay's length divided by this.
+/// Each further stay has so many more doublings. With one, the early tests would cost more visits in an overload.
+const DOUBLINGS: u8 = 2;
+/// A phase ends when most of the published members have been healthy for the stay's length divided by this.
 const CALM_DIVISOR: u32 = 5;
-/// It is also over when most of them are healthy this long after the stay.
-const RETEST_TIME: Duration = Duration::from_secs(180);
-/// For this long afterwards, the next stay is longer.
+/// For this long after a shared failure, the next stay is longer.
 const REPEAT_WINDOW: Duration = Duration::from_secs(1800);
 /// A failure that begins within the TTL and this time after a removal may be caused by it.
 const EFFECT_MARGIN: Duration = Duration::from_secs(60);
@@ -58,7 +58,7 @@ pub(super) struct State {
     /// Those of them that were published at the last update.
     leaving: BTreeSet<NodeName>,
     removals: BTreeMap<NodeName, Removal>,
-    /// Since when no published member has failed.
+    /// Since when most of the published members have been healthy.
     calm_since: Option<Instant>,
     /// How long a change of the record may take to show in the members' health.
     effect_time: Duration,
@@ -92,7 +92,7 @@ impl Governor {
 
     /// Whether the members of `app` share a failure.
     pub(crate) fn has_shared_failure(&self, app: &AppName) -> bool {
-        self.episode(app).is_some_and(|episode| episode.phase != Phase::Over)
+        self.apps.get(app).is_some_and(|governed| governed.shared.is_open())
     }
 
     /// The applications with a shared failure, and since when this node knows its current phase.
@@ -131,9 +131,7 @@ impl Governor {
     }
 
     /// Records the removals of an update. `ttl` gives the time that an application's visitors take to follow.
-    /// Returns whether the health of the remaining members must be watched again, because it may end a shared failure.
-    pub(crate) fn record_removals(&mut self, now: Instant, ttl: &dyn Fn(&AppName) -> Duration) -> bool {
-        let mut has_news = false;
+    pub(crate) fn record_removals(&mut self, now: Instant, ttl: &dyn Fn(&AppName) -> Duration) {
         for (app, governed) in &mut self.apps {
             let (state, published) = (&mut governed.shared, &governed.published);
             for member in state.leaving.extract_if(.., |member| !published.contains_key(member)) {
@@ -144,10 +142,8 @@ impl Governor {
                 state.effect_time = ttl(app) + EFFECT_MARGIN;
                 let until = now + state.effect_time;
                 state.removals.insert(member, Removal { remaining, until, is_up: false, is_back: false });
-                has_news |= state.episode.is_some();
             }
         }
-        has_news
     }
 }
 
@@ -188,6 +184,11 @@ impl State {
         self.stay().is_some()
     }
 
+    /// Whether there is a stay, or the test after one.
+    pub(super) fn is_open(&self) -> bool {
+        self.episode.is_some_and(|(episode, _)| episode.phase != Phase::Over)
+    }
+
     /// Whether `member` has failed, and the stay covers it. It does not cover a member that has failed ever since its
     /// removal, nor one that fails for so long that a removal is worth the test.
     pub(super) fn keeps(&self, member: &NodeName) -> bool {
@@ -204,9 +205,8 @@ impl State {
         track(&mut self.failed, now, claims, |claim| claim.standing.has_failed());
         self.leaving.retain(|member| self.failed.contains_key(member));
         self.leaving.extend(self.failed.keys().filter(|member| published.contains_key(*member)).cloned());
-        let is_calm = self.episode.is_some()
-            && self.leaving.iter().all(|member| claims[member].is_held)
-            && self.is_mostly_healthy(claims, published);
+        let is_calm = published.keys().any(|member| !self.failed.contains_key(member))
+            && !self.most(published.keys(), claims, |member| self.ailing.contains_key(member));
         self.calm_since = self.calm_since.or(Some(now)).filter(|_| is_calm);
     }
 
@@ -220,11 +220,6 @@ impl State {
         let is_up = |member: &NodeName| claims.get(member).is_some_and(|claim| claim.standing == AppCondition::Up);
         let serving = members.filter(|member| is_up(member) || self.ailing.contains_key(*member));
         serving.map(|member| if holds(member) { 1 } else { -1 }).sum::<i32>() > 0
-    }
-
-    fn is_mostly_healthy(&self, claims: &Claims, published: &Published) -> bool {
-        published.keys().any(|member| !self.failed.contains_key(member))
-            && !self.most(published.keys(), claims, |member| self.ailing.contains_key(member))
     }
 
     /// Whether a removed member has recovered, while most of those that took over its visitors have begun to fail.
@@ -256,16 +251,13 @@ impl State {
 
     /// Starts and ends the phases on the leader. In `claims`, failures that are not confirmed yet are unknown.
     pub(super) fn advance(&mut self, now: Instant, claims: &Claims, published: &Published) {
-        if let Some((episode, _)) = self.episode {
-            let [is_due, is_calm] = self.deadlines().map(|at| at.is_some_and(|at| at <= now));
-            let enter = |phase| Some((Episode { phase, ..episode }, now));
-            self.episode = match episode.phase {
-                Phase::Over if is_due => None,
-                Phase::Stay | Phase::Retest if is_calm => enter(Phase::Over),
-                Phase::Stay if is_due => enter(Phase::Retest),
-                Phase::Retest if is_due && self.is_mostly_healthy(claims, published) => enter(Phase::Over),
-                _ => self.episode,
+        if let Some((episode, _)) = self.episode.filter(|_| self.deadline().is_some_and(|at| at <= now)) {
+            let phase = match episode.phase {
+                Phase::Stay if !self.leaving.is_empty() || self.calm_since.is_none() => Some(Phase::Retest),
+                Phase::Stay | Phase::Retest => Some(Phase::Over),
+                Phase::Over => None,
             };
+            self.episode = phase.map(|phase| (Episode { phase, ..episode }, now));
         }
         if self.is_staying() {
             return;
@@ -275,20 +267,23 @@ impl State {
             self.needs_effect_by =
                 (has_moved && self.episode.is_none()).then(|| now + self.effect_time.min(FIRST_STAY));
             let (number, doublings) = self.episode.map_or((0, 0), |(last, _)| {
-                (last.number.wrapping_add(1), (last.doublings + u8::from(has_moved)).min(Episode::MAX_DOUBLINGS))
+                (
+                    last.number.wrapping_add(1),
+                    (last.doublings + if has_moved { DOUBLINGS } else { 0 }).min(Episode::MAX_DOUBLINGS),
+                )
             });
-            (self.episode, self.calm_since) = (Some((Episode { number, phase: Phase::Stay, doublings }, now)), None);
+            self.episode = Some((Episode { number, phase: Phase::Stay, doublings }, now));
         }
     }
 
-    /// When the phase's time is up, and when the members have been healthy for long enough.
-    pub(super) fn deadlines(&self) -> [Option<Instant>; 2] {
-        let Some((episode, since)) = self.episode else { return [None; 2] };
-        let calm = self.calm_since.map(|calm| calm + stay_length(episode) / CALM_DIVISOR);
+    /// When the phase ends, because its time is up or the members have been healthy for long enough.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let (episode, since) = self.episode?;
+        let calm = self.calm_since.map(|calm| calm.max(since) + stay_length(episode) / CALM_DIVISOR);
         match episode.phase {
-            Phase::Stay => [self.needs_effect_by.or(Some(since + stay_length(episode))), calm],
-            Phase::Retest => [Some(since + RETEST_TIME), calm],
-            Phase::Over => [Some(since + REPEAT_WINDOW), None],
+            Phase::Stay => calm.into_iter().chain(self.needs_effect_by.or(Some(since + stay_length(episode)))).min(),
+            Phase::Retest => calm,
+            Phase::Over => Some(since + REPEAT_WINDOW),
         }
     }
 }

@@ -138,7 +138,7 @@ impl Governed {
             let standing = claim.map_or(AppCondition::TakenOut, |claim| claim.standing);
             if mode == Mode::All && claim.is_some_and(|it| it.is_held) && standing != AppCondition::TakenOut {
                 delays.insert(member, Gate::Operator);
-            } else if self.shared.is_staying() && matches!(standing, AppCondition::Up | AppCondition::Unknown) {
+            } else if self.shared.is_open() && matches!(standing, AppCondition::Up | AppCondition::Unknown) {
                 // The better members may pass only because this one takes a part of the load.
                 delays.insert(member, Gate::Shared);
             } else if role == Role::Leads && (mode != Mode::All || !standing.has_failed()) {
