@@ -158,7 +158,7 @@ pub(crate) struct Dispatcher {
     /// The receipt of each run in progress, to be gossiped when the run succeeds.
     drafts: BTreeMap<DeliveryId, Receipt>,
     reads: reads::Reads,
-    probed: offline::Probed,
+    probes: offline::Probes,
     survivor: survivor::Survivor,
     books: BTreeMap<HandlerName, HandlerBook>,
     scopes: scope::Scopes,
@@ -190,7 +190,7 @@ impl Dispatcher {
             ledger: Ledger::default(),
             drafts: BTreeMap::new(),
             reads: reads::Reads::new(),
-            probed: offline::Probed::new(),
+            probes: offline::Probes::default(),
             survivor: survivor::Survivor::default(),
             books: BTreeMap::new(),
             scopes: scope::Scopes::default(),

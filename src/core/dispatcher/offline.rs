@@ -1,8 +1,8 @@
 //! A node that was offline itself probes a silent member again before it writes that member's death.
 //!
-//! If a run could not connect to the provider, the member may have been unreachable for the same reason. A retry is nearly always in
-//! progress then, and would write the death the moment the network returns. So the retries only read. When one of them connects,
-//! the member gets one more probe, and the next run waits for its result.
+//! If a run could not connect to the provider, the member may have been unreachable for the same reason. A retry is nearly
+//! always in progress then, and would write the death the moment the network returns. So the retries only read. When one of
+//! them connects, the member gets one more probe, and the next run waits for its result.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,8 +20,13 @@ use crate::types::name::NodeName;
 use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now};
 
-/// The scopes whose next run waits for the probe, each with the epoch of the failure that the probe follows.
-pub(super) type Probed = BTreeMap<ScopeKey, u64>;
+#[derive(Debug, Default)]
+pub(super) struct Probes {
+    /// When the silent members were last probed again.
+    began: Option<Instant>,
+    /// For each scope, the epoch of the failure after which a read has connected.
+    pub(super) after: BTreeMap<ScopeKey, u64>,
+}
 
 /// The scope of `key`, if its next run would remove a member for being silent.
 fn writing_death(known: &Known, facts: &Facts<'_>, key: &ScopeKey) -> Option<Scope> {
@@ -40,7 +45,7 @@ impl Dispatcher {
     /// Whether the next run in `key` would write a death, while the provider was last found unreachable.
     pub(super) fn may_be_offline(&self, known: &Known, facts: &Facts<'_>, key: &ScopeKey) -> bool {
         let Some(scope) = writing_death(known, facts, key) else { return false };
-        let runs = self.reports.get(&scope).filter(|runs| self.probed.get(key) != Some(&runs.epoch));
+        let runs = self.reports.get(&scope).filter(|runs| self.probes.after.get(key) != Some(&runs.epoch));
         runs.and_then(|runs| runs.failure(known, &scope)).is_some_and(|failure| failure.is_unreached)
     }
 
@@ -61,18 +66,27 @@ impl Dispatcher {
         let Some((delivery, _)) = self.ledger.finish(now.at, id, (&end, backoff), &mut self.rng) else { return };
         let (key, event) = (delivery.key.clone(), delivery.event.clone());
         let report = self.drafts.remove(id).and_then(|draft| self.reports.get(&draft.scope()));
-        self.probed.insert(key.clone(), report.map_or(0, |runs| runs.epoch));
+        self.probes.after.insert(key.clone(), report.map_or(0, |runs| runs.epoch));
         self.end(delivery, Outcome::Superseded, Some(end), took);
         if known.handler(&key).is_some() && self.ledger.waiting(&key).is_none() {
-            self.enqueue(known, now, key.clone(), event);
+            self.enqueue(known, now, key, event);
         }
-        self.ledger.pause(&key, now.at + known.answer_time());
         self.out.push(Effect::ProbeAgain);
     }
 
-    /// The scopes that wait, because a member has answered the probe and may still rejoin.
-    pub(super) fn awaiting_probe(&self, known: &Known, facts: &Facts<'_>) -> impl Iterator<Item = ScopeKey> {
-        let is_open = !self.probed.is_empty() && facts.answer_deadlines.values().any(|at| *at > known.seen.at);
-        self.probed.keys().filter(move |_| is_open).cloned()
+    pub(crate) const fn on_probe(&mut self, now: Instant) {
+        self.probes.began = Some(now);
+    }
+
+    /// The scopes that would write a death while its probe is open. A member that answers gets the time to rejoin.
+    pub(super) fn awaiting_probe(&self, known: &Known, facts: &Facts<'_>) -> Vec<ScopeKey> {
+        let now = known.seen.at;
+        let is_open = self.probes.began.is_some_and(|began| {
+            let may_rejoin =
+                now < began + known.failover_time() * 2 && facts.answer_deadlines.values().any(|at| *at > now);
+            now < began + known.answer_time() || may_rejoin
+        });
+        let own = self.scopes.own().filter(|key| is_open && known.scope_mode(key).is_some_and(|mode| mode.publishes));
+        own.filter(|key| writing_death(known, facts, key).is_some()).cloned().collect()
     }
 }

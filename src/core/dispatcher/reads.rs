@@ -41,7 +41,7 @@ impl Dispatcher {
         } else {
             self.yields_record(known, facts, now.at, key).then_some(Read::Record)
         };
-        self.probed.remove(key);
+        self.probes.after.remove(key);
         self.reads.extend(read.map(|read| (id.clone(), (key.clone(), read))));
         read
     }

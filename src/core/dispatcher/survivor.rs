@@ -1,7 +1,7 @@
 //! When the survivor of two servers writes a record that the other one may be writing too.
 //!
-//! Neither can tell a dead server from a broken network, so neither is silent for good. But with priorities or `single`, each switch
-//! may move visitors to another copy of the data. So the [`Rank`] decides:
+//! Neither can tell a dead server from a broken network, so neither is silent for good. But with priorities or `single`,
+//! each switch may move visitors to another copy of the data. So the [`Rank`] decides:
 //!
 //! | the survivor | the other's site answers | it does not |
 //! |---|---|---|

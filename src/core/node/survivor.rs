@@ -65,6 +65,7 @@ impl Node {
         if self.known.safeguards.has(Safeguard::SecondProbe) {
             self.peers(now, |it, known| it.ask_silent_again(known, now.at));
             self.visits.hurry_absent(now.at);
+            self.dispatcher.on_probe(now.at);
         }
     }
 }

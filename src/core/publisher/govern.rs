@@ -189,11 +189,16 @@ impl Publisher {
         self.given_up = down.filter(|name| is_given_up(name)).cloned().collect();
         let apps: Vec<_> = known.view.all_apps().cloned().collect();
         let fallbacks: Vec<_> = apps.iter().filter(|app| self.governor.fallback(app).is_some()).cloned().collect();
-        let mut seen = Vec::new();
+        let (mut seen, mut awaits_recorded) = (Vec::new(), false);
+        self.reunion.update(known, now);
         self.waiting.clear();
         for app in apps {
             let claims = known.view.claims(&app);
             self.adopt_with_policy(known, facts, time, &app, claims);
+            let is_single = self.governor.policy(&app).is_some_and(|policy| policy.mode == Mode::Single);
+            if is_single && role == Role::Leads {
+                awaits_recorded |= self.reunion.keep_recorded(known, now, &mut self.governor, (&app, claims));
+            }
             if self.position(role) != Position::Leader {
                 self.governor.adopt_episode(now, &app, Episode::find(&facts.decisions.out, &app));
             }
@@ -206,7 +211,6 @@ impl Publisher {
                 Role::Follows | Role::Waits => Cow::Borrowed(claims),
             };
             self.compare(known, role, time, &app, &mut claims);
-            let is_single = self.governor.policy(&app).is_some_and(|policy| policy.mode == Mode::Single);
             if let Some(unusable) = facts.unusable.get(&app).filter(|_| is_single) {
                 claims.to_mut().iter_mut().for_each(|(member, claim)| claim.is_unusable = unusable.contains(member));
             }
@@ -243,7 +247,8 @@ impl Publisher {
         let doubted =
             self.comparisons.values().flat_map(|comparison| comparison.doubted()).map(|(_, since)| since).max();
         self.is_comparing = doubted.is_some_and(|since| now.since(since) < Self::decided_within(known));
-        let is_undecided = self.is_asking(known, now) || self.is_comparing || may_return || is_told_soon;
+        let is_undecided =
+            self.is_asking(known, now) || self.is_comparing || may_return || is_told_soon || awaits_recorded;
         self.undecided_since = self.undecided_since.or(Some(now)).filter(|_| is_undecided);
         if role == Role::Leads {
             self.ask_unheard(known, now);

@@ -3,6 +3,7 @@
 mod comparison;
 mod govern;
 pub mod governor;
+mod reunion;
 mod selection;
 mod status;
 mod takeover;
@@ -73,6 +74,7 @@ pub(crate) struct Publisher {
     /// Whether the failed checks of each application are shared.
     comparisons: BTreeMap<AppName, Comparison>,
     is_comparing: bool,
+    reunion: reunion::Reunion,
     /// The number of the last request for a check.
     last_request: u64,
     /// Whether a requested check has had a result since the last look.

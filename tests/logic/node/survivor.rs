@@ -214,6 +214,19 @@ fn in_a_full_split_the_first_server_restores_itself_and_the_second_backs_off() {
 }
 
 #[test]
+fn after_a_split_the_single_server_in_the_record_stays() {
+    for (seed, length) in seeds(6).into_iter().flat_map(|seed| [(seed, 40_000), (seed, 200_000)]) {
+        let mut net = site(seed, 2, &[], Mode::Single, seed.is_multiple_of(2));
+        split(&mut net);
+        net.run(length);
+        net.trace.lines.clear();
+        net.mend_all();
+        net.run(400_000);
+        assert_no_writes(&net);
+    }
+}
+
+#[test]
 fn equal_survivor_of_a_full_split_corrects_the_record_at_its_next_reconcile() {
     for seed in seeds(4) {
         let mut net = equal(seed);
