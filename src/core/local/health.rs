@@ -147,12 +147,14 @@ impl Health {
         expires
     }
 
-    /// Keeps the application from being up until a check that starts from now on has passed, or a beat has come.
+    /// Makes the state unknown until a check that starts from now on has confirmed one. An application that beats and is down
+    /// stays so, because its next beat may never come.
     pub fn require_new_result(&mut self, now: Instant) {
-        if matches!(self.schedule, Schedule::Due(_) | Schedule::Running(_) | Schedule::Passed) {
+        let is_probed = matches!(self.schedule, Schedule::Due(_) | Schedule::Running(_) | Schedule::Passed);
+        if is_probed {
             (self.running, self.overlap, self.schedule) = (Vec::new(), None, Schedule::Due(now));
         }
-        if self.state == AppState::Up {
+        if is_probed || self.state == AppState::Up {
             self.state = AppState::Unknown;
         }
     }

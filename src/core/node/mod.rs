@@ -238,7 +238,7 @@ impl Node {
             Input::RunDone { id, end, took, version, is_crash, contact } => {
                 let version = version.map(|version| (version, is_crash));
                 self.dispatcher(now, |it, known, facts| {
-                    it.on_run_done(known, facts, now, &id, (end, took, contact), version)
+                    it.on_run_done(known, facts, now, &id, (end, took, contact), version);
                 });
                 self.turns.on_run_done(&self.known, &id.handler);
             }

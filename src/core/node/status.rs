@@ -175,7 +175,8 @@ impl Node {
         let seen = &state.apps[app];
         let report = self.known.node_states.get(member).and_then(|node_state| node_state.app(app));
         let own_failure = self.local.check_failure(&self.known, app).filter(|_| *member == self.known.settings.name);
-        let has_failed = state.state.is_active() && (seen.state == AppState::Down || seen.observed.is_some());
+        let has_failed = state.state.is_active() && (seen.state == AppState::Down || seen.observed.is_some())
+            || self.known.failure_before_work(app, member).is_some();
         let check_failure = has_failed.then(|| own_failure.or_else(|| self.known.check_failure(app, member)));
         AppStatus {
             wanted: self.publisher.governor().published(app).any(|published| published == member),

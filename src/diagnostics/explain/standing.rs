@@ -216,10 +216,12 @@ impl Standing {
         !self.is_gone || self.published == Some(true)
     }
 
-    /// Whether an operator has taken it out.
+    /// Whether an operator has taken it out. A check that fails before a turn's work has begun is not planned.
     pub(crate) fn is_planned(&self) -> bool {
         self.state == state::Member::Left
-            || self.state != state::Member::Down && self.app_state == Some(state::Health::Maintenance)
+            || self.state != state::Member::Down
+                && self.app_state == Some(state::Health::Maintenance)
+                && self.check_failure.is_none()
     }
 
     /// Whether the application works there, as far as the cluster knows.
@@ -290,9 +292,11 @@ impl Standing {
             }
             (_, state::Health::Maintenance) => {
                 let turn = self.turn.as_ref().map(|turn| format!(", and {turn}")).unwrap_or_default();
-                Some(in_maintenance(self.maintenance.as_ref()) + &turn)
+                let failure =
+                    self.check_failure.as_ref().map(|_| format!("its check fails{reason}; ")).unwrap_or_default();
+                Some(failure + &in_maintenance(self.maintenance.as_ref()) + &turn)
             }
-            _ => Some("picored has just started or resumed there and has not checked it yet".into()),
+            _ => Some("it has had no check or beat since a start, a pause or maintenance".into()),
         }
     }
 

@@ -107,7 +107,7 @@ impl Simulation {
         let is_done = matches!(end, RunEnd::Done { .. });
         match role {
             Role::Dns if is_done => {
-                self.writer = Some(machine).filter(|_| !run.invocation.is_read_only).or(self.writer)
+                self.writer = Some(machine).filter(|_| !run.invocation.is_read_only).or(self.writer);
             }
             Role::Dns => {
                 self.oracle.on_fault(&Truth { now: self.now, machines: &self.machines, network: &self.network });

@@ -312,6 +312,17 @@ pub(crate) fn publishes(simulation: &mut Simulation, healthy: &[usize], within: 
     assert_none(&mistakes, || explained(simulation, healthy));
 }
 
+/// Waits until the leader reports no shared failure, but no longer than a healthy site needs after the longest stay.
+pub(crate) fn await_calm(simulation: &mut Simulation) {
+    for _ in 0..50 {
+        let leader = simulation.leader().and_then(|leader| simulation.node(leader));
+        if leader.is_none_or(|it| it.status().problems.iter().all(|problem| problem.kind.as_str() != "shared")) {
+            return;
+        }
+        simulation.run(secs(10));
+    }
+}
+
 /// Waits until the servers that had left for good have their votes back.
 #[track_caller]
 pub(crate) fn regain_votes(simulation: &mut Simulation) {

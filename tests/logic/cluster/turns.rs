@@ -14,7 +14,7 @@ use rand::{RngExt, SeedableRng};
 use crate::known::storms;
 use crate::mixed::release;
 use crate::setting::{perhaps_with_backups, secs, settled, with_observers, without_holds};
-use crate::troubles::{Troubles, is_right, publishes, were_judged};
+use crate::troubles::{Troubles, await_calm, is_right, publishes, were_judged};
 
 /// How long all turns may take after healing, with the longest hold by `flap` and the longest pause between drains.
 const MAX_RECOVERY: Duration = secs(2400);
@@ -197,6 +197,8 @@ fn storm(seed: u64, template: Template, count: usize) -> Simulation {
     troubles.mend(&mut simulation);
     operator.mend(&mut simulation);
     finish_turns(&mut simulation, &format!("v{}", operator.releases));
+    // A release that crashes now and then begins a stay.
+    await_calm(&mut simulation);
     simulation.run(secs(60));
     simulation.judge_healed();
     publishes(&mut simulation, &Vec::from_iter(0..count), 0);

@@ -40,6 +40,35 @@ fn maintenance_on_the_last_healthy_server_restores_no_failed_one() {
 }
 
 #[test]
+fn a_failure_during_the_work_does_not_replace_the_last_healthy_server() {
+    let mut net = Net::settled(1, 3);
+    (0..2).for_each(|machine| {
+        net.set_errors(machine, 1.0);
+        net.run(15_000);
+    });
+    switch(&mut net, 2, true, None);
+    net.set_refusing(2, true);
+    net.run(14_000);
+    net.set_refusing(2, false);
+    switch(&mut net, 2, false, None);
+    assert_record_stays(&mut net, &names([2]));
+}
+
+#[test]
+fn a_drain_hides_no_failure_and_invents_none() {
+    for is_broken in [false, true] {
+        let mut net = start(site(1, |it| it.turns.drain.wait = Some(Duration::from_secs(300))), 2, |_, _| {});
+        net.run_in_turn(1, Command::Restart);
+        net.await_phase(1, TurnPhase::Draining);
+        net.set_apps(1, !is_broken);
+        net.run(60_000);
+        let is_said = net.handlers.chat.iter().any(|it| it.text.contains("www is down on web2: the check failed"));
+        let is_shown = net.node(0).status().members[1].apps[0].check_failure.is_some();
+        assert_eq!((is_said, is_shown), (is_broken, is_broken), "{:#?}", net.handlers.chat);
+    }
+}
+
+#[test]
 fn a_return_needs_a_check_from_after_the_maintenance() {
     for (limit, is_broken) in [(None, true), (None, false), (Some(Duration::from_secs(20)), true)] {
         let mut net = with_rare_checks();

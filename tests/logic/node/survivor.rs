@@ -1,6 +1,7 @@
 //! What the survivor of two servers writes and says, and what servers do that were offline themselves.
 
 use picored_core::config::{Mode, TwoNode};
+use picored_core::types::event::RunEnd;
 use picored_core::types::status::ProblemKind;
 use picored_core::types::visit::Reply;
 use picored_sim::{What, published};
@@ -333,9 +334,7 @@ fn majority_that_was_offline_keeps_the_third_unless_it_is_dead() {
 #[test]
 fn provider_that_answers_with_errors_causes_no_further_read() {
     let mut net = site(1, 3, &[], Mode::All, false);
-    (0..2).for_each(|machine| {
-        drop(net.run_ends.insert(machine, picored_core::types::event::RunEnd::Retry("503".into())))
-    });
+    net.run_ends.extend([0, 1].map(|machine| (machine, RunEnd::Retry("503".into()))));
     net.kill(2);
     net.run(60_000);
     assert!(net.runs().len() > 3 && net.runs().iter().all(|(.., run)| !run.is_read_only));

@@ -30,6 +30,7 @@ use crate::protocol::verdicts::Verdicts;
 use crate::protocol::wire::Later;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::Departure;
+use crate::types::status::TurnPhase;
 use crate::types::time::{Instant, Now};
 
 /// How many bytes a message's tag and length add to a packet of foca's.
@@ -206,6 +207,12 @@ impl Known {
         let observers = self.view.members().iter().filter(|(_, it)| it.state.is_active() && !it.sees_down.is_empty());
         let mut checkers = std::iter::once(member).chain(observers.map(|(name, _)| name));
         checkers.find_map(|checker| self.node_states.get(checker)?.reasons.of(ShortDigest::of_sight(app, member)))
+    }
+
+    /// Why the check of `app` fails on `member` while its turn drains. No work can be the cause yet.
+    pub(crate) fn failure_before_work(&self, app: &AppName, member: &NodeName) -> Option<&str> {
+        self.turn(member).filter(|turn| turn.phase == TurnPhase::Draining && !turn.has_failed)?;
+        self.check_failure(app, member).filter(|_| self.is_active(member))
     }
 
     /// Which files or actions fail on `member`, and why.

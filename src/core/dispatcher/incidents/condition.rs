@@ -132,7 +132,9 @@ fn health<'a>(known: &'a Known, server: &NodeName, member: &Member, app: Option<
             _ if app.up => return Health::Up,
             AppState::Unknown => return Health::Unknown,
             AppState::Maintenance if known.is_stopping(server) => Cause::Stop,
-            AppState::Maintenance => Cause::Maintenance,
+            AppState::Maintenance => {
+                known.failure_before_work(name, server).map_or(Cause::Maintenance, |it| Cause::Check(Some(it)))
+            }
             AppState::Down => Cause::Check(known.check_failure(name, server)),
             AppState::Up => Cause::Observers(known.check_failure(name, server)),
         },

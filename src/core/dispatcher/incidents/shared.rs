@@ -58,10 +58,11 @@ impl Assessment<'_> {
             format!("Update: the servers of {app} still stay published. {overload}")
         } else if is_shared {
             let example = failed.iter().find_map(|it| Some(format!(" ({it}: {})", known.check_failure(app, it)?)));
+            let now = example.map(|example| format!(" It is down on {} now{example}.", wording::servers(&failed)));
             format!(
-                "The servers of {app} may share a failure{}, because several have failed. They stay published for now, unless \
-                 one keeps failing alone. {}",
-                example.unwrap_or_default(),
+                "The servers of {app} may share a failure, because several have failed.{} Failing servers may stay published, \
+                 but one that keeps failing alone leaves soon. {}",
+                now.unwrap_or_default(),
                 if is_overload { overload } else { "Look at what they have in common." }
             )
         } else if failed.is_empty() {

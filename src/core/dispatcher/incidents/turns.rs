@@ -20,6 +20,7 @@ pub(super) fn is_part_of_turn(known: &Known, server: &NodeName, cause: Cause<'_>
             _ if turn.phase == TurnPhase::Waiting => cause == Cause::Maintenance,
             _ if !turn.phase.is_open() || turn.phase == TurnPhase::Claiming && !is_held_back => false,
             Cause::Unreachable => turn.work == TurnWork::Reboot,
+            Cause::Check(_) => turn.phase != TurnPhase::Draining,
             _ => true,
         })
 }
