@@ -50,6 +50,8 @@ enum Rank {
 struct Tries {
     /// The revision of the set that it wrote last.
     written: String,
+    /// Whether the latest run began so soon after this node's start that it may not remove the other server. It is no try then.
+    is_early: bool,
     /// How many writes in a row have changed the record.
     switches: u32,
     /// When the second server may repeat its write.
@@ -117,6 +119,7 @@ impl Dispatcher {
         let tries = self.survivor.tries.entry(key.clone()).or_default();
         let is_repeat = tries.written == rendezvous::revision(facts.governor.wanted(app).unwrap_or_default());
         tries.has_answered |= answers;
+        tries.is_early = known.awaits_returns;
         match rank {
             _ if !known.safeguards.has(Safeguard::SurvivorRetries) => is_repeat,
             Rank::First => false,
@@ -183,6 +186,10 @@ impl Dispatcher {
     ) {
         let (Some((app, other)), Some(handler)) = (contest(known, key), known.handler(key)) else { return };
         let (Some(tries), RunEnd::Done { changed, .. }) = (self.survivor.tries.get_mut(key), end) else { return };
+        if tries.is_early {
+            *tries = Tries::default();
+            return;
+        }
         let is_switch = *changed && tries.written == draft.revision;
         let switches = if *changed { tries.switches.saturating_add(1) } else { 0 };
         // The try comes with the first regular reconcile after the pause.

@@ -215,6 +215,16 @@ fn in_a_full_split_the_first_server_restores_itself_and_the_second_backs_off() {
 }
 
 #[test]
+fn single_server_that_starts_alone_replaces_the_dead_one_without_a_pause() {
+    let mut net = site(1, 2, &[], Mode::Single, false);
+    net.kill(0);
+    net.run(40_000);
+    net.kill(1);
+    net.start(0);
+    net.run_until("it alone is published", 40_000, |net| net.record() == names([0]));
+}
+
+#[test]
 fn after_a_split_the_single_server_in_the_record_stays() {
     for (seed, length) in seeds(6).into_iter().flat_map(|seed| [(seed, 40_000), (seed, 200_000)]) {
         let mut net = site(seed, 2, &[], Mode::Single, seed.is_multiple_of(2));
