@@ -20,17 +20,16 @@ const KEY: &str = "a key for this test";
 const ZONE: &str = r#"{"name": "example.org.", "kind": "Native", "serial": 1, "rrsets": [
     {"name": "www.example.org.", "type": "A", "ttl": 86400, "records": [{"content": "203.0.113.5", "disabled": false}]}
 ]}"#;
-const RISK: &str = "If both reach the witness but not each other, each publishes itself";
 const FILES: [&str; 5] = ["init", "--out", "p.toml", "--key", "etc/key"];
 
 /// A website, and at the same address the API of a PowerDNS that has the zone example.org and this [`KEY`].
-struct Server {
-    address: String,
+pub(super) struct Server {
+    pub(super) address: String,
     recorder: Recorder,
 }
 
 impl Server {
-    fn start() -> Self {
+    pub(super) fn start() -> Self {
         let recorder = Recorder::start(|request| {
             let has_key = request.lines().any(|line| line.to_lowercase() == format!("x-api-key: {KEY}"));
             match http::path(request).contains("/api/") {
@@ -91,7 +90,7 @@ pub(super) fn talk(dir: &Path, args: &[&str], answers: &[(&str, &str)]) -> Ended
     terminal.end()
 }
 
-fn written(dir: &Path) -> Config {
+pub(super) fn written(dir: &Path) -> Config {
     Config::parse(&fs::read_to_string(dir.join("p.toml")).unwrap()).unwrap()
 }
 
@@ -264,88 +263,6 @@ fn a_terminal_is_asked_again_after_a_wrong_answer() {
     assert_eq!((config.node.name.as_str(), config.cluster.expect, config.handlers.len()), ("web1", 3, 0));
     let next = [" init --seed 203.0.113.5 ", "--expect 3 --check http://127.0.0.1:"];
     assert!(next.iter().all(|part| ended.result.contains(part)), "{}", ended.result);
-}
-
-#[test]
-fn two_servers_get_a_third_server_or_a_witness() {
-    let (server, (silent, _port)) = (Server::start(), silent());
-    let flags = [
-        "--name=web1",
-        "--publish=203.0.113.5",
-        "--seed=none",
-        "--dns=none",
-        "--web=no",
-        "--chat=none",
-        "--check",
-        &server.address,
-    ];
-    let dir = tempfile::tempdir().unwrap();
-    let third = talk(dir.path(), &flags, &[("How many servers", "2"), ("third server", "yes")]);
-    assert_eq!((third.code, written(dir.path()).cluster.expect), (Some(0), 3), "{}", third.shown);
-    assert!(third.result.contains("on the third server") && third.result.contains("--check none"), "{}", third.result);
-
-    let dir = tempfile::tempdir().unwrap();
-    let answers =
-        [("How many", "2"), ("third server [no]", ""), ("The witness", &silent), ("The witness", &server.address)];
-    let witness = talk(dir.path(), &flags, &answers);
-    assert!(witness.code == Some(0) && witness.shown.contains("does not answer now"), "{}", witness.shown);
-    assert!(witness.shown.contains(RISK), "{}", witness.shown);
-    assert_eq!((written(dir.path()).cluster.expect, self::witness(dir.path())), (2, Some(server.address)));
-}
-
-fn witness(dir: &Path) -> Option<String> {
-    written(dir).cluster.witness.map(|witness| format!("{}:{}", witness.host, witness.port))
-}
-
-/// The flags of one of two servers, which contacts nothing.
-const ONE_OF_TWO: &str = "--try=no --name=web1 --publish=203.0.113.5 --check=127.0.0.1:80 --expect=2 --web=no --chat=none \
-                          --record=www.example.org --zone=example.org";
-
-#[test]
-fn terminal_proposes_the_providers_api_as_the_witness() {
-    let own_server = "--dns=rfc2136 --dns-api=ns1.example.org";
-    let is_inside = "Does ns1.example.org:53 run on one of the two servers [no]";
-    for (dns, answers, expected) in [
-        ("--dns=hetzner", &[("or none [api.hetzner.cloud:443]", "")][..], Some("api.hetzner.cloud:443")),
-        ("--dns=hetzner", &[("or none [api.hetzner.cloud:443]", "none")], None),
-        (own_server, &[(is_inside, ""), ("or none [ns1.example.org:53]", "")], Some("ns1.example.org:53")),
-        (own_server, &[(is_inside, "yes"), ("HOST:PORT or none [none]", "")], None),
-        ("--dns=rfc2136 --dns-api=203.0.113.5", &[("HOST:PORT or none [none]", "")], None),
-    ] {
-        let (dir, flags) = (tempfile::tempdir().unwrap(), format!("{ONE_OF_TWO} --seed=none {dns}"));
-        let ended = talk(dir.path(), &Vec::from_iter(flags.split(' ')), &[answers, &[("Paste it here", "")]].concat());
-        assert_eq!((ended.code, witness(dir.path()).as_deref()), (Some(0), expected), "{}", ended.shown);
-        assert_eq!(ended.shown.matches(RISK).count(), 1, "{}", ended.shown);
-        assert_eq!(ended.shown.contains("a dead one stays published"), expected.is_none(), "{}", ended.shown);
-        assert!(ended.result.contains(&format!(" --witness {} ", expected.unwrap_or("none"))), "{}", ended.result);
-    }
-}
-
-#[test]
-fn script_gets_no_witness_but_learns_of_an_api_outside_both_servers() {
-    for (more, expected) in [
-        ("--dns=hetzner", Some("api.hetzner.cloud:443")),
-        ("--dns=powerdns --dns-api=https://ns1.example.org:8443 --seed=203.0.113.6", Some("ns1.example.org:8443")),
-        ("--dns=rfc2136 --dns-api=2001:db8::53", Some("[2001:db8::53]:53")),
-        ("--dns=rfc2136 --dns-api=203.0.113.53:80", Some("203.0.113.53:80")),
-        ("--dns=none", None),
-        ("--dns=hetzner --witness=none", None),
-        ("--dns=hetzner --seed=203.0.113.6 --seed=203.0.113.7", None),
-        ("--dns=powerdns", None),
-        ("--dns=powerdns --dns-api=http://localhost:8081", None),
-        ("--dns=powerdns --dns-api=https://www.example.org:8443", None),
-        ("--dns=rfc2136 --dns-api=::1", None),
-        ("--dns=rfc2136 --dns-api=203.0.113.5", None),
-        ("--dns=rfc2136 --dns-api=203.0.113.6 --seed=203.0.113.6", None),
-        ("--dns=rfc2136 --dns-api=web2.example.org --seed=WEB2.example.org", None),
-    ] {
-        let (dir, flags) = (tempfile::tempdir().unwrap(), format!("--yes {ONE_OF_TWO} {more}"));
-        let output = init(dir.path(), "", &Vec::from_iter(flags.split(' ')));
-        let said = String::from_utf8_lossy(&output.stdout);
-        assert!(output.status.success() && witness(dir.path()).is_none(), "{more}: {output:?}");
-        let proposed = said.split_once("or pass --witness ").and_then(|(_, rest)| rest.split(' ').next());
-        assert_eq!((proposed, said.contains(RISK)), (expected, expected.is_some()), "{more}: {said}");
-    }
 }
 
 fn has_dry_run(dir: &Path) -> bool {

@@ -1,0 +1,89 @@
+//! What `picored init` proposes for two servers.
+
+use std::path::Path;
+
+use super::init::{Server, init, silent, talk, written};
+
+const RISK: &str = "If both reach the witness but not each other, each publishes itself";
+
+#[test]
+fn two_servers_get_a_third_server_or_a_witness() {
+    let (server, (silent, _port)) = (Server::start(), silent());
+    let flags = [
+        "--name=web1",
+        "--publish=203.0.113.5",
+        "--seed=none",
+        "--dns=none",
+        "--web=no",
+        "--chat=none",
+        "--check",
+        &server.address,
+    ];
+    let dir = tempfile::tempdir().unwrap();
+    let third = talk(dir.path(), &flags, &[("How many servers", "2"), ("third server", "yes")]);
+    assert_eq!((third.code, written(dir.path()).cluster.expect), (Some(0), 3), "{}", third.shown);
+    assert!(third.result.contains("on the third server") && third.result.contains("--check none"), "{}", third.result);
+
+    let dir = tempfile::tempdir().unwrap();
+    let answers =
+        [("How many", "2"), ("third server [no]", ""), ("The witness", &silent), ("The witness", &server.address)];
+    let witness = talk(dir.path(), &flags, &answers);
+    assert!(witness.code == Some(0) && witness.shown.contains("does not answer now"), "{}", witness.shown);
+    assert!(witness.shown.contains(RISK), "{}", witness.shown);
+    assert_eq!((written(dir.path()).cluster.expect, self::witness(dir.path())), (2, Some(server.address)));
+}
+
+fn witness(dir: &Path) -> Option<String> {
+    written(dir).cluster.witness.map(|witness| format!("{}:{}", witness.host, witness.port))
+}
+
+/// The flags of one of two servers, which contacts nothing.
+const ONE_OF_TWO: &str = "--try=no --name=web1 --publish=203.0.113.5 --check=127.0.0.1:80 --expect=2 --web=no --chat=none \
+                          --record=www.example.org --zone=example.org";
+
+#[test]
+fn terminal_proposes_the_providers_api_as_the_witness() {
+    let own_server = "--dns=rfc2136 --dns-api=ns1.example.org";
+    let is_inside = "Does ns1.example.org:53 run on one of the two servers [no]";
+    for (dns, answers, expected) in [
+        ("--dns=hetzner", &[("or none [api.hetzner.cloud:443]", "")][..], Some("api.hetzner.cloud:443")),
+        ("--dns=hetzner", &[("or none [api.hetzner.cloud:443]", "none")], None),
+        (own_server, &[(is_inside, ""), ("or none [ns1.example.org:53]", "")], Some("ns1.example.org:53")),
+        (own_server, &[(is_inside, "yes"), ("HOST:PORT or none [none]", "")], None),
+        ("--dns=rfc2136 --dns-api=203.0.113.5", &[("HOST:PORT or none [none]", "")], None),
+    ] {
+        let (dir, flags) = (tempfile::tempdir().unwrap(), format!("{ONE_OF_TWO} --seed=none {dns}"));
+        let ended = talk(dir.path(), &Vec::from_iter(flags.split(' ')), &[answers, &[("Paste it here", "")]].concat());
+        assert_eq!((ended.code, witness(dir.path()).as_deref()), (Some(0), expected), "{}", ended.shown);
+        assert_eq!(ended.shown.matches(RISK).count(), 1, "{}", ended.shown);
+        assert_eq!(ended.shown.contains("a dead one stays published"), expected.is_none(), "{}", ended.shown);
+        assert!(ended.result.contains(&format!(" --witness {} ", expected.unwrap_or("none"))), "{}", ended.result);
+    }
+}
+
+#[test]
+fn script_gets_no_witness_but_learns_of_an_api_outside_both_servers() {
+    for (more, expected) in [
+        ("--dns=hetzner", Some("api.hetzner.cloud:443")),
+        ("--dns=powerdns --dns-api=https://ns1.example.org:8443 --seed=203.0.113.6", Some("ns1.example.org:8443")),
+        ("--dns=rfc2136 --dns-api=2001:db8::53", Some("[2001:db8::53]:53")),
+        ("--dns=rfc2136 --dns-api=203.0.113.53:80", Some("203.0.113.53:80")),
+        ("--dns=none", None),
+        ("--dns=hetzner --witness=none", None),
+        ("--dns=hetzner --seed=203.0.113.6 --seed=203.0.113.7", None),
+        ("--dns=powerdns", None),
+        ("--dns=powerdns --dns-api=http://localhost:8081", None),
+        ("--dns=powerdns --dns-api=https://www.example.org:8443", None),
+        ("--dns=rfc2136 --dns-api=::1", None),
+        ("--dns=rfc2136 --dns-api=203.0.113.5", None),
+        ("--dns=rfc2136 --dns-api=203.0.113.6 --seed=203.0.113.6", None),
+        ("--dns=rfc2136 --dns-api=web2.example.org --seed=WEB2.example.org", None),
+    ] {
+        let (dir, flags) = (tempfile::tempdir().unwrap(), format!("--yes {ONE_OF_TWO} {more}"));
+        let output = init(dir.path(), "", &Vec::from_iter(flags.split(' ')));
+        let said = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.success() && witness(dir.path()).is_none(), "{more}: {output:?}");
+        let proposed = said.split_once("or pass --witness ").and_then(|(_, rest)| rest.split(' ').next());
+        assert_eq!((proposed, said.contains(RISK)), (expected, expected.is_some()), "{more}: {said}");
+    }
+}
