@@ -235,7 +235,7 @@ fn each_further_failure_doubles_the_flap_delay() {
     let mut site = Site::of(3);
     let mut delays = Vec::new();
     for _ in 0..8 {
-        assert_eq!(site.see(&[MemberDown, Up, Up]), "bc");
+        assert_eq!(site.see(&[CheckFailed, Up, Up]), "bc");
         site.after(10).see(&[Up; 3]);
         delays.push(site.next().unwrap_or(0));
         let wait = *delays.last().unwrap();
@@ -249,16 +249,16 @@ fn each_further_failure_doubles_the_flap_delay() {
     }
     assert_eq!(delays[..4], [0, 30, 60, 120]);
     assert!(delays.iter().all(|wait| *wait <= 600), "{delays:?}");
-    assert_eq!(site.after(7200).see(&[MemberDown, Up, Up]), "bc");
+    assert_eq!(site.after(7200).see(&[CheckFailed, Up, Up]), "bc");
     assert_eq!(site.after(10).see(&[Up; 3]), "abc", "old failures no longer count");
 }
 
 #[test]
 fn a_new_failure_restarts_the_flap_delay() {
     let mut site = Site::of(3);
-    site.see(&[MemberDown, Up, Up]);
+    site.see(&[CheckFailed, Up, Up]);
     site.after(10).see(&[Up; 3]);
-    site.after(10).see(&[MemberDown, Up, Up]);
+    site.after(10).see(&[CheckFailed, Up, Up]);
     for _ in 0..60 {
         assert_eq!(site.after(10).see(&[Up; 3]), "bc");
         assert_eq!(site.after(10).see(&[CheckFailed, Up, Up]), "bc");
@@ -268,9 +268,9 @@ fn a_new_failure_restarts_the_flap_delay() {
 #[test]
 fn a_short_suspicion_does_not_restart_the_flap_delay() {
     let mut site = Site::of(3);
-    site.see(&[MemberDown, Up, Up]);
+    site.see(&[CheckFailed, Up, Up]);
     site.after(10).see(&[Up; 3]);
-    site.after(10).see(&[MemberDown, Up, Up]);
+    site.after(10).see(&[CheckFailed, Up, Up]);
     site.after(10).see(&[Up; 3]);
     assert_eq!(site.after(20).update(&[Unknown, Up, Up]), Update::default(), "the flap gate stays closed");
     assert_eq!(site.after(20).see(&[Unknown, Up, Up]), "bc", "a suspect is not published before it answers");
@@ -296,9 +296,9 @@ fn a_published_set_of_other_nodes_is_taken_over() {
 #[test]
 fn a_flapping_member_is_published_if_no_other_is_up() {
     let mut site = Site::of(2);
-    site.see(&[MemberDown, Up]);
+    site.see(&[CheckFailed, Up]);
     site.after(10).see(&[Up; 2]);
-    site.after(10).see(&[MemberDown, Up]);
+    site.after(10).see(&[CheckFailed, Up]);
     assert_eq!(site.after(10).see(&[Up; 2]), "b");
     assert_eq!(site.after(1).see(&[Up, MemberDown]), "a");
 }
