@@ -140,7 +140,11 @@ fn full_queue_makes_dead_letters() {
     let (mut net, leader) = site(APP_EVENTS, 2);
     net.run_ends.insert(leader, RunEnd::RetryAfter(Duration::from_secs(600), "status 429".into()));
     net.toggle(leader, 2);
-    (0..MAX_QUEUED).for_each(|number| drop(net.maintain(leader, number % 2 == 0, None)));
+    for number in 0..MAX_QUEUED {
+        net.maintain(leader, number % 2 == 0, None).unwrap();
+        // The return needs a check.
+        net.run(20);
+    }
     let status = net.node(leader).status();
     assert_eq!((status.handlers[0].pending, status.dead.len()), (MAX_QUEUED, 2));
     assert!(status.dead[0].last.text.contains("queue is full"));
