@@ -94,7 +94,7 @@ impl Questions<'_> {
     }
 }
 
-/// What `picored check` says about two servers of which neither may act alone.
+/// The warning of `picored check` for two servers that have no witness.
 pub(super) fn two_server_warning(answers: &Answers) -> Option<String> {
     answers.config().ok()?.advice(None).map(str::to_owned)
 }

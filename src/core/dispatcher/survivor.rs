@@ -73,7 +73,7 @@ pub(super) struct Survivor {
 
 /// The application of `key` and the missing server, once that is more than a suspect.
 fn contest<'a>(known: &'a Known, key: &'a ScopeKey) -> Option<(&'a AppName, &'a NodeName)> {
-    key.app.as_ref().zip(known.absent.as_ref().filter(|other| !known.is_active(other)))
+    key.app.as_ref().zip(known.lost_peer())
 }
 
 /// The priorities of this node and of `other`, unless both are published together. An unknown one counts as the best.
@@ -203,7 +203,7 @@ impl Dispatcher {
 
     /// The applications for which the missing server is known to be alive.
     pub(crate) fn split_problems(&self, known: &Known) -> Vec<ProblemStatus> {
-        let Some(other) = known.absent.as_ref().filter(|other| !known.is_active(other)) else { return Vec::new() };
+        let Some(other) = known.lost_peer() else { return Vec::new() };
         let (own, now) = (&known.settings.name, known.seen.at);
         let problem = |app: &AppName| {
             let mut tries = self.survivor.tries.iter().filter(|(key, _)| key.app.as_ref() == Some(app));

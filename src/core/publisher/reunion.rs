@@ -21,7 +21,7 @@ pub(super) struct Reunion {
 
 impl Reunion {
     pub(super) fn update(&mut self, known: &Known, now: Instant) {
-        let is_apart = known.absent.as_ref().is_some_and(|other| !known.is_active(other));
+        let is_apart = known.lost_peer().is_some();
         if std::mem::replace(&mut self.is_apart, is_apart) && !is_apart {
             self.until = now + SETTLES_WITHIN.max(known.failover_time());
         }

@@ -145,6 +145,38 @@ impl Simulation {
         }
     }
 
+    /// The config that a node has now.
+    #[cfg(debug_assertions)]
+    pub fn running_config(&self, machine: usize) -> Reconfiguration {
+        let Settings {
+            tags,
+            apps,
+            observed,
+            handlers,
+            seeds,
+            expect,
+            two_node,
+            witness,
+            test_visits,
+            governor,
+            turns,
+            ..
+        } = self.node(machine).expect("a node runs on the machine").settings().clone();
+        Reconfiguration {
+            tags,
+            apps,
+            observed,
+            handlers,
+            seeds,
+            expect,
+            two_node,
+            witness,
+            test_visits,
+            governor,
+            turns,
+        }
+    }
+
     /// `picored reload` with another config. The next start has the template's again.
     ///
     /// # Errors

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use picored_core::node::{Reconfiguration, Settings};
 use picored_core::types::event::{EventKind, RunEnd, StopReason};
 use picored_sim::{Simulation, System, version};
 use rand::RngExt;
@@ -24,34 +23,8 @@ fn upgrade(simulation: &mut Simulation, mark: u8) {
 }
 
 fn reload(simulation: &mut Simulation, machine: usize) {
-    let Settings {
-        tags,
-        apps,
-        observed,
-        mut handlers,
-        seeds,
-        expect,
-        two_node,
-        witness,
-        test_visits,
-        governor,
-        turns,
-        ..
-    } = simulation.node(machine).unwrap().settings().clone();
-    handlers[1].timeout += Duration::from_millis(1);
-    let new = Reconfiguration {
-        tags,
-        apps,
-        observed,
-        handlers,
-        seeds,
-        expect,
-        two_node,
-        witness,
-        test_visits,
-        governor,
-        turns,
-    };
+    let mut new = simulation.running_config(machine);
+    new.handlers[1].timeout += Duration::from_millis(1);
     // A node that is leaving refuses it.
     let _ = simulation.reconfigure(machine, new);
 }

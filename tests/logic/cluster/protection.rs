@@ -1,7 +1,7 @@
 //! "Protected" and "not protected" are true on drawn layouts: [`Invariant::OkIsTrue`].
 
 use picored_core::config::{Mode, TcpCheck, TwoNode};
-use picored_core::node::{Output, Reconfiguration, Settings};
+use picored_core::node::{Output, Reconfiguration};
 use picored_core::protocol::message::MaintenanceOrder;
 use picored_core::types::status::Protection;
 use picored_sim::{Invariant, Simulation, System, Template, judge_protection};
@@ -89,23 +89,7 @@ fn an_answer_that_experiments_contradict_is_noticed() {
     // The nodes have not announced their new rule yet.
     let trusts = |site: &mut Simulation| {
         for machine in 0..2 {
-            let Settings {
-                tags, apps, observed, handlers, seeds, expect, witness, test_visits, governor, turns, ..
-            } = site.settings(machine);
-            let two_node = TwoNode::TrustSurvivor;
-            let config = Reconfiguration {
-                tags,
-                apps,
-                observed,
-                handlers,
-                seeds,
-                expect,
-                two_node,
-                witness,
-                test_visits,
-                governor,
-                turns,
-            };
+            let config = Reconfiguration { two_node: TwoNode::TrustSurvivor, ..site.running_config(machine) };
             site.reconfigure(machine, config).unwrap();
         }
     };

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use picored_core::config::{CheckMethod, Handler, HttpCheck, Observe, Source, TcpCheck};
 use picored_core::dispatcher::ledger::ScopeKey;
-use picored_core::node::{Invocation, Maintenance, ManualError, NoSuchApp, Node, Notice, Reconfiguration, Settings};
+use picored_core::node::{Invocation, Maintenance, ManualError, NoSuchApp, Node, Notice, Settings};
 use picored_core::protocol::message::MaintenanceOrder;
 use picored_core::types::event::{DeliveryId, EventKind, Outcome};
 use picored_core::types::name::{AppName, HandlerName};
@@ -172,37 +172,6 @@ impl Net {
     /// Has a node queue a dead letter again.
     pub(crate) fn redeliver(&mut self, machine: usize, id: &DeliveryId) -> Result<ScopeKey, ManualError> {
         self.with_node(machine, |node, now| node.redeliver(now, id))
-    }
-
-    /// The config that a node has now.
-    pub(crate) fn running_config(&self, machine: usize) -> Reconfiguration {
-        let Settings {
-            tags,
-            apps,
-            observed,
-            handlers,
-            seeds,
-            expect,
-            two_node,
-            witness,
-            test_visits,
-            governor,
-            turns,
-            ..
-        } = self.node(machine).settings().clone();
-        Reconfiguration {
-            tags,
-            apps,
-            observed,
-            handlers,
-            seeds,
-            expect,
-            two_node,
-            witness,
-            test_visits,
-            governor,
-            turns,
-        }
     }
 
     pub(crate) fn run(&mut self, ms: u64) {

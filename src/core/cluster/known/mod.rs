@@ -157,6 +157,11 @@ impl Known {
         self.view.members().get(member).is_some_and(|it| it.state.is_active())
     }
 
+    /// The [absent](Self::absent) member, once it is more than a suspect.
+    pub(crate) fn lost_peer(&self) -> Option<&NodeName> {
+        self.absent.as_ref().filter(|other| !self.is_active(other))
+    }
+
     /// Whether `member` is silent, while `app` still answers at its published address.
     pub(crate) fn site_answers(&self, app: &AppName, member: &NodeName) -> bool {
         self.answering.contains(app) && self.absent.as_ref() == Some(member)

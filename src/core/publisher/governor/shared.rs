@@ -24,7 +24,8 @@ use crate::types::time::Instant;
 
 /// The length of the first stay.
 const FIRST_STAY: Duration = Duration::from_secs(300);
-/// Each further stay has so many more doublings. With one, the early tests would cost more visits in an overload.
+/// The length of a stay doubles this many times from one stay to the next. Shorter stays would mean more retests, which cost
+/// visits in an overload.
 const DOUBLINGS: u8 = 2;
 /// A phase ends when most of the published members have been healthy for the stay's length divided by this.
 const CALM_DIVISOR: u32 = 5;
