@@ -21,8 +21,14 @@ pub enum Invariant {
     CurrentFiles,
     /// Each incident is opened once and resolved once, also across a change of leader.
     OneNotice,
-    /// After healing, each event for a webhook has reached its receiver or is a dead letter.
+    /// After healing, each event that a webhook has failed to send has reached its receiver, or is a dead letter.
     NoLostEvent,
+    /// After healing, a receiver's last event about each server and application is true.
+    LastEventIsTrue,
+    /// Apart from repeated ids, a receiver's ups and downs alternate for each server and application.
+    EventsAlternate,
+    /// A receiver hears of each server that leaves DNS.
+    RemovalIsReported,
     /// After healing, each node warns exactly if the provider refuses the token of a follower.
     VerifiedTokens,
     /// After healing, DNS has exactly the current addresses of the published servers, in both families.
@@ -67,7 +73,7 @@ pub enum Invariant {
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 29] = [
+    pub const ALL: [Self; 32] = [
         Self::OneVersion,
         Self::RolloutMajority,
         Self::OneValue,
@@ -77,6 +83,9 @@ impl Invariant {
         Self::CurrentFiles,
         Self::OneNotice,
         Self::NoLostEvent,
+        Self::LastEventIsTrue,
+        Self::EventsAlternate,
+        Self::RemovalIsReported,
         Self::VerifiedTokens,
         Self::CurrentAddresses,
         Self::NoReplica,

@@ -72,7 +72,7 @@ impl Simulation {
                 if delivery.outcome == Outcome::Retry && before.is_some_and(|it| it.outcome != Outcome::Retry) {
                     self.record_redelivery(machine, &id);
                 }
-                self.oracle.events.on_persisted(self.now, machine, &delivery);
+                self.oracle.events.on_persisted(&delivery);
                 self.note(Some(machine), What::Persisted(id.clone()));
                 self.persist(machine, move |disk| drop(disk.deliveries.insert(id, StoredDelivery::clone(&delivery))));
             }
@@ -141,7 +141,6 @@ impl Simulation {
         let mut mistake = None;
         match &notice {
             Notice::Event(event) => {
-                self.oracle.events.on_seen(&truth, machine, event);
                 let subject = event.member.as_ref().and_then(|name| self.names.get(name));
                 if let Some(subject) = subject {
                     mistake = self.measures.on_event(&truth, machine, *subject, event);
@@ -157,9 +156,6 @@ impl Simulation {
                 self.machines[machine].calls_app_down = is_down;
             }
             Notice::Ended { delivery, outcome, .. } if !matches!(outcome, Outcome::Retry | Outcome::Waiting) => {
-                if *outcome == Outcome::Cancelled {
-                    self.oracle.events.on_withdrawn(machine, delivery);
-                }
                 let life = self.machines[machine].life;
                 self.open.remove(&(machine, life, delivery.id.clone()));
                 if !self.ended.insert((machine, life, delivery.id.clone())) {

@@ -121,7 +121,8 @@ impl Simulation {
                 self.oracle
                     .on_action_end(&Truth { now: self.now, machines: &self.machines, network: &self.network }, machine);
             }
-            Role::Notifier | Role::Webhook | Role::File => {}
+            Role::Webhook => self.oracle.events.on_run(self.now, (machine, &run.handler), delivery, &end),
+            Role::Notifier | Role::File => {}
         }
         self.runs.insert((machine, self.machines[machine].life, delivery.key.clone()), (delivery.id.clone(), false));
         self.tell(
@@ -186,6 +187,9 @@ impl Simulation {
                 let asked = Asked::new(invocation);
                 let removed = self.zone.removed_by(&asked);
                 let changed = answer.late.is_none() && self.write(Some(machine), &asked, answer.share, false);
+                if changed && answer.failure.is_none() {
+                    self.oracle.events.on_removed(self.now, machine, &removed);
+                }
                 let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
                 // The other storms have causes that this oracle does not know, such as maintenance.
                 let violation =
@@ -206,7 +210,6 @@ impl Simulation {
                 done(true, Vec::new())
             }
             Role::Webhook => answer.failure.clone().unwrap_or_else(|| {
-                self.oracle.events.on_received(&invocation.delivery);
                 self.handlers.received.push(invocation.delivery.event.clone());
                 done(true, Vec::new())
             }),

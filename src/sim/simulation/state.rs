@@ -151,6 +151,18 @@ impl Simulation {
         }
     }
 
+    /// Judges only the invariants about events, which also hold while a server stays off.
+    pub fn judge_events(&mut self) {
+        for violation in self.oracle.judge_events(&self.truth()) {
+            self.note(None, What::Broken(violation));
+        }
+    }
+
+    /// Whether the last event of each receiver about each server and application is true.
+    pub fn are_last_events_true(&self) -> bool {
+        self.oracle.false_last_events(&self.truth()).is_empty()
+    }
+
     /// The first violation of each invariant so far.
     pub fn violations(&self) -> &[Violation] {
         &self.violations

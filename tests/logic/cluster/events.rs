@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use picored_core::config::RunOn;
 use picored_core::types::event::{EventKind, RunEnd, StopReason};
-use picored_sim::{Simulation, System, version};
+use picored_sim::{Simulation, System, Template, version};
 use rand::RngExt;
 
 use crate::known::storms;
 use crate::setting::{secs, settled, without_holds};
-use crate::troubles::{Troubles, publishes, were_judged};
+use crate::troubles::{Troubles, nothing_is_wrong, publishes, were_judged};
 
 /// The version that all machines get in the end. Those with odd marks before it fail.
 const LAST_MARK: u8 = 200;
@@ -29,14 +30,34 @@ fn reload(simulation: &mut Simulation, machine: usize) {
     let _ = simulation.reconfigure(machine, new);
 }
 
+fn storm_and_pause(simulation: &mut Simulation, troubles: &mut Troubles) {
+    troubles.storm(simulation);
+    let pause = simulation.rng().random_range(0..12_000);
+    simulation.run(Duration::from_millis(pause));
+}
+
+/// A site with the handler `hook`. Only a handler with `reconcile` has stand-ins.
+fn site(seed: u64) -> Template {
+    let on: &[_] = if seed % 2 == 0 { &EventKind::ALL } else { &[EventKind::AppDown, EventKind::AppUp] };
+    without_holds().with_hook(on)
+}
+
+/// Waits for the slowest retry, and then for anything that would undo it.
+fn await_last_events(simulation: &mut Simulation) {
+    simulation.run(secs(20));
+    simulation.run_until(secs(400), Simulation::are_last_events_true);
+    simulation.run(secs(20));
+}
+
 #[test]
-fn no_storm_loses_an_event() {
+fn no_storm_misleads_a_receiver() {
     let mut received = 0;
     storms(6, |seed| {
-        let count = 3 + (seed % 3) as usize;
-        // Only a handler with `reconcile` has stand-ins.
-        let on: &[_] = if seed % 2 == 0 { &EventKind::ALL } else { &[EventKind::AppDown, EventKind::AppUp] };
-        let mut simulation = settled(seed, System::Picored, without_holds().with_hook(on), count);
+        let (count, mut template) = (3 + (seed % 3) as usize, site(seed));
+        if seed % 5 == 4 {
+            template.handlers[1].run_on = RunOn::Every;
+        }
+        let mut simulation = settled(seed, System::Picored, template, count);
         simulation.handlers.receiver_failures = 0.33;
         simulation.handlers.tokens = (0..count).map(|machine| (machine, machine as u32 % 2)).collect();
         simulation.handlers.revoked.insert(1);
@@ -66,10 +87,17 @@ fn no_storm_loses_an_event() {
         upgrade(&mut simulation, LAST_MARK);
         let all: Vec<_> = (0..count).collect();
         publishes(&mut simulation, &all, 400);
-        simulation.run(secs(40));
+        await_last_events(&mut simulation);
         simulation.judge_healed();
-        received += simulation.handlers.received.len() as u64;
         publishes(&mut simulation, &all, 0);
+        // More faults, after which a server or its application may stay down.
+        (0..4).for_each(|_| storm_and_pause(&mut simulation, &mut troubles));
+        let healthy = troubles.end(&mut simulation);
+        publishes(&mut simulation, &healthy, 400);
+        await_last_events(&mut simulation);
+        simulation.judge_events();
+        received += simulation.handlers.received.len() as u64;
+        nothing_is_wrong(&simulation);
     });
     were_judged(received);
 }

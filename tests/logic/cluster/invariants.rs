@@ -20,6 +20,7 @@ use crate::turns::with_turns;
 /// The site on which `invariant` is tried.
 fn site(invariant: Invariant) -> Simulation {
     use Invariant::{BadReleaseStops, StandbyServes, TurnCover, TurnDrained, TurnLimit, TurnsEnded, TurnsRest};
+    use Invariant::{EventsAlternate, LastEventIsTrue, NoLostEvent, RemovalIsReported};
     let has_turns = matches!(
         invariant,
         TurnLimit | TurnCover | TurnDrained | TurnsEnded | TurnsRest | BadReleaseStops | StandbyServes
@@ -32,7 +33,7 @@ fn site(invariant: Invariant) -> Simulation {
     if invariant == BadReleaseStops {
         template.turns.drain.wait = Some(secs(30));
     }
-    if invariant == Invariant::NoLostEvent {
+    if matches!(invariant, NoLostEvent | LastEventIsTrue | EventsAlternate | RemovalIsReported) {
         template = template.with_hook(&EventKind::ALL);
     }
     if invariant == Invariant::Fence {
@@ -412,6 +413,33 @@ fn a_queue_that_is_not_shared_dies_with_its_node() {
         simulation.set_apps((leader + 1) % 3, true);
         simulation.run(secs(60));
     });
+}
+
+/// Lets `www` fail on one server for a minute. With the bug, all events about applications have one kind.
+fn outage_with_wrong_kind<const IS_UP: bool>(simulation: &mut Simulation, has_bug: bool) {
+    simulation.bug = has_bug.then_some(|mut output| {
+        if let Output::Invoke(run) = &mut output
+            && matches!(run.delivery.event.kind, EventKind::AppUp | EventKind::AppDown)
+        {
+            run.delivery.event.kind = if IS_UP { EventKind::AppUp } else { EventKind::AppDown };
+        }
+        vec![output]
+    });
+    simulation.set_apps(2, false);
+    simulation.run(secs(60));
+    simulation.set_apps(2, true);
+    simulation.run(secs(60));
+}
+
+#[test]
+fn a_recovery_that_is_sent_as_a_failure_leaves_a_false_last_event() {
+    control(Invariant::LastEventIsTrue, outage_with_wrong_kind::<false>);
+    control(Invariant::EventsAlternate, outage_with_wrong_kind::<false>);
+}
+
+#[test]
+fn a_failure_that_is_sent_as_a_recovery_leaves_a_removal_unreported() {
+    control(Invariant::RemovalIsReported, outage_with_wrong_kind::<true>);
 }
 
 #[test]
