@@ -170,6 +170,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         claimed: state.claimed(),
         receipts: state.receipts(),
         notified: state.notified(),
+        feeds: state.feeds(),
         proven: state.proven(),
         profile: cluster.profile,
         expect: cluster.expect,

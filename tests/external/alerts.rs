@@ -114,6 +114,7 @@ fn fail_permanently(minute: u64, status: &mut Status) {
     count(status, "permanent");
     status.dead.push(Arc::new(StoredDelivery {
         is_queued: false,
+        attributes: Vec::new(),
         handler: "dns".parse().unwrap(),
         number: minute,
         event: EventKind::Reconcile,

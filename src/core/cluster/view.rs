@@ -253,6 +253,16 @@ impl View {
     }
 }
 
+pub(crate) fn member_event_id(kind: EventKind, member: &NodeName, generation: u64) -> String {
+    format!("{kind}/{member}/{generation}")
+}
+
+/// The id of the latest change that a node has reported about `app`.
+pub(crate) fn app_event_id(kind: EventKind, app: &AppName, node_state: &NodeState) -> String {
+    let changed = node_state.app(app).map_or(node_state.sequence, |app| app.changed);
+    format!("{kind}/{app}/{}/{}/{changed}", node_state.node, node_state.boot)
+}
+
 fn member_event(wall: Wall, own: &NodeName, before: Option<&Member>, fact: &Fact<'_>) -> Option<Event> {
     let was_active = before.is_some_and(|member| member.state.is_active());
     let kind = match (was_active, fact.state) {
@@ -262,7 +272,7 @@ fn member_event(wall: Wall, own: &NodeName, before: Option<&Member>, fact: &Fact
         (true, MemberState::Down) => EventKind::MemberDown,
         _ => return None,
     };
-    let id = format!("{kind}/{}/{}", fact.name, fact.generation);
+    let id = member_event_id(kind, fact.name, fact.generation);
     Some(Event::new(id, kind, None, Some(fact.name.clone()), wall))
 }
 
@@ -321,12 +331,7 @@ fn app_events(
                 // member's event.
                 (Some(cause), _) => format!("{}/{name}", cause.id),
                 (None, Some(node_state)) => {
-                    let changed = node_state
-                        .apps
-                        .iter()
-                        .find(|app| app.name == *name)
-                        .map_or(node_state.sequence, |app| app.changed);
-                    let id = format!("{kind}/{name}/{}/{}/{changed}", fact.name, node_state.boot);
+                    let id = app_event_id(kind, name, node_state);
                     // The owner has reported nothing new. Nodes that heard the same observers use the same id.
                     let word = observed(Some(after), name).or(observed(before.map(|it| &it.apps), name));
                     match word {
@@ -336,8 +341,7 @@ fn app_events(
                 }
                 (None, None) => format!("{kind}/{name}/{}/{}", fact.name, fact.generation),
             };
-            let event = Event::new(id, kind, Some(name.clone()), Some(fact.name.clone()), wall);
-            Event { origin: cause.map_or(event.origin, |cause| cause.origin), ..event }
+            Event::new(id, kind, Some(name.clone()), Some(fact.name.clone()), wall)
         })
         .collect()
 }

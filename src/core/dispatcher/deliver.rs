@@ -1,17 +1,60 @@
-//! From an event to the queues of the handlers that must hear of it, on the node that runs them.
+//! From a change of the cluster to the parts that act on it.
+//!
+//! A handler that writes the whole state gets the view's events directly, on the node that runs it. For all others the view's
+//! events only mark the moment: `feeds` and `incidents` compare states.
 
-use std::collections::BTreeSet;
-
-use super::{Dispatcher, Facts};
+use super::{Dispatcher, Facts, Quorum, scope};
 use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::node::boundary::Notice;
+use crate::node::effect::{Listing, TurnNews};
+use crate::protocol::receipt::Scope;
+use crate::protocol::reports::RunReport;
 use crate::types::event::{Event, EventKind};
-use crate::types::name::AppName;
+use crate::types::name::{AppName, NodeName};
 use crate::types::time::Now;
 
+/// The queues of `handler` that an event goes to, and the event as each of them gets it. A handler for certain applications
+/// hears of the members that have them. An application that was never up has nothing to publish, so its events are skipped.
+fn scopes_of(known: &Known, facts: &Facts<'_>, handler: &Handler, event: &Event) -> Vec<(ScopeKey, Event)> {
+    let apps: Vec<AppName> = match (&event.app, &event.member) {
+        (Some(app), _) => vec![app.clone()],
+        (None, Some(member)) => {
+            known.view.members().get(member).into_iter().flat_map(|member| member.apps.keys().cloned()).collect()
+        }
+        (None, None) => Vec::new(),
+    };
+    if known.mode(handler).has_single_scope() {
+        let is_told = handler.apps.is_empty() || apps.iter().any(|app| handler.sees(app));
+        return is_told.then(|| (scope::key(handler, None), event.clone())).into_iter().collect();
+    }
+    let was_up = |app: &&AppName| facts.governor.wanted(app).is_some();
+    let in_scope = |app: Option<&AppName>| (scope::key(handler, app), Event { app: app.cloned(), ..event.clone() });
+    let told: Vec<_> = apps.iter().filter(|app| handler.sees(app)).filter(was_up).map(Some).map(in_scope).collect();
+    if !told.is_empty() || event.app.is_some() || !handler.apps.is_empty() {
+        return told;
+    }
+    // The handler may write a record at any event. So the event goes to the queue of an application, if there is any.
+    match known.view.apps().next() {
+        Some(_) => known.view.apps().find(was_up).map(Some).map(in_scope).into_iter().collect(),
+        None => vec![in_scope(None)],
+    }
+}
+
 impl Dispatcher {
+    /// Determines the scopes that this node runs, and returns those that it did not run before.
+    pub(crate) fn claim_scopes(&mut self, known: &Known, facts: &Facts<'_>) -> Vec<ScopeKey> {
+        self.scheduler.runners.claim_scopes(known, facts, &self.scheduler.versions)
+    }
+
+    /// Gives all scopes up, because other nodes may have run them. The next update reclaims them.
+    pub(crate) fn release_scopes(&mut self) {
+        self.scheduler.runners.release_scopes();
+        self.single.lose_majority();
+        self.feeds.resign();
+    }
+
     /// Hands the events to the handlers, and has the applications reconciled whose published set has changed. That may
     /// happen without an event: an address moves while its application stays up, or a gate opens.
     pub(crate) fn deliver(
@@ -24,100 +67,87 @@ impl Dispatcher {
         changed: &[AppName],
     ) {
         self.incidents.record_events(known, now.at, events);
+        self.feeds.record(known, events);
         for event in events {
             let member = event.member.as_ref().filter(|_| event.kind == EventKind::MemberDown);
             if let Some((member, evidence)) = member.and_then(|name| Some((name, known.evidence(now, name)?))) {
-                self.out.notice(Notice::Verdict { member: member.clone(), evidence: Box::new(evidence) });
+                self.scheduler.out.notice(Notice::Verdict { member: member.clone(), evidence: Box::new(evidence) });
             }
-            self.out.notice(Notice::Event(event.clone()));
+            self.scheduler.out.notice(Notice::Event(event.clone()));
             self.offer(known, facts, now, event);
         }
-        self.follow_rollbacks(known, now);
-        // An event that waits makes a `reconcile` unnecessary.
-        self.deliver_one_shot_events(known, facts, now);
+        self.scheduler.versions.follow_rollbacks(known, now, &mut self.scheduler.out);
         if known.is_ready() {
-            self.report_mismatches(known);
+            self.scheduler.runners.report_mismatches(known, &self.scheduler.versions, &mut self.scheduler.out);
         }
-        self.take_over(known, facts, now, new_scopes);
+        new_scopes.iter().for_each(|key| self.take_over(known, facts, now, key));
         self.reconcile_apps(known, facts, now, changed);
     }
 
     fn offer(&mut self, known: &Known, facts: &Facts<'_>, now: Now, event: &Event) {
-        for handler in &known.settings.handlers {
+        for handler in known.settings.handlers.iter().filter(|handler| handler.on.contains(&event.kind)) {
             let mode = known.mode(handler);
-            if !handler.on.contains(&event.kind) || mode.is_notifier {
+            if mode.is_notifier || mode.queues_events {
                 continue;
             }
-            for (key, event) in Self::scopes_of(known, facts, handler, event) {
-                let is_own = self.runs(known, facts, &key, event.member.as_ref());
-                if mode.shares_single_events() || is_own && mode.is_per_node() && !mode.reconciles {
-                    self.keep_undelivered(known, now.at, key, event);
-                } else if is_own && mode.queues_events {
-                    self.append(known, now, now.at, key, event);
-                } else if is_own {
-                    self.enqueue(known, now, key, event);
+            for (key, event) in scopes_of(known, facts, handler, event) {
+                if self.scheduler.runs(known, facts, &key, event.member.as_ref()) {
+                    self.scheduler.enqueue(known, now, key, event);
                 }
             }
         }
     }
 
-    pub(super) fn enqueue(&mut self, known: &Known, now: Now, key: ScopeKey, event: Event) {
-        if !self.is_halted(known, &key)
-            && let Some(delivery) = self.ledger.offer(now.at, key, event)
-        {
-            self.supersede(now, delivery);
+    /// Reconciles a scope that this node takes over, as it does not know what became of its deliveries.
+    fn take_over(&mut self, known: &Known, facts: &Facts<'_>, now: Now, key: &ScopeKey) {
+        // `single` queues the first run of a single scope.
+        if known.scope_mode(key).is_some_and(|mode| !mode.has_single_scope()) {
+            self.scheduler.reconcile_scope(known, facts, now, key);
         }
+        super::guards::await_report(known, facts, &mut self.scheduler, now.at, key);
+        self.records.take_over(known, now.at, key);
     }
 
-    /// The queues of `handler` that an event goes to, and the event as each of them gets it. A handler for certain
-    /// applications hears of the members that have them. An application that was never up has nothing to publish, so
-    /// its events are skipped; events about a member are not.
-    fn scopes_of(known: &Known, facts: &Facts<'_>, handler: &Handler, event: &Event) -> Vec<(ScopeKey, Event)> {
-        let apps: Vec<AppName> = match (&event.app, &event.member) {
-            (Some(app), _) => vec![app.clone()],
-            (None, Some(member)) => {
-                known.view.members().get(member).into_iter().flat_map(|member| member.apps.keys().cloned()).collect()
-            }
-            (None, None) => Vec::new(),
-        };
-        if known.mode(handler).has_single_scope() {
-            let is_told = handler.apps.is_empty() || apps.iter().any(|app| handler.sees(app));
-            return is_told.then(|| (scope(handler, None), event.clone())).into_iter().collect();
-        }
-        let was_up = |app: &AppName| facts.governor.wanted(app).is_some();
-        let told = apps.into_iter().filter(|app| handler.sees(app) && was_up(app));
-        let told: Vec<_> =
-            told.map(|app| (scope(handler, Some(&app)), Event { app: Some(app), ..event.clone() })).collect();
-        if !told.is_empty() || event.app.is_some() || !handler.apps.is_empty() {
-            return told;
-        }
-        // A handler that keeps DNS records may write one at any event. So the event goes to the queue of one of its
-        // applications, if there is any.
-        let mode = known.mode(handler);
-        let keeps_record = mode.reconciles && known.view.apps().any(|app| was_up(app) || !mode.queues_events);
-        let line = if keeps_record { known.view.apps().find(|app| was_up(app)).map(Some) } else { Some(None) };
-        line.map(|app| (scope(handler, app), Event { app: app.cloned(), ..event.clone() })).into_iter().collect()
+    /// Queues a `reconcile` for these applications, in the scopes that this node runs.
+    pub(crate) fn reconcile_apps(&mut self, known: &Known, facts: &Facts<'_>, now: Now, apps: &[AppName]) {
+        self.scheduler.reconcile_where(known, facts, now, |key| key.app.as_ref().is_some_and(|app| apps.contains(app)));
+        self.incidents.mark_changed();
     }
 
-    /// Determines the scopes that this node runs, and returns those that it did not run before.
-    pub(crate) fn claim_scopes(&mut self, known: &Known, facts: &Facts<'_>) -> Vec<ScopeKey> {
-        let handlers = known.settings.handlers.iter();
-        let keys: BTreeSet<_> = handlers
-            .flat_map(|handler| {
-                let is_per_app = !known.mode(handler).has_single_scope();
-                let apps = known.view.apps().filter(move |app| is_per_app && handler.sees(app));
-                apps.map(|app| scope(handler, Some(app))).chain([scope(handler, None)])
-            })
-            .filter(|key| known.is_ready() && self.runs(known, facts, key, None))
-            .collect();
-        let new: Vec<_> = keys.iter().filter(|key| !self.scopes.is_own(key)).cloned().collect();
-        self.scopes.iter_mut().for_each(|(key, scope)| scope.is_own &= keys.contains(key));
-        new.iter().for_each(|key| self.scopes.entry(key).is_own = true);
-        self.scopes.prune();
-        new
+    /// Makes, copies and queues the events of all feeds.
+    pub(crate) fn advance_feeds(&mut self, known: &Known, facts: &Facts<'_>, quorum: &Quorum<'_>, now: Now) {
+        let describe =
+            |event: &Event, is_past_death| self.incidents.cause_attributes(known, facts, event, is_past_death);
+        self.feeds.advance(known, (facts, quorum), now, &mut self.scheduler, &describe);
     }
-}
 
-fn scope(handler: &Handler, app: Option<&AppName>) -> ScopeKey {
-    ScopeKey { handler: handler.name.clone(), app: app.cloned() }
+    /// Handles the report of a run on `node`, which may be this one.
+    pub(crate) fn on_report(&mut self, known: &Known, now: Now, node: NodeName, report: RunReport) {
+        if self.records.is_new(&report) {
+            self.scheduler.versions.judge_report(known, now, (&node, &report), &mut self.scheduler.out);
+        }
+        self.records.store_report(known, now, node, report, &mut self.scheduler.out);
+        self.incidents.mark_changed();
+    }
+
+    /// Another node's run has succeeded, so the provider works again.
+    pub(crate) fn record_written(&mut self, scope: &Scope) {
+        self.scheduler.runners.record_written(scope);
+        self.incidents.mark_changed();
+    }
+
+    pub(crate) fn on_turns(&mut self, known: &Known, facts: &Facts<'_>, now: Now, news: TurnNews) {
+        self.single.on_turns(known, facts, &mut self.scheduler, now, news);
+        self.incidents.mark_changed();
+    }
+
+    /// Where this node is published, in records or in the files of proxies.
+    pub(crate) fn listing(&self, known: &Known, facts: &Facts<'_>) -> Listing {
+        self.records.listing(known, &|| self.single.own_listed_apps(known, facts))
+    }
+
+    /// Follows until when resolvers may have this node's addresses.
+    pub(crate) fn update_exposures(&mut self, known: &Known, facts: &Facts<'_>, needs_all: bool) {
+        self.records.update_exposures(known, facts, needs_all, &|| self.single.own_listed_apps(known, facts));
+    }
 }

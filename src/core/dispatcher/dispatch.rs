@@ -4,17 +4,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::reads::Read;
-use super::{Dispatcher, Facts};
+use super::guards::{self, Read};
+use super::incidents::{self, Sources};
+use super::scope::backoff_of;
+use super::{Dispatcher, Facts, snapshot};
 use crate::cluster::known::Known;
-use crate::dispatcher::ledger::{Backoff, Delivery, ScopeKey};
+use crate::dispatcher::ledger::{Delivery, ScopeKey};
 use crate::lifecycle::Run;
-use crate::node::boundary::{Invocation, Notice, Output};
+use crate::node::boundary::{Invocation, Output};
+use crate::node::effect::Effect;
+use crate::protocol::receipt::Receipt;
 use crate::types::digest::Digest;
-use crate::types::event::{DeliveryId, Outcome, RunEnd, StopReason};
-use crate::types::name::HandlerName;
+use crate::types::event::{DeliveryId, Outcome, RunEnd};
 use crate::types::role::Contact;
-use crate::types::status::LastRun;
 use crate::types::time::{Instant, Now};
 
 impl Dispatcher {
@@ -22,79 +24,97 @@ impl Dispatcher {
     /// handler waits for its component: the snapshot would be old when that is compiled. After a start, it also
     /// waits for the cluster's signed orders.
     fn may_start(&self, known: &Known, facts: &Facts<'_>) -> impl Fn(&ScopeKey) -> bool + use<> {
+        let (versions, ledger) = (&self.scheduler.versions, &self.scheduler.ledger);
         let waiting = known.settings.handlers.iter().filter(|it| match known.mode(it) {
-            mode if mode.has_single_scope() => !self.may_start_single(known, facts, it),
             _ if self.incidents.has_majority_notice(&it.name) => false,
-            _ if !facts.may_start || self.is_loading(&it.name) => true,
+            _ if versions.is_loading(&it.name) => true,
             // It would give up one event after the other.
-            mode if mode.queues_events && self.awaits_rollback(&it.name) => true,
+            mode if mode.queues_events && versions.awaits_rollback(&it.name) => true,
+            mode if mode.has_single_scope() => !self.single.may_start(known, facts, it),
+            _ if !facts.may_start => true,
             mode if mode.follows_state() => !facts.is_decided,
             // No later run would show it the set without the server that its `app-down` is about.
             mode => facts.is_comparing && mode.has_one_runner(),
         });
-        let waiting: BTreeSet<_> = waiting.map(|it| &it.name).chain(&self.rollouts.paused).cloned().collect();
-        let mut yielded = self.yielded_scopes(known, facts);
+        let waiting: BTreeSet<_> = waiting.map(|it| &it.name).chain(&versions.rollouts().paused).cloned().collect();
         let publishes = |key: &ScopeKey| known.scope_mode(key).is_some_and(|it| it.publishes && it.has_one_runner());
-        yielded.extend(self.ledger.behind_rate_limit(publishes));
-        yielded.extend(self.awaiting_probe(known, facts));
-        move |key| !waiting.contains(&key.handler) && !yielded.contains(key)
+        let mut held = ledger.behind_rate_limit(publishes);
+        held.extend(self.guards.awaiting_probe(known, facts, &self.scheduler));
+        held.extend(ledger.first_waiting().filter(|it| self.feeds.holds(known, it)).map(|it| it.key.clone()));
+        move |key| !waiting.contains(&key.handler) && !held.contains(key)
     }
 
     /// When the next run can start.
     pub(crate) fn next_delivery(&self, known: &Known, facts: &Facts<'_>) -> Option<Instant> {
-        self.ledger.poll_timeout(self.may_start(known, facts))
+        self.scheduler.ledger.poll_timeout(self.may_start(known, facts))
+    }
+
+    /// Queues a delivery for each idle notifier that has something to report.
+    pub(crate) fn queue_notices(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+        let sources = Sources { known, facts, records: &self.records, turns: self.single.turns() };
+        self.incidents.queue_notices(sources, &mut self.scheduler, now);
     }
 
     /// Starts the runs that are due.
     pub(crate) fn dispatch(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
         while self.next_delivery(known, facts).is_some_and(|at| at <= now.at) {
             let may_start = self.may_start(known, facts);
-            let Some(mut delivery) = self.ledger.start(now.at, may_start) else { return };
-            // The members may have changed since the delivery was queued.
-            let must_be_own = !delivery.is_queued()
-                && known.scope_mode(&delivery.key).is_none_or(|mode| mode.rechecks_runner(delivery.attempt));
-            let must_be_own = must_be_own && !self.incidents.has_majority_notice(&delivery.key.handler);
-            if must_be_own && !self.runs(known, facts, &delivery.key, delivery.event.member.as_ref()) {
-                self.ledger.hand_over(&delivery);
-                self.end(delivery, Outcome::HandedOver, None, Duration::ZERO);
-                continue;
+            let Some(mut delivery) = self.scheduler.ledger.start(now.at, may_start) else { return };
+            if let Err(outcome) = self.prepare(known, facts, now, &mut delivery) {
+                self.scheduler.ledger.hand_over(&delivery);
+                self.scheduler.end(delivery, outcome, None, Duration::ZERO);
+            } else {
+                self.invoke(known, facts, now, delivery);
             }
-            if Self::is_notice(known, &delivery) {
-                if !self.draft_notice(known, facts, now, &mut delivery) {
-                    self.ledger.hand_over(&delivery);
-                    self.end(delivery, Outcome::Superseded, None, Duration::ZERO);
-                    continue;
-                }
-            } else if delivery.event.attributes.is_empty() {
-                delivery.event.attributes = self.event_attributes(known, facts, &delivery.event);
-            }
-            self.ledger.update_event(&delivery);
-            if delivery.attempt > 1 && known.scope_mode(&delivery.key).is_some_and(|mode| !mode.publishes) {
-                self.ledger.space_retries(now.at, &delivery.key.handler);
-            }
-            self.draft_receipt(known, facts, now, &delivery);
-            let Some(handler) = known.handler(&delivery.key) else { continue };
-            let read = self.start_read(known, facts, now, &delivery);
-            let (mut snapshot, is_recovery) = match known.mode(handler).has_single_scope() {
-                true => self.start_single(known, facts, handler),
-                false => (Arc::new(Self::snapshot(known, facts, handler, delivery.key.app.as_ref())), false),
-            };
-            if let (Some(Read::Record), Some(app)) = (read, &delivery.key.app) {
-                Self::narrow_to_own(known, app, Arc::make_mut(&mut snapshot));
-            }
-            let has_turn = self.start_rolling(known, facts, handler);
-            let done_calls = self.done_calls(known, facts, handler);
-            let queued = now.at.since(delivery.since);
-            self.out.output(Output::Invoke(Box::new(Invocation {
-                delivery,
-                snapshot,
-                queued,
-                has_turn,
-                done_calls,
-                is_recovery,
-                is_read_only: read.is_some(),
-            })));
         }
+    }
+
+    /// Completes the event of a delivery that starts now, or returns the outcome with which it ends instead.
+    fn prepare(&mut self, known: &Known, facts: &Facts<'_>, now: Now, delivery: &mut Delivery) -> Result<(), Outcome> {
+        let (key, sources) =
+            (&delivery.key, Sources { known, facts, records: &self.records, turns: self.single.turns() });
+        // The members may have changed since the delivery was queued.
+        let must_be_own = !delivery.is_queued
+            && known.scope_mode(key).is_none_or(|mode| mode.rechecks_runner(delivery.attempt))
+            && !self.incidents.has_majority_notice(&key.handler);
+        if must_be_own && !self.scheduler.runs(known, facts, key, delivery.event.member.as_ref()) {
+            return Err(Outcome::HandedOver);
+        }
+        if incidents::is_notice(known, delivery) {
+            delivery.event =
+                self.incidents.draft_notice(sources, &mut self.scheduler, now, key).ok_or(Outcome::Superseded)?;
+        } else if delivery.event.attributes.is_empty() || delivery.is_of_feed() && delivery.is_untried() {
+            let is_about_it =
+                |it: &&Delivery| (it.event.kind, &it.event.member) == (delivery.event.kind, &delivery.event.member);
+            // The present condition belongs to the newest event of its kind.
+            if self.scheduler.ledger.queued(key).filter(is_about_it).all(|it| it.id == delivery.id) {
+                self.incidents.complete_attributes(sources, &mut delivery.event);
+            }
+        }
+        Ok(())
+    }
+
+    fn invoke(&mut self, known: &Known, facts: &Facts<'_>, now: Now, delivery: Delivery) {
+        let Some(handler) = known.handler(&delivery.key) else { return };
+        let (mode, scheduler) = (known.mode(handler), &mut self.scheduler);
+        scheduler.ledger.update_event(&delivery);
+        if delivery.attempt > 1 && !mode.publishes {
+            scheduler.ledger.space_retries(now.at, &delivery.key.handler);
+        }
+        self.records.draft_receipt(known, facts, now, &delivery);
+        let read = self.guards.start_read(known, facts, &mut self.records, now, &delivery);
+        let (mut snapshot, is_recovery) = match mode.has_single_scope() {
+            true => self.single.start(known, facts, &scheduler.versions, handler),
+            false => (Arc::new(snapshot(known, facts, handler, delivery.key.app.as_ref())), false),
+        };
+        if let (Some(Read::Record), Some(app)) = (read, &delivery.key.app) {
+            guards::narrow_to_own(known, app, Arc::make_mut(&mut snapshot));
+        }
+        let has_turn = self.single.start_rolling(known, facts, handler, &mut scheduler.out);
+        let done_calls = self.single.done_calls(known, facts, handler);
+        let (queued, is_read_only) = (now.at.since(delivery.since), read.is_some());
+        let invocation = Invocation { delivery, snapshot, queued, has_turn, done_calls, is_recovery, is_read_only };
+        scheduler.out.output(Output::Invoke(Box::new(invocation)));
     }
 
     /// Acts on the end of a run. With the `version` that ran comes whether it has crashed.
@@ -104,96 +124,79 @@ impl Dispatcher {
         facts: &Facts<'_>,
         now: Now,
         id: &DeliveryId,
-        (end, took, contact): (RunEnd, Duration, Contact),
+        (mut end, took, contact): (RunEnd, Duration, Contact),
         version: Option<(Digest, bool)>,
     ) {
-        let read = self.reads.remove(id);
-        let end = match &read {
-            Some((key, read)) => self.end_read(known, facts, now, (id, key, *read), (end, took, contact)),
-            None => Some(end),
+        let (read, mut draft) = (self.guards.take_read(id), self.records.take_draft(id));
+        match &read {
+            Some((_, Read::Provider)) if matches!(end, RunEnd::Done { .. }) || contact != Contact::Failed => {
+                return self.end_offline(known, now, id, draft.as_ref(), took);
+            }
+            Some((key, Read::Record)) => {
+                self.guards.end_read(known, facts, key, (&mut end, contact), &mut draft, &mut self.scheduler.out);
+            }
+            _ => {}
+        }
+        let (end, backoff) = self.single.judge_end(known, &mut self.scheduler, &id.handler, end);
+        let scheduler = &mut self.scheduler;
+        let Some((delivery, outcome)) = scheduler.ledger.finish(now.at, id, (&end, backoff), &mut scheduler.rng) else {
+            return;
         };
-        let Some(end) = end else { return };
-        let has_turn = self.books.get(&id.handler).is_some_and(|book| book.runs.has_turn);
-        let key = ScopeKey { handler: id.handler.clone(), app: None };
-        let is_deploy = known.scope_mode(&key).is_some_and(|it| it.is_deploy);
-        let recovering = known.handler(&key).filter(|it| known.mode(it).has_recovery && self.ledger.is_running(&key));
-        let has_recovered = recovering.is_some() && matches!(end, RunEnd::Done { .. });
-        let end = match recovering {
-            Some(handler) => self.end_recovery(known, handler, end),
-            None => end,
-        };
-        // A rolling deploy stops at its first failure.
-        let is_final = has_turn && is_deploy && !end.is_inconclusive();
-        let backoff = if is_final {
-            Backoff::None
-        } else if has_recovered || recovering.is_some_and(|handler| self.is_recovery_urgent(handler)) {
-            Backoff::OfRecovery
-        } else {
-            backoff_of(known, &id.handler)
-        };
-        if let Some((delivery, outcome)) = self.ledger.finish(now.at, id, (&end, backoff), &mut self.rng) {
-            self.end_single(known, now.at, &delivery, &end);
-            recovering.into_iter().for_each(|handler| self.hurry_recovery(now.at, handler));
-            self.end_rolling(now.at, &id.handler, &end);
-            self.keep(now, &delivery, outcome, &end);
-            let draft = self.drafts.remove(&delivery.id);
-            self.issue_receipt(known, draft.as_ref(), &end);
-            if let Some(draft) = draft.as_ref().filter(|_| read.is_none()) {
-                self.record_try(known, facts, now, (&delivery.key, draft), &end);
-            }
-            self.record_end(known, now.at, &delivery, &end);
-            self.report_outcome(known, now.at, &delivery, outcome);
-            self.report_run(known, now, &delivery.key, draft.as_ref(), (&end, contact));
-            self.record_live_run(known, now, &delivery.key, &end);
-            self.end_notice(known, now, &delivery.key, outcome);
-            self.record_change(known, now.at, &delivery, &end);
-            if !matches!(end, RunEnd::Done { .. }) {
-                self.scopes.entry(&delivery.key).failed_at = Some(now.at);
-            } else if let Some(failed_at) = self.scopes.entry(&delivery.key).failed_at.take() {
-                self.await_late_writes(known, failed_at, &delivery.key);
-            }
-            if outcome == Outcome::Dead {
-                // The DNS record is as wrong as before.
-                self.await_late_writes(known, now.at, &delivery.key);
-            }
-            if let Some(book) = self.books.get_mut(&delivery.key.handler) {
-                if outcome == Outcome::Done {
-                    book.succeeded.insert(delivery.key.scope().to_owned(), now.wall);
-                }
-                book.last = Some(LastRun {
-                    event: delivery.event.kind.to_string(),
-                    scope: delivery.key.scope().to_owned(),
-                    outcome: end.word().to_owned(),
-                    text: end.text().to_owned(),
-                    warning: end.attribute("warning").map(str::to_owned),
-                    time: now.wall.rfc3339(),
-                    attempt: delivery.attempt,
-                    run_ms: took.as_secs_f64() * 1000.0,
-                });
-            }
-            let kind = delivery.event.kind;
-            self.end(delivery, outcome, Some(end.clone()), took);
-            if let Some((version, is_crash)) = version.filter(|_| read.is_none()) {
-                let run = Run { kind, end: &end, started: now.at.before(took), is_crash };
-                self.judge_run(known, now, (id, outcome), version, run);
-            }
+        self.single.end(known, scheduler, now.at, &delivery, &end);
+        scheduler.keep(now, &delivery, outcome, &end);
+        self.records.issue_receipt(known, draft.as_ref(), &end, &mut scheduler.out);
+        if let Some(draft) = draft.as_ref().filter(|_| read.is_none())
+            && let Some(app) = self.guards.record_try(known, facts, now, (&delivery.key, draft), &end)
+        {
+            self.incidents.record_switch(known, app);
+        }
+        scheduler.runners.record_end(known, now.at, &delivery, &end, &mut scheduler.out);
+        self.feeds.on_outcome(known, scheduler, &delivery, outcome);
+        self.records.record_end(known, now.at, &delivery, &end, outcome);
+        self.report_run(known, now, &delivery.key, draft.as_ref(), (&end, contact));
+        let scheduler = &mut self.scheduler;
+        self.verifiers.record_live_run(known, now, &delivery.key, &end, &mut scheduler.out);
+        self.incidents.end_notice(known, &self.records, now, (&delivery.key, outcome), &mut scheduler.out);
+        scheduler.record_run(now, &delivery, &end, took);
+        let kind = delivery.event.kind;
+        scheduler.end(delivery, outcome, Some(end.clone()), took);
+        if let Some((version, is_crash)) = version.filter(|_| read.is_none()) {
+            let run = Run { kind, end: &end, started: now.at.before(took), is_crash };
+            scheduler.versions.judge_run(known, now, (id, outcome), (version, run), &mut scheduler.out);
         }
     }
 
-    /// Records an outcome. This is the only place that does.
-    pub(super) fn end(&mut self, delivery: Delivery, outcome: Outcome, end: Option<RunEnd>, took: Duration) {
-        self.settle_stored(&delivery, outcome);
-        let is_waiting = outcome == Outcome::Retry && matches!(end, Some(RunEnd::Stopped(StopReason::Busy, _)));
-        let outcome = if is_waiting { Outcome::Waiting } else { outcome };
-        if let Some(book) = self.books.get_mut(&delivery.key.handler) {
-            *book.outcomes.entry(outcome.as_str()).or_default() += 1;
+    /// Stores and sends the report of a run on this node, if its handler maintains DNS records or has receipts.
+    fn report_run(
+        &mut self,
+        known: &Known,
+        now: Now,
+        key: &ScopeKey,
+        draft: Option<&Receipt>,
+        (end, contact): (&RunEnd, Contact),
+    ) {
+        if let Some(handler) = known.handler(key).filter(|_| key.app.is_some()) {
+            self.records.record_ignored_report(known, handler, end);
         }
-        self.out.notice(Notice::Ended { delivery: Box::new(delivery), outcome, end, took });
+        self.records.report_run(known, now, (key, draft), (end, contact), &mut self.scheduler.out);
+        self.incidents.mark_changed();
     }
-}
 
-/// What the failed runs of `handler` are counted against.
-pub(super) fn backoff_of(known: &Known, handler: &HandlerName) -> Backoff {
-    let mode = known.scope_mode(&ScopeKey { handler: handler.clone(), app: None });
-    if mode.is_some_and(|mode| mode.changes_machine) { Backoff::OfScope } else { Backoff::OfDelivery }
+    /// Ends a run that has shown that this node is online, and queues its event again behind the probe.
+    fn end_offline(&mut self, known: &Known, now: Now, id: &DeliveryId, draft: Option<&Receipt>, took: Duration) {
+        let text =
+            "the provider answers again; the unreachable servers get one more probe before the update".to_owned();
+        let (end, scheduler) = (RunEnd::Done { changed: false, text, attributes: Vec::new() }, &mut self.scheduler);
+        let backoff = backoff_of(known, &id.handler);
+        let Some((delivery, _)) = scheduler.ledger.finish(now.at, id, (&end, backoff), &mut scheduler.rng) else {
+            return;
+        };
+        let (key, event) = (delivery.key.clone(), delivery.event.clone());
+        self.guards.record_online(&key, draft.map_or(0, |draft| self.records.epoch(&draft.scope())));
+        scheduler.end(delivery, Outcome::Superseded, Some(end), took);
+        if known.handler(&key).is_some() && scheduler.ledger.waiting(&key).is_none() {
+            scheduler.enqueue(known, now, key, event);
+        }
+        scheduler.out.push(Effect::ProbeAgain);
+    }
 }

@@ -3,7 +3,8 @@
 
 use std::sync::Arc;
 
-use super::{Dispatcher, Facts};
+use super::incidents::Sources;
+use super::{Dispatcher, Facts, snapshot};
 use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::ledger::ScopeKey;
@@ -82,12 +83,12 @@ impl Dispatcher {
         self.may_run_now(known, facts, &key, None)?;
         let event = self.manual_event(known, facts, now, event, &key)?;
         let is_queued = event.kind != EventKind::Reconcile && known.scope_mode(&key).is_some_and(|it| it.queues_events);
-        let (id, before) = self.ledger.offer_at_once(now.at, key.clone(), event);
+        let (id, before) = self.scheduler.ledger.offer_at_once(now.at, key.clone(), event);
         if is_queued {
-            self.ledger.protect_waiting(&key);
+            self.scheduler.ledger.protect_waiting(&key);
         }
         if let Some(before) = before {
-            self.supersede(now, before);
+            self.scheduler.supersede(now, before);
         }
         Ok(id)
     }
@@ -99,7 +100,7 @@ impl Dispatcher {
         now: Now,
         id: &DeliveryId,
     ) -> Result<ScopeKey, ManualError> {
-        let letter = self.ledger.dead().iter().find(|letter| letter.id() == *id).cloned();
+        let letter = self.scheduler.ledger.dead().iter().find(|letter| letter.id() == *id).cloned();
         let letter = letter.ok_or_else(|| ManualError::NotDead(id.clone()))?;
         let key = match &letter.app {
             Some(app) => Self::manual_scope(known, facts, &letter.handler, Some(app))?,
@@ -108,16 +109,17 @@ impl Dispatcher {
         if known.handler(&key).is_none() {
             return Err(ManualError::NoHandler(key.handler));
         }
-        if self.requeue(known, now, id) {
+        if self.scheduler.requeue(known, now, id) {
+            self.feeds.mark_due();
             return Ok(key);
         }
         self.may_run_now(known, facts, &key, letter.member.as_ref())?;
-        if let Some(newer) = self.ledger.waiting(&key) {
+        if let Some(newer) = self.scheduler.ledger.waiting(&key) {
             return Err(ManualError::Newer(key.scope().to_owned(), newer.id.clone()));
         }
-        let key = self.ledger.redeliver(now.at, id).ok_or_else(|| ManualError::NotDead(id.clone()))?;
-        let retry = self.ledger.stored_retry(now, &key);
-        self.out.outputs(retry.map(Arc::new).map(Output::Keep));
+        let key = self.scheduler.ledger.redeliver(now.at, id).ok_or_else(|| ManualError::NotDead(id.clone()))?;
+        let retry = self.scheduler.ledger.stored_retry(now, &key);
+        self.scheduler.out.outputs(retry.map(Arc::new).map(Output::Keep));
         Ok(key)
     }
 
@@ -141,10 +143,10 @@ impl Dispatcher {
         member: Option<&NodeName>,
     ) -> Result<(), ManualError> {
         Self::knows_enough(known, facts)?;
-        if member.is_some() && self.runs(known, facts, key, member) {
+        if member.is_some() && self.scheduler.runs(known, facts, key, member) {
             return Ok(());
         }
-        match self.runner(known, facts, key).cloned() {
+        match self.scheduler.runner(known, facts, key).cloned() {
             Some(runner) if runner == known.settings.name => Ok(()),
             Some(runner) => Err(ManualError::Elsewhere(key.scope().to_owned(), runner)),
             None => Err(ManualError::Nowhere(key.scope().to_owned())),
@@ -163,7 +165,7 @@ impl Dispatcher {
         let key = Self::manual_scope(known, facts, handler, app)?;
         let event = self.manual_event(known, facts, now, event, &key)?;
         let handler = known.handler(&key).ok_or_else(|| ManualError::NoHandler(handler.clone()))?;
-        Ok((event, Arc::new(Self::snapshot(known, facts, handler, key.app.as_ref()))))
+        Ok((event, Arc::new(snapshot(known, facts, handler, key.app.as_ref()))))
     }
 
     fn manual_scope(
@@ -215,10 +217,10 @@ impl Dispatcher {
             }
             (_, member) => Some(member.unwrap_or_else(|| known.settings.name.clone())),
         };
-        self.next_local_event += 1;
-        let id = format!("{}{}/{}", Origin::MANUAL_PREFIX, known.settings.name, self.next_local_event);
+        let id = format!("{}{}/{}", Origin::MANUAL_PREFIX, known.settings.name, self.scheduler.next_event_number());
         let event = Event::new(id, order.kind, key.app.clone(), member, now.wall);
-        let mut attributes = self.assumed_attributes(known, facts, &event);
+        let sources = Sources { known, facts, records: &self.records, turns: self.single.turns() };
+        let mut attributes = self.incidents.assumed_attributes(sources, &event);
         attributes.extend(order.is_replay.then(|| ("replay".to_owned(), "true".to_owned())));
         Ok(Event { attributes, origin: Origin::Manual, ..event })
     }

@@ -6,7 +6,7 @@ use crate::types::event::EventKind;
 
 /// The nodes that run a handler.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Runners {
+pub(crate) enum RunsOn {
     /// One node for all, usually the leader.
     One,
     /// Each node that shares the majority's config and component.
@@ -27,7 +27,7 @@ enum Scopes {
 /// The scheduling of one handler.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Mode {
-    pub(crate) runners: Runners,
+    pub(crate) runners: RunsOn,
     scopes: Scopes,
     /// Whether a node runs it only for events about that node.
     pub(crate) is_for_subject: bool,
@@ -39,7 +39,7 @@ pub(crate) struct Mode {
     pub(crate) has_role: bool,
     /// Whether it sends visitors to the applications that it sees.
     pub(crate) publishes: bool,
-    /// Whether each of its events must be delivered, because it is not known to write the whole state.
+    /// Whether each of its events must be delivered, because it is not known to write the whole state. It has feeds.
     pub(crate) queues_events: bool,
     /// Whether it has files or actions. Its runs can then cause events, as when a script restarts an application. So
     /// its failures are counted for the scope, and a new event resets neither their count nor their pause.
@@ -62,9 +62,9 @@ impl Mode {
         let has_role = has_role && !is_notifier;
         Self {
             runners: match handler.run_on {
-                RunOn::One => Runners::One,
-                RunOn::Every | RunOn::Subject if is_single => Runners::PerNode,
-                RunOn::Every | RunOn::Subject => Runners::Agreeing,
+                RunOn::One => RunsOn::One,
+                RunOn::Every | RunOn::Subject if is_single => RunsOn::PerNode,
+                RunOn::Every | RunOn::Subject => RunsOn::Agreeing,
             },
             scopes: if is_single { Scopes::Single } else { Scopes::PerApp },
             is_for_subject: handler.run_on == RunOn::Subject,
@@ -72,7 +72,7 @@ impl Mode {
             is_notifier,
             has_role,
             publishes: has_role && !handler.dry_run,
-            queues_events: !(is_single || is_notifier || has_role && reconciles),
+            queues_events: !(is_notifier || reconciles && (is_single || has_role)),
             changes_machine,
             maintains_files,
             has_recovery: maintains_files && handler.actions.is_empty() && !handler.has_access(Access::Network),
@@ -85,11 +85,11 @@ impl Mode {
     }
 
     pub(crate) fn has_one_runner(self) -> bool {
-        self.runners == Runners::One
+        self.runners == RunsOn::One
     }
 
     pub(crate) fn is_per_node(self) -> bool {
-        self.runners == Runners::PerNode
+        self.runners == RunsOn::PerNode
     }
 
     /// Whether every node runs it for every event.
@@ -116,11 +116,6 @@ impl Mode {
     /// Whether another node takes over when its runs fail.
     pub(crate) fn has_stand_in(self) -> bool {
         self.has_one_runner() && self.follows_state()
-    }
-
-    /// Whether all nodes remember its events until one of them has delivered them.
-    pub(crate) fn shares_single_events(self) -> bool {
-        self.has_one_runner() && (self.queues_events || !self.follows_state())
     }
 
     /// Whether a delivery must be dropped if this node is no longer its runner when try `attempt` starts. The new runner

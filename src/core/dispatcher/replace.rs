@@ -1,53 +1,118 @@
-//! Taking other handlers while the node runs.
+//! What the parts do when the config has other handlers, or a handler another version.
+//!
+//! A new version reconciles every scope at once, so that its faults show while the operator is watching. A version that comes
+//! back does the same, and gets the events that the failed one gave up.
 
-use super::scope::Timer;
-use super::{Dispatcher, Facts};
+use std::sync::Arc;
+
+use super::scope::backoff_of;
+use super::{Dispatcher, Facts, snapshot, test_notice};
 use crate::cluster::known::Known;
 use crate::config::Handler;
-use crate::dispatcher::ledger::ScopeKey;
+use crate::dispatcher::ledger::Backoff;
+use crate::dispatcher::stored_delivery::StoredDelivery;
+use crate::node::effect::RolloutNews;
+use crate::types::event::{Event, EventKind};
+use crate::types::name::HandlerName;
+use crate::types::snapshot::Snapshot;
 use crate::types::time::Now;
 
 impl Dispatcher {
+    /// Begins with the config's handlers, and the deliveries that the last process has left.
+    pub(crate) fn start(&mut self, known: &Known, now: Now, stored: Vec<StoredDelivery>) {
+        self.follow_config(known, now);
+        known.settings.handlers.iter().for_each(|handler| self.scheduler.schedule_reconcile(now.at, handler));
+        self.scheduler.restore(known, now, stored);
+    }
+
+    fn follow_config(&mut self, known: &Known, now: Now) {
+        self.scheduler.follow_config(known, now);
+        self.records.follow_config(known);
+        self.single.follow_config(known);
+        self.verifiers.follow_config(known, now.at);
+    }
+
     /// Follows a change of the handlers from `old`. Handlers are matched by name.
     pub(crate) fn replace_handlers(&mut self, known: &Known, facts: &Facts<'_>, now: Now, old: &[Handler]) {
-        let handlers = &known.settings.handlers;
-        self.scopes.retain(|key| has_place(known, key));
-        for delivery in self.ledger.cancel(|key| !has_place(known, key)) {
-            self.cancel(now, delivery);
-        }
-        self.ledger.retain_serial(|name| handlers.iter().any(|handler| handler.name == *name));
-        self.books.retain(|name, _| handlers.iter().any(|handler| handler.name == *name));
-        for handler in handlers {
+        self.follow_config(known, now);
+        for handler in &known.settings.handlers {
             let before = old.iter().find(|before| before.name == handler.name);
-            self.verify_if_refused(known, now.at, handler);
             // A new handler's scopes are taken over like any scope that comes to this node.
             if before.is_none_or(|before| before.reconcile_every != handler.reconcile_every) {
-                self.schedule_reconcile(now.at, handler);
+                self.scheduler.schedule_reconcile(now.at, handler);
+            }
+            if before != Some(handler) {
+                self.feeds.on_configured(&handler.name);
             }
             if before.is_some_and(|before| before != handler) {
-                self.ledger.reset(now.at, &handler.name);
-                if let Some(book) = self.books.get_mut(&handler.name) {
-                    (book.watch, book.runs) = Default::default();
-                }
-                // `changes` queues the run of a single scope.
+                self.scheduler.ledger.reset(now.at, &handler.name);
+                self.single.start_over(&handler.name);
+                // `single` queues the run of a single scope.
                 if !known.mode(handler).has_single_scope() {
-                    self.reconcile(known, facts, now, &handler.name);
+                    self.scheduler.reconcile(known, facts, now, &handler.name);
                 }
             }
         }
-        // The cause of failed runs may be fixed.
-        for (_, scope) in self.scopes.iter_mut() {
-            scope.set(Timer::Cooldown, None);
-            scope.retries_after_all_failed = 0;
-        }
-        self.watch_tokens(known);
+        super::watch_tokens(known, &mut self.scheduler.out);
+        self.feeds.mark_due();
         self.incidents.resume();
     }
-}
 
-/// Whether the config has a handler for deliveries of this scope.
-pub(super) fn has_place(known: &Known, key: &ScopeKey) -> bool {
-    known.handler(key).is_some_and(|handler| {
-        key.app.as_ref().is_none_or(|app| handler.sees(app) && !known.mode(handler).has_single_scope())
-    })
+    /// Forgets the failures of the previous version of `handler`.
+    pub(crate) fn on_took_over(&mut self, handler: &HandlerName) {
+        self.records.forget_ignored_report(handler);
+        self.incidents.resume();
+        self.scheduler.runners.end_cooldown(handler, &mut self.scheduler.out);
+        self.feeds.mark_due();
+    }
+
+    /// Gives work to a version that has just taken over.
+    pub(crate) fn start_version(&mut self, known: &Known, facts: &Facts<'_>, now: Now, handler: &HandlerName) {
+        if backoff_of(known, handler) == Backoff::OfScope {
+            self.scheduler.ledger.reset(now.at, handler);
+        }
+        self.scheduler.reconcile(known, facts, now, handler);
+        self.repeat_given_up(known, facts, now);
+    }
+
+    pub(crate) fn on_rollouts(&mut self, known: &Known, facts: &Facts<'_>, now: Now, news: RolloutNews) {
+        self.scheduler.versions.on_rollouts(known, now, news, &mut self.scheduler.out);
+        self.incidents.mark_changed();
+        self.repeat_given_up(known, facts, now);
+    }
+
+    /// Queues the dead letters of failed versions again, once all nodes have gone back. A `reconcile` does their work
+    /// for a handler that writes the whole state.
+    fn repeat_given_up(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+        for handler in &known.settings.handlers {
+            for id in &self.scheduler.versions.take_given_up(&handler.name) {
+                if !self.scheduler.requeue(known, now, id) && !known.mode(handler).follows_state() {
+                    // If this node no longer runs the scope, the dead letter stays for the operator.
+                    let _ = self.redeliver(known, facts, now, id);
+                }
+                self.feeds.mark_due();
+            }
+        }
+    }
+
+    /// What a dry run of a new version gets: a `reconcile` if it takes one, otherwise an event about this node.
+    pub(crate) fn trial(
+        known: &Known,
+        facts: &Facts<'_>,
+        now: Now,
+        handler: &Handler,
+        is_notifier: bool,
+    ) -> (Event, Arc<Snapshot>) {
+        let kind = handler.on.first().filter(|_| !known.mode(handler).reconciles);
+        let member = kind.map(|_| known.settings.name.clone());
+        let mut apps = known.view.apps().filter(|app| handler.sees(app) && facts.governor.wanted(app).is_some());
+        let app = apps.next().filter(|_| member.is_some() || !known.mode(handler).has_single_scope());
+        let event = if is_notifier {
+            test_notice(known, now)
+        } else {
+            let id = format!("trial/{}/{}", known.settings.name, now.wall.0);
+            Event::new(id, kind.copied().unwrap_or(EventKind::Reconcile), app.cloned(), member, now.wall)
+        };
+        (event, Arc::new(snapshot(known, facts, handler, None)))
+    }
 }

@@ -2,53 +2,52 @@
 
 use std::collections::BTreeMap;
 
-use super::{Dispatcher, Facts, rendezvous};
 use crate::cluster::app_health::AppCondition;
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::Handler;
+use crate::dispatcher::facts::Facts;
+use crate::dispatcher::rendezvous;
 use crate::types::name::{AppName, NodeName, ValueKey};
 use crate::types::snapshot::{Departure, Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot, Unpublished, Value};
 use crate::types::tag::Tags;
 
-impl Dispatcher {
-    /// What a run of `handler` reads: the applications that it sees, and the one that the run is about even if no
-    /// member has it any more.
-    pub(crate) fn snapshot(known: &Known, facts: &Facts<'_>, handler: &Handler, about: Option<&AppName>) -> Snapshot {
-        let gone = about.filter(|about| !known.view.apps().any(|app| app == *about));
-        let sets = known.view.apps().chain(gone).filter(|app| handler.sees(app)).filter_map(|app| {
-            let endpoints = facts.governor.wanted(app).map(<[_]>::to_vec).or_else(|| taken_out(known, handler, app))?;
-            let revision = rendezvous::revision(&endpoints);
-            let unpublished = unpublished(known, facts, handler, app, &endpoints);
-            Some((app.clone(), EndpointSet { revision, endpoints, claimed: known.claimed(app), unpublished }))
-        });
-        let apps: BTreeMap<_, _> = sets.collect();
-        let tags = |name: &NodeName| granted(handler, known.node_states.get(name).map(|node_state| &node_state.tags));
-        let info = |(name, member): (&NodeName, &Member)| MemberInfo {
-            name: name.clone(),
-            // A mere suspicion must not rewrite a file and reload a service.
-            state: if known.mode(handler).has_single_scope() && member.state.is_active() {
-                MemberState::Alive
-            } else {
-                member.state
-            },
-            departure: member.departure,
-            address: member.address.ip(),
-            tags: tags(name),
-        };
-        let members = known.view.members().iter().map(info).collect();
-        let own = known.membership.identity();
-        let (name, address) = (own.name.clone(), own.address.ip());
-        let node = MemberInfo { tags: tags(&name), name, state: MemberState::Alive, departure: None, address };
-        let app_tags = app_tags(known, handler, &apps);
-        let values = Self::granted_values(facts, handler);
-        with_revision(Snapshot { node, members, apps, app_tags, values, revision: String::new() })
-    }
+/// What a run of `handler` reads: the applications that it sees, and the one that the run is about even if no
+/// member has it any more.
+pub(crate) fn snapshot(known: &Known, facts: &Facts<'_>, handler: &Handler, about: Option<&AppName>) -> Snapshot {
+    let gone = about.filter(|about| !known.view.apps().any(|app| app == *about));
+    let sets = known.view.apps().chain(gone).filter(|app| handler.sees(app)).filter_map(|app| {
+        let endpoints = facts.governor.wanted(app).map(<[_]>::to_vec).or_else(|| taken_out(known, handler, app))?;
+        let revision = rendezvous::revision(&endpoints);
+        let unpublished = unpublished(known, facts, handler, app, &endpoints);
+        Some((app.clone(), EndpointSet { revision, endpoints, claimed: known.claimed(app), unpublished }))
+    });
+    let apps: BTreeMap<_, _> = sets.collect();
+    let tags = |name: &NodeName| granted(handler, known.node_states.get(name).map(|node_state| &node_state.tags));
+    let info = |(name, member): (&NodeName, &Member)| MemberInfo {
+        name: name.clone(),
+        // A mere suspicion must not rewrite a file and reload a service.
+        state: if known.mode(handler).has_single_scope() && member.state.is_active() {
+            MemberState::Alive
+        } else {
+            member.state
+        },
+        departure: member.departure,
+        address: member.address.ip(),
+        tags: tags(name),
+    };
+    let members = known.view.members().iter().map(info).collect();
+    let own = known.membership.identity();
+    let (name, address) = (own.name.clone(), own.address.ip());
+    let node = MemberInfo { tags: tags(&name), name, state: MemberState::Alive, departure: None, address };
+    let app_tags = app_tags(known, handler, &apps);
+    let values = granted_values(facts, handler);
+    with_revision(Snapshot { node, members, apps, app_tags, values, revision: String::new() })
+}
 
-    /// The values that `handler` may read and that are set.
-    pub(super) fn granted_values(facts: &Facts<'_>, handler: &Handler) -> BTreeMap<ValueKey, Value> {
-        handler.values.iter().filter_map(|key| Some((key.clone(), facts.values.value(key)?))).collect()
-    }
+/// The values that `handler` may read and that are set.
+pub(super) fn granted_values(facts: &Facts<'_>, handler: &Handler) -> BTreeMap<ValueKey, Value> {
+    handler.values.iter().filter_map(|key| Some((key.clone(), facts.values.value(key)?))).collect()
 }
 
 /// The endpoints of the members that have left or are in maintenance. A node that starts after the last server of `app`

@@ -3,13 +3,16 @@
 use std::sync::Arc;
 
 use super::Dispatcher;
+use super::candidates::{failing_status, has_rejected_component};
+use super::records::dry_run_text;
 use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::ledger::Pending;
 use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
-use crate::protocol::node_state::ShortDigest;
-use crate::types::name::NodeName;
-use crate::types::status::{DeliveryStatus, HandlerStatus, MismatchStatus, state};
+use crate::protocol::node_state::{LocalHealth, ShortDigest};
+use crate::types::name::{HandlerName, NodeName};
+use crate::types::role::RoleStatus;
+use crate::types::status::{DeliveryStatus, HandlerStatus, MismatchStatus, ProblemKind, ProblemStatus, state};
 use crate::types::time::Now;
 
 impl Dispatcher {
@@ -20,9 +23,11 @@ impl Dispatcher {
         differing_keys: fn(&Known, &Handler, [&NodeName; 2]) -> Option<Vec<String>>,
     ) -> Vec<HandlerStatus> {
         let handlers = known.settings.handlers.iter().map(|handler| {
-            let book = self.books.get(&handler.name);
+            let (book, activity) =
+                (self.scheduler.versions.book(&handler.name), self.scheduler.activity(&handler.name));
+            let mismatches = self.scheduler.runners.mismatches(&handler.name);
             let keys = |odd: &NodeName| {
-                let (tag, mismatches) = (ShortDigest::of_name(&handler.name), &book?.mismatches);
+                let (tag, mismatches) = (ShortDigest::of_name(&handler.name), mismatches?);
                 let mut members = known.view.members().iter();
                 let (usual, _) =
                     members.find(|(name, it)| it.handler(tag).is_some() && !mismatches.contains_key(*name))?;
@@ -33,24 +38,24 @@ impl Dispatcher {
                 source: handler.source.to_string(),
                 state: book.map_or(state::Handler::Starting, |book| {
                     // The reason why it cannot be loaded matters more.
-                    let is_odd =
-                        book.lifecycle.version().is_some() && book.mismatches.contains_key(&known.settings.name);
+                    let is_odd = book.lifecycle.version().is_some()
+                        && mismatches.is_some_and(|it| it.contains_key(&known.settings.name));
                     if is_odd { state::Handler::ConfigMismatch } else { book.lifecycle.state().into() }
                 }),
                 run_on: handler.run_on.as_str().into(),
                 notifier: known.mode(handler).is_notifier,
                 role: self.role_status(known, handler),
-                mismatches: book
+                mismatches: mismatches
                     .into_iter()
-                    .flat_map(|book| &book.mismatches)
+                    .flatten()
                     .map(|(node, differs)| MismatchStatus {
                         node: node.to_string(),
                         differs: differs.as_str().into(),
                         keys: keys(node).unwrap_or_default(),
-                        has_failed: Self::has_rejected_component(known, &handler.name, node),
+                        has_failed: has_rejected_component(known, &handler.name, node),
                     })
                     .collect(),
-                failing: Self::failing_status(known, handler),
+                failing: failing_status(known, handler),
                 missing: book.map_or_else(Vec::new, |book| book.missing.clone()),
                 version: book.and_then(|book| book.lifecycle.version()).map(|version| version.to_string()),
                 watched: handler.watch,
@@ -61,32 +66,90 @@ impl Dispatcher {
                 // The shell knows where a section comes from.
                 signed: None,
                 upgrade: book.and_then(|book| book.upgrade.clone()),
-                pending: self.ledger.pending(&handler.name),
-                dead: self.ledger.dead().iter().filter(|letter| letter.handler == handler.name).count(),
-                dead_dropped: book.map_or(0, |book| book.dead_dropped),
-                outcomes: book
+                pending: self.scheduler.ledger.pending(&handler.name),
+                dead: self.scheduler.ledger.dead().iter().filter(|letter| letter.handler == handler.name).count(),
+                dead_dropped: activity.map_or(0, |it| it.dead_dropped),
+                outcomes: activity
                     .into_iter()
-                    .flat_map(|book| &book.outcomes)
+                    .flat_map(|it| &it.outcomes)
                     .map(|(outcome, count)| ((*outcome).to_owned(), *count))
                     .collect(),
-                succeeded: book
+                succeeded: activity
                     .into_iter()
-                    .flat_map(|book| &book.succeeded)
+                    .flat_map(|it| &it.succeeded)
                     .map(|(scope, time)| (scope.clone(), time.rfc3339()))
                     .collect(),
-                last: book.and_then(|book| book.last.clone()),
+                last: activity.and_then(|it| it.last.clone()),
             }
         });
         handlers.collect()
     }
 
+    fn role_status(&self, known: &Known, handler: &Handler) -> RoleStatus {
+        let mode = known.mode(handler);
+        let is_undecided = !mode.has_role && handler.publishes.is_none();
+        RoleStatus {
+            publishes: mode.publishes,
+            reports_ignored: is_undecided && self.records.has_ignored_report(&handler.name),
+            queues_events: mode.queues_events,
+            dry_run: handler.dry_run,
+            verified: self.verifiers.reached(&handler.name).map(|time| time.rfc3339()),
+        }
+    }
+
+    /// The problems and notes about the roles of this node's handlers.
+    pub(crate) fn role_problems(&self, known: &Known) -> Vec<ProblemStatus> {
+        let mut found = Vec::new();
+        for handler @ Handler { name, .. } in &known.settings.handlers {
+            if self.role_status(known, handler).reports_ignored {
+                let text = format!(
+                    "{name} reports records or unusable servers, but is no publisher, so no drain waits for it"
+                );
+                let remedy = "If it sends visitors to servers, add `publishes = true` to its section on every server. \
+                              Otherwise add `publishes = false`.";
+                found.push(ProblemKind::Grants.about(name, text, remedy));
+            }
+            if handler.dry_run {
+                let text = format!("{name} writes nothing, because it has `dry_run = true`{}", self.dry_results(name));
+                let remedy = "To let it write, remove that line on every server and run `picored reload`.";
+                found.push(ProblemKind::DryRun.about(name, text, remedy));
+            }
+            found.extend(self.verifiers.problems(known, handler));
+        }
+        found
+    }
+
+    /// What the last dry runs of a handler would have written.
+    fn dry_results(&self, handler: &HandlerName) -> String {
+        let last = self.scheduler.activity(handler).and_then(|it| it.last.as_ref());
+        let last = || last.map(|it| format!(". It {}", dry_run_text(&it.outcome, &it.text)));
+        Some(self.records.dry_results(handler)).filter(|it| !it.is_empty()).or_else(last).unwrap_or_default()
+    }
+
+    /// The worst state among this node's files and actions.
+    pub(crate) fn local_health(&self, known: &Known) -> LocalHealth {
+        self.single.local_health(known, &self.scheduler.runners)
+    }
+
+    /// The handlers with that state, and a reason.
+    pub(crate) fn fault_text(&self, known: &Known) -> Option<String> {
+        self.single.fault_text(known, &self.scheduler.runners)
+    }
+
+    /// The failed scopes, rejected components and failed verifications for this node's state.
+    pub(crate) fn failing_tags(&self, known: &Known) -> Vec<ShortDigest> {
+        let mut tags = self.scheduler.runners.failing_tags();
+        tags.extend(self.scheduler.versions.rejected_tags().chain(self.verifiers.refusal_tags(known)));
+        tags
+    }
+
     /// The deliveries that run or wait.
     pub(crate) fn delivery_status(&self, known: &Known) -> Vec<DeliveryStatus> {
-        self.ledger.all_pending().map(|pending| Self::one_delivery_status(known, &pending)).collect()
+        self.scheduler.ledger.all_pending().map(|pending| Self::one_delivery_status(known, &pending)).collect()
     }
 
     pub(crate) fn dead_letters(&self) -> &[Arc<StoredDelivery>] {
-        self.ledger.dead()
+        self.scheduler.ledger.dead()
     }
 
     fn one_delivery_status(known: &Known, pending: &Pending<'_>) -> DeliveryStatus {

@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::types::event::{DeliveryId, Event, EventKind, Outcome, RunEnd};
+use crate::types::event::{DeliveryId, Event, EventKind, Outcome, RunEnd, StopReason};
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::time::Wall;
 
@@ -26,6 +26,11 @@ impl LastEnd {
     /// Whether the handler has asked for a pause.
     pub(crate) fn is_retry_after(&self) -> bool {
         self.ended_as == RunEnd::RetryAfter(std::time::Duration::ZERO, String::new()).word()
+    }
+
+    /// Whether the host has ended the try because of the cluster's state.
+    pub(crate) fn is_inconclusive(&self) -> bool {
+        [StopReason::Fenced, StopReason::Busy].iter().any(|reason| self.ended_as == reason.as_str())
     }
 
     /// No try has ended yet.
@@ -69,6 +74,9 @@ pub struct StoredDelivery {
     /// Whether no other delivery may replace it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_queued: bool,
+    /// The attributes of a queued event.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub attributes: Vec<(String, String)>,
     /// `retry`, or how it was given up: `dead` or `permanent`.
     pub outcome: Outcome,
     /// How the last try ended.
@@ -84,6 +92,7 @@ impl StoredDelivery {
     /// The event of the delivery.
     pub fn to_event(&self) -> Event {
         let (app, member) = (self.app.clone().or_else(|| self.event_app.clone()), self.member.clone());
-        Event::new(self.event_id.clone(), self.event, app, member, self.happened).decoded()
+        let event = Event::new(self.event_id.clone(), self.event, app, member, self.happened).decoded();
+        Event { attributes: self.attributes.clone(), ..event }
     }
 }

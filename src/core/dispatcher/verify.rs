@@ -6,20 +6,28 @@
 //! if it lasts.
 //!
 //! A read does not prove the right to write. So a runner tells the members with which token it has written.
+//!
+//! A verification writes nothing, so it cannot disturb the runner. Its result never changes who runs a scope.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::{Access, Handler};
+use crate::dispatcher::candidates::{possible_runners, refused};
+use crate::dispatcher::facts::Facts;
 use crate::dispatcher::ledger::ScopeKey;
+use crate::dispatcher::records::RecordStore;
+use crate::dispatcher::scheduler::Scheduler;
+use crate::dispatcher::scope::follow_config;
+use crate::dispatcher::snapshot::snapshot;
 use crate::node::boundary::Output;
-use crate::node::effect::Effect;
+use crate::node::effect::{Effect, Outbox};
 use crate::protocol::message::Message;
 use crate::protocol::node_state::ShortDigest;
 use crate::types::event::RunEnd;
-use crate::types::name::{HandlerName, NodeName};
+use crate::types::name::HandlerName;
 use crate::types::role::{ProviderAccess, StoredRole, Verification};
 use crate::types::status::{ProblemKind, ProblemStatus};
 use crate::types::text::list;
@@ -34,7 +42,7 @@ const STAGGER: Duration = Duration::from_secs(2);
 
 /// The verification of one handler on this node.
 #[derive(Debug, Default)]
-pub(super) struct Verifier {
+struct Verifier {
     access: Option<ProviderAccess>,
     /// The access with which the dry runs in progress have started.
     running: Option<ProviderAccess>,
@@ -46,8 +54,11 @@ pub(super) struct Verifier {
     /// Whether the last verification has failed.
     is_doubted: bool,
     reason: String,
-    pub(super) reached: Option<Wall>,
+    reached: Option<Wall>,
 }
+
+#[derive(Debug, Default)]
+pub(crate) struct Verifiers(BTreeMap<HandlerName, Verifier>);
 
 /// Whether a failover may depend on another node's way to the provider of `handler`.
 fn needs_proof(known: &Known, handler: &Handler) -> bool {
@@ -69,20 +80,31 @@ fn stored<'a>(known: &'a Known, handler: &HandlerName) -> Option<&'a StoredRole>
     known.settings.stored_roles.get(handler)
 }
 
-/// The members that say that they cannot reach the provider of `handler`.
-pub(super) fn refused<'a>(known: &'a Known, handler: &HandlerName) -> impl Iterator<Item = &'a NodeName> {
-    let failing = known.view.members().iter().filter(|(_, it)| !it.failing.is_empty() && !it.is_gone());
-    failing.filter(|(_, it)| it.failing.contains(&ShortDigest::of_refusal(handler))).map(|(name, _)| name)
+/// Asks the shell to look for changed token files.
+pub(crate) fn watch_tokens(known: &Known, out: &mut Outbox) {
+    out.outputs(verified(known).map(|it| Output::ReadAccess(it.name.clone())));
 }
 
-impl Dispatcher {
-    /// Asks the shell to look for changed token files.
-    pub(crate) fn watch_tokens(&mut self, known: &Known) {
-        self.out.outputs(verified(known).map(|it| Output::ReadAccess(it.name.clone())));
+impl Verifiers {
+    /// Follows a new config. A refused handler tries again, because the operator may have repaired the cause.
+    pub(super) fn follow_config(&mut self, known: &Known, now: Instant) {
+        follow_config(known, &mut self.0);
+        for handler in &known.settings.handlers {
+            if self.is_refused(known, handler)
+                && let Some(verifier) = self.0.get_mut(&handler.name)
+            {
+                verifier.due = Some(now + STAGGER * position(known, &handler.name));
+            }
+        }
+    }
+
+    /// When this node last reached the provider of `handler`.
+    pub(super) fn reached(&self, handler: &HandlerName) -> Option<Wall> {
+        self.0.get(handler)?.reached
     }
 
     pub(crate) fn on_access(&mut self, known: &Known, now: Instant, handler: &HandlerName, access: ProviderAccess) {
-        let Some(verifier) = self.books.get_mut(handler).map(|book| &mut book.verifier) else { return };
+        let Some(verifier) = self.0.get_mut(handler) else { return };
         if verifier.access.replace(access) != Some(access) {
             let rank = known.view.members().keys().take_while(|name| **name <= known.settings.name).count();
             let due = now + STAGGER * (rank as u32 + position(known, handler));
@@ -91,20 +113,18 @@ impl Dispatcher {
         }
     }
 
-    /// Tries again after a reload, because the operator may have repaired the cause.
-    pub(super) fn verify_if_refused(&mut self, known: &Known, now: Instant, handler: &Handler) {
-        if self.is_refused(known, handler)
-            && let Some(book) = self.books.get_mut(&handler.name)
-        {
-            book.verifier.due = Some(now + STAGGER * position(known, &handler.name));
-        }
-    }
-
     /// Starts the dry runs that are due.
-    pub(crate) fn verify_due(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+    pub(crate) fn verify_due(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        records: &RecordStore,
+        scheduler: &mut Scheduler,
+        now: Now,
+    ) {
         let count = verified(known).count() as u64;
         for (position, handler @ Handler { name, .. }) in (0..).zip(verified(known)) {
-            let Some(verifier) = self.books.get_mut(name).map(|book| &mut book.verifier) else { continue };
+            let Some(verifier) = self.0.get_mut(name) else { continue };
             let is_able = verifier.running.is_none() && verifier.access.is_some_and(|it| it.has_declared_reads);
             if !(is_able && known.is_ready() && facts.has_quorum) {
                 continue;
@@ -117,48 +137,61 @@ impl Dispatcher {
                 None => is_new_period && Self::has_period(known, facts, name, period),
             };
             if is_due {
-                self.verify(known, facts, now, handler);
+                self.verify(known, facts, (records, scheduler), now, handler);
             }
         }
     }
 
     fn has_period(known: &Known, facts: &Facts<'_>, handler: &HandlerName, period: u64) -> bool {
-        let mut followers = Self::possible_runners(known, handler);
+        let mut followers = possible_runners(known, handler);
         followers.retain(|node| Some(*node) != facts.leader);
         period.checked_rem(followers.len() as u64).is_some_and(|at| *followers[at as usize] == known.settings.name)
     }
 
-    fn verify(&mut self, known: &Known, facts: &Facts<'_>, now: Now, handler: &Handler) {
+    fn verify(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        (records, scheduler): (&RecordStore, &mut Scheduler),
+        now: Now,
+        handler: &Handler,
+    ) {
         let tag = ShortDigest::of_name(&handler.name);
         // While the runner fails too, a dry run says nothing about this node, and only adds to the provider's load.
-        let is_failing =
-            self.reports.iter().any(|(scope, runs)| scope.0 == tag && runs.failure(known, scope).is_some());
+        let is_failing = records.failing(known).any(|scope| scope.0 == tag);
         let mode = known.mode(handler);
         let apps = known.view.apps().filter(|app| handler.sees(app) && facts.governor.wanted(app).is_some());
         let mut apps: Vec<_> = apps.map(|app| (!mode.has_single_scope()).then(|| app.clone())).collect();
         apps.dedup();
-        if is_failing || apps.is_empty() || !mode.reconciles || self.ledger.pending(&handler.name) > 0 {
+        if is_failing || apps.is_empty() || !mode.reconciles || scheduler.ledger.pending(&handler.name) > 0 {
             return;
         }
         let keys = apps.into_iter().map(|app| ScopeKey { handler: handler.name.clone(), app });
-        let events = keys.map(|key| self.reconcile_event(known, now, &key)).collect();
-        let snapshot = Arc::new(Self::snapshot(known, facts, handler, None));
-        self.out.output(Output::Verify(handler.name.clone(), events, snapshot));
-        if let Some(verifier) = self.books.get_mut(&handler.name).map(|book| &mut book.verifier) {
+        let events = keys.map(|key| scheduler.reconcile_event(known, now, &key)).collect();
+        let snapshot = Arc::new(snapshot(known, facts, handler, None));
+        scheduler.out.output(Output::Verify(handler.name.clone(), events, snapshot));
+        if let Some(verifier) = self.0.get_mut(&handler.name) {
             (verifier.running, verifier.due) = (verifier.access, None);
         }
     }
 
-    pub(crate) fn on_verified(&mut self, known: &Known, now: Now, name: &HandlerName, result: Verification) {
+    pub(crate) fn on_verified(
+        &mut self,
+        known: &Known,
+        now: Now,
+        name: &HandlerName,
+        result: Verification,
+        out: &mut Outbox,
+    ) {
         let Some(handler) = known.settings.handlers.iter().find(|it| it.name == *name) else { return };
         let was_refused = self.is_refused(known, handler);
-        let Some(verifier) = self.books.get_mut(name).map(|book| &mut book.verifier) else { return };
+        let Some(verifier) = self.0.get_mut(name) else { return };
         if verifier.running.take() != verifier.access {
             return;
         }
         match result {
             Verification::Inconclusive => {}
-            Verification::Reached => self.record_reached(known, now, name),
+            Verification::Reached => self.record_reached(known, now, name, out),
             Verification::Failed(reason) => {
                 (verifier.failures, verifier.reason) = (verifier.failures.saturating_add(1), reason);
                 // The nodes that keep failing share one more read in each period.
@@ -169,50 +202,50 @@ impl Dispatcher {
                 verifier.due = Some(now.at + pause);
                 let was_doubted = std::mem::replace(&mut verifier.is_doubted, true);
                 if verifier.failures >= MAX_FAILURES && !was_refused {
-                    self.out.push(Effect::Refused(name.clone(), true));
+                    out.push(Effect::Refused(name.clone(), true));
                 } else if !was_doubted {
-                    self.out.push(Effect::Announce);
+                    out.push(Effect::Announce);
                 }
             }
         }
     }
 
-    fn record_reached(&mut self, known: &Known, now: Now, handler: &HandlerName) {
-        if let Some(verifier) = self.books.get_mut(handler).map(|book| &mut book.verifier) {
+    fn record_reached(&mut self, known: &Known, now: Now, handler: &HandlerName, out: &mut Outbox) {
+        if let Some(verifier) = self.0.get_mut(handler) {
             (verifier.due, verifier.failures, verifier.reached) = (None, 0, Some(now.wall));
             if std::mem::take(&mut verifier.is_doubted) {
-                self.out.push(Effect::Announce);
+                out.push(Effect::Announce);
             }
         }
         if stored(known, handler).is_some_and(|it| it.is_refused) {
-            self.out.push(Effect::Refused(handler.clone(), false));
+            out.push(Effect::Refused(handler.clone(), false));
         }
     }
 
     /// Counts a real run as a verification.
-    pub(super) fn record_live_run(&mut self, known: &Known, now: Now, key: &ScopeKey, end: &RunEnd) {
+    pub(super) fn record_live_run(&mut self, known: &Known, now: Now, key: &ScopeKey, end: &RunEnd, out: &mut Outbox) {
         let handler = known.handler(key).filter(|it| needs_proof(known, it) && !it.dry_run);
         let (Some(Handler { name, .. }), RunEnd::Done { changed, .. }) = (handler, end) else { return };
         // A run without an application, or for another one than that of its record, sends nothing.
         if *changed || key.app.is_some() && end.attribute("dns-record") != Some("") {
-            self.record_reached(known, now, name);
+            self.record_reached(known, now, name, out);
         }
         if let Some(token) = self.token(name).filter(|_| *changed) {
-            self.out.push(Effect::WrittenWith(name.clone(), token));
-            self.send_to_all(known, &Message::WrittenWith { handler: ShortDigest::of_name(name), token });
+            out.push(Effect::WrittenWith(name.clone(), token));
+            out.tell_all(known, &Message::WrittenWith { handler: ShortDigest::of_name(name), token });
         }
     }
 
     /// Remembers the token of another node's write, which this node may get later, unless its own is proven.
-    pub(crate) fn on_written_with(&mut self, known: &Known, handler: ShortDigest, token: u32) {
+    pub(crate) fn on_written_with(&self, known: &Known, handler: ShortDigest, token: u32, out: &mut Outbox) {
         let mut names = known.settings.handlers.iter().map(|it| &it.name);
         if let Some(name) = names.find(|it| ShortDigest::of_name(it) == handler && self.lacks_write(known, it)) {
-            self.out.push(Effect::WrittenWith(name.clone(), token));
+            out.push(Effect::WrittenWith(name.clone(), token));
         }
     }
 
     fn access(&self, handler: &HandlerName) -> Option<ProviderAccess> {
-        self.books.get(handler)?.verifier.access
+        self.0.get(handler)?.access
     }
 
     fn token(&self, handler: &HandlerName) -> Option<u32> {
@@ -236,19 +269,19 @@ impl Dispatcher {
 
     /// The failed verifications for this node's state.
     pub(super) fn refusal_tags(&self, known: &Known) -> impl Iterator<Item = ShortDigest> {
-        let is_doubted = |it: &Handler| self.books.get(&it.name).is_some_and(|book| book.verifier.is_doubted);
+        let is_doubted = |it: &Handler| self.0.get(&it.name).is_some_and(|verifier| verifier.is_doubted);
         known.settings.handlers.iter().filter_map(move |it| match self.is_refused(known, it) {
             true => Some(ShortDigest::of_refusal(&it.name)),
             false => is_doubted(it).then(|| ShortDigest::of_doubt(&it.name)),
         })
     }
 
-    pub(super) fn verification_problems(&self, known: &Known, handler: &Handler) -> Vec<ProblemStatus> {
+    pub(super) fn problems(&self, known: &Known, handler: &Handler) -> Vec<ProblemStatus> {
         let (name, mut found) = (&handler.name, Vec::new());
-        let Some(book) = self.books.get(name).filter(|_| needs_proof(known, handler)) else { return found };
+        let Some(verifier) = self.0.get(name).filter(|_| needs_proof(known, handler)) else { return found };
         let servers: Vec<_> = refused(known, name).collect();
         if let Some(first) = servers.first() {
-            let reason = match &book.verifier.reason {
+            let reason = match &verifier.reason {
                 reason if self.is_refused(known, handler) && !reason.is_empty() => format!(": {reason}"),
                 _ => String::new(),
             };

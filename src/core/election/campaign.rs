@@ -351,7 +351,7 @@ impl Election {
             }
         }
         if ask.leads && self.lead.state().ballot.as_ref() == Some(&ask.ballot) {
-            self.record_word(now.at, ask.owed_for);
+            self.follow.heard = Some(now.at);
         }
         // A voter that takes even the leader for dead is no witness.
         if known.view.members().get(sender).is_some_and(|it| it.state.is_active()) {

@@ -33,8 +33,6 @@ pub(crate) struct State {
     permit: Instant,
     /// The newest decisions that a majority has, as the leader said when this node asked.
     accepted: Stamp,
-    /// The leader has delivered all events up to then.
-    told_until: Option<Instant>,
     /// When this node last asked the leader.
     questioned: Instant,
     /// When this node first knew of the leader. The leader's ballot may come from a clock that was ahead.
@@ -60,15 +58,9 @@ impl Election {
         self.leader(known).is_some_and(|leader| *leader != known.settings.name)
     }
 
-    /// Up to when all events have been delivered that other nodes deliver.
-    pub(crate) fn told_until(&self, now: Instant) -> Option<Instant> {
-        // The leader hears no more of it. By then the other node has done it, or has failed.
-        if self.leads(now) { Some(now.before(self.lead.lease())) } else { self.follow.told_until }
-    }
-
-    pub(super) fn record_word(&mut self, now: Instant, owed_for: Duration) {
-        self.follow.heard = Some(now);
-        self.follow.told_until = Some(now.before(owed_for));
+    /// When this node last knew that the leader leads.
+    pub(crate) fn leader_heard_at(&self, now: Instant) -> Option<Instant> {
+        if self.leads(now) { Some(now) } else { self.follow.heard }
     }
 
     /// Until when this node may act for the cluster: as the leader, or by the leader's last answer. No other node leads
@@ -163,7 +155,6 @@ impl Election {
         let fits = wire::size(state) <= known.budget(to);
         let state = (stamp > *theirs && fits).then(|| state.clone());
         let leads_for = self.lead.leads_until(now).map_or(Duration::ZERO, |until| until.since(now));
-        // The node fills it in.
         let owed_for = Duration::ZERO;
         let is_accepted = self.lead.is_accepted();
         self.out.send(to, Message::LeaderUpdate(LeaderUpdate { sent, leads_for, owed_for, stamp, is_accepted, state }));
@@ -180,7 +171,7 @@ impl Election {
         self.record_decisions(known, now, &before);
         let is_leader = self.lead.state().ballot.as_ref().is_some_and(|ballot| ballot.node == *sender);
         if is_leader && !word.leads_for.is_zero() {
-            self.record_word(now.at, word.owed_for);
+            self.follow.heard = Some(now.at);
             if !word.sent.is_zero() {
                 // The leader had this time left when it answered, which was after this node asked.
                 let asked = Instant::from_origin(word.sent.min(now.at.since_origin()));

@@ -109,6 +109,11 @@ impl Election {
         self.lead.named_voters().filter(|name| self.lead.counts(name))
     }
 
+    /// How many voters are a majority.
+    pub(crate) fn votes_needed(&self) -> usize {
+        self.lead.needed() + 1
+    }
+
     /// Whether there has ever been a leader.
     pub(crate) fn has_had_leader(&self) -> bool {
         self.decisions().ballot.is_some()

@@ -6,6 +6,7 @@ use super::Local;
 use crate::cluster::known::Known;
 use crate::config::App;
 use crate::local::health::Health;
+use crate::membership::ablation::Safeguard;
 use crate::node::boundary::{Notice, Output, SettingsError};
 use crate::node::effect::Effect;
 use crate::protocol::node_state::{
@@ -112,7 +113,10 @@ impl Local {
             holding: Self::holding_tags(known),
             sees_down: self.sees_down_tags(known),
             observes: known.settings.observed.iter().map(|app| ShortDigest::of_app(&app.name)).collect(),
-            release: Release::OWN,
+            release: match known.safeguards.has(Safeguard::SharedFeed) {
+                true => Release::OWN,
+                false => Release { major: 0, minor: 5, patch: 0 },
+            },
             tags: known.settings.tags.clone(),
             is_stopping: self.draining.is_some(),
             reasons: self.reasons(known, faults),

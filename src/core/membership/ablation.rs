@@ -43,8 +43,8 @@ pub enum Safeguard {
     JobLease,
     /// Servers stay published when removals do not help.
     Stay,
-    /// Members remember an event for as long as another node owes it.
-    SharedQueue,
+    /// Members keep copies of feeds. Without it, a node stands in for one of 0.5.0.
+    SharedFeed,
     /// The survivor of two servers keeps the other one while its site answers.
     SiteAnswers,
     /// The survivor of two servers repeats its write.
@@ -74,7 +74,7 @@ impl Safeguard {
         Self::DoneWork,
         Self::JobLease,
         Self::Stay,
-        Self::SharedQueue,
+        Self::SharedFeed,
         Self::SiteAnswers,
         Self::SurvivorRetries,
         Self::SecondProbe,

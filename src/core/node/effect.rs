@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::{Notice, Output};
+use crate::cluster::known::Known;
 use crate::cluster::known::handlers::Component;
 use crate::config::{Drain, Spoken};
 use crate::lifecycle::{Probation, Verdict};
@@ -141,7 +142,7 @@ pub(crate) enum Tick {
     Look,
     Exchange,
     SpreadLeave,
-    /// A new runner of a notifier may be ready to send.
+    /// A notifier may have something to send.
     Notices,
     /// The time for a connection that this node opened is over.
     HangUp(u64),
@@ -252,6 +253,11 @@ impl Outbox {
 
     pub(crate) fn send(&mut self, to: impl Into<Route>, message: Message) {
         self.push(Effect::Send(to.into(), message));
+    }
+
+    /// Sends a message to all active members.
+    pub(crate) fn tell_all(&mut self, known: &Known, message: &Message) {
+        self.0.extend(known.membership.active().map(|member| Effect::Tell(member.name.clone(), message.clone())));
     }
 
     pub(crate) fn wake(&mut self, at: Instant, tick: Tick) {

@@ -50,7 +50,7 @@ use rand::rngs::StdRng;
 use self::described::Originals;
 use self::effect::{Effect, Tick};
 use crate::cluster::known::{Known, PERIOD};
-use crate::dispatcher::Dispatcher;
+use crate::dispatcher::{self, Dispatcher};
 use crate::election::Election;
 use crate::jobs::Jobs;
 use crate::lifecycle::Lifecycle;
@@ -103,20 +103,18 @@ pub struct Node {
 impl Node {
     /// Creates a node that starts to look for its cluster at once.
     pub fn new(now: Now, mut settings: Settings) -> Result<Self, SettingsError> {
-        let (stored_deliveries, notified) =
-            (std::mem::take(&mut settings.stored_deliveries), std::mem::take(&mut settings.notified));
+        let stored_deliveries = std::mem::take(&mut settings.stored_deliveries);
         let (values, turns) = (std::mem::take(&mut settings.values), std::mem::take(&mut settings.stored_turns));
-        let proven = std::mem::take(&mut settings.proven);
         settings.restart_note.take_if(|note| !note.is_for(&settings.name, now.wall));
         let mut seeds = StdRng::from_seed(settings.random);
         let mut rng = || StdRng::from_rng(&mut seeds);
-        let known = Known::new(now, settings, rng());
+        let mut known = Known::new(now, settings, rng());
         let mut node = Self {
             peers: Peers::new(now.at, &known.settings, rng()),
             local: Local::new(now, &known.settings, rng()),
             election: Election::new(now.at, &known.settings, rng()),
             publisher: Publisher::default(),
-            dispatcher: Dispatcher::new(notified, proven, rng()),
+            dispatcher: Dispatcher::new(&mut known.settings, rng()),
             values: Values::new(&values, rng()),
             rollouts: Rollouts::new(rng()),
             turns: Turns::new(&known, turns, rng()),
@@ -138,10 +136,7 @@ impl Node {
         node.timers.push(now.at + PERIOD, Tick::Exchange);
         node.local(now, Local::end_foreign_maintenance);
         node.local(now, Local::forget_removed_handlers);
-        node.dispatcher(now, |it, known, _| {
-            known.settings.handlers.iter().for_each(|handler| it.schedule_reconcile(now.at, handler));
-            it.restore(known, now, stored_deliveries);
-        });
+        node.dispatcher(now, |it, known, _| it.start(known, now, stored_deliveries));
         Ok(node)
     }
 
@@ -185,12 +180,12 @@ impl Node {
 
     /// The life cycle of one of this node's handlers.
     pub fn lifecycle(&self, handler: &HandlerName) -> Option<&Lifecycle> {
-        self.dispatcher.lifecycle(handler)
+        self.dispatcher.scheduler.versions.lifecycle(handler)
     }
 
     /// Starts the runs of `handler` one at a time from now on, because they would wait for each other's storage.
     pub fn run_serially(&mut self, handler: &HandlerName) {
-        self.dispatcher.run_serially(handler);
+        self.dispatcher.scheduler.ledger.set_serial(handler);
     }
 
     /// Handles one input.
@@ -225,7 +220,9 @@ impl Node {
                 it.await_silent(known, now.at, connection);
             }),
             Input::Closed { connection } => self.peers(now, |it, known| it.on_closed(known, now.at, connection)),
-            Input::RecordLookedUp(name, result) => self.dispatcher(now, |it, _, _| it.on_lookup(now, &name, result)),
+            Input::RecordLookedUp(name, result) => {
+                self.dispatcher(now, |it, _, _| it.records.on_lookup(now, &name, result, &mut it.scheduler.out))
+            }
             Input::Resolved { name, port, addresses } => {
                 self.peers(now, |it, known| it.on_resolved(known, now.at, name, port, addresses));
             }
@@ -242,24 +239,36 @@ impl Node {
                 });
                 self.turns.on_run_done(&self.known, &id.handler);
             }
-            Input::LoadHandlers => self.dispatcher(now, |it, known, _| it.load_next(known, now)),
+            Input::LoadHandlers => {
+                self.dispatcher(now, |it, known, _| it.scheduler.versions.load_next(known, now, &mut it.scheduler.out))
+            }
             Input::Version(handler, event) => {
-                self.dispatcher(now, |it, known, _| it.on_version(known, now, &handler, *event));
+                self.dispatcher(now, |it, known, _| {
+                    it.scheduler.versions.on_version(known, now, &handler, *event, &mut it.scheduler.out)
+                });
             }
             Input::HandlerAsks { handler, missing } => {
-                self.dispatcher(now, |it, _, _| it.on_handler_asks(&handler, missing));
+                self.dispatcher(now, |it, _, _| it.scheduler.versions.on_handler_asks(&handler, missing));
             }
-            Input::Access(handler, access) => self.dispatcher.on_access(&self.known, now.at, &handler, access),
+            Input::Access(handler, access) => {
+                self.dispatcher.verifiers.on_access(&self.known, now.at, &handler, access)
+            }
             Input::Verified(handler, result) => {
-                self.dispatcher(now, |it, known, _| it.on_verified(known, now, &handler, result));
+                self.dispatcher(now, |it, known, _| {
+                    it.verifiers.on_verified(known, now, &handler, result, &mut it.scheduler.out)
+                });
             }
             Input::HandlerLock { handler, pinned, held, lock } => {
-                self.dispatcher(now, |it, _, _| it.on_lock(&handler, pinned, held, *lock));
+                self.dispatcher(now, |it, _, _| {
+                    it.scheduler.versions.on_lock(&handler, pinned, held, *lock, &mut it.scheduler.out)
+                });
             }
             Input::RollingCallsDone { handler, calls } => self.turns.on_calls(&self.known, handler, calls),
             Input::HandlerTargetsChanged { handler } => {
                 self.turns.on_order(&self.known, &handler);
-                self.dispatcher(now, |it, known, facts| it.on_targets_changed(known, facts, now, &handler));
+                self.dispatcher(now, |it, known, facts| {
+                    it.single.on_targets_changed(known, facts, &mut it.scheduler, now, &handler)
+                });
             }
             Input::ValuesPersisted { digest, is_saved } => self.values.on_persisted(digest, is_saved),
             Input::TurnsPersisted { is_saved } => self.turns(now, |it, known, facts| {
@@ -301,13 +310,13 @@ impl Node {
                     Local::forget_the_long_gone(&mut self.known, now.at);
                     self.refresh_reasons(now.at);
                     self.local.recheck_remote_handlers();
-                    self.dispatcher(now, |it, known, _| it.repeat_failures(known));
-                    self.dispatcher(now, |it, known, _| it.watch_tokens(known));
-                    self.dispatcher(now, |it, _, _| it.expire_dead_letters(now.wall));
+                    self.dispatcher(now, |it, known, _| it.records.repeat_failures(known, &mut it.scheduler.out));
+                    self.dispatcher(now, |it, known, _| dispatcher::watch_tokens(known, &mut it.scheduler.out));
+                    self.dispatcher(now, |it, _, _| it.scheduler.expire_dead_letters(now.wall));
                     self.values(now, |it, known| it.resync(known, now));
                     self.advance_rollouts(now);
                 }
-                Tick::Notices => self.dispatcher.review_incidents(),
+                Tick::Notices => self.dispatcher.incidents.mark_changed(),
                 Tick::SpreadLeave => self.local(now, |it, _| it.spread_leave(now.at)),
                 Tick::HangUp(number) => self.peers(now, |it, known| it.close_expired(known, now.at, number)),
             }
@@ -326,12 +335,15 @@ impl Node {
     fn housekeeping(&mut self, now: Now) {
         self.peers(now, |it, known| it.housekeeping(known, now));
         self.peers(now, |it, known| it.ask_silent(known, now.at));
-        self.dispatcher(now, |it, known, _| it.retry_after_all_failed(known, now.at));
-        self.dispatcher(now, |it, known, facts| it.verify_due(known, facts, now));
+        self.dispatcher(now, |it, known, _| it.scheduler.runners.retry_after_all_failed(known, now.at));
+        self.dispatcher(now, |it, known, facts| {
+            it.verifiers.verify_due(known, facts, &it.records, &mut it.scheduler, now)
+        });
         self.review_protection(now);
-        self.dispatcher(now, |it, known, facts| it.tick_incidents(known, facts));
+        self.dispatcher(now, |it, known, facts| it.incidents.tick(known, facts, &mut it.scheduler));
+        self.dispatcher.feeds.tick();
         self.update_exposures(now);
-        self.dispatcher(now, |it, known, facts| it.compare_served(known, facts));
+        self.dispatcher(now, |it, known, facts| it.records.compare_served(known, facts, &mut it.scheduler.out));
         self.tick_visits(now);
         self.local(now, Local::update_remote_handlers);
         self.election(now, |it, known, _| it.update_voters(known, now));
@@ -381,7 +393,7 @@ impl Node {
             self.jobs.poll_timeout(),
             self.visits.poll_timeout(known),
             Some(self.next_look).filter(|at| *at > now && !known.dirty.is_empty()),
-            if dispatcher.is_idle() { None } else { next_delivery() },
+            if dispatcher.scheduler.is_idle() { None } else { next_delivery() },
         ];
         owners.into_iter().chain([self.timers.next_at(), self.known.membership.poll_timeout()]).flatten().min()
     }

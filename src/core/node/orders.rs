@@ -11,7 +11,7 @@ use super::{
 use crate::config::Config;
 use crate::config::Drain;
 use crate::dispatcher::ledger::ScopeKey;
-use crate::dispatcher::{Dispatcher, ManualEvent};
+use crate::dispatcher::{self, ManualEvent};
 use crate::local::Local;
 use crate::protocol::message::MaintenanceOrder;
 use crate::protocol::node_state::AppState;
@@ -78,8 +78,8 @@ impl Node {
     pub(super) fn advance_orders(&mut self, now: Now) {
         for (id, member, result) in self.local(now, |it, known| it.advance_orders(known, now.at)) {
             self.dispatcher(now, |it, known, _| {
-                it.inquire_about(member.clone());
-                it.ask_proxies(known, now.at);
+                it.single.inquire_about(member.clone());
+                it.single.ask_proxies(known, &mut it.scheduler, now.at);
             });
             let is_kept =
                 |app: &&AppName| self.publisher.governor().delays(app).any(|it| it == (&member, Gate::NeverEmpty));
@@ -171,7 +171,8 @@ impl Node {
     /// Each node's result for the latest write of `key`, as far as it is known. Nodes that have not finished are asked,
     /// so a later call knows more. `None` if this node knows no write of `key`.
     pub fn value_results(&mut self, now: Now, key: &ValueKey) -> Option<ValueResults> {
-        let handlers = self.dispatcher(now, |it, known, facts| it.value_result(known, facts, key));
+        let handlers =
+            self.dispatcher(now, |it, known, facts| it.single.value_result(known, facts, &it.scheduler, key));
         let unseen = self.unseen().into_iter().cloned().collect();
         self.values(now, |it, known| it.results(known, now.at, key, handlers, &unseen))
     }
@@ -200,7 +201,7 @@ impl Node {
         self.dispatcher(now, |_, known, facts| {
             let config = known.settings.handlers.iter().find(|it| it.name == *handler);
             let config = config.ok_or_else(|| ManualError::NoHandler(handler.clone()))?;
-            Ok((Dispatcher::test_notice(known, now), Arc::new(Dispatcher::snapshot(known, facts, config, None))))
+            Ok((dispatcher::test_notice(known, now), Arc::new(dispatcher::snapshot(known, facts, config, None))))
         })
     }
 
@@ -218,6 +219,6 @@ impl Node {
 
     /// What a run would read now if `handler` had this section, which need not be in force.
     pub fn snapshot_for(&mut self, now: Now, handler: &crate::config::Handler) -> Snapshot {
-        self.dispatcher(now, |_, known, facts| Dispatcher::snapshot(known, facts, handler, None))
+        self.dispatcher(now, |_, known, facts| dispatcher::snapshot(known, facts, handler, None))
     }
 }

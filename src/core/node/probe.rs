@@ -107,12 +107,12 @@ impl Node {
 
     /// The members that a handler of `app` cannot publish.
     pub fn passed_over(&self, app: &AppName) -> BTreeSet<NodeName> {
-        self.dispatcher.passed_over(&self.known).remove(app).unwrap_or_default()
+        self.dispatcher.records.passed_over(&self.known).remove(app).unwrap_or_default()
     }
 
     /// Whether this node runs a handler for any application.
     pub fn runs_an_app(&self) -> bool {
-        self.dispatcher.runs_an_app()
+        self.dispatcher.scheduler.runners.own().any(|key| key.app.is_some())
     }
 
     /// The values that handlers see.

@@ -21,9 +21,9 @@ impl Node {
             governor: self.publisher.governor(),
             is_majority: &|running| election.is_majority(known, running),
             is_voter: &|name| election.can_vote(known, name),
-            publishers: &|app| dispatcher.publishers(known, app),
+            publishers: &|app| dispatcher.records.publishers(known, app),
             doubt: &|app| self.visits.doubt(known, app),
-            can_run: &|handler, running| crate::dispatcher::Dispatcher::can_run(known, handler, running),
+            can_run: &|handler, running| crate::dispatcher::can_run(known, handler, running),
         };
         read(&facts, &protection::assess(known, &facts))
     }
@@ -41,7 +41,8 @@ impl Node {
             return;
         }
         self.next_review = now.at + REVIEW_EVERY;
-        let is_sender = self.dispatcher.sends_notices(&self.known, &self.dispatcher_facts());
+        let is_sender =
+            crate::dispatcher::sends_notices(&self.known, &self.dispatcher_facts(), &self.dispatcher.scheduler);
         let news =
             is_sender.then(|| self.assess_protection(|facts, answers| protection::news(&self.known, facts, answers)));
         self.dispatcher.incidents.set_protection(news);

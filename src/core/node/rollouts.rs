@@ -53,7 +53,9 @@ impl Node {
 
     /// The event and the snapshot for a dry run of `handler`, which need not be one of this node's handlers.
     pub fn trial(&mut self, now: Now, handler: &Handler, is_notifier: bool) -> (Event, Arc<Snapshot>) {
-        self.dispatcher(now, |it, known, facts| it.trial(known, facts, now, handler, is_notifier))
+        self.dispatcher(now, |_, known, facts| {
+            crate::dispatcher::Dispatcher::trial(known, facts, now, handler, is_notifier)
+        })
     }
 
     pub(super) fn advance_rollouts(&mut self, now: Now) {

@@ -57,25 +57,25 @@ impl Node {
         }
         has_changed |= self.values.take_change(&self.known);
         if has_changed {
-            self.dispatcher(now, |it, known, facts| it.offer_changes(known, facts, now));
+            self.dispatcher(now, |it, known, facts| it.single.offer_changes(known, facts, &mut it.scheduler, now));
         }
         if has_changed || self.turns.is_due(now.at) {
             self.update_exposures(now);
             self.turns(now, Turns::advance);
             // A turn puts this node's applications into maintenance, or takes them out.
             if self.follow_changes(now) {
-                self.dispatcher(now, |it, known, facts| it.offer_changes(known, facts, now));
+                self.dispatcher(now, |it, known, facts| it.single.offer_changes(known, facts, &mut it.scheduler, now));
             }
-            self.dispatcher(now, |it, known, _| it.ask_proxies(known, now.at));
+            self.dispatcher(now, |it, known, _| it.single.ask_proxies(known, &mut it.scheduler, now.at));
         }
-        if self.dispatcher.has_incident_news(&self.known) {
+        if self.dispatcher.feeds.take_due(&self.known, &self.dispatcher.scheduler) {
+            self.advance_feeds(now);
+        }
+        if self.dispatcher.incidents.has_news(&self.known) {
             self.dispatcher(now, |it, known, facts| it.queue_notices(known, facts, now));
         }
-        if !self.dispatcher.is_idle() {
-            self.dispatcher(now, |it, known, facts| {
-                it.deliver_one_shot_events(known, facts, now);
-                it.dispatch(known, facts, now);
-            });
+        if !self.dispatcher.scheduler.is_idle() {
+            self.dispatcher(now, |it, known, facts| it.dispatch(known, facts, now));
         }
         self.advance_orders(now);
         if self.jobs.poll_timeout().is_some_and(|at| at <= now.at) {
@@ -89,7 +89,7 @@ impl Node {
             &self.local.out,
             &self.election.out,
             &self.publisher.out,
-            &self.dispatcher.out,
+            &self.dispatcher.scheduler.out,
             &self.values.out,
             &self.rollouts.out,
             &self.turns.out,
@@ -139,13 +139,16 @@ impl Node {
         let events = self.local.look(&mut self.known, now, &dirty, |member| self.peers.is_degraded(member));
         self.local.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
         let has_had_leader = self.election.has_had_leader();
-        self.dispatcher(now, |it, known, _| it.record_releases(known, has_had_leader));
+        self.dispatcher(now, |it, known, _| {
+            it.scheduler.runners.record_releases(known, has_had_leader, &mut it.scheduler.out)
+        });
         events
     }
 
     /// Updates the published sets, and returns the applications whose set has changed.
     pub(super) fn govern(&mut self, now: Now) -> Vec<AppName> {
         self.known.cost.passes += 1;
+        self.dispatcher.feeds.mark_due();
         let census = self.peers.census(&self.known, now.at);
         let (role, given_up) = self.election(now, |it, known, facts| {
             it.count(known, facts, now.at, census);
@@ -157,8 +160,8 @@ impl Node {
         let outdated = self.peers.unconfirmed_states();
         let awake = self.peers.awake_since();
         let was_away = awake > self.known.started && now.at.since(awake) < PERIOD;
-        let unusable = &self.dispatcher.passed_over(&self.known);
-        let ttl = &|app: &AppName| self.dispatcher.ttl(&self.known, app);
+        let unusable = &self.dispatcher.records.passed_over(&self.known);
+        let ttl = &|app: &AppName| self.dispatcher.records.ttl(&self.known, app);
         let facts =
             &publisher::Facts { role, was_away, decisions, given_up: &given_up, heard, outdated, unusable, ttl };
         let changed = self.publisher.govern(&self.known, facts, now);
@@ -194,7 +197,7 @@ impl Node {
     /// A node that leaves finishes its runs, hands over the lead, and waits for the next leader.
     fn end_leave(&mut self, now: Now) {
         let Some(until) = self.local.leaves_by() else { return };
-        let runs = self.dispatcher.is_running(&self.known);
+        let runs = self.dispatcher.scheduler.is_running(&self.known);
         if !runs || now.at >= until {
             self.election(now, |it, known, _| it.hand_over(known, now.at));
         }

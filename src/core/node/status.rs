@@ -55,13 +55,14 @@ impl Node {
         let (name_claim, renewed) = self.peers.name_status(&self.known);
         let facts = super::wiring::rollout_facts(self.known.seen.at, &self.known, &self.election);
         let (turns, deploys) = self.turn_status();
-        let reported = self.peers.problem_status(&self.known).into_iter().chain(self.dispatcher.problems());
+        let reported =
+            self.peers.problem_status(&self.known).into_iter().chain(self.dispatcher.scheduler.versions.problems());
         let reported = reported.chain(self.peers.name_conflicts(self.known.seen.at));
         let reported = reported.chain(self.publisher.problems(self.known.seen));
         let reported = reported.chain(self.dispatcher.role_problems(&self.known));
-        let reported = reported.chain(self.dispatcher.split_problems(&self.known));
+        let reported = reported.chain(self.dispatcher.guards.split_problems(&self.known));
         let reported = reported.chain(self.split_risks());
-        let reported = reported.chain(self.dispatcher.served.problems());
+        let reported = reported.chain(self.dispatcher.records.served().problems());
         let reported = reported.chain(self.visits.problems(&self.known));
         let reported = reported.chain(self.dispatcher.incidents.overflows(&self.known));
         let (protection, gaps) = self.protection_status();
@@ -85,12 +86,14 @@ impl Node {
             holds: holds.collect(),
             selections: self.publisher.selection_status(&self.known, self.election.leader(&self.known)),
             operator_holds: Local::operator_holds(&self.known),
-            receipts: self.known.receipt_status(|receipt| self.dispatcher.receipt_records(&self.known, receipt)),
-            dns: self.dispatcher.dns_status(&self.known),
-            failed_updates: self.dispatcher.failed_updates(&self.known),
-            update_warnings: self.dispatcher.update_warnings(&self.known),
+            receipts: self
+                .known
+                .receipt_status(|receipt| self.dispatcher.records.receipt_records(&self.known, receipt)),
+            dns: self.dispatcher.records.dns_status(&self.known),
+            failed_updates: self.dispatcher.records.failed_updates(&self.known),
+            update_warnings: self.dispatcher.records.update_warnings(&self.known),
             faults: self.faults(),
-            listed: self.dispatcher.listed_status(&self.known, &self.dispatcher_facts()),
+            listed: self.dispatcher.single.listed_status(&self.known, &self.dispatcher_facts()),
             turns,
             deploys,
             absent_handlers: self.known.absent_handlers(),
@@ -99,7 +102,7 @@ impl Node {
             // The shell adds the certificates that handlers have seen, and the compilation.
             certificates: self.certificates(),
             compiling: None,
-            foreign: self.dispatcher.foreign_status(&self.known),
+            foreign: self.dispatcher.records.foreign_status(&self.known),
             handlers: self.dispatcher.handler_status(&self.known, Local::differing_keys),
             rollouts: self.rollouts.status(&self.known, &facts, &self.unseen()),
             rejected_orders: self.rollouts.rejected(),

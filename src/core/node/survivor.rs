@@ -39,12 +39,12 @@ impl Node {
         let absent = self.absent_member().cloned();
         if absent != self.known.absent {
             self.known.absent = absent;
-            self.dispatcher(now, |it, known, facts| it.follow_absence(known, facts));
+            self.dispatcher(now, |it, known, facts| it.guards.follow_absence(known, facts, &mut it.scheduler.out));
         } else if absent.is_none() {
             return;
         }
         let mut answering =
-            self.visits.ask_absent(&self.known, now.at, || self.dispatcher.published_names(&self.known));
+            self.visits.ask_absent(&self.known, now.at, || self.dispatcher.records.published_names(&self.known));
         self.visits.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
         answering.retain(|_| self.known.safeguards.has(Safeguard::SiteAnswers));
         let before = std::mem::replace(&mut self.known.answering, answering);
@@ -65,7 +65,7 @@ impl Node {
         if self.known.safeguards.has(Safeguard::SecondProbe) {
             self.peers(now, |it, known| it.ask_silent_again(known, now.at));
             self.visits.hurry_absent(now.at);
-            self.dispatcher.on_probe(now.at);
+            self.dispatcher.guards.on_probe(now.at);
         }
     }
 }

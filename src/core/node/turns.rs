@@ -33,7 +33,7 @@ impl<'a> Sources<'a> {
             unseen: peers.unseen().iter().map(|(name, _)| name).collect(),
             is_one_of_two: facts.is_one_of_two,
             governor: facts.governor,
-            rolling: dispatcher.rolling(known, facts),
+            rolling: dispatcher.single.rolling(known, facts, &dispatcher.scheduler),
             are_values_settled: facts.are_values_settled,
             is_stable: facts.is_stable,
             values: facts.values,
@@ -60,7 +60,7 @@ impl<'a> Sources<'a> {
                 },
                 reason: reported.or(Some(health.reason()).filter(|it| !it.is_empty())).unwrap_or("no check has passed"),
                 is_published: facts.governor.is_published(&app.name, own),
-                listing: self.dispatcher.exposure(&app.name),
+                listing: self.dispatcher.records.exposure(&app.name),
             };
             (&app.name, own)
         });

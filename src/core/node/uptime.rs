@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
 use crate::cluster::known::Known;
-use crate::dispatcher::shares::Shares;
+use crate::dispatcher::Shares;
 use crate::types::name::{AppName, NodeName};
 use crate::types::status::TurnStatus;
 
@@ -14,7 +14,7 @@ impl Node {
     }
 
     pub(crate) fn shares(&self) -> BTreeMap<AppName, Shares> {
-        self.dispatcher.shares(&self.known)
+        self.dispatcher.records.shares(&self.known)
     }
 
     pub(crate) fn follows_primary(&self, app: &AppName) -> bool {

@@ -11,7 +11,7 @@ impl Node {
     }
 
     pub(super) fn tick_visits(&mut self, now: Now) {
-        self.visits.tick(&self.known, now, || self.dispatcher.published_names(&self.known));
+        self.visits.tick(&self.known, now, || self.dispatcher.records.published_names(&self.known));
         self.visits.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
     }
 

@@ -12,7 +12,6 @@ use crate::peers::Peers;
 use crate::protocol::message::Message;
 use crate::protocol::node_state::{NodeState, ShortDigest};
 use crate::protocol::route::Route;
-use crate::protocol::vote::{LeaderUpdate, VoteRequest};
 use crate::publisher::Publisher;
 use crate::rollout::Rollouts;
 use crate::types::name::NodeName;
@@ -36,7 +35,7 @@ pub(super) fn election_facts<'a>(
         is_trusted: known.settings.two_node == TwoNode::TrustSurvivor || local.is_attested(now),
         doubts_since: publisher.doubts_since(),
         is_asking: publisher.is_asking(known, known.seen.at),
-        is_busy: dispatcher.is_busy(known.seen.at),
+        is_busy: dispatcher.scheduler.is_busy(known.seen.at),
     }
 }
 
@@ -56,7 +55,6 @@ pub(super) fn dispatcher_facts<'a>(
         leader: election.leader(known),
         has_quorum: election.has_quorum(known, now),
         may_start: known.is_ready() && !peers.is_reuniting() && election.may_start_run(known, now),
-        told_until: election.told_until(now),
         is_one_of_two: election.is_one_of_two(known),
         unseen: peers.unseen(),
         answer_deadlines: peers.answer_deadlines(),
@@ -110,8 +108,30 @@ impl Node {
     ) -> T {
         let facts = dispatcher_facts(now.at, &self.known, &self.peers, &self.election, &self.publisher, &self.values);
         let result = call(&mut self.dispatcher, &self.known, &facts);
-        self.dispatcher.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
+        self.dispatcher.scheduler.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
         result
+    }
+
+    /// Lets the dispatcher bring its feeds up to date.
+    pub(super) fn advance_feeds(&mut self, now: Now) {
+        let Self { known, peers, election, publisher, dispatcher, values, .. } = self;
+        let led_since = known.led_since.filter(|_| !peers.is_reuniting());
+        let quorum = dispatcher::Quorum {
+            voters: election.voters().collect(),
+            needed: election.votes_needed(),
+            steady_since: led_since.map(|since| since.max(peers.awake_since())),
+            leader_heard_at: election.leader_heard_at(now.at),
+            heard: peers.heard_at(),
+            given_up: publisher.given_up(),
+            doubted: publisher.unconfirmed().collect(),
+        };
+        dispatcher.advance_feeds(
+            known,
+            &dispatcher_facts(now.at, known, peers, election, publisher, values),
+            &quorum,
+            now,
+        );
+        self.dispatcher.scheduler.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
     }
 
     pub(super) fn values<T>(&mut self, now: Now, call: impl FnOnce(&mut Values, &Known) -> T) -> T {
@@ -141,7 +161,6 @@ impl Node {
             Effect::Output(output) => self.outputs.push_back(output),
             Effect::Wake(at, tick) => self.timers.push(at, tick),
             Effect::Send(to, message) => {
-                let message = self.with_owed(now.at, message);
                 self.peers(now, |it, _| it.send(to, &message));
             }
             Effect::Tell(member, message @ (Message::CheckRequest(_) | Message::CheckResponse { .. }))
@@ -150,7 +169,6 @@ impl Node {
                 self.receive(now, self.known.settings.advertise.into(), member, message);
             }
             Effect::Tell(member, message) => {
-                let message = self.with_owed(now.at, message);
                 self.peers(now, |it, known| it.tell(known, now.at, &member, &message));
             }
             Effect::Fetch(from, question) => self.peers(now, |it, known| it.fetch(known, now.at, from, &question)),
@@ -166,7 +184,9 @@ impl Node {
             Effect::Received(from, sender, message) => self.receive(now, from, sender, message),
             Effect::Heard(member) => self.publisher.record_heard(&member),
             Effect::Met(member) => {
-                self.dispatcher(now, |it, known, _| it.send_reports(known, &member.name));
+                self.dispatcher(now, |it, known, _| {
+                    it.records.send_reports(known, &member.name, &mut it.scheduler.out)
+                });
                 if let Some(message) = self.turns.absent_turns(&self.known) {
                     self.carry_out(now, Effect::Tell(member.name, message));
                 }
@@ -207,6 +227,7 @@ impl Node {
                 self.local(now, |it, known| it.update_role(known, &handler, |role| role.written_with = Some(token)));
             }
             Effect::TookOver { handler, component, reconciles } => {
+                self.dispatcher(now, |it, _, _| it.on_took_over(&handler));
                 self.local(now, |it, known| it.set_component(known, &handler, component));
                 if reconciles {
                     self.dispatcher(now, |it, known, facts| it.start_version(known, facts, now, &handler));
@@ -266,24 +287,29 @@ impl Node {
                 self.publisher.on_check_response(now.at, &sender, id, has_passed);
             }
             Message::Foreign { handler, app, addresses } => {
-                self.dispatcher.store_foreign(&self.known, now, sender, (handler, app), addresses);
+                self.dispatcher.records.store_foreign(&self.known, now, sender, (handler, app), addresses);
             }
             Message::ValuesRequest { request, after } => {
                 self.values(now, |it, known| it.on_request(known, from, request, after.as_ref()));
             }
             Message::ValuesPage(page) => self.values(now, |it, known| it.on_page(known, now.at, from, &sender, page)),
             Message::ResultRequest(key) => {
-                let handlers = self.dispatcher(now, |it, known, facts| it.value_result(known, facts, &key));
+                let handlers =
+                    self.dispatcher(now, |it, known, facts| it.single.value_result(known, facts, &it.scheduler, &key));
                 self.values(now, |it, _| it.on_result_request(now.wall, from, key, handlers));
             }
             Message::ResultResponse { key, revision, result } => {
                 self.values(now, |it, known| it.on_result(known, (from, sender), &key, &revision, &result));
             }
             Message::FilesRequest { id, member } => {
-                self.dispatcher(now, |it, known, facts| it.on_files_request(known, facts, from, id, &member));
+                self.dispatcher(now, |it, known, facts| {
+                    it.single.on_files_request(known, facts, from, id, &member, &mut it.scheduler.out)
+                });
             }
             Message::FilesResponse { id, listed } => {
-                self.dispatcher(now, |it, _, _| it.on_files_response((from, sender), id, listed));
+                self.dispatcher(now, |it, _, _| {
+                    it.single.on_files_response((from, sender), id, listed, &mut it.scheduler.out)
+                });
             }
             Message::TurnRequest { round, turn } => {
                 self.turns(now, |it, known, facts| it.on_request(known, facts, (from, &sender), round, turn));
@@ -306,37 +332,36 @@ impl Node {
                 self.rollouts(now, |it, known, _| it.on_chunk(known, now.at, from, &sender, chunk));
             }
             Message::RunReport(report) => {
-                self.dispatcher(now, |it, known, _| it.store_report(known, now, sender, *report));
+                self.dispatcher(now, |it, known, _| it.on_report(known, now, sender, *report));
             }
             Message::WrittenWith { handler, token } => {
-                self.dispatcher(now, |it, known, _| it.on_written_with(known, handler, token));
+                self.dispatcher(now, |it, known, _| {
+                    it.verifiers.on_written_with(known, handler, token, &mut it.scheduler.out)
+                });
             }
             Message::QueueReport(report) => {
-                self.dispatcher(now, |it, known, facts| it.on_queue_report(known, facts, now.at, sender, &report));
+                self.dispatcher(now, |it, known, _| it.feeds.on_queue_report(known, &mut it.scheduler, &report));
+            }
+            Message::Feed(message) => {
+                self.dispatcher(now, |it, known, _| {
+                    it.feeds.on_message(known, &mut it.scheduler, (from, sender), *message)
+                });
             }
             Message::DescribeHandlers(tags) => self.local(now, |it, known| it.describe_handlers(known, from, &tags)),
             Message::Handlers(infos) => self.local(now, |it, known| it.on_handlers(known, infos)),
             Message::Notified(notified) => {
-                self.dispatcher(now, |it, known, _| it.on_notified(known, (from, &sender), &notified));
+                self.dispatcher(now, |it, known, _| {
+                    it.incidents.on_notified(known, (from, &sender), &notified, &mut it.scheduler.out)
+                });
             }
             Message::ExchangeNotified(notified) => {
-                self.dispatcher(now, |it, known, _| it.on_exchange_notified(known, from, notified));
+                self.dispatcher(now, |it, known, _| {
+                    it.incidents.on_exchange_notified(known, from, notified, &mut it.scheduler.out)
+                });
             }
             // `peers` keeps all others.
             _ => {}
         }
-    }
-
-    /// Adds to a message of the leader how long its oldest event has waited.
-    fn with_owed(&self, now: Instant, mut message: Message) -> Message {
-        if let Message::VoteRequest(VoteRequest { owed_for, .. }) | Message::LeaderUpdate(LeaderUpdate { owed_for, .. }) =
-            &mut message
-            && !self.dispatcher.is_idle()
-        {
-            let facts = &dispatcher_facts(now, &self.known, &self.peers, &self.election, &self.publisher, &self.values);
-            *owed_for = self.dispatcher.owed_for(&self.known, facts, now);
-        }
-        message
     }
 
     /// Builds the state that this node gossips about itself.
@@ -352,7 +377,7 @@ impl Node {
             work,
             local_health: self.dispatcher.local_health(&self.known),
             ready: self.says_ready(),
-            handlers: self.dispatcher.handler_tags(&self.known),
+            handlers: self.dispatcher.scheduler.runners.handler_tags(&self.known, &self.dispatcher.scheduler.versions),
             failing: self.dispatcher.failing_tags(&self.known),
             values: Some(self.values.summary()),
             rollouts: self.rollouts.digest(),

@@ -197,6 +197,7 @@ impl Peers {
             | Message::Chunk(_)
             | Message::RunReport(_)
             | Message::QueueReport(_)
+            | Message::Feed(_)
             | Message::WrittenWith { .. }
             | Message::DescribeHandlers(_)
             | Message::Handlers(_)

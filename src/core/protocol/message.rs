@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use crate::protocol::feed::FeedMessage;
 use crate::protocol::identity::{Identity, Place};
 use crate::protocol::job::{JobChoice, JobRelay};
 use crate::protocol::node_state::{ShortDigest, Version};
@@ -246,7 +247,7 @@ pub enum Message {
     ExchangeNotified(Notified),
     /// A [`Self::JobRequest`] or its answer, for a node whose link to the leader is broken.
     JobRelay(JobRelay),
-    /// Which events the sender has delivered, or still owes.
+    /// Which events the sender has delivered, or still owes. For 0.5.0; later releases have [`Self::Feed`].
     QueueReport(Box<QueueReport>),
     /// A provider has accepted a write.
     WrittenWith {
@@ -255,6 +256,8 @@ pub enum Message {
         /// The fingerprint of its token.
         token: u32,
     },
+    /// Between the runner of a feed and the members.
+    Feed(Box<FeedMessage>),
 }
 
 /// A request for a check that starts after the request has arrived.

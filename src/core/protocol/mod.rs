@@ -8,6 +8,7 @@ pub mod broadcast;
 pub(crate) mod chosen;
 pub mod envelope;
 pub(crate) mod episode;
+pub mod feed;
 pub mod identity;
 pub mod job;
 pub mod keys;

@@ -31,6 +31,11 @@ impl Release {
         (self.major, self.minor) >= (0, 6)
     }
 
+    /// Whether nodes of this release keep copies of feeds. Earlier ones each make events from their own view.
+    pub fn has_feeds(self) -> bool {
+        (self.major, self.minor) >= (0, 6)
+    }
+
     /// Whether nodes of this release count an observer that does not have the application.
     pub fn counts_outside_observers(self) -> bool {
         (self.major, self.minor) >= (0, 6)

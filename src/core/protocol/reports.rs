@@ -40,6 +40,8 @@ pub struct RunReport {
     pub states: Vec<StateOfNames>,
     /// The component that ran. The sender's node state may not have arrived yet. Earlier releases send none.
     pub component: Option<ShortDigest>,
+    /// After a success, for how long an earlier write may still arrive. Earlier releases do not say.
+    pub late_for: Option<Duration>,
 }
 
 /// The state that some names of a [`RunReport`] share.
@@ -76,6 +78,7 @@ impl RunReport {
         self.states.sort_by_key(|it| !it.state.is_up_to_date());
         while is_too_large(&self) && self.states.pop().is_some() {}
         self.component = self.component.filter(|_| !is_too_large(&self));
+        self.late_for = self.late_for.filter(|_| !is_too_large(&self));
         self
     }
 
@@ -116,8 +119,8 @@ pub struct HandlerInfo {
 /// The maximum number of events in a [`QueueReport`].
 pub const MAX_REPORTED_EVENTS: usize = 80;
 
-/// The progress of a node with the events of one scope. Events are named by a hash of their scope and id.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The progress of a node of 0.5.0 with the events of one scope. Events are named by a hash of their scope and id.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueueReport {
     /// The handler and the scope.
     pub scope: ShortDigest,

@@ -8,7 +8,7 @@ use crate::types::name::{AppName, HandlerName, NodeName};
 
 /// The first four bytes of a SHA-256, because a node state has no room for more. Two different inputs look alike once in
 /// four billion times. That is enough against mistakes, and only holders of the cluster's key can write node states.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ShortDigest(pub(super) [u8; 4]);
 
 impl ShortDigest {

@@ -99,6 +99,11 @@ impl Publisher {
         self.unconfirmed.keys()
     }
 
+    /// The members that are down, and that a majority has given up.
+    pub(crate) const fn given_up(&self) -> &BTreeSet<NodeName> {
+        &self.given_up
+    }
+
     /// Forgets what was decided from an incomplete view. Nothing has been published by it.
     pub(crate) fn start_over(&mut self) {
         (self.governor, self.met) = (Governor::default(), BTreeMap::new());

@@ -84,11 +84,7 @@ impl<'de> Deserialize<'de> for EventKind {
 /// Why an event exists. Decisions read this, and never an event's id or attributes, which are texts for handlers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// A member has died, and its applications with it.
-    Death,
-    /// A member has joined or returned, and its applications with it.
-    Arrival,
-    /// Any other change of a member or an application.
+    /// A change of a member or an application.
     Change,
     /// A timer, or a difference that is no event.
     Reconcile,
@@ -112,10 +108,8 @@ impl Origin {
     /// The origin of an event that nothing else has caused.
     const fn of(kind: EventKind) -> Self {
         match kind {
-            EventKind::MemberDown => Self::Death,
-            EventKind::MemberUp => Self::Arrival,
-            EventKind::MemberLeft | EventKind::AppUp | EventKind::AppDown => Self::Change,
             EventKind::Reconcile => Self::Reconcile,
+            _ => Self::Change,
         }
     }
 }
@@ -134,7 +128,7 @@ pub struct Event {
     /// When this node learned of it.
     #[serde(serialize_with = "rfc3339")]
     pub time: Wall,
-    /// Further facts for the handler, as `wit/handler.wit` documents them. They are not persisted.
+    /// Further facts for the handler, as `wit/handler.wit` documents them.
     #[serde(skip)]
     pub attributes: Vec<(String, String)>,
     /// Why it exists.
@@ -148,12 +142,11 @@ impl Event {
         Self { id, kind, app, member, time, attributes: Vec::new(), origin: Origin::of(kind) }
     }
 
-    /// An event from the journal or from a message. These formats encode the origin as the first segment of the id.
+    /// An event from the journal or from a message. Only its id says there whether it is a manual one.
     /// The dispatcher rebuilds a notice for each run, so a decoded event always needs a leader.
     pub(crate) fn decoded(self) -> Self {
-        let cause = self.id.split('/').next().and_then(|segment| segment.parse().ok());
         let is_manual = self.id.starts_with(Origin::MANUAL_PREFIX);
-        Self { origin: if is_manual { Origin::Manual } else { Origin::of(cause.unwrap_or(self.kind)) }, ..self }
+        Self { origin: if is_manual { Origin::Manual } else { Origin::of(self.kind) }, ..self }
     }
 }
 
@@ -261,7 +254,7 @@ pub enum Outcome {
     Dead,
     /// The handler reported that another try is useless.
     Permanent,
-    /// A newer event replaced it before it ran.
+    /// A newer event replaced it before it ran, or a later retry of the present state will.
     Superseded,
     /// Another node runs it now.
     HandedOver,
@@ -345,9 +338,7 @@ mod tests {
     #[test]
     fn a_decoded_event_has_its_origin_again_but_needs_a_leader() {
         let rows = [
-            ("member-down/web1/3/www", EventKind::AppDown, Origin::Death),
-            ("member-up/web1/4/www", EventKind::AppUp, Origin::Arrival),
-            ("member-left/web1/4/www", EventKind::AppDown, Origin::Change),
+            ("member-down/web1/3/www", EventKind::AppDown, Origin::Change),
             ("app-down/www/web1/1/7", EventKind::AppDown, Origin::Change),
             ("manual/web1/1", EventKind::MemberDown, Origin::Manual),
             ("incident/majority/web1/open/1-60", EventKind::Reconcile, Origin::Reconcile),

@@ -433,6 +433,7 @@ impl Driver {
                 Output::KeepClaimed(claimed) => self.state.keep_claimed(&claimed),
                 Output::KeepReceipts(receipts) => self.state.keep_receipts(&receipts),
                 Output::KeepNotified(notified) => self.state.keep_notified(&notified),
+                Output::PersistFeeds(feeds) => self.state.persist_feeds(&feeds),
                 Output::PersistProven(inputs) => self.state.persist_proven(&inputs),
                 Output::Maintain(apps) => self.state.keep_maintenance(&apps),
                 Output::MaintenanceDone { id, result } => self.on_maintenance_done(id, *result),

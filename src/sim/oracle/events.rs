@@ -19,7 +19,7 @@ use crate::handlers::Role;
 use crate::measure::Truth;
 use crate::provider::Sets;
 
-/// A removal must be reported if its writer keeps its majority for this long.
+/// A removal must be reported if it lasts this long, and its writer keeps its majority meanwhile.
 const REPORT_TIME: Duration = Duration::from_secs(10);
 
 /// A handler, and the machine if each one has a receiver of its own.
@@ -91,8 +91,12 @@ impl Events {
         }
     }
 
-    /// Records the servers that a run on `writer` has taken out of DNS.
-    pub(crate) fn on_removed(&mut self, at: Instant, writer: usize, removed: &Sets) {
+    /// Records the servers that a run on `writer` has taken out of DNS, and those that it has published.
+    pub(crate) fn on_written(&mut self, at: Instant, writer: usize, removed: &Sets, published: &Sets) {
+        let is_back = |(member, app): &Subject| {
+            published.iter().any(|(it, all)| Some(it) == app.as_ref() && all.contains(member))
+        };
+        self.removals.retain(|it| at.since(it.at) >= REPORT_TIME || !is_back(&it.subject));
         let subjects = removed.iter().flat_map(|(app, all)| all.iter().map(|it| (it.clone(), Some(app.clone()))));
         self.removals.extend(subjects.map(|subject| Removal { at, writer, subject }));
     }
@@ -131,14 +135,19 @@ fn first_repetition(requests: &[Request]) -> Option<&Request> {
 }
 
 impl Oracle {
+    /// Only a machine's own disk knows what the handlers were told that run on every machine.
+    fn has_lost_disk(&self, machine: usize) -> bool {
+        self.incidents.disk_faults.contains_key(&machine)
+    }
+
     /// All that is wrong with the events after healing.
     pub(crate) fn judge_events(&self, truth: &Truth<'_>) -> Vec<Violation> {
         let mut violations = self.false_last_events(truth);
         violations.extend(self.unreported_removals(truth));
         for (key @ ((handler, machine), (member, _)), requests) in &self.events.requests {
-            // A server's own start is news to its own handlers, and a new disk knows nothing of them.
+            // A server's own start is news to its own handlers.
             let is_own = machine.is_some_and(|it| truth.machines[it].name == *member);
-            if machine.is_some_and(|it| self.incidents.disk_faults.contains_key(&it) || !truth.machines[it].is_up()) {
+            if machine.is_some_and(|it| self.has_lost_disk(it) || !truth.machines[it].is_up()) {
                 continue;
             }
             if let Some(Request { id, .. }) = first_repetition(requests).filter(|_| !is_own) {
@@ -158,7 +167,9 @@ impl Oracle {
     /// A receiver that has heard nothing believes that all is up.
     pub(crate) fn false_last_events(&self, truth: &Truth<'_>) -> Vec<Violation> {
         let mut violations = Vec::new();
-        for (receiver, handler) in receivers(truth) {
+        for (receiver, handler) in
+            receivers(truth).into_iter().filter(|((_, it), _)| !it.is_some_and(|it| self.has_lost_disk(it)))
+        {
             let gets = |kinds: &[EventKind]| kinds.iter().all(|kind| handler.on.contains(kind));
             let gets_members = gets(&[EventKind::MemberUp, EventKind::MemberDown, EventKind::MemberLeft]);
             for machine in truth.machines {

@@ -55,6 +55,7 @@ impl Simulation {
             claimed: disk.claimed.clone(),
             receipts: disk.receipts.clone(),
             notified: disk.notified.clone(),
+            feeds: disk.feeds.clone(),
             proven: disk.proven.clone(),
             profile: template.profile,
             expect: template.expect,

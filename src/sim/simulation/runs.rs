@@ -39,7 +39,7 @@ impl Simulation {
         let (scope, id) = ((machine, life, invocation.delivery.key.clone()), invocation.delivery.id.clone());
         let before = self.runs.insert(scope, (id.clone(), true));
         // A `reconcile` or an operator's run may go before a queued event.
-        let is_queued = invocation.delivery.is_queued();
+        let is_queued = invocation.delivery.is_queued;
         let is_in_order = before.is_none_or(|(before, runs)| !runs && (is_queued || before.number <= id.number));
         assert!(is_in_order, "deliveries of a scope run in order, one at a time: {id}");
         self.open.insert((machine, life, id));
@@ -188,7 +188,7 @@ impl Simulation {
                 let removed = self.zone.removed_by(&asked);
                 let changed = answer.late.is_none() && self.write(Some(machine), &asked, answer.share, false);
                 if changed && answer.failure.is_none() {
-                    self.oracle.events.on_removed(self.now, machine, &removed);
+                    self.oracle.events.on_written(self.now, machine, &removed, &asked.members());
                 }
                 let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
                 // The other storms have causes that this oracle does not know, such as maintenance.

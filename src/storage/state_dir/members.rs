@@ -4,6 +4,7 @@
 use std::net::IpAddr;
 
 use picored_core::node::OwnedAddresses;
+use picored_core::protocol::feed::Feed;
 use picored_core::protocol::identity::Place;
 use picored_core::protocol::receipt::Receipt;
 use picored_core::protocol::reports::Notified;
@@ -84,6 +85,17 @@ impl StateDir {
     /// Persists the servers, tags and values from which the managed files were written.
     pub fn persist_proven(&self, inputs: &ProvenByHandler) {
         self.writer.write("file-inputs", serde_json::to_string(inputs).expect("plain data has a JSON form"));
+    }
+
+    /// Reads the feeds persisted by [`Self::persist_feeds`]. The file exists only if a handler gets each event.
+    pub fn feeds(&self) -> Vec<Feed> {
+        let parse = |text: &str| serde_json::from_str(text).ok();
+        self.read_kept("feeds", RECEIPTS_LIMIT, parse).map(|(feeds, _)| feeds).unwrap_or_default()
+    }
+
+    /// Persists what handlers have been told, and the events that they are owed.
+    pub fn persist_feeds(&self, feeds: &[Feed]) {
+        self.writer.write("feeds", serde_json::to_string(feeds).expect("plain data has a JSON form"));
     }
 
     /// Reads the incidents persisted by [`Self::keep_notified`]. The file exists only once a notice was sent.

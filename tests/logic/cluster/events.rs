@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
-use picored_core::config::RunOn;
+use picored_core::config::{RunOn, TwoNode};
+use picored_core::membership::ablation::{Safeguard, Safeguards};
 use picored_core::types::event::{EventKind, RunEnd, StopReason};
-use picored_sim::{Simulation, System, Template, version};
+use picored_sim::{Invariant, Simulation, System, Template, version};
 use rand::RngExt;
 
-use crate::known::storms;
-use crate::setting::{secs, settled, without_holds};
-use crate::troubles::{Troubles, nothing_is_wrong, publishes, were_judged};
+use crate::known::{assert_none, storms};
+use crate::setting::{secs, settle, settled, without_holds};
+use crate::troubles::{Troubles, nothing_is_wrong, publishes, were_judged, what_was_done};
 
 /// The version that all machines get in the end. Those with odd marks before it fail.
 const LAST_MARK: u8 = 200;
@@ -100,4 +101,67 @@ fn no_storm_misleads_a_receiver() {
         nothing_is_wrong(&simulation);
     });
     were_judged(received);
+}
+
+/// A fault of a machine, the network, an application or the receiver.
+fn stir(simulation: &mut Simulation, troubles: &mut Troubles) {
+    let count = simulation.len();
+    let (machine, is_on) = (simulation.rng().random_range(0..count), simulation.rng().random());
+    match simulation.rng().random_range(0..4) {
+        0 => simulation.handlers.receiver_failures = if is_on { 1.0 } else { 0.0 },
+        1 => simulation.set_apps(machine, is_on),
+        _ => {}
+    }
+    storm_and_pause(simulation, troubles);
+}
+
+/// Repairs the receiver, and asserts that the last events are true.
+fn ends_true(simulation: &mut Simulation) {
+    simulation.handlers.receiver_failures = 0.0;
+    await_last_events(simulation);
+    simulation.judge_events();
+    let wrong = simulation.violations().iter().filter(|it| it.invariant == Invariant::LastEventIsTrue);
+    assert_none(&Vec::from_iter(wrong.map(ToString::to_string)), || what_was_done(simulation));
+}
+
+/// Each of the two may send events during a split, so their order is not promised. Only its own disk has what it sent then.
+#[test]
+fn two_servers_that_act_alone_end_with_true_events() {
+    storms(6, |seed| {
+        let template = Template { two_node: TwoNode::TrustSurvivor, ..site(seed) };
+        let (mut simulation, mut troubles) =
+            (settled(seed, System::Picored, template, 2), Troubles::without_disk_loss());
+        (0..12).for_each(|_| stir(&mut simulation, &mut troubles));
+        troubles.end(&mut simulation);
+        ends_true(&mut simulation);
+    });
+}
+
+/// Without its shared feeds, a node says that it is of 0.5.0, and sends what it sees whenever it is the runner.
+#[test]
+fn last_events_are_true_once_all_servers_are_upgraded() {
+    storms(6, |seed| {
+        let count = 3 + (seed % 3) as usize;
+        let (mut simulation, mut troubles) =
+            (Simulation::new(seed, System::Picored, site(seed), count), Troubles::default());
+        let earlier = Safeguards::without(Safeguard::SharedFeed);
+        simulation.safeguards = earlier;
+        let mut simulation = settle(simulation, count);
+        for _ in 0..12 {
+            // A server that starts gets either release.
+            simulation.safeguards = if simulation.rng().random() { earlier } else { Safeguards::default() };
+            stir(&mut simulation, &mut troubles);
+        }
+        simulation.safeguards = Safeguards::default();
+        troubles.mend(&mut simulation);
+        simulation.run(secs(30));
+        for machine in 0..count {
+            let is_healthy = simulation.rng().random();
+            simulation.set_apps(machine, is_healthy);
+            simulation.stop_for_restart(machine);
+            simulation.start(machine);
+            simulation.run(secs(10));
+        }
+        ends_true(&mut simulation);
+    });
 }

@@ -400,7 +400,7 @@ fn without_stays_an_overload_costs_visits() {
 #[test]
 fn a_queue_that_is_not_shared_dies_with_its_node() {
     control(Invariant::NoLostEvent, |simulation, has_bug| {
-        restart(simulation, 0..3, has_bug.then_some(Safeguards::without(Safeguard::SharedQueue)));
+        restart(simulation, 0..3, has_bug.then_some(Safeguards::without(Safeguard::SharedFeed)));
         let leader = simulation.leader().unwrap();
         simulation.run_ends.insert(leader, picored_core::types::event::RunEnd::RetryAfter(secs(300), "429".into()));
         simulation.set_apps((leader + 1) % 3, false);

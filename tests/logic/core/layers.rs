@@ -39,6 +39,19 @@ const CORE: &[Layer] = &[
     separate("history", "uptime"),
 ];
 
+/// The parts of the dispatcher. Only the last layer may name `Dispatcher`.
+const DISPATCHER: &[Layer] = &[
+    separate("values", "agreement facts mode rendezvous stored_delivery replicas"),
+    separate("ledger", "ledger"),
+    separate("rules without state", "candidates scope snapshot"),
+    separate("versions", "versions"),
+    separate("runners", "runners"),
+    separate("scheduler", "scheduler"),
+    separate("parts", "records feeds single"),
+    separate("parts that read records", "guards verify incidents"),
+    together("connections", "mod Dispatcher deliver dispatch manual replace status"),
+];
+
 const SHELL: &[Layer] = &[
     separate("system and test support", "sys mutations"),
     separate("network", "net"),
@@ -89,7 +102,14 @@ fn place(layers: &[Layer], path: &str) -> Option<(usize, &'static str)> {
     listed.filter(|(_, module)| contains(module)).max_by_key(|(_, module)| module.len())
 }
 
-fn check(root: &str, layers: &[Layer]) {
+/// Replaces each `super::` that leads to the folder under test by `prefix`. `path` is the file's place in that folder.
+fn with_absolute_paths(text: &str, path: &str, prefix: &str) -> String {
+    let depth = path.trim_end_matches("::mod").split("::").count();
+    text.replace(&format!("use {}", "super::".repeat(depth)), &format!("use crate::{prefix}"))
+}
+
+/// Checks the modules in `root`, whose paths in their crate start with `prefix`.
+fn check(root: &str, prefix: &str, layers: &[Layer]) {
     let root = Path::new(CORE_ROOT).join(root);
     let (mut files, mut wrong, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
     sources(&root, &mut files);
@@ -104,8 +124,13 @@ fn check(root: &str, layers: &[Layer]) {
             continue;
         };
         seen.insert(module);
-        for import in imports(&std::fs::read_to_string(&file).unwrap()) {
-            let Some((other, imported)) = place(layers, &import) else { continue };
+        let text = std::fs::read_to_string(&file).unwrap();
+        let text = if prefix.is_empty() { text } else { with_absolute_paths(&text, &path, prefix) };
+        for import in imports(&text) {
+            let Some((other, imported)) = import.strip_prefix(prefix).and_then(|it| place(layers, it)) else {
+                continue;
+            };
+            seen.extend((imported == "Dispatcher").then_some(imported));
             if imported != module && (other > layer || (other == layer && !layers[layer].together)) {
                 wrong.push(format!("{path} ({}) imports {imported} ({})", layers[layer].name, layers[other].name));
             }
@@ -118,12 +143,17 @@ fn check(root: &str, layers: &[Layer]) {
 
 #[test]
 fn the_core_keeps_its_layers() {
-    check("", CORE);
+    check("", "", CORE);
 }
 
 #[test]
 fn the_shell_keeps_its_layers() {
-    check("..", SHELL);
+    check("..", "", SHELL);
+}
+
+#[test]
+fn the_dispatcher_keeps_its_layers() {
+    check("dispatcher", "dispatcher::", DISPATCHER);
 }
 
 #[test]

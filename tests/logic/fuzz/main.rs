@@ -16,6 +16,7 @@ use picored_core::config::{App, Check, GovernorRules, Handler, Profile, RunOn, S
 use picored_core::lifecycle::{Authority, Candidate, Event, Task};
 use picored_core::node::{Input, Node, Output, Settings};
 use picored_core::protocol::envelope::{Cluster, ClusterKey, MAX_DATAGRAM, MAX_FRAME, Sealer};
+use picored_core::protocol::feed::{Body, Death, Feed, FeedCopy, FeedMessage, Owed, Stamp, Term, Told};
 use picored_core::protocol::identity::Identity;
 use picored_core::protocol::message::{Digest, DigestLine, Entry, Message, Part, Rest, Standing};
 use picored_core::protocol::node_state::{AppReport, AppState, HandlerTag, NodeState, Release, ShortDigest};
@@ -126,6 +127,7 @@ fn settings(text: &str, port: u16) -> Settings {
         claimed: Default::default(),
         receipts: Vec::new(),
         notified: Vec::new(),
+        feeds: Vec::new(),
         proven: Default::default(),
         profile: Profile::Lan,
         expect: 1,
@@ -372,10 +374,33 @@ impl Fuzz {
         QueueReport { scope, owed_for: Some(age), owed, done, given_up, missing, copy: Some((age, event)) }
     }
 
+    fn feed_message(&mut self) -> FeedMessage {
+        let [time, step, generation] = [(); 3].map(|()| self.rng.random::<u64>() >> self.rng.random_range(0..64));
+        let (hook, member) = (HandlerName::new("dns").unwrap(), self.name());
+        let (scope, term) = (ShortDigest::of_scope(&hook, "www"), Term { time, node: ShortDigest::default() });
+        let (kind, is_silent, tries) =
+            (*EventKind::ALL.choose(&mut self.rng).unwrap(), self.rng.random(), self.rng.random());
+        let (id, attributes, time) = ("member-down/a/1".into(), Vec::new(), Wall(time));
+        let owed = vec![Owed { id, kind, app: None, member: member.clone(), time, attributes, is_silent, tries }; 2];
+        let (stamp, delivered) = (Stamp { term, step }, vec![Told::default(); self.rng.random_range(0..3)]);
+        let feed = Feed {
+            scope,
+            handler: Some(ShortDigest::of_name(&hook)),
+            stamp,
+            delivered,
+            owed: owed.clone(),
+            ..Feed::default()
+        };
+        let copy = FeedCopy { stamp, length: generation, feed: Some(feed) };
+        let state = Body::State(copy.clone(), vec![Death { member, generation, time }]);
+        let bodies = [Body::Ask, state, Body::Update(copy), Body::Ack(stamp), Body::Offer(owed)];
+        FeedMessage { scope, term, body: bodies.choose(&mut self.rng).unwrap().clone() }
+    }
+
     /// A valid message of a random kind.
     fn message(&mut self) -> Message {
         let nonce = self.rng.random();
-        match self.rng.random_range(0..18) {
+        match self.rng.random_range(0..19) {
             0 => Message::Hello { nonce, identity: self.identity() },
             1 => Message::Welcome { nonce, identity: self.identity() },
             2 => Message::NameTaken { nonce, holder: address(9) },
@@ -409,6 +434,7 @@ impl Fuzz {
             }
             14 => Message::QueueReport(Box::new(self.queue_report())),
             15 => Message::WrittenWith { handler: self.receipt().handler, token: self.rng.random() },
+            16 => Message::Feed(Box::new(self.feed_message())),
             _ => Message::Gossip(self.gossip.choose(&mut self.rng).cloned().unwrap_or_default()),
         }
     }

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use picored_core::config::{RunOn, TwoNode};
 use picored_core::dispatcher::ledger::MAX_QUEUED;
-use picored_core::types::event::{EventKind, Outcome, RunEnd};
-use picored_sim::version;
+use picored_core::types::event::{Event, EventKind, Outcome, RunEnd};
+use picored_sim::{Template, version};
 
 use crate::net::Net;
 
@@ -12,16 +13,25 @@ const APP_EVENTS: &[EventKind] = &[EventKind::AppDown, EventKind::AppUp];
 
 /// A site with a webhook, and its leader.
 fn site(on: &[EventKind], count: usize) -> (Net, usize) {
+    site_with(on, count, |_| {})
+}
+
+fn site_with(on: &[EventKind], count: usize, change: fn(&mut Template)) -> (Net, usize) {
     let mut net = Net::new(1);
     net.configure(|it| {
         *it = it.clone().with_hook(on);
         it.handlers.remove(0);
         it.apps[0].rise = 1;
+        change(it);
     });
     net.settle(count);
     net.handlers.received.clear();
     let leader = net.leader();
     (net, leader)
+}
+
+fn cause(event: &Event) -> Option<&str> {
+    event.attributes.iter().find(|(key, _)| key == "cause").map(|(_, value)| value.as_str())
 }
 
 impl Net {
@@ -202,4 +212,115 @@ fn one_former_runner_delivers_what_the_leader_has_missed() {
     net.handlers.receiver_failures = 0.0;
     net.run(60_000);
     assert_eq!(net.received_about(subject), caused);
+}
+
+#[test]
+fn waiting_events_keep_their_own_causes_on_the_next_leader() {
+    let (mut net, leader) = site(&[EventKind::AppDown], 3);
+    let other = (leader + 1) % 3;
+    net.handlers.receiver_failures = 1.0;
+    net.toggle(other, 2);
+    net.set_apps(other, false);
+    net.run(20_000);
+    net.set_apps(other, true);
+    net.run(10_000);
+    net.kill(leader);
+    net.handlers.receiver_failures = 0.0;
+    net.run(40_000);
+    let causes: Vec<_> = net.handlers.received.iter().map(cause).collect();
+    assert_eq!(causes, ["maintenance", "check", "unreachable"].map(Some));
+}
+
+#[test]
+fn outage_of_the_whole_network_is_no_event() {
+    for change in [|_: &mut Template| {}, |it: &mut Template| it.handlers[0].run_on = RunOn::Every] {
+        let (mut net, _) = site_with(APP_EVENTS, 3, change);
+        for length in [9000, 15_000, 40_000] {
+            net.cut([(0, 1), (0, 2), (1, 2)]);
+            net.run(length);
+            net.mend_all();
+            net.run(30_000);
+        }
+        assert_eq!(net.handlers.received, []);
+    }
+}
+
+#[test]
+fn server_that_is_lost_in_a_power_cut_is_reported_once() {
+    let (mut net, _) = site(&EventKind::ALL[..5], 3);
+    for _ in 0..2 {
+        (0..3).for_each(|machine| net.kill(machine));
+        (0..2).for_each(|machine| net.start(machine));
+        net.run(60_000);
+    }
+    assert_eq!(net.handlers.received.len(), 2);
+    assert_eq!(net.received_about(2), [EventKind::MemberDown, EventKind::AppDown]);
+}
+
+#[test]
+fn receiver_that_was_away_for_hours_ends_up_right_without_more_dead_letters() {
+    let (mut net, leader) = site(APP_EVENTS, 3);
+    net.toggle(1, 1);
+    net.handlers.receiver_failures = 1.0;
+    net.maintain(1, false, None).unwrap();
+    net.run(3_600_000);
+    assert_eq!(net.disk(leader).deliveries.values().filter(|it| it.outcome == Outcome::Dead).count(), 1);
+    let slow_tries = net.outcomes().iter().filter(|it| **it == Outcome::Superseded).count();
+    assert!((10..20).contains(&slow_tries), "{slow_tries}");
+    net.handlers.receiver_failures = 0.0;
+    net.run(310_000);
+    assert_eq!(net.received_about(1), APP_EVENTS);
+    assert!(net.disk(leader).deliveries.is_empty(), "the dead letter was delivered");
+}
+
+#[test]
+fn refused_event_is_not_offered_again_and_its_redelivery_is_corrected() {
+    for is_still_runner in [true, false] {
+        let (mut net, leader) = site(APP_EVENTS, 3);
+        let other = (leader + 1) % 3;
+        net.run_ends.insert(leader, RunEnd::Permanent("status 400".into()));
+        net.toggle(other, 1);
+        net.run_ends.clear();
+        net.run(600_000);
+        net.maintain(other, false, None).unwrap();
+        net.run(5000);
+        assert_eq!(net.received_about(other), [EventKind::AppUp]);
+        if !is_still_runner {
+            net.kill(leader);
+            net.run(20_000);
+            net.start(leader);
+            net.run(20_000);
+        }
+        let id = net.disk(leader).deliveries.keys().next().unwrap().clone();
+        net.redeliver(leader, &id).unwrap();
+        net.run(10_000);
+        assert_eq!(net.received_about(other), [EventKind::AppUp, EventKind::AppDown, EventKind::AppUp]);
+        let ids: std::collections::BTreeSet<_> = net.handlers.received.iter().map(|it| &it.id).collect();
+        assert_eq!(ids.len(), net.handlers.received.len(), "a receiver may ignore the ids that it knows");
+    }
+}
+
+#[test]
+fn two_servers_correct_what_each_has_said_during_a_split() {
+    let (mut net, _) =
+        site_with(&[EventKind::MemberDown, EventKind::MemberUp], 2, |it| it.two_node = TwoNode::TrustSurvivor);
+    net.cut([(0, 1)]);
+    net.run(30_000);
+    net.mend_all();
+    net.run(60_000);
+    assert_eq!([0, 1].map(|machine| net.received_about(machine)), [[EventKind::MemberDown, EventKind::MemberUp]; 2]);
+}
+
+#[test]
+fn new_handler_hears_only_of_later_changes() {
+    let (mut net, leader) = site(&EventKind::ALL[..5], 3);
+    for machine in 0..3 {
+        let mut config = net.running_config(machine);
+        config.handlers[0].name = "second".parse().unwrap();
+        net.reconfigure(machine, config).unwrap();
+    }
+    net.run(20_000);
+    assert_eq!(net.handlers.received, []);
+    assert_eq!(net.toggle(leader, 2), net.received_about(leader));
+    assert!((0..3).all(|machine| net.disk(machine).feeds.len() == 2), "those of the removed handler are gone");
 }

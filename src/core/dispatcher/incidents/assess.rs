@@ -10,7 +10,7 @@ use super::wording::{self, Attributes};
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::Handler;
-use crate::dispatcher::Facts;
+use crate::dispatcher::facts::Facts;
 use crate::dispatcher::records::Records;
 use crate::dispatcher::rendezvous;
 use crate::node::effect::FailedRollout;

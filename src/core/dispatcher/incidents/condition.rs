@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
-use crate::dispatcher::Facts;
+use crate::dispatcher::facts::Facts;
+use crate::dispatcher::records::Failure;
 use crate::dispatcher::records::Records;
-use crate::dispatcher::reports::Failure;
 use crate::protocol::node_state::AppState;
 use crate::publisher::governor::Gate;
 use crate::types::name::{AppName, NodeName};

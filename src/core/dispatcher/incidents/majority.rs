@@ -7,12 +7,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::{Incidents, wording};
+use super::{Incidents, Sources, wording};
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::Handler;
-use crate::dispatcher::records::Records;
-use crate::dispatcher::{Dispatcher, Facts, is_failover_handler};
+use crate::dispatcher::facts::Facts;
+use crate::dispatcher::records::{Records, is_failover_handler};
+use crate::dispatcher::scheduler::Scheduler;
+use crate::node::effect::Outbox;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::Notified;
 use crate::types::event::{Event, EventKind, Origin};
@@ -102,10 +104,10 @@ impl<'a> Sides<'a> {
     }
 }
 
-impl Dispatcher {
+impl Incidents {
     /// Records whether there is a majority, and has the notices assessed while one about it may become due.
     pub(super) fn track_majority(&mut self, known: &Known, facts: &Facts<'_>) {
-        let Incidents { majority, is_changed, notifiers, .. } = &mut self.incidents;
+        let Incidents { majority, is_changed, notifiers, .. } = self;
         if majority.state.is_none_or(|(had_quorum, _)| had_quorum != facts.has_quorum) {
             majority.state = Some((facts.has_quorum, known.seen.at));
             *is_changed = true;
@@ -121,22 +123,28 @@ impl Dispatcher {
     }
 
     /// The notice about the majority that this node must send with `handler`.
-    pub(super) fn majority_notice(&mut self, known: &Known, facts: &Facts<'_>, handler: &Handler) -> Option<Event> {
-        let is_open = self.incidents.notified.contains_key(&list_key(handler));
+    pub(super) fn majority_notice(
+        &mut self,
+        sources: Sources<'_>,
+        scheduler: &Scheduler,
+        handler: &Handler,
+    ) -> Option<Event> {
+        let Sources { known, facts, .. } = sources;
+        let is_open = self.notified.contains_key(&list_key(handler));
         // Without a leader, a handler must not get the chance to change DNS or this machine.
         if is_open != facts.has_quorum || known.mode(handler).has_single_scope() || is_failover_handler(handler) {
             return None;
         }
-        self.incidents.is_timed = true;
-        let (_, since) = self.incidents.majority.state.filter(|(had_quorum, _)| *had_quorum == facts.has_quorum)?;
+        self.is_timed = true;
+        let (_, since) = self.majority.state.filter(|(had_quorum, _)| *had_quorum == facts.has_quorum)?;
         let wait = if is_open { LASTING_RETURN } else { LASTING_LOSS };
-        if known.seen.at.since(since) < wait || known.is_leaving || self.is_loading(&handler.name) {
+        if known.seen.at.since(since) < wait || known.is_leaving || scheduler.versions.is_loading(&handler.name) {
             return None;
         }
         let own = &known.settings.name;
         let (state, text) = match is_open {
             true => ("resolved", format!("All clear: {own} is part of a majority again, and {} leads.", facts.leader?)),
-            false => ("open", self.describe_loss(known, facts, handler)?),
+            false => ("open", self.describe_loss(sources, handler)?),
         };
         let incident = format!("{CAUSE}/{own}");
         let id =
@@ -148,11 +156,12 @@ impl Dispatcher {
         Some(Event { attributes, origin: Origin::MajorityNotice, ..event })
     }
 
-    fn describe_loss(&self, known: &Known, facts: &Facts<'_>, handler: &Handler) -> Option<String> {
+    fn describe_loss(&self, sources: Sources<'_>, handler: &Handler) -> Option<String> {
+        let Sources { known, facts, records, turns } = sources;
         let is_first_setup =
-            !self.incidents.majority.has_existed && facts.unseen.is_empty() && known.receipts.iter().next().is_none();
+            !self.majority.has_existed && facts.unseen.is_empty() && known.receipts.iter().next().is_none();
         // A node that has lost many members finds them one by one, and takes minutes to declare them down.
-        let (sides, (count, since)) = (Sides::of(known, facts), self.incidents.majority.reached);
+        let (sides, (count, since)) = (Sides::of(known, facts), self.majority.reached);
         let has_suspects = known.view.members().values().any(|member| member.state == MemberState::Suspect);
         let wait = if has_suspects { known.membership.probe_period() * STEADY_PROBES } else { STEADY_TIME };
         let is_settled = count == reached_count(known) && known.seen.at.since(since) >= wait;
@@ -161,16 +170,13 @@ impl Dispatcher {
         }
         // One of two servers reboots in its turn. That fails if it takes too long.
         let reboots = |name: &&NodeName| {
-            self.turns
-                .holders
-                .get(*name)
-                .is_some_and(|it| (it.work, it.phase) == (TurnWork::Reboot, TurnPhase::Working))
+            turns.holders.get(*name).is_some_and(|it| (it.work, it.phase) == (TurnWork::Reboot, TurnPhase::Working))
         };
         if sides.missing.iter().all(reboots) {
             return None;
         }
         let (own, Sides { reached, missing }) = (&known.settings.name, sides);
-        let records: Vec<_> = self.records(known).into_iter().flat_map(Records::by_state).collect();
+        let records: Vec<_> = records.records(known).into_iter().flat_map(Records::by_state).collect();
         let records: Vec<_> = records.iter().filter(|it| handler.sees(&it.scope.1)).collect();
         let names = match missing.len() <= wording::MAX_NAMES {
             true => missing.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(" "),
@@ -188,11 +194,11 @@ impl Dispatcher {
     }
 
     /// Records that the notice or its all-clear was sent.
-    pub(super) fn record_majority_notice(&mut self, handler: &Handler) {
+    pub(super) fn record_majority_notice(&mut self, handler: &Handler, out: &mut Outbox) {
         let key = list_key(handler);
-        if self.incidents.notified.remove(&key).is_none() {
-            self.incidents.notified.insert(key, Notified { handler: key, epoch: 0, open: Vec::new() });
+        if self.notified.remove(&key).is_none() {
+            self.notified.insert(key, Notified { handler: key, epoch: 0, open: Vec::new() });
         }
-        self.persist_notified();
+        self.persist_notified(out);
     }
 }

@@ -6,6 +6,7 @@
 //! runner continues it (`replicate`).
 
 mod assess;
+mod attributes;
 mod certificates;
 mod condition;
 mod local;
@@ -25,14 +26,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use self::assess::{Assessment, Changes, Notice, Subject};
-use self::condition::{Cause, Condition, Health};
-use super::records::Records;
-use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::Handler;
+use crate::dispatcher::facts::Facts;
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
+use crate::dispatcher::records::{RecordStore, Records};
+use crate::dispatcher::scheduler::Scheduler;
 use crate::node::boundary::Output;
-use crate::node::effect::ProtectionNews;
+use crate::node::effect::{Outbox, ProtectionNews, TurnNews};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::{MAX_OPEN_INCIDENTS, Notified};
 use crate::types::event::{Event, EventKind, Origin, Outcome};
@@ -40,10 +41,21 @@ use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::status::{Chat, Incident, ProblemKind, ProblemStatus};
 use crate::types::time::{Instant, Now, Wall};
 
+pub(crate) use self::attributes::test_notice;
+
 /// Planned work is reported only if it began this recently.
 const RECENT: Duration = Duration::from_secs(300);
 /// After a delivery was given up, the notifier pauses for this long, or until something else happens.
 const PAUSE: Duration = Duration::from_secs(60);
+
+/// What an assessment reads of the other parts.
+#[derive(Clone, Copy)]
+pub(super) struct Sources<'a> {
+    pub(super) known: &'a Known,
+    pub(super) facts: &'a Facts<'a>,
+    pub(super) records: &'a RecordStore,
+    pub(super) turns: &'a TurnNews,
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct Incidents {
@@ -84,6 +96,8 @@ struct Notifier {
     paused_until: Instant,
     /// Set while this node is the one runner of the handler.
     replication: Option<replicate::Replication>,
+    /// Whether a new runner waits for this node to cease.
+    is_awaited: bool,
 }
 
 impl Incidents {
@@ -143,81 +157,80 @@ impl Incidents {
         self.recent.retain(|_, time| now.since(*time) < RECENT);
         self.dead.retain(|name| known.view.members().contains_key(name));
     }
-}
-
-impl Dispatcher {
-    /// Whether `delivery` stands for its handler's next notice. Only a manual run of a notifier keeps its event.
-    pub(super) fn is_notice(known: &Known, delivery: &Delivery) -> bool {
-        match delivery.event.origin {
-            Origin::Manual => false,
-            Origin::Notice | Origin::MajorityNotice => true,
-            _ => known.scope_mode(&delivery.key).is_some_and(|mode| mode.is_notifier),
-        }
-    }
-
-    /// Whether this node is the runner of a notifier.
-    pub(crate) fn sends_notices(&self, known: &Known, facts: &Facts<'_>) -> bool {
-        let mut keys = known.handlers.notifiers.iter().map(|name| ScopeKey { handler: name.clone(), app: None });
-        keys.any(|key| self.runner(known, facts, &key) == Some(&known.settings.name))
-    }
 
     /// Whether [`Self::queue_notices`] has anything to do.
-    pub(crate) fn has_incident_news(&self, known: &Known) -> bool {
-        self.incidents.is_changed && !known.handlers.notifiers.is_empty()
+    pub(crate) fn has_news(&self, known: &Known) -> bool {
+        self.is_changed && !known.handlers.notifiers.is_empty()
     }
 
     /// Queues a delivery for each idle notifier that has something to report.
-    pub(crate) fn queue_notices(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
-        (self.incidents.is_changed, self.incidents.is_timed) = (false, false);
+    pub(super) fn queue_notices(&mut self, sources: Sources<'_>, scheduler: &mut Scheduler, now: Now) {
+        let Sources { known, facts, .. } = sources;
+        (self.is_changed, self.is_timed) = (false, false);
         for handler in known.settings.handlers.iter().filter(|it| known.mode(it).is_notifier) {
-            self.update_replication(known, facts, handler);
+            self.update_replication(known, facts, scheduler, handler);
             // A delivery that waits already may start for this notice too.
-            self.update_majority_notice(known, facts, handler);
-            let is_paused = self.incidents.notifiers.get(&handler.name).is_some_and(|it| now.at < it.paused_until);
-            self.incidents.is_timed |= is_paused;
+            self.update_majority_notice(sources, scheduler, handler);
+            let is_paused = self.notifiers.get(&handler.name).is_some_and(|it| now.at < it.paused_until);
+            self.is_timed |= is_paused;
             if !is_paused
-                && self.ledger.pending(&handler.name) == 0
-                && let Some((event, _)) = self.next_notice(known, facts, now, handler)
+                && scheduler.ledger.pending(&handler.name) == 0
+                && let Some((event, _)) = self.next_notice(sources, scheduler, now, handler)
             {
-                self.ledger.offer(now.at, ScopeKey { handler: handler.name.clone(), app: None }, event);
+                scheduler.ledger.offer(now.at, ScopeKey { handler: handler.name.clone(), app: None }, event);
             }
         }
     }
 
-    /// Words the notice of a delivery that starts now. False if there is nothing to report any more.
-    pub(super) fn draft_notice(&mut self, known: &Known, facts: &Facts<'_>, now: Now, delivery: &mut Delivery) -> bool {
+    /// Words the notice of a delivery that starts now. `None` if there is nothing to report any more.
+    pub(super) fn draft_notice(
+        &mut self,
+        sources: Sources<'_>,
+        scheduler: &mut Scheduler,
+        now: Now,
+        key: &ScopeKey,
+    ) -> Option<Event> {
         // Events that were queued before the component was known are in the scopes of applications. An upgrade may have
         // turned a notifier into another kind of handler.
-        let handler =
-            known.handler(&delivery.key).filter(|it| delivery.key.app.is_none() && known.mode(it).is_notifier);
-        let Some((event, draft)) = handler.and_then(|it| self.next_notice(known, facts, now, it)) else {
-            self.incidents.is_timed = true;
-            return false;
+        let handler = sources.known.handler(key).filter(|it| key.app.is_none() && sources.known.mode(it).is_notifier);
+        let Some((event, draft)) = handler.and_then(|it| self.next_notice(sources, scheduler, now, it)) else {
+            self.is_timed = true;
+            return None;
         };
-        self.incidents.notifiers.entry(delivery.key.handler.clone()).or_default().draft = Some(draft);
-        delivery.event = event;
-        true
+        self.notifiers.entry(key.handler.clone()).or_default().draft = Some(draft);
+        Some(event)
     }
 
-    fn update_majority_notice(&mut self, known: &Known, facts: &Facts<'_>, handler: &Handler) -> Option<Event> {
-        let event = self.majority_notice(known, facts, handler);
-        self.incidents.notifiers.entry(handler.name.clone()).or_default().has_majority_notice = event.is_some();
+    fn update_majority_notice(
+        &mut self,
+        sources: Sources<'_>,
+        scheduler: &Scheduler,
+        handler: &Handler,
+    ) -> Option<Event> {
+        let event = self.majority_notice(sources, scheduler, handler);
+        self.notifiers.entry(handler.name.clone()).or_default().has_majority_notice = event.is_some();
         event
     }
 
     /// The next notice that this node must send for `handler`. Records those that the handler does not subscribe to.
-    fn next_notice(&mut self, known: &Known, facts: &Facts<'_>, now: Now, handler: &Handler) -> Option<(Event, Draft)> {
-        if let Some(event) = self.update_majority_notice(known, facts, handler) {
+    fn next_notice(
+        &mut self,
+        sources: Sources<'_>,
+        scheduler: &mut Scheduler,
+        now: Now,
+        handler: &Handler,
+    ) -> Option<(Event, Draft)> {
+        if let Some(event) = self.update_majority_notice(sources, scheduler, handler) {
             return Some((event, Draft::Majority));
         }
         loop {
             let Notice { kind, app, server, incident, state, mut attributes, changes } =
-                self.assess(known, facts, handler)?;
+                self.assess(sources, scheduler, handler)?;
             if server.is_some() && !handler.on.contains(&kind) {
-                self.record_notified(known, now, handler, changes);
+                self.record_notified(sources.known, sources.records, now, (handler, changes), &mut scheduler.out);
                 continue;
             }
-            let epoch = self.incidents.notified.get(&ShortDigest::of_name(&handler.name)).map_or(0, |it| it.epoch);
+            let epoch = self.notified.get(&ShortDigest::of_name(&handler.name)).map_or(0, |it| it.epoch);
             let id = format!("incident/{incident}/{state}/{epoch}");
             // Only the notice of a switch changes no incident.
             let draft = app.clone().filter(|_| changes.is_empty()).map_or(Draft::Changes(changes), Draft::Switch);
@@ -229,31 +242,32 @@ impl Dispatcher {
         }
     }
 
-    fn assess(&mut self, known: &Known, facts: &Facts<'_>, handler: &Handler) -> Option<Notice> {
+    fn assess(&mut self, sources: Sources<'_>, scheduler: &Scheduler, handler: &Handler) -> Option<Notice> {
+        let Sources { known, facts, records: store, turns } = sources;
         let key = ScopeKey { handler: handler.name.clone(), app: None };
-        let waited = std::mem::take(&mut self.incidents.notifiers.entry(handler.name.clone()).or_default().waiting);
-        if self.runner(known, facts, &key) != Some(&known.settings.name) {
+        let waited = std::mem::take(&mut self.notifiers.entry(handler.name.clone()).or_default().waiting);
+        if scheduler.runner(known, facts, &key) != Some(&known.settings.name) {
             return None;
         }
-        let replication = self.incidents.notifiers.get(&handler.name).and_then(|it| it.replication.as_ref());
+        let replication = self.notifiers.get(&handler.name).and_then(|it| it.replication.as_ref());
         let has_list = !known.mode(handler).has_one_runner() || replication.is_some_and(|it| it.has_caught_up);
         if !(known.is_ready() && facts.has_quorum && has_list) {
-            self.incidents.is_timed = true;
-            self.incidents.notifiers.entry(key.handler).or_default().waiting = waited;
+            self.is_timed = true;
+            self.notifiers.entry(key.handler).or_default().waiting = waited;
             return None;
         }
-        let maintained = self.maintained(known).into_iter().flat_map(Records::by_state);
+        let maintained = store.maintained(known).into_iter().flat_map(Records::by_state);
         let (records, others): (Vec<_>, Vec<_>) = maintained.partition(Records::is_dns);
-        let notified = self.incidents.notified.get(&ShortDigest::of_name(&handler.name));
+        let notified = self.notified.get(&ShortDigest::of_name(&handler.name));
         let mut assessment = Assessment {
             known,
             facts,
             handler,
             records: &records,
             open: notified.into_iter().flat_map(|it| it.open.iter().copied()).collect(),
-            recent: self.incidents.recent.keys().collect(),
-            dead: &self.incidents.dead,
-            outages: &self.incidents.outages,
+            recent: self.recent.keys().collect(),
+            dead: &self.dead,
+            outages: &self.outages,
             waited,
             waiting: BTreeMap::new(),
         };
@@ -282,44 +296,51 @@ impl Dispatcher {
             Incident::Primary => apps().map(|app| assessment.primary(app)).fold(None, Option::or),
             Incident::Shared => apps().find_map(|app| assessment.shared_failure(app)),
             Incident::Server => servers().map(|(name, it)| assessment.server(name, it)).fold(None, Option::or),
-            Incident::Served => assessment.still_served(&self.served),
+            Incident::Served => assessment.still_served(store.served()),
             Incident::Local => assessment.local_work(concerns),
-            Incident::Turn => assessment.turn(&self.turns, concerns),
+            Incident::Turn => assessment.turn(turns, concerns),
             Incident::Certificate => assessment.certificates(concerns),
             Incident::Takeover => assessment.takeover().filter(|_| !is_subject),
-            Incident::Protection => assessment.protection(self.incidents.protection.as_ref().filter(|_| !is_subject)?),
+            Incident::Protection => assessment.protection(self.protection.as_ref().filter(|_| !is_subject)?),
         });
         let first = notices.fold(None, Option::or);
         // A rollback is over when it is reported, so it is no problem.
-        let first = first.or_else(|| assessment.rollback(&self.rollouts.failed).filter(|_| !is_subject));
-        let switches = self.incidents.notifiers.get(&handler.name).into_iter().flat_map(|it| &it.switches);
+        let first =
+            first.or_else(|| assessment.rollback(&scheduler.versions.rollouts().failed).filter(|_| !is_subject));
+        let switches = self.notifiers.get(&handler.name).into_iter().flat_map(|it| &it.switches);
         let first = first.or_else(|| switches.filter(|_| !is_subject).find_map(|app| assessment.switch(app)));
         let waiting = assessment.waiting;
-        let has_failure = self.reports.iter().any(|(scope, runs)| runs.failure(known, scope).is_some());
-        self.incidents.is_timed |= has_failure || !waiting.is_empty();
-        let notifier = self.incidents.notifiers.entry(key.handler).or_default();
+        let has_failure = store.failing(known).next().is_some();
+        self.is_timed |= has_failure || !waiting.is_empty();
+        let notifier = self.notifiers.entry(key.handler).or_default();
         notifier.waiting = waiting;
         notifier.switches.retain(|_| known.absent.is_some());
         first
     }
 
     /// Records the end of a notifier's run.
-    pub(super) fn end_notice(&mut self, known: &Known, now: Now, key: &ScopeKey, outcome: Outcome) {
-        self.incidents.is_changed = true;
-        let (Some(handler), Some(notifier)) = (known.handler(key), self.incidents.notifiers.get_mut(&key.handler))
-        else {
+    pub(super) fn end_notice(
+        &mut self,
+        known: &Known,
+        records: &RecordStore,
+        now: Now,
+        (key, outcome): (&ScopeKey, Outcome),
+        out: &mut Outbox,
+    ) {
+        self.is_changed = true;
+        let (Some(handler), Some(notifier)) = (known.handler(key), self.notifiers.get_mut(&key.handler)) else {
             return;
         };
         match (notifier.draft.take(), outcome) {
             (Some(draft), Outcome::Done) => {
                 notifier.paused_until = now.at;
                 match draft {
-                    Draft::Changes(changes) => self.record_notified(known, now, handler, changes),
-                    Draft::Majority => self.record_majority_notice(handler),
+                    Draft::Changes(changes) => self.record_notified(known, records, now, (handler, changes), out),
+                    Draft::Majority => self.record_majority_notice(handler, out),
                     Draft::Switch(app) => {
                         notifier.switches.remove(&app);
                         // A new epoch gives the next notice another id.
-                        self.record_notified(known, now, handler, Changes::new());
+                        self.record_notified(known, records, now, (handler, Changes::new()), out);
                     }
                 }
             }
@@ -328,91 +349,61 @@ impl Dispatcher {
         }
     }
 
-    fn record_notified(&mut self, known: &Known, now: Now, handler: &Handler, changes: Changes) {
+    fn record_notified(
+        &mut self,
+        known: &Known,
+        records: &RecordStore,
+        now: Now,
+        (handler, changes): (&Handler, Changes),
+        out: &mut Outbox,
+    ) {
         let tag = ShortDigest::of_name(&handler.name);
-        let notified =
-            self.incidents.notified.entry(tag).or_insert(Notified { handler: tag, epoch: 0, open: Vec::new() });
+        let notified = self.notified.entry(tag).or_insert(Notified { handler: tag, epoch: 0, open: Vec::new() });
         notified.epoch = now.wall.0.max(notified.epoch + 1);
         notified.open.retain(|(subject, _)| changes.iter().all(|(changed, _)| changed != subject));
         // The newest come first, because a message may not have room for all.
         notified.open.splice(..0, changes.into_iter().filter_map(|(subject, reported)| Some((subject, reported?))));
+        debug_assert!(notified.epoch >= now.wall.0, "a list outranks all that were written before it");
         if notified.open.len() >= MAX_OPEN_INCIDENTS {
-            let subjects = subjects(known, &self.reports);
+            let subjects = subjects(known, records);
             notified.open.retain(|(subject, _)| subjects.contains(subject));
         }
-        self.persist_notified();
-        self.spread_list(known, handler);
+        self.persist_notified(out);
+        self.spread_list(known, handler, out);
     }
 
-    fn persist_notified(&mut self) {
-        self.out.output(Output::KeepNotified(self.incidents.notified.values().cloned().collect()));
+    fn persist_notified(&self, out: &mut Outbox) {
+        out.output(Output::KeepNotified(self.notified.values().cloned().collect()));
     }
 
     /// Called about once a second.
-    pub(crate) fn tick_incidents(&mut self, known: &Known, facts: &Facts<'_>) {
-        self.incidents.is_changed |= self.incidents.is_timed;
+    pub(crate) fn tick(&mut self, known: &Known, facts: &Facts<'_>, scheduler: &mut Scheduler) {
+        self.is_changed |= self.is_timed;
         self.track_majority(known, facts);
+        // A reload or an upgrade may have ended a notifier.
+        self.notifiers.retain(|name, it| known.handlers.notifiers.contains(name) || it.draft.is_some());
         for handler in &known.settings.handlers {
-            if self.incidents.notifiers.get(&handler.name).is_some_and(|it| it.replication.is_some()) {
-                self.update_replication(known, facts, handler);
-                self.replicate(known, handler);
+            if self.notifiers.get(&handler.name).is_some_and(|it| it.replication.is_some()) {
+                self.update_replication(known, facts, scheduler, handler);
+                self.replicate(known, handler, &mut scheduler.out);
             }
         }
     }
+}
 
-    /// The attributes of an ordinary event: the condition of its subject now, if that still matches the event.
-    pub(super) fn event_attributes(&self, known: &Known, facts: &Facts<'_>, event: &Event) -> Vec<(String, String)> {
-        self.attributes(known, facts, event, None)
+/// Whether `delivery` stands for its handler's next notice. Only a manual run of a notifier keeps its event.
+pub(super) fn is_notice(known: &Known, delivery: &Delivery) -> bool {
+    match delivery.event.origin {
+        Origin::Manual => false,
+        Origin::Notice | Origin::MajorityNotice => true,
+        _ => known.scope_mode(&delivery.key).is_some_and(|mode| mode.is_notifier),
     }
+}
 
-    /// The attributes of a manual event. If its subject is not in the condition that it names, they assume that it is.
-    pub(super) fn assumed_attributes(&self, known: &Known, facts: &Facts<'_>, event: &Event) -> Vec<(String, String)> {
-        let health = match event.kind {
-            EventKind::AppDown => Health::Down(Cause::Check(Some("a test by an operator"))),
-            EventKind::MemberDown => Health::Down(Cause::Unreachable),
-            EventKind::MemberLeft => Health::Down(Cause::Stop),
-            EventKind::AppUp | EventKind::MemberUp | EventKind::Reconcile => Health::Up,
-        };
-        self.attributes(known, facts, event, Some(health))
-    }
-
-    fn attributes(
-        &self,
-        known: &Known,
-        facts: &Facts<'_>,
-        event: &Event,
-        assumed: Option<Health<'_>>,
-    ) -> Vec<(String, String)> {
-        let Some(server) = event.member.as_ref().and_then(|name| known.view.members().get_key_value(name)) else {
-            return Vec::new();
-        };
-        let records: Vec<_> = self.records(known).into_iter().flat_map(Records::by_state).collect();
-        let app = event.app.as_ref().filter(|app| server.1.apps.contains_key(*app));
-        let mut condition =
-            Condition::of(known, facts, (&records, &self.incidents.dead), (server.0, Some(server.1)), app);
-        let is_current = match event.kind {
-            EventKind::AppUp | EventKind::MemberUp => condition.health == Health::Up,
-            _ => matches!(condition.health, Health::Down(_) | Health::Standby),
-        };
-        if !is_current {
-            let Some(assumed) = assumed else { return Vec::new() };
-            condition.health = assumed;
-        }
-        let mut attributes = wording::attributes(&condition);
-        attributes.push(wording::message(&wording::conditions(known, &[&condition])));
-        attributes
-    }
-
-    /// The event of `picored notify test`.
-    pub(crate) fn test_notice(known: &Known, now: Now) -> Event {
-        let (server, cluster) = (&known.settings.name, &known.settings.cluster);
-        let text =
-            format!("Test: this is a test message from picored on {server} (cluster {cluster}). No action is needed.");
-        let attributes =
-            vec![wording::message(&text), ("incident".into(), "test".into()), ("incident-state".into(), "test".into())];
-        let id = format!("incident/test/{server}/{}", now.wall.0);
-        Event { attributes, origin: Origin::Manual, ..Event::new(id, EventKind::Reconcile, None, None, now.wall) }
-    }
+/// Whether this node is the runner of a notifier.
+pub(crate) fn sends_notices(known: &Known, facts: &Facts<'_>, scheduler: &Scheduler) -> bool {
+    let mut keys = known.handlers.notifiers.iter().map(|name| ScopeKey { handler: name.clone(), app: None });
+    keys.any(|key| scheduler.runner(known, facts, &key) == Some(&known.settings.name))
 }
 
 /// The incidents that cover a kind of problem, the most urgent first.
@@ -425,7 +416,7 @@ fn reported_incidents() -> BTreeSet<Incident> {
 }
 
 /// Everything that can have an incident now.
-fn subjects(known: &Known, reports: &super::reports::Reports) -> BTreeSet<ShortDigest> {
+fn subjects(known: &Known, records: &RecordStore) -> BTreeSet<ShortDigest> {
     let servers = known.view.members().iter().flat_map(|(server, member)| {
         member
             .apps
@@ -444,6 +435,6 @@ fn subjects(known: &Known, reports: &super::reports::Reports) -> BTreeSet<ShortD
         .chain(known.view.apps().map(ShortDigest::of_primary))
         .chain(known.view.apps().map(ShortDigest::of_shared_failure))
         .chain(known.settings.handlers.iter().map(|handler| ShortDigest::of_refusal(&handler.name)))
-        .chain(reports.keys().map(|(handler, app)| ShortDigest::of_records(*handler, app)))
+        .chain(records.scopes().map(|(handler, app)| ShortDigest::of_records(*handler, app)))
         .collect()
 }

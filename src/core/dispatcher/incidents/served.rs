@@ -3,7 +3,7 @@
 
 use super::assess::{Assessment, Notice};
 use super::wording;
-use crate::dispatcher::served::{Served, Watched};
+use crate::dispatcher::records::{Served, Watched};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::Reported;
 use crate::types::event::EventKind;

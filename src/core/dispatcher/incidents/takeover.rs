@@ -2,7 +2,7 @@
 
 use super::assess::{Assessment, Notice};
 use super::wording::{self, MAX_NAMES};
-use crate::dispatcher::verify::refused;
+use crate::dispatcher::candidates::refused;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::Reported;
 use crate::types::event::EventKind;

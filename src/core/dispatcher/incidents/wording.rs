@@ -2,9 +2,9 @@
 
 use super::condition::{Cause, Condition, Health, Obstacle};
 use crate::cluster::known::Known;
-use crate::dispatcher::Facts;
+use crate::dispatcher::facts::Facts;
 use crate::dispatcher::records::Records;
-use crate::dispatcher::reports::UNPROVEN;
+use crate::dispatcher::records::UNPROVEN;
 use crate::protocol::receipt::Members;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::Endpoint;
@@ -259,9 +259,8 @@ pub(super) fn update_recovery(known: &Known, records: &[&Records<'_>], left: &[&
     } else {
         format!("updates work again for {}", names(records))
     };
-    let is_unproven = |it: &&Records<'_>| it.success.is_some_and(|run| run.dns.warning.as_deref() == Some(UNPROVEN));
     match left {
-        [] if records.iter().any(is_unproven) => {
+        [] if records.iter().any(|it| it.is_unproven()) => {
             format!("Update: nothing is left to change for {}, but {UNPROVEN}.", names(records))
         }
         [] => format!("All clear: {works}."),

@@ -14,6 +14,7 @@
 //! With [`Backoff::OfScope`] the count and the pause outlast the delivery, until a run succeeds or [`Ledger::reset`] is
 //! called. Once the scope has failed [`MAX_ATTEMPTS`] times, each further delivery gets one try.
 
+mod dead;
 mod queue;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +23,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 
+pub use self::dead::{DEAD_LETTER_AGE, DEAD_LETTERS};
 pub use self::queue::MAX_QUEUED;
 use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
 use crate::types::event::{DeliveryId, Event, EventKind, Outcome, RunEnd, StopReason};
@@ -41,11 +43,6 @@ const BUSY_PAUSE: Duration = Duration::from_secs(300);
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
 /// The time between the starts of two retries of a handler that does not publish, however many scopes it has.
 const RETRY_SPACING: Duration = Duration::from_millis(250);
-/// The number of dead letters that are kept of each handler, the newest ones.
-pub const DEAD_LETTERS: usize = 32;
-/// Dead letters are kept no longer than this.
-pub const DEAD_LETTER_AGE: Duration = Duration::from_secs(72 * 3600);
-
 /// The maximum number of parallel runs of one handler: each may use all the memory that a run may have.
 const MAX_CONCURRENT_RUNS: usize = 4;
 
@@ -81,15 +78,8 @@ pub struct Delivery {
     /// How the try before ended, or that of the delivery that this one replaced. A delivery with such an end is kept on
     /// disk, so that a promised retry is not lost when a newer delivery replaces it.
     pub last: Option<Box<LastEnd>>,
-    /// When this node saw the event, if the delivery is queued.
-    pub queued_at: Option<Instant>,
-}
-
-impl Delivery {
     /// Whether no other delivery may replace it.
-    pub const fn is_queued(&self) -> bool {
-        self.queued_at.is_some()
-    }
+    pub is_queued: bool,
 }
 
 /// What a failed run is counted against.
@@ -186,7 +176,7 @@ impl Ledger {
         let last = before.as_ref().and_then(|before| before.last.clone());
         line.waiting = Some((
             due,
-            Delivery { id: id.clone(), key, event, attempt: line.failures + 1, since: now, last, queued_at: None },
+            Delivery { id: id.clone(), key, event, attempt: line.failures + 1, since: now, last, is_queued: false },
         ));
         (id, before)
     }
@@ -212,6 +202,11 @@ impl Ledger {
     /// The delivery that waits in a line.
     pub fn waiting(&self, key: &ScopeKey) -> Option<&Delivery> {
         self.lines.get(key)?.waiting.as_ref().map(|(_, delivery)| delivery)
+    }
+
+    /// The delivery that waits first in each line.
+    pub fn first_waiting(&self) -> impl Iterator<Item = &Delivery> {
+        self.lines.values().filter_map(|line| Some(&line.waiting.as_ref()?.1))
     }
 
     /// When the next delivery is due, of those that could start and that `may_start` lets through.
@@ -247,8 +242,7 @@ impl Ledger {
         if !self.lines.values().filter_map(|line| line.running.as_ref()).any(|it| is_limited(&it)) {
             return Vec::new();
         }
-        let waiting = self.lines.values().filter_map(|line| Some(&line.waiting.as_ref()?.1));
-        waiting.filter(is_limited).map(|it| it.key.clone()).collect()
+        self.first_waiting().filter(is_limited).map(|it| it.key.clone()).collect()
     }
 
     /// Delays the other retries of `handler`, because one has just started.
@@ -271,7 +265,7 @@ impl Ledger {
         let line = self.lines.get_mut(&key)?;
         let (due, mut delivery) = line.waiting.take()?;
         line.advance(now);
-        delivery.since = due;
+        (delivery.since, delivery.attempt) = (due, delivery.attempt.max(line.failures + 1));
         (line.is_last_try, line.is_reset) = (false, false);
         line.running = Some(delivery.clone());
         Some(delivery)
@@ -335,9 +329,9 @@ impl Ledger {
         self.lines.get(key).is_some_and(|line| line.failures >= MAX_ATTEMPTS)
     }
 
-    /// Removes the delivery that waits in a scope.
+    /// Removes the delivery that waits in a scope, unless it is queued.
     pub fn withdraw(&mut self, key: &ScopeKey) -> Option<Delivery> {
-        self.lines.get_mut(key)?.waiting.take().map(|(_, delivery)| delivery)
+        self.lines.get_mut(key)?.waiting.take_if(|(_, it)| !it.is_queued).map(|(_, delivery)| delivery)
     }
 
     /// Ends a run. Returns the delivery and its outcome; `None` if no such run is known.
@@ -357,13 +351,6 @@ impl Ledger {
         Some((delivery, outcome))
     }
 
-    /// Keeps the waiting delivery of a line on disk, as if it were a retry.
-    pub fn persist_waiting(&mut self, key: &ScopeKey) {
-        if let Some((_, delivery)) = self.lines.get_mut(key).and_then(|line| line.waiting.as_mut()) {
-            delivery.last.get_or_insert_with(|| Box::new(LastEnd::none()));
-        }
-    }
-
     /// The entry to keep on disk for a delivery that waits for another try.
     pub fn stored_retry(&self, now: Now, key: &ScopeKey) -> Option<StoredDelivery> {
         let line = self.lines.get(key)?;
@@ -372,55 +359,6 @@ impl Ledger {
         let time = now.wall.after(due.since(now.at));
         let paused = line.paused_until >= *due && *due > now.at;
         Some(StoredDelivery { time, paused, ..to_stored(delivery, Outcome::Retry, last) })
-    }
-
-    /// Keeps a delivery that was given up as a dead letter, with its outcome and the end of its last try.
-    pub fn persist_dead_letter(
-        &mut self,
-        now: Wall,
-        delivery: &Delivery,
-        outcome: Outcome,
-        end: &RunEnd,
-    ) -> Arc<StoredDelivery> {
-        let stored = Arc::new(StoredDelivery { time: now, ..to_stored(delivery, outcome, LastEnd::new(end)) });
-        self.dead.push(stored.clone());
-        stored
-    }
-
-    /// Drops the dead letters that are too old or too many, and returns their ids.
-    pub fn expire(&mut self, now: Wall) -> Vec<DeliveryId> {
-        let mut kept: BTreeMap<HandlerName, usize> = BTreeMap::new();
-        for stored in &self.dead {
-            *kept.entry(stored.handler.clone()).or_default() += 1;
-        }
-        let goes = |stored: &mut Arc<StoredDelivery>| {
-            let kept = kept.entry(stored.handler.clone()).or_default();
-            let goes = *kept > DEAD_LETTERS || now.since(stored.time) >= DEAD_LETTER_AGE;
-            *kept -= usize::from(goes);
-            goes
-        };
-        self.dead.extract_if(.., goes).map(|stored| stored.id()).collect()
-    }
-
-    /// The dead letters, oldest first.
-    pub fn dead(&self) -> &[Arc<StoredDelivery>] {
-        &self.dead
-    }
-
-    /// Queues a dead letter again, due at once and with all its tries. Returns `None` if a delivery already waits,
-    /// because that one is newer.
-    pub fn redeliver(&mut self, now: Instant, id: &DeliveryId) -> Option<ScopeKey> {
-        let place = self.dead.iter().position(|stored| stored.id() == *id)?;
-        let delivery = Delivery { attempt: 1, queued_at: None, ..delivery(now, &self.dead[place]) };
-        let key = delivery.key.clone();
-        let line = self.lines.entry(key.clone()).or_default();
-        if line.waiting.is_some() {
-            return None;
-        }
-        line.reset();
-        line.waiting = Some((now, delivery));
-        self.dead.remove(place);
-        Some(key)
     }
 
     /// Gives no new delivery this number or a lower one.
@@ -441,8 +379,7 @@ impl Ledger {
         let is_requested = stored.paused && stored.last.is_retry_after();
         let at_most = if is_requested { MAX_RETRY_AFTER } else { MAX_BACKOFF };
         let due = now.at + stored.time.since(now.wall).min(at_most);
-        let queued_at = stored.is_queued.then(|| now.at.before(now.wall.since(stored.happened)));
-        let delivery = Delivery { queued_at, ..delivery(now.at, &stored) };
+        let delivery = delivery(now.at, &stored);
         let line = self.lines.entry(delivery.key.clone()).or_default();
         if stored.paused {
             line.paused_until = due;
@@ -468,7 +405,8 @@ fn to_stored(delivery: &Delivery, outcome: Outcome, last: LastEnd) -> StoredDeli
         attempt: *attempt,
         time: Wall::default(),
         paused: false,
-        is_queued: delivery.is_queued(),
+        is_queued: delivery.is_queued,
+        attributes: if delivery.is_queued { event.attributes.clone() } else { Vec::new() },
         outcome,
         last,
     }
@@ -478,15 +416,7 @@ fn to_stored(delivery: &Delivery, outcome: Outcome, last: LastEnd) -> StoredDeli
 pub fn delivery(since: Instant, stored: &StoredDelivery) -> Delivery {
     let key = ScopeKey { handler: stored.handler.clone(), app: stored.app.clone() };
     let (attempt, last) = (stored.attempt, Some(Box::new(stored.last.clone())));
-    Delivery {
-        id: stored.id(),
-        key,
-        event: stored.to_event(),
-        attempt,
-        since,
-        last,
-        queued_at: stored.is_queued.then_some(since),
-    }
+    Delivery { id: stored.id(), key, event: stored.to_event(), attempt, since, last, is_queued: stored.is_queued }
 }
 
 impl Line {
@@ -520,7 +450,7 @@ impl Line {
                 let wait = Duration::min(*wait, MAX_RETRY_AFTER);
                 self.paused_until = now + wait;
                 // A short pause must neither flood the receiver nor use up the tries of an event.
-                wait.max(if delivery.is_queued() { pause_after(delivery.attempt) } else { FIRST_BACKOFF })
+                wait.max(if delivery.is_queued { pause_after(delivery.attempt) } else { FIRST_BACKOFF })
             }
             RunEnd::Stopped(StopReason::Busy, _) => BUSY_PAUSE,
             _ => pause_after(delivery.attempt).mul_f64(rng.random_range(0.8..=1.2)),
@@ -543,19 +473,26 @@ impl Line {
         let earliest = self.paused_until.max(self.retry_at);
         if let Some((due, newer)) = &mut self.waiting {
             *due = earliest.max(*due);
-            if !newer.is_queued() {
+            if !newer.is_queued {
                 newer.attempt = self.failures + 1;
             }
         }
         let last = Some(Box::new(LastEnd::new(end)));
         match (end, &mut self.waiting) {
             (RunEnd::Permanent(_), _) => Outcome::Permanent,
-            _ if delivery.is_queued() && (is_last || self.is_last_try) => Outcome::Dead,
-            _ if delivery.is_queued() => {
-                self.retry(now + wait, Delivery { attempt: delivery.attempt + 1, last, ..delivery.clone() });
+            // It was given up before, and has its dead letter.
+            _ if is_last && delivery.is_queued && delivery.attempt > MAX_ATTEMPTS && backoff == Backoff::OfDelivery => {
+                Outcome::Superseded
+            }
+            _ if delivery.is_queued && (is_last || self.is_last_try) => Outcome::Dead,
+            _ if delivery.is_queued => {
+                self.retry(
+                    now + wait,
+                    Delivery { attempt: delivery.attempt + u32::from(!is_busy), last, ..delivery.clone() },
+                );
                 Outcome::Retry
             }
-            (_, Some((_, newer))) if newer.is_queued() => Outcome::Superseded,
+            (_, Some((_, newer))) if newer.is_queued => Outcome::Superseded,
             (_, Some(_)) if counts && is_last => Outcome::Dead,
             (_, Some((_, newer))) => {
                 newer.last = last;

@@ -3,42 +3,77 @@
 //! They run in the order of their numbers, so one that fails holds back the rest of its scope until it is given up. Only a
 //! run that an operator waits for goes first. A `reconcile` is never queued, and gives way to them.
 
-use super::{Delivery, Ledger, Line, ScopeKey, delivery, to_stored};
+use super::{Delivery, Ledger, Line, ScopeKey, delivery, pause_after, to_stored};
 use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
-use crate::types::event::{DeliveryId, Event, Outcome};
+use crate::types::event::{DeliveryId, Event, Origin, Outcome};
 use crate::types::name::HandlerName;
 use crate::types::time::{Instant, Now};
 
 /// The maximum number of deliveries that wait or run for one handler.
 pub const MAX_QUEUED: usize = 1000;
 
+impl Delivery {
+    /// Whether it is a queued event about the cluster, and not an operator's run.
+    pub fn is_of_feed(&self) -> bool {
+        self.is_queued && self.event.origin != Origin::Manual
+    }
+
+    /// Whether no try has ended on this node yet.
+    pub fn is_untried(&self) -> bool {
+        self.last.as_ref().is_none_or(|last| **last == LastEnd::none())
+    }
+
+    /// Whether it was a dead letter, and has all its tries again.
+    pub fn is_redelivery(&self) -> bool {
+        self.attempt == 1 && !self.is_untried() && self.last.as_ref().is_some_and(|last| !last.is_inconclusive())
+    }
+}
+
 impl Ledger {
-    /// Queues an event that this node saw at `seen`. Returns its id, and the `reconcile` that it replaces.
+    /// Whether `delivery` runs or waits.
+    pub fn contains(&self, delivery: &Delivery) -> bool {
+        self.lines.get(&delivery.key).is_some_and(|line| {
+            let mut first = line.running.iter().chain(line.waiting.iter().map(|(_, it)| it));
+            first.any(|it| it.id == delivery.id) || line.backlog.contains_key(&delivery.id.number)
+        })
+    }
+
+    /// Whether an event of a feed is running in a scope.
+    pub fn is_running_feed(&self, key: &ScopeKey) -> bool {
+        self.lines.get(key).and_then(|line| line.running.as_ref()).is_some_and(Delivery::is_of_feed)
+    }
+
+    /// Lets a scope wait as after this many failed tries.
+    pub fn back_off(&mut self, now: Instant, key: &ScopeKey, tries: u32) {
+        self.pause(key, now + pause_after(tries));
+    }
+
+    /// Queues an event for this try. Returns its id, and the `reconcile` that it replaces.
     pub fn append(
         &mut self,
         now: Instant,
-        seen: Instant,
         key: ScopeKey,
         event: Event,
+        attempt: u32,
     ) -> (DeliveryId, Option<Delivery>) {
         self.next_number += 1;
         let id = DeliveryId { handler: key.handler.clone(), number: self.next_number };
         let (line, last) = (self.lines.entry(key.clone()).or_default(), Some(Box::new(LastEnd::none())));
-        let delivery = Delivery { id: id.clone(), key, event, attempt: 1, since: now, last, queued_at: Some(seen) };
+        let delivery = Delivery { id: id.clone(), key, event, attempt, since: now, last, is_queued: true };
         (id, line.insert(line.earliest(now), delivery))
     }
 
     /// Queues a dead letter again with all its tries. Returns the `reconcile` that it replaces.
     pub fn requeue(&mut self, now: Instant, id: &DeliveryId) -> Option<Delivery> {
         let letter = self.dead.remove(self.dead.iter().position(|stored| stored.id() == *id)?);
-        let delivery = Delivery { attempt: 1, queued_at: Some(now), ..delivery(now, &letter) };
+        let delivery = Delivery { attempt: 1, is_queued: true, ..delivery(now, &letter) };
         self.lines.entry(delivery.key.clone()).or_default().insert(now, delivery)
     }
 
     /// Lets nothing replace the delivery that waits in a scope.
     pub fn protect_waiting(&mut self, key: &ScopeKey) {
         if let Some((_, delivery)) = self.lines.get_mut(key).and_then(|line| line.waiting.as_mut()) {
-            delivery.queued_at = Some(delivery.since);
+            delivery.is_queued = true;
         }
     }
 
@@ -68,7 +103,7 @@ impl Ledger {
     ) -> Vec<Delivery> {
         let Some(line) = self.lines.get_mut(key) else { return Vec::new() };
         let mut removed: Vec<_> = line.backlog.extract_if(.., |_, it| is_over(it)).map(|(_, it)| it).collect();
-        if let Some((_, first)) = line.waiting.take_if(|(_, it)| it.is_queued() && is_over(it)) {
+        if let Some((_, first)) = line.waiting.take_if(|(_, it)| it.is_queued && is_over(it)) {
             removed.insert(0, first);
             line.advance(now);
         }
@@ -79,8 +114,8 @@ impl Ledger {
     pub fn collapse(&mut self, now: Instant, key: &ScopeKey) -> Vec<Delivery> {
         let Some(line) = self.lines.get_mut(key) else { return Vec::new() };
         let earliest = line.earliest(now);
-        line.running.iter_mut().for_each(|delivery| delivery.queued_at = None);
-        line.waiting.iter_mut().for_each(|(due, delivery)| (*due, delivery.queued_at) = (earliest, None));
+        line.running.iter_mut().for_each(|delivery| delivery.is_queued = false);
+        line.waiting.iter_mut().for_each(|(due, delivery)| (*due, delivery.is_queued) = (earliest, false));
         std::mem::take(&mut line.backlog).into_values().collect()
     }
 
@@ -95,14 +130,14 @@ impl Ledger {
 impl Line {
     fn queued(&self) -> impl Iterator<Item = &Delivery> {
         let waiting = self.waiting.iter().map(|(_, delivery)| delivery);
-        self.running.iter().chain(waiting).chain(self.backlog.values()).filter(|it| it.is_queued())
+        self.running.iter().chain(waiting).chain(self.backlog.values()).filter(|it| it.is_queued)
     }
 
     /// Frees the first place. Returns the delivery that had it, unless that is queued and only moves back.
     pub(super) fn vacate(&mut self) -> Option<Delivery> {
         self.is_urgent = false;
         let (_, first) = self.waiting.take()?;
-        if first.is_queued() { self.backlog.insert(first.id.number, first) } else { Some(first) }
+        if first.is_queued { self.backlog.insert(first.id.number, first) } else { Some(first) }
     }
 
     /// Fills the free first place from the backlog.
@@ -113,11 +148,11 @@ impl Line {
 
     /// Puts a delivery in its place, and returns the one that it replaces.
     pub(super) fn insert(&mut self, due: Instant, delivery: Delivery) -> Option<Delivery> {
-        let stays_first = |first: &Delivery| self.is_urgent || first.is_queued() && first.id < delivery.id;
-        if delivery.is_queued() && self.waiting.as_ref().is_some_and(|(_, first)| stays_first(first)) {
+        let stays_first = |first: &Delivery| self.is_urgent || first.is_queued && first.id < delivery.id;
+        if delivery.is_queued && self.waiting.as_ref().is_some_and(|(_, first)| stays_first(first)) {
             return self.backlog.insert(delivery.id.number, delivery);
         }
-        if delivery.is_queued() && self.backlog.keys().next().is_some_and(|older| *older < delivery.id.number) {
+        if delivery.is_queued && self.backlog.keys().next().is_some_and(|older| *older < delivery.id.number) {
             return self.backlog.insert(delivery.id.number, delivery);
         }
         let replaced = self.vacate();
@@ -129,7 +164,7 @@ impl Line {
     /// outcome.
     pub(super) fn retry(&mut self, due: Instant, delivery: Delivery) {
         match &mut self.waiting {
-            Some((first_due, first)) if !first.is_queued() && !self.is_urgent => {
+            Some((first_due, first)) if !first.is_queued && !self.is_urgent => {
                 *first_due = due;
                 self.backlog.insert(delivery.id.number, delivery);
             }

@@ -379,7 +379,7 @@ fn retries_of_many_scopes_are_spaced_and_first_tries_are_not() {
 fn manual_run_goes_first_and_replaces_no_queued_event() {
     let mut ledger = Ledger::default();
     for id in ["e1", "e2"] {
-        ledger.append(at(0), at(0), key("www"), event(EventKind::AppDown, id));
+        ledger.append(at(0), key("www"), event(EventKind::AppDown, id), 1);
     }
     let first = ledger.start(at(0), |_| true).unwrap();
     assert_eq!(ledger.offer_at_once(at(1), key("www"), event(EventKind::Reconcile, "manual")).1, None);

@@ -57,7 +57,11 @@ impl Wire for RunReport {
         self.epoch.write(to);
         self.dns.write(to);
         self.failure.write(to);
-        write_optional(to, &[bytes(&self.unusable), bytes(&self.states), bytes(&self.component)], &Later::default());
+        write_optional(
+            to,
+            &[bytes(&self.unusable), bytes(&self.states), bytes(&self.component), bytes(&self.late_for)],
+            &Later::default(),
+        );
     }
 
     fn read(from: &mut &[u8]) -> Option<Self> {
@@ -70,6 +74,7 @@ impl Wire for RunReport {
             unusable: Wire::read(from)?,
             states: Wire::read(from)?,
             component: Wire::read(from)?,
+            late_for: Wire::read(from)?,
         })
     }
 }
@@ -156,9 +161,10 @@ kinds!(Message {
     46 JobRelay(relay),
     47 QueueReport(report),
     48 WrittenWith { handler, token },
+    49 Feed(message),
 });
 
-alone!(Message, 49 kinds);
+alone!(Message, 50 kinds);
 
 /// Its attributes do not travel.
 impl Wire for Event {

@@ -12,6 +12,7 @@
 //! version.
 
 mod broadcast;
+mod feed;
 mod keys;
 mod maintenance;
 mod message;

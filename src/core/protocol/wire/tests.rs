@@ -121,6 +121,7 @@ fn one_of_each() -> Vec<Message> {
             unusable: Vec::new(),
             states: Vec::new(),
             component: None,
+            late_for: None,
         })),
         Message::DescribeHandlers(vec![tag]),
         Message::Handlers(vec![HandlerInfo {
@@ -160,6 +161,7 @@ fn largest_reports_fit_into_a_datagram() {
         unusable: vec![handler; MAX_UNUSABLE],
         states: Vec::new(),
         component: Some(handler),
+        late_for: None,
     };
     let state = |epoch| NameState { epoch, published: Some(Members::These(vec![handler; 32])), ..NameState::UNKNOWN };
     let states = StateOfNames::group((0..8).map(state));
@@ -462,6 +464,31 @@ fn queue_report_keeps_its_bytes_and_fits_into_a_datagram() {
     assert_eq!((small.encode(), Message::decode(expected)), (expected.to_vec(), Some(small)));
     let largest = report(Some(Duration::from_secs(1 << 20)), vec![u64::MAX; MAX_REPORTED_EVENTS]);
     assert!(size(&largest) + overhead(&"x".repeat(63).parse().unwrap()) <= MAX_DATAGRAM);
+}
+
+#[test]
+fn feed_keeps_its_bytes_and_is_cut_to_its_room() {
+    use crate::protocol::feed::{Belief, Body, Feed, FeedMessage, MAX_FEED, Owed, Stamp, Term, Told};
+    use crate::types::event::{Event, EventKind};
+    use crate::types::time::Wall;
+    let digest = ShortDigest::new(&[9; 32]);
+    let term = Term { time: 5, node: digest };
+    let event = Event::new("x".into(), EventKind::MemberDown, None, Some("a".parse().unwrap()), Wall(7));
+    let delivered = vec![Told { subject: digest, belief: Belief::Up, up_id: 3, ..Told::default() }];
+    let owed = vec![Owed::new(&event, 2).unwrap()];
+    let feed = Feed { scope: digest, stamp: Stamp { term, step: 6 }, delivered, owed, ..Feed::default() };
+    let message = Message::Feed(Box::new(FeedMessage { scope: digest, term, body: Body::Update(feed.copy(100)) }));
+    let expected =
+        b"\x31\x37\x09\x09\x09\x09\x05\x09\x09\x09\x09\x02\x05\x09\x09\x09\x09\x06\x01\x01\x23\x09\x09\x09\x09\x00\
+        \x05\x09\x09\x09\x09\x06\x01\x09\x09\x09\x09\x01\x00\x00\x03\x01\x0a\x01x\x01\x00\x01a\x07\x00\x00\x02\x00\x00";
+    assert_eq!(Message::decode(&message.encode()).as_ref(), Some(&message));
+    assert_eq!(message.encode(), expected);
+    let long = Feed { owed: vec![feed.owed[0].clone(); 5000], ..feed };
+    for room in [40, 1000, MAX_FEED] {
+        let cut = long.copy(room).feed.unwrap();
+        assert!((room - 16..=room).contains(&size(&cut)), "{room}");
+    }
+    assert_eq!(long.copy(30).feed, None);
 }
 
 #[test]

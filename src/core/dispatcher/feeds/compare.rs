@@ -1,0 +1,141 @@
+//! The comparison of a feed with the site. It is the only source of events for a handler with a feed.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::site::{Finding, Site};
+use super::state::belief_after;
+use super::{Pass, Scope};
+use crate::cluster::known::Known;
+use crate::cluster::view;
+use crate::dispatcher::ledger::MAX_ATTEMPTS;
+use crate::protocol::feed::{Belief, Death, Fate, Feed, Owed};
+use crate::protocol::node_state::{RENEWALS, ShortDigest};
+use crate::types::event::{Event, EventKind};
+use crate::types::time::Instant;
+
+/// The pause before the present state is offered again, after an event was given up. It doubles with each failure.
+const FIRST_RETRY: Duration = Duration::from_secs(15);
+const MAX_RETRY: Duration = Duration::from_secs(300);
+/// A feed keeps this many subjects that are no longer known, in case they return.
+const MAX_UNKNOWN_SUBJECTS: usize = 128;
+
+/// When the present state is offered next, and the pause before that.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SlowRetry(Instant, Duration);
+
+/// Whether `death.member` runs as another process now.
+pub(super) fn has_restarted(known: &Known, death: &Death) -> bool {
+    let member = known.view.members().get(&death.member);
+    member.is_some_and(|it| it.generation.saturating_sub(death.generation) > RENEWALS)
+}
+
+/// Adds an event to the feed, with its cause.
+fn add(pass: &Pass<'_>, feed: &mut Feed, mut event: Event, is_death: bool, tries: u32) {
+    let is_silent = !pass.handler.on.contains(&event.kind);
+    if !is_silent {
+        event.attributes = (pass.describe)(&event, is_death);
+    }
+    feed.owed.extend(Owed::new(&event, tries).map(|it| Owed { is_silent, ..it }));
+}
+
+impl Scope {
+    /// Queues the differences between the site and what the handler will have been told. Returns whether the feed has
+    /// changed. `is_settled` is false during the first seconds of a new runner, whose view may be behind.
+    pub(super) fn compare(
+        &mut self,
+        pass: &Pass<'_>,
+        site: &mut Site,
+        findings: &[Finding<'_>],
+        is_settled: bool,
+    ) -> bool {
+        let Some(feed) = &mut self.feed else { return false };
+        let before = (feed.delivered.clone(), feed.owed.len());
+        self.deaths.retain(|(death, _)| !report_missed(pass, feed, findings, death));
+        let (now, pending) = (pass.now.at, feed.pending());
+        let has_given_up = feed.delivered.iter().any(|it| it.fate == Fate::GivenUp);
+        self.retry = self.retry.or(Some(SlowRetry(now + FIRST_RETRY, FIRST_RETRY))).filter(|_| has_given_up);
+        let is_retry_due = self.retry.is_some_and(|SlowRetry(at, _)| at <= now);
+        if let Some(SlowRetry(at, pause)) = self.retry.as_mut().filter(|_| is_retry_due) {
+            *pause = MAX_RETRY.min(*pause * 2);
+            *at = now + *pause;
+        }
+        for (finding, kind) in findings.iter().filter_map(|it| Some((it, it.kind?))) {
+            let (told, queued) = (feed.told(finding.subject), pending.get(&finding.subject).copied());
+            let (belief, present) = (queued.unwrap_or(told.belief), belief_after(kind));
+            let is_given_up = told.fate == Fate::GivenUp && queued.is_none();
+            match (belief, present) {
+                // A node's own start is no event.
+                (Belief::Untold, _) if finding.app.is_none() && *finding.member == pass.known.settings.name => {
+                    feed.told_mut(finding.subject).belief = Belief::Up;
+                }
+                // The failure of something that was never up is none either.
+                (Belief::Up, Belief::Up) | (Belief::Untold | Belief::Down, Belief::Down) => {
+                    if is_given_up {
+                        feed.told_mut(finding.subject).fate = Fate::Settled;
+                    }
+                }
+                _ if is_given_up && !is_retry_due => {}
+                _ => {
+                    let mut event = site.event(pass, finding, kind, feed.stamp.step);
+                    let is_repeated = told.had_id(kind, &event.id) && !is_given_up;
+                    if is_repeated && !is_settled {
+                        site.is_waiting = true;
+                        continue;
+                    }
+                    feed.told_mut(finding.subject).record_id(kind, &event.id);
+                    if is_repeated {
+                        // A receiver may ignore the ids that it knows.
+                        event.id = format!("{}/again/{}", event.id, feed.stamp.step);
+                    }
+                    add(pass, feed, event, false, if is_given_up { MAX_ATTEMPTS } else { 0 });
+                }
+            }
+        }
+        feed.apply_silent();
+        forget_subjects(feed, findings);
+        before.0 != feed.delivered || before.1 != feed.owed.len()
+    }
+}
+
+/// Reports a death that no majority saw, once the member is back with a new boot. Returns whether the death is dealt with.
+fn report_missed(pass: &Pass<'_>, feed: &mut Feed, findings: &[Finding<'_>], death: &Death) -> bool {
+    let Death { member, generation, time } = death;
+    if feed.expected(ShortDigest::of_node(member)).belief != Belief::Up {
+        return true;
+    }
+    let subjects = || findings.iter().filter(|it| it.member == member);
+    if !(has_restarted(pass.known, death) && subjects().any(|it| it.kind == Some(EventKind::MemberUp))) {
+        return false;
+    }
+    let id = view::member_event_id(EventKind::MemberDown, member, *generation);
+    for Finding { subject, app, .. } in subjects() {
+        if feed.expected(*subject).belief == Belief::Up {
+            let (id, kind) =
+                app.map_or((id.clone(), EventKind::MemberDown), |app| (format!("{id}/{app}"), EventKind::AppDown));
+            feed.told_mut(*subject).record_id(kind, &id);
+            let app = app.or(pass.key.app.as_ref()).cloned();
+            add(pass, feed, Event::new(id, kind, app, Some(member.clone()), *time), true, 0);
+        }
+    }
+    true
+}
+
+/// Drops the running members that have left the scope, and the long gone ones if they pile up.
+fn forget_subjects(feed: &mut Feed, findings: &[Finding<'_>]) {
+    let has_left_scope = |it: &&Finding<'_>| !it.belongs && it.kind == Some(EventKind::MemberUp);
+    for Finding { member, .. } in findings.iter().filter(has_left_scope) {
+        let subjects = || findings.iter().filter(|it| it.member == *member);
+        let is_told = |it: &Finding<'_>| {
+            let belief = feed.told(it.subject).belief;
+            belief == Belief::Untold || it.kind.map(belief_after) == Some(belief)
+        };
+        if subjects().all(is_told) && feed.owed.iter().all(|it| it.member != **member) {
+            feed.delivered.retain(|told| subjects().all(|it| it.subject != told.subject));
+        }
+    }
+    if feed.delivered.len() > findings.len() + MAX_UNKNOWN_SUBJECTS {
+        let known: BTreeSet<_> = findings.iter().map(|it| it.subject).collect();
+        feed.delivered.retain(|it| known.contains(&it.subject));
+    }
+}

@@ -1,0 +1,413 @@
+//! Feeds: the events of handlers that must get each one. An event is the difference between the site and what the handler has
+//! been told, and each scope has one [`Feed`] that stores the latter.
+//!
+//! - Only the scope's runner makes events, and only with a majority (`compare`, `site`).
+//! - A majority has each event before it is sent, and the next runner continues the newest feed of a majority (`replicate`).
+//!   A handler that runs on every node has a feed on each, which is not copied.
+//! - The ledger runs the events, and each outcome changes what the handler has been told (`queue`).
+//!
+//! This is safe because any two majorities share a node. So the next runner knows every event that may have been sent, and can
+//! only repeat one. Whatever a runner has missed remains a difference, so the last event becomes true. Two servers that each
+//! act alone share no node: when they meet, every subject on which they differ is told again.
+
+mod compare;
+mod earlier;
+mod queue;
+mod replicate;
+mod site;
+mod state;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use self::compare::SlowRetry;
+use self::replicate::Lead;
+use self::site::Site;
+use crate::cluster::known::Known;
+use crate::config::Handler;
+use crate::dispatcher::facts::{Facts, Quorum};
+use crate::dispatcher::ledger::{Delivery, MAX_ATTEMPTS, ScopeKey};
+use crate::dispatcher::mode::Mode;
+use crate::dispatcher::scheduler::Scheduler;
+use crate::dispatcher::scope;
+use crate::node::boundary::Output;
+use crate::protocol::feed::{Belief, Death, Fate, Feed, MAX_FEED, Stamp, Term};
+use crate::protocol::node_state::ShortDigest;
+use crate::types::event::{Event, EventKind, Outcome};
+use crate::types::name::{AppName, HandlerName, NodeName};
+use crate::types::time::{Instant, Now};
+
+/// Gives an event its cause. The flag marks a death that is over by now.
+pub(super) type Describe<'a> = &'a dyn Fn(&Event, bool) -> Vec<(String, String)>;
+
+/// All that a pass over one scope reads.
+#[derive(Clone, Copy)]
+struct Pass<'a> {
+    known: &'a Known,
+    facts: &'a Facts<'a>,
+    quorum: &'a Quorum<'a>,
+    describe: Describe<'a>,
+    now: Now,
+    handler: &'a Handler,
+    mode: Mode,
+    key: &'a ScopeKey,
+}
+
+/// One feed, and this node's part in it.
+#[derive(Debug, Default)]
+struct Scope {
+    tag: ShortDigest,
+    feed: Option<Feed>,
+    /// Whether the feed has changed since its last step, and since it was persisted.
+    has_changed: bool,
+    is_dirty: bool,
+    /// The highest term that this node knows.
+    promised: Term,
+    lead: Option<Lead>,
+    /// No new term begins before this time.
+    claim_at: Instant,
+    /// The new runner that waits for the end of this node's run.
+    claimant: Option<NodeName>,
+    offer_at: Instant,
+    /// The deaths that the feed lacks, each with the time at which this node learned of it.
+    deaths: Vec<(Death, Instant)>,
+    retry: Option<SlowRetry>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Feeds {
+    /// By the digest of the scope. A node also keeps copies for handlers that it lacks.
+    scopes: BTreeMap<ShortDigest, Scope>,
+    site: Site,
+    /// The handlers that a new config has added or changed since the last pass.
+    added: BTreeSet<HandlerName>,
+    has_joined: bool,
+    /// Whether a pass is needed now, or at the next tick.
+    is_due: bool,
+    is_timed: bool,
+}
+
+fn is_shared(known: &Known, mode: Mode) -> bool {
+    mode.has_one_runner() && earlier::has_feeds(known)
+}
+
+fn shared_tag(key: &ScopeKey) -> ShortDigest {
+    ShortDigest::of_scope(&key.handler, key.app.as_ref().map_or("", AppName::as_str))
+}
+
+fn tag(known: &Known, key: &ScopeKey) -> ShortDigest {
+    match known.scope_mode(key).is_some_and(|mode| is_shared(known, mode)) {
+        true => shared_tag(key),
+        false => {
+            ShortDigest::of_scope(&key.handler, &format!("\0own\0{}", key.app.as_ref().map_or("", AppName::as_str)))
+        }
+    }
+}
+
+/// All applications that any member has had, also before this node's start.
+fn apps(known: &Known) -> BTreeSet<&AppName> {
+    let mut apps = BTreeSet::new();
+    apps.extend(known.view.all_apps().chain(known.claims.keys()));
+    apps
+}
+
+/// This node's handlers that have feeds.
+fn handlers(known: &Known) -> impl Iterator<Item = &Handler> {
+    let gets_events = |handler: &Handler| handler.on.iter().any(|kind| *kind != EventKind::Reconcile);
+    known.settings.handlers.iter().filter(move |it| known.mode(it).queues_events && gets_events(it))
+}
+
+impl Scope {
+    fn new(tag: ShortDigest) -> Self {
+        Self { tag, ..Self::default() }
+    }
+
+    fn empty_feed(&self, pass: &Pass<'_>) -> Feed {
+        let handler = is_shared(pass.known, pass.mode).then(|| ShortDigest::of_name(&pass.handler.name));
+        Feed { scope: self.tag, handler, ..Feed::default() }
+    }
+
+    /// Starts from the present state, because the handler is new. Any feed of another node outranks this one.
+    fn start_from_view(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) {
+        if self.feed.is_none() {
+            let mut feed = self.empty_feed(pass);
+            for finding in site.findings(pass, &feed, &mut scheduler.out) {
+                if finding.kind.is_some_and(|kind| state::belief_after(kind) == Belief::Up) {
+                    feed.told_mut(finding.subject).belief = Belief::Up;
+                }
+            }
+            self.feed = Some(feed);
+        }
+    }
+
+    /// Prepares a feed that is not shared when this node has joined. The node's own applications are news after each start.
+    fn start_own(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) {
+        let belief = if self.feed.is_some() { Belief::Unknown } else { Belief::Untold };
+        self.start_from_view(pass, site, scheduler);
+        let settings = &pass.known.settings;
+        let is_own =
+            |subject| settings.apps.iter().any(|app| ShortDigest::of_sight(&app.name, &settings.name) == subject);
+        let own = self.feed.iter_mut().flat_map(|feed| &mut feed.delivered).filter(|it| is_own(it.subject));
+        own.for_each(|told| told.belief = belief);
+    }
+
+    /// The feed of a scope that has none on any node. If the cluster is older, an earlier release may have sent events.
+    fn first_feed(&self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) -> Feed {
+        let (known, mut feed) = (pass.known, self.empty_feed(pass));
+        if feed.handler.is_some() && (earlier::is_mixed(known) || !known.settings.remembered.is_empty()) {
+            feed.is_mixed = true;
+            for finding in site.findings(pass, &feed, &mut scheduler.out).iter().filter(|it| it.belongs) {
+                feed.told_mut(finding.subject).belief = Belief::Up;
+            }
+        }
+        feed
+    }
+
+    /// Does the runner's work. Returns whether time alone may bring more.
+    fn lead(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) -> bool {
+        let is_shared = is_shared(pass.known, pass.mode);
+        self.claim(pass);
+        let may_begin = self.lead.as_ref().is_some_and(|it| !it.is_active) && (!is_shared || self.has_caught_up(pass));
+        if may_begin {
+            let mut feed = self.feed.take().unwrap_or_else(|| self.first_feed(pass, site, scheduler));
+            queue::drop_expired(&mut feed, pass.now);
+            feed.stamp.term = self.promised;
+            self.lead.iter_mut().for_each(|lead| (lead.is_active, lead.head_step) = (true, feed.stamp.step + 1));
+            (self.feed, self.has_changed) = (Some(feed), true);
+        }
+        if self.lead.as_ref().is_some_and(|lead| lead.is_active) {
+            self.make_events(pass, site, scheduler);
+        }
+        let may_resend = is_shared && self.replicate(pass, &mut scheduler.out);
+        may_resend || self.lead.is_none() || self.retry.is_some()
+    }
+
+    fn make_events(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) {
+        let Pass { known, facts, quorum, key, mode, now, .. } = *pass;
+        let (Some(feed), Some(lead)) = (&mut self.feed, &self.lead) else { return };
+        debug_assert!(feed.stamp.term == lead.term && lead.term == self.promised, "only the runner changes a feed");
+        let head = queue::queued(scheduler, key).next().filter(|it| feed.owes(&it.event.id)).map(|it| it.id.clone());
+        self.has_changed |= queue::adopt_strays(scheduler, key, feed);
+        let is_mixed = feed.handler.is_some() && earlier::is_mixed(known);
+        if is_mixed != feed.is_mixed {
+            feed.is_mixed = true;
+            if !is_mixed {
+                feed.end_mixed();
+            }
+            self.has_changed = true;
+        }
+        // A publisher's run would find no set to publish.
+        if !mode.has_role || key.app.as_ref().is_none_or(|app| facts.governor.wanted(app).is_some()) {
+            let is_settled = now.at.since(lead.since) >= known.failover_time();
+            let findings = site.findings(pass, feed, &mut scheduler.out);
+            self.has_changed |= self.compare(pass, site, &findings, is_settled);
+        }
+        let Some(feed) = &mut self.feed else { return };
+        self.has_changed |= queue::enqueue(pass, scheduler, feed);
+        if self.has_changed {
+            feed.is_alone |= feed.handler.is_some() && quorum.is_majority(|name| *name == known.settings.name);
+            let has_new_head = head.as_ref() != queue::queued(scheduler, key).next().map(|it| &it.id);
+            self.step(has_new_head);
+        }
+    }
+
+    /// Makes the changes so far a new version of the feed.
+    fn step(&mut self, has_new_head: bool) {
+        let Some(feed) = &mut self.feed else { return };
+        debug_assert!(feed.is_valid(), "a silent event waits only behind one that is sent");
+        feed.stamp.step += 1;
+        (self.has_changed, self.is_dirty) = (false, true);
+        if let Some(lead) = self.lead.as_mut().filter(|_| has_new_head) {
+            (lead.head_step, lead.is_committed) = (feed.stamp.step, false);
+        }
+    }
+}
+
+impl Feeds {
+    pub(super) fn new(stored: Vec<Feed>) -> Self {
+        let mut feeds = Self::default();
+        feeds.scopes.extend(stored.into_iter().filter(Feed::is_valid).map(|feed| {
+            (feed.scope, Scope { promised: feed.stamp.term, feed: Some(feed.clone()), ..Scope::new(feed.scope) })
+        }));
+        feeds
+    }
+
+    /// Asks for a pass, because the site, a runner or a queue may have changed.
+    pub(crate) const fn mark_due(&mut self) {
+        self.is_due = true;
+    }
+
+    /// Called about once a second.
+    pub(crate) const fn tick(&mut self) {
+        self.is_due |= self.is_timed;
+    }
+
+    /// Whether a pass is needed now.
+    pub(crate) fn take_due(&mut self, known: &Known, scheduler: &Scheduler) -> bool {
+        let has_work = || handlers(known).next().is_some() || !self.scopes.is_empty() || !scheduler.is_idle();
+        let is_due = self.is_due && known.is_joined() && has_work();
+        self.has_joined |= known.is_joined() && self.is_due && !is_due;
+        self.is_due = false;
+        is_due
+    }
+
+    pub(super) fn on_configured(&mut self, handler: &HandlerName) {
+        self.added.insert(handler.clone());
+    }
+
+    /// Ends this node's terms, because other nodes may have run the scopes.
+    pub(super) fn resign(&mut self) {
+        self.scopes.values_mut().for_each(|scope| scope.lead = None);
+        self.is_due = true;
+    }
+
+    /// Follows the changes of the view.
+    pub(super) fn record(&mut self, known: &Known, events: &[Event]) {
+        if handlers(known).next().is_none() {
+            self.site = Site::default();
+            return;
+        }
+        self.site.record(known, events);
+        for event in events.iter().filter(|it| it.kind == EventKind::MemberDown) {
+            let Some((name, member)) = event.member.as_ref().and_then(|it| known.view.members().get_key_value(it))
+            else {
+                continue;
+            };
+            let death = Death { member: name.clone(), generation: member.generation, time: event.time };
+            for Scope { feed, deaths, .. } in self.scopes.values_mut() {
+                let is_up =
+                    feed.as_ref().is_some_and(|it| it.expected(ShortDigest::of_node(name)).belief == Belief::Up);
+                if is_up && deaths.iter().all(|(it, _)| it.member != *name) {
+                    deaths.push((death.clone(), known.seen.at));
+                }
+            }
+        }
+    }
+
+    /// Brings all feeds of this node up to date.
+    pub(super) fn advance(
+        &mut self,
+        known: &Known,
+        (facts, quorum): (&Facts<'_>, &Quorum<'_>),
+        now: Now,
+        scheduler: &mut Scheduler,
+        describe: Describe<'_>,
+    ) {
+        let (added, has_joined) = (std::mem::take(&mut self.added), std::mem::replace(&mut self.has_joined, true));
+        (self.is_timed, self.site.is_waiting) = (false, false);
+        scheduler.end_unused_queues(known, now.at);
+        for scope in self.scopes.values_mut() {
+            // A member that answers without having restarted was only out of reach.
+            scope.deaths.retain(|(death, at)| {
+                let is_heard = quorum.heard.get(&death.member).is_some_and(|heard| heard > at);
+                known.view.members().contains_key(&death.member)
+                    && (!is_heard || !known.is_active(&death.member) || compare::has_restarted(known, death))
+            });
+        }
+        let mut used = BTreeSet::new();
+        for handler in handlers(known) {
+            let mode = known.mode(handler);
+            let seen = apps(known).into_iter().filter(|app| !mode.has_single_scope() && handler.sees(app));
+            for key in seen.map(Some).chain([None]).map(|app| scope::key(handler, app)) {
+                let pass = Pass { known, facts, quorum, describe, now, handler, mode, key: &key };
+                let tag = tag(known, &key);
+                let scope = self.scopes.entry(tag).or_insert_with(|| Scope::new(tag));
+                used.insert(tag);
+                if !has_joined && !is_shared(known, mode) {
+                    scope.start_own(&pass, &mut self.site, scheduler);
+                } else if added.contains(&handler.name) && known.is_ready() {
+                    scope.start_from_view(&pass, &mut self.site, scheduler);
+                }
+                // A component may turn out to be a notifier.
+                let may_lead = known.is_ready() && facts.has_quorum && !scheduler.versions.is_loading(&handler.name);
+                let runner = scheduler.runner(known, facts, &key).filter(|_| may_lead);
+                if runner == Some(&known.settings.name) {
+                    self.is_timed |= scope.lead(&pass, &mut self.site, scheduler);
+                } else {
+                    scope.lead = None;
+                    if let Some(runner) = runner.filter(|_| queue::queued(scheduler, &key).next().is_some()) {
+                        scope.offer(known, scheduler, &key, runner);
+                        self.is_timed = true;
+                    }
+                }
+                scope.feed.iter().for_each(|feed| queue::settle_letters(scheduler, &key, feed));
+            }
+        }
+        self.is_timed |= self.site.is_waiting;
+        self.prune_and_persist(known, &used, scheduler);
+    }
+
+    /// Drops the feeds that no node uses, and persists the others if they have changed.
+    fn prune_and_persist(&mut self, known: &Known, used: &BTreeSet<ShortDigest>, scheduler: &mut Scheduler) {
+        let is_anywhere = |handler| {
+            let mut members = known.view.members().values().filter(|it| !it.is_gone());
+            members.any(|it| it.handlers.iter().flatten().any(|tag| tag.name == handler))
+        };
+        let is_stored = |scope: &Scope| scope.feed.as_ref().is_some_and(|feed| feed.stamp != Stamp::default());
+        let mut is_dirty = false;
+        self.scopes.retain(|tag, scope| {
+            scope.lead.take_if(|_| !used.contains(tag));
+            let stays = used.contains(tag)
+                || match &scope.feed {
+                    // Only a promise, whose feed is on its way.
+                    None => known.seen.at.since(scope.claim_at) < known.failover_time(),
+                    Some(feed) => is_stored(scope) && (known.awaits_returns || feed.handler.is_some_and(is_anywhere)),
+                };
+            is_dirty |= std::mem::take(&mut scope.is_dirty) || !stays && is_stored(scope);
+            stays
+        });
+        if is_dirty {
+            let feeds =
+                self.scopes.values().filter(|it| is_stored(it)).filter_map(|it| it.feed.as_ref()?.cut(MAX_FEED));
+            scheduler.out.output(Output::PersistFeeds(feeds.collect()));
+        }
+    }
+
+    /// Whether a delivery must go on waiting, because this node may not send it yet.
+    pub(super) fn holds(&self, known: &Known, delivery: &Delivery) -> bool {
+        let key = &delivery.key;
+        let Some(mode) = known.scope_mode(key).filter(|mode| mode.queues_events && delivery.is_of_feed()) else {
+            return false;
+        };
+        let may_send = self.scopes.get(&tag(known, key)).is_some_and(|Scope { lead, feed, .. }| {
+            // A failover waits for no copy.
+            lead.as_ref()
+                .is_some_and(|it| it.is_active && (it.is_committed || mode.publishes || !is_shared(known, mode)))
+                && feed.as_ref().is_some_and(|feed| feed.owes(&delivery.event.id))
+        });
+        !may_send
+    }
+
+    /// Records the end of a try.
+    pub(super) fn on_outcome(
+        &mut self,
+        known: &Known,
+        scheduler: &mut Scheduler,
+        delivery: &Delivery,
+        outcome: Outcome,
+    ) {
+        self.is_due = true;
+        let mode = known.scope_mode(&delivery.key).filter(|_| delivery.is_of_feed());
+        let (Some(mode), Some(event)) = (mode, queue::to_owed(delivery)) else { return };
+        let Some(scope) = self.scopes.get_mut(&tag(known, &delivery.key)) else { return };
+        let Some(feed) = &mut scope.feed else { return };
+        match outcome {
+            Outcome::Retry => {
+                let tries =
+                    queue::queued(scheduler, &delivery.key).find(|it| it.id == delivery.id).map(|it| it.attempt - 1);
+                let owed = feed.owed.iter_mut().find(|it| it.id == event.id);
+                owed.zip(tries).into_iter().for_each(|(owed, tries)| owed.tries = tries);
+            }
+            Outcome::Done if delivery.attempt > MAX_ATTEMPTS => feed.end(&event, Fate::MadeUp),
+            // Another try would run the action again.
+            Outcome::Dead | Outcome::Superseded if !mode.changes_machine => feed.end(&event, Fate::GivenUp),
+            _ => feed.end(&event, Fate::Settled),
+        }
+        scope.step(outcome != Outcome::Retry);
+        if is_shared(known, mode) {
+            scope.report_last_outcome(known, &mut scheduler.out);
+            if outcome == Outcome::Done {
+                earlier::report_done(known, delivery, &mut scheduler.out);
+            }
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! The site as a feed sees it: each subject is up, down, or not certain yet.
+//!
+//! A node's own network may be the reason for what it sees. So a death counts only if the node is still in touch with a
+//! majority afterwards, and a return only if the node has heard the member itself.
+
+use std::collections::BTreeMap;
+
+use super::Pass;
+use super::state::subject;
+use crate::cluster::known::Known;
+use crate::cluster::view::{self, Member};
+use crate::node::effect::{Effect, Outbox};
+use crate::protocol::feed::{Belief, Feed};
+use crate::protocol::node_state::{AppState, ShortDigest};
+use crate::types::event::{Event, EventKind};
+use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::MemberState;
+use crate::types::time::Instant;
+
+/// A member that this node cannot hear itself is back after this many probe periods, if others hear it.
+const HEARSAY_PROBES: u32 = 20;
+
+/// The present state of one subject.
+pub(super) struct Finding<'a> {
+    pub(super) subject: ShortDigest,
+    pub(super) member: &'a NodeName,
+    /// `None` for the member itself.
+    pub(super) app: Option<&'a AppName>,
+    /// The event that describes it. `None` while it is not certain.
+    pub(super) kind: Option<EventKind>,
+    /// Whether the subject belongs to the scope. Otherwise it only did so when it was last told.
+    pub(super) belongs: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Site {
+    /// The view's latest event about each subject, for its id and time.
+    latest: BTreeMap<ShortDigest, Event>,
+    /// The members that seem to be back: since when, and when they were last asked.
+    returns: BTreeMap<NodeName, (Instant, Instant)>,
+    /// Whether time alone may make a subject certain.
+    pub(super) is_waiting: bool,
+}
+
+impl Site {
+    pub(super) fn record(&mut self, known: &Known, events: &[Event]) {
+        for (event, member) in events.iter().filter_map(|it| Some((it, it.member.as_ref()?))) {
+            self.latest.insert(subject(event.kind, member, event.app.as_ref()), event.clone());
+        }
+        let members = known.view.members();
+        self.latest.retain(|_, event| event.member.as_ref().is_some_and(|it| members.contains_key(it)));
+        self.returns.retain(|name, _| members.get(name).is_some_and(|it| is_answering(it.state)));
+    }
+
+    /// The subjects of a scope, each member before its applications.
+    pub(super) fn findings<'a>(&mut self, pass: &Pass<'a>, feed: &Feed, out: &mut Outbox) -> Vec<Finding<'a>> {
+        let Pass { known, facts, handler, key, mode, .. } = *pass;
+        let members = known.view.members();
+        let unseen = facts.unseen.iter().map(|(name, _)| name).filter(|name| !members.contains_key(*name));
+        let mut all: BTreeMap<_, _> = BTreeMap::new();
+        all.extend(members.iter().map(|(name, member)| (name, Some(member))).chain(unseen.map(|name| (name, None))));
+        all.retain(|name, _| !mode.is_for_subject || **name == known.settings.name);
+        let is_in_scope =
+            |app: &&AppName| key.app.as_ref() == Some(app) || mode.has_single_scope() && handler.sees(app);
+        let apps: Vec<_> = super::apps(known).into_iter().filter(is_in_scope).collect();
+        let mut findings = Vec::new();
+        for (member, seen) in all {
+            let described = seen.filter(|it| it.handlers.is_some());
+            let has = |app: &AppName| {
+                described.map_or_else(|| known.has_claimed(member, app), |it| it.apps.contains_key(app))
+            };
+            let is_for_all = key.app.is_none() && handler.apps.is_empty();
+            let belongs = apps.iter().any(|app| has(app))
+                || is_for_all && (mode.has_single_scope() || !super::apps(known).into_iter().any(has));
+            let subject = ShortDigest::of_node(member);
+            let belief = feed.expected(subject).belief;
+            if !belongs && belief == Belief::Untold {
+                continue;
+            }
+            let presence = self.presence(pass, (member, seen), belief, out);
+            findings.push(Finding { subject, member, app: None, kind: presence, belongs });
+            // A suspect still reports its own checks.
+            let is_present = presence == Some(EventKind::MemberUp)
+                || belief == Belief::Up && seen.is_some_and(|it| it.state == MemberState::Suspect);
+            for app in apps.iter().copied() {
+                let kind = match presence {
+                    Some(EventKind::MemberDown) if known.site_answers(app, member) => None,
+                    Some(EventKind::MemberDown | EventKind::MemberLeft) => Some(EventKind::AppDown),
+                    _ => described.filter(|_| is_present).and_then(|it| health(it, app)),
+                };
+                let subject = ShortDigest::of_sight(app, member);
+                findings.push(Finding { subject, member, app: Some(app), kind, belongs: has(app) });
+            }
+        }
+        findings
+    }
+
+    fn presence(
+        &mut self,
+        pass: &Pass<'_>,
+        (name, member): (&NodeName, Option<&Member>),
+        belief: Belief,
+        out: &mut Outbox,
+    ) -> Option<EventKind> {
+        let known = pass.known;
+        let (kind, is_certain) = match member.map(|it| it.state) {
+            None => (EventKind::MemberDown, !known.awaits_returns),
+            Some(MemberState::Down) => (EventKind::MemberDown, is_dead(pass, name)),
+            Some(MemberState::Left) => (EventKind::MemberLeft, true),
+            Some(MemberState::Suspect) => return None,
+            _ if member.is_some_and(|it| it.handlers.is_none()) => return None,
+            _ => {
+                let was_gone = matches!(belief, Belief::Down | Belief::Unknown) && *name != known.settings.name;
+                (EventKind::MemberUp, !was_gone || self.is_back(pass, name, out))
+            }
+        };
+        self.is_waiting |= !is_certain;
+        is_certain.then_some(kind)
+    }
+
+    /// A node that was cut off forgets its verdicts, so a dead member may look alive for a while.
+    fn is_back(&mut self, pass: &Pass<'_>, name: &NodeName, out: &mut Outbox) -> bool {
+        let (now, period) = (pass.now.at, pass.known.membership.probe_period());
+        let (since, ask_at) = self.returns.entry(name.clone()).or_insert((now, now));
+        let is_heard = pass.quorum.heard.get(name).is_some_and(|heard| *heard + period >= *since);
+        if !is_heard && *ask_at <= now {
+            *ask_at = now + period;
+            out.push(Effect::Challenge(name.clone()));
+        }
+        is_heard || now.since(*since) >= period * HEARSAY_PROBES
+    }
+
+    /// The event that gives `finding` this `kind`. It has the id of the view's event, if this node has seen one.
+    pub(super) fn event(&self, pass: &Pass<'_>, finding: &Finding<'_>, kind: EventKind, step: u64) -> Event {
+        let (known, member, app) = (pass.known, finding.member, finding.app);
+        let event = self.latest.get(&finding.subject).filter(|it| it.kind == kind).cloned().unwrap_or_else(|| {
+            let seen = known.view.members().get(member);
+            // The generation of a member that has not returned from a restart of all nodes is not known.
+            let of_member = |kind| view::member_event_id(kind, member, seen.map_or(step, |it| it.generation));
+            let id = match (app, seen.map(|it| it.state), known.node_states.get(member)) {
+                (None, ..) => of_member(kind),
+                (Some(app), Some(state), Some(report)) if state.is_active() => view::app_event_id(kind, app, report),
+                (Some(app), Some(MemberState::Left), _) => format!("{}/{app}", of_member(EventKind::MemberLeft)),
+                (Some(app), ..) => format!("{}/{app}", of_member(EventKind::MemberDown)),
+            };
+            Event::new(id, kind, None, Some(member.clone()), pass.now.wall)
+        });
+        Event { app: app.or(pass.key.app.as_ref()).cloned(), ..event }
+    }
+}
+
+const fn is_answering(state: MemberState) -> bool {
+    matches!(state, MemberState::Alive | MemberState::Degraded)
+}
+
+fn health(member: &Member, app: &AppName) -> Option<EventKind> {
+    match member.apps.get(app) {
+        Some(app) if app.state == AppState::Unknown => None,
+        Some(app) if app.up => Some(EventKind::AppUp),
+        _ => Some(EventKind::AppDown),
+    }
+}
+
+/// Whether a member that is down in the view is dead. The leader has asked the voters about a published one.
+fn is_dead(Pass { known, quorum, now, .. }: &Pass<'_>, name: &NodeName) -> bool {
+    let is_after_verdict = |at| known.membership.verdict(name).is_none_or(|verdict| verdict.since <= at);
+    quorum.given_up.contains(name)
+        || !quorum.doubted.contains(name)
+            && quorum.steady_since.is_some_and(|since| now.at.since(since) >= known.failover_time())
+            && quorum.leader_heard_at.is_some_and(is_after_verdict)
+}

@@ -1,0 +1,88 @@
+//! Runs of a publisher that only read, because a write could do harm now. `offline` and `survivor` have the reasons.
+//!
+//! A guard never changes what is published, and never skips a run: it only turns the run into a read, whose result goes into the
+//! receipt. So what nodes report stays true, and each reason ends by itself or after a bounded pause.
+
+mod offline;
+mod survivor;
+
+use std::collections::BTreeMap;
+
+use crate::cluster::known::Known;
+use crate::dispatcher::facts::Facts;
+use crate::dispatcher::ledger::{Delivery, ScopeKey};
+use crate::dispatcher::records::RecordStore;
+use crate::node::effect::Outbox;
+use crate::protocol::receipt::Receipt;
+use crate::types::dns_report::DnsReport;
+use crate::types::event::{DeliveryId, Origin, RunEnd};
+use crate::types::role::Contact;
+use crate::types::time::Now;
+
+pub(super) use self::offline::await_report;
+pub(super) use self::survivor::narrow_to_own;
+
+/// Why a run only reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Read {
+    /// It finds out whether this node is online.
+    Provider,
+    /// The record is left to the other one of two servers.
+    Record,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Guards {
+    /// The runs in progress that only read.
+    reads: BTreeMap<DeliveryId, (ScopeKey, Read)>,
+    probes: offline::Probes,
+    survivor: survivor::Survivor,
+}
+
+impl Guards {
+    /// Decides whether the run that starts now only reads.
+    pub(super) fn start_read(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        records: &mut RecordStore,
+        now: Now,
+        delivery: &Delivery,
+    ) -> Option<Read> {
+        let Delivery { id, key, event, .. } = delivery;
+        let writes_state = known.scope_mode(key).is_some_and(|mode| mode.publishes && mode.has_receipts());
+        let read = if !writes_state || event.origin == Origin::Manual {
+            None
+        } else if self.may_be_offline(known, facts, records, key) {
+            Some(Read::Provider)
+        } else {
+            self.yields_record(known, facts, records, now.at, key).then_some(Read::Record)
+        };
+        self.probes.after.remove(key);
+        self.reads.extend(read.map(|read| (id.clone(), (key.clone(), read))));
+        read
+    }
+
+    /// Why a run that has ended has only read, if it has.
+    pub(super) fn take_read(&mut self, id: &DeliveryId) -> Option<(ScopeKey, Read)> {
+        self.reads.remove(id)
+    }
+
+    /// Turns the success of a run that has read the record into that of an ordinary run which has changed nothing.
+    pub(super) fn end_read(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        key: &ScopeKey,
+        (end, contact): (&mut RunEnd, Contact),
+        draft: &mut Option<Receipt>,
+        out: &mut Outbox,
+    ) {
+        let RunEnd::Done { changed, text, attributes } = end else { return };
+        // A handler without declared reads has sent nothing.
+        let asked = draft.take().filter(|_| contact == Contact::Connected);
+        let found = (std::mem::take(changed), DnsReport::from_attributes(attributes));
+        *draft = asked.and_then(|asked| self.as_read(known, facts, key, asked, found, out));
+        "only read, because the other server may be running".clone_into(text);
+    }
+}

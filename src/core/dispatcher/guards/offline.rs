@@ -1,0 +1,87 @@
+//! A node that was offline itself probes a silent member again before it writes that member's death.
+//!
+//! If a run could not connect to the provider, the member may have been unreachable for the same reason. A retry is nearly
+//! always in progress then, and would write the death the moment the network returns. So the retries only read. When one of
+//! them connects, the member gets one more probe, and the next run waits for its result.
+
+use std::collections::BTreeMap;
+
+use super::Guards;
+use crate::cluster::known::Known;
+use crate::dispatcher::candidates::include;
+use crate::dispatcher::facts::Facts;
+use crate::dispatcher::ledger::ScopeKey;
+use crate::dispatcher::records::RecordStore;
+use crate::dispatcher::scheduler::Scheduler;
+use crate::membership::ablation::Safeguard;
+use crate::protocol::node_state::ShortDigest;
+use crate::protocol::receipt::Scope;
+use crate::types::name::NodeName;
+use crate::types::snapshot::MemberState;
+use crate::types::time::Instant;
+
+#[derive(Debug, Default)]
+pub(super) struct Probes {
+    /// When the silent members were last probed again.
+    began: Option<Instant>,
+    /// For each scope, the epoch of the failure after which a read has connected.
+    pub(super) after: BTreeMap<ScopeKey, u64>,
+}
+
+/// The scope of `key`, if its next run would remove a member for being silent.
+fn writing_death(known: &Known, facts: &Facts<'_>, key: &ScopeKey) -> Option<Scope> {
+    let app = key.app.as_ref().filter(|_| known.safeguards.has(Safeguard::SecondProbe))?;
+    let scope = (ShortDigest::of_name(&key.handler), app.clone());
+    // The other one of two servers may have restored itself since the last receipt.
+    let may_be_in_dns = |member: &NodeName| {
+        known.absent.is_some() || known.receipts.get(&scope).is_some_and(|it| it.has_published(member))
+    };
+    let down = known.view.members().iter().filter(|(_, it)| it.state == MemberState::Down).map(|(name, _)| name);
+    let mut silent = down.chain(facts.unseen.iter().map(|(name, _)| name));
+    silent.any(|member| !facts.governor.is_published(app, member) && may_be_in_dns(member)).then_some(scope)
+}
+
+/// Lets a stand-in wait for the report of the failed run, which may arrive after the node state that hands `key` over.
+pub(crate) fn await_report(known: &Known, facts: &Facts<'_>, scheduler: &mut Scheduler, now: Instant, key: &ScopeKey) {
+    let has_failed = known.view.members().values().any(|it| it.state.is_active() && include(&it.failing, key));
+    if has_failed && writing_death(known, facts, key).is_some() {
+        scheduler.ledger.pause(key, now + known.membership.probe_timeout());
+    }
+}
+
+impl Guards {
+    /// Whether the next run in `key` would write a death, while the provider was last found unreachable.
+    pub(super) fn may_be_offline(
+        &self,
+        known: &Known,
+        facts: &Facts<'_>,
+        records: &RecordStore,
+        key: &ScopeKey,
+    ) -> bool {
+        let Some(scope) = writing_death(known, facts, key) else { return false };
+        self.probes.after.get(key) != Some(&records.epoch(&scope))
+            && records.failure(known, &scope).is_some_and(|failure| failure.is_unreached)
+    }
+
+    /// Records that a read has connected after the failure with this epoch.
+    pub(crate) fn record_online(&mut self, key: &ScopeKey, epoch: u64) {
+        self.probes.after.insert(key.clone(), epoch);
+    }
+
+    pub(crate) const fn on_probe(&mut self, now: Instant) {
+        self.probes.began = Some(now);
+    }
+
+    /// The scopes that would write a death while its probe is open. A member that answers gets the time to rejoin.
+    pub(crate) fn awaiting_probe(&self, known: &Known, facts: &Facts<'_>, scheduler: &Scheduler) -> Vec<ScopeKey> {
+        let now = known.seen.at;
+        let is_open = self.probes.began.is_some_and(|began| {
+            let may_rejoin =
+                now < began + known.failover_time() * 2 && facts.answer_deadlines.values().any(|at| *at > now);
+            now < began + known.answer_time() || may_rejoin
+        });
+        let own =
+            scheduler.runners.own().filter(|key| is_open && known.scope_mode(key).is_some_and(|mode| mode.publishes));
+        own.filter(|key| writing_death(known, facts, key).is_some()).cloned().collect()
+    }
+}

@@ -1,0 +1,236 @@
+//! When the survivor of two servers writes a record that the other one may be writing too.
+//!
+//! Neither can tell a dead server from a broken network, so neither is silent for good. But with priorities or `single`,
+//! each switch may move visitors to another copy of the data. So the [`Rank`] decides:
+//!
+//! | the survivor | the other's site answers | it does not |
+//! |---|---|---|
+//! | first | writes | writes |
+//! | equal | writes only a change that keeps the other | writes |
+//! | second | the same | writes a change, and repeats it after a growing pause |
+//!
+//! A run that must not write reads the record instead, so that the receipt stays true. That costs no additional request.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::time::Duration;
+
+use super::Guards;
+use crate::cluster::app_health::AppCondition;
+use crate::cluster::known::Known;
+use crate::config::Mode;
+use crate::dispatcher::facts::Facts;
+use crate::dispatcher::ledger::ScopeKey;
+use crate::dispatcher::records::RecordStore;
+use crate::dispatcher::rendezvous;
+use crate::membership::ablation::Safeguard;
+use crate::node::effect::{Effect, Outbox};
+use crate::protocol::node_state::ShortDigest;
+use crate::protocol::receipt::Receipt;
+use crate::types::dns_report::DnsReport;
+use crate::types::event::RunEnd;
+use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::Snapshot;
+use crate::types::status::{ProblemKind, ProblemStatus};
+use crate::types::time::{Instant, Now};
+use crate::types::uptime::length;
+
+/// The longest time between two tries of the second server.
+const MAX_PAUSE: Duration = Duration::from_secs(3600);
+
+/// This node's claim to a record, against that of the missing server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Rank {
+    /// It is healthy, and the primary or the server that was chosen before the split.
+    First,
+    /// It is healthy, and both servers are published together.
+    Equal,
+    Second,
+}
+
+/// What this node has done in one scope since the other server went missing.
+#[derive(Debug, Default)]
+struct Tries {
+    /// The revision of the set that it wrote last.
+    written: String,
+    /// Whether the latest run began so soon after this node's start that it may not remove the other server. It is no try then.
+    is_early: bool,
+    /// How many writes in a row have changed the record.
+    switches: u32,
+    /// When the second server may repeat its write.
+    next: Instant,
+    /// Whether the other's site has answered since that write.
+    has_answered: bool,
+    /// Whether the last read found another set than the published one.
+    differs: bool,
+    /// Whether that read lacked this node, and a write would displace nobody.
+    has_room: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Survivor {
+    /// The applications for which this node was published when the other one went missing.
+    chosen: BTreeSet<AppName>,
+    tries: BTreeMap<ScopeKey, Tries>,
+}
+
+/// The application of `key` and the missing server, once that is more than a suspect.
+fn contest<'a>(known: &'a Known, key: &'a ScopeKey) -> Option<(&'a AppName, &'a NodeName)> {
+    key.app.as_ref().zip(known.lost_peer())
+}
+
+/// The priorities of this node and of `other`, unless both are published together. An unknown one counts as the best.
+fn exclusive_priorities(known: &Known, facts: &Facts<'_>, app: &AppName, other: &NodeName) -> Option<(Mode, [u8; 2])> {
+    let policy = facts.governor.policy(app)?;
+    let priorities = [&known.settings.name, other].map(|it| policy.priorities.get(it).copied().unwrap_or(1));
+    policy.is_exclusive(priorities).then_some((policy.mode, priorities))
+}
+
+impl Survivor {
+    fn rank(&self, known: &Known, facts: &Facts<'_>, app: &AppName, other: &NodeName) -> Rank {
+        let own = known.view.claims(app).get(&known.settings.name);
+        match exclusive_priorities(known, facts, app, other) {
+            _ if own.is_none_or(|claim| claim.standing != AppCondition::Up) => Rank::Second,
+            None => Rank::Equal,
+            Some((Mode::All, [own, other])) if own < other => Rank::First,
+            Some((Mode::Single | Mode::Primary, _)) if self.chosen.contains(app) => Rank::First,
+            Some(_) => Rank::Second,
+        }
+    }
+}
+
+/// Narrows the snapshot of a run that only reads to this node. The run then reports a change if the record lacks this
+/// node, and the other server's addresses as foreign.
+pub(crate) fn narrow_to_own(known: &Known, app: &AppName, snapshot: &mut Snapshot) {
+    let own = known.view.claims(app).get(&known.settings.name).filter(|it| !it.endpoints.is_empty());
+    if let (Some(set), Some(own)) = (snapshot.apps.get_mut(app), own) {
+        set.endpoints = own.endpoints.to_vec();
+        set.claimed = own.endpoints.iter().map(|it| it.address).collect();
+        set.revision = rendezvous::revision(&set.endpoints);
+    }
+}
+
+impl Guards {
+    /// Starts over, because the other one of two servers has gone missing or is back.
+    pub(crate) fn follow_absence(&mut self, known: &Known, facts: &Facts<'_>, out: &mut Outbox) {
+        let chosen = known.view.apps().filter(|app| facts.governor.is_published(app, &known.settings.name));
+        let new = Survivor { chosen: chosen.cloned().collect(), tries: BTreeMap::new() };
+        let tries = std::mem::replace(&mut self.survivor, new).tries.into_iter();
+        out.push(Effect::Reconcile(tries.filter(|(_, it)| it.differs).filter_map(|(key, _)| key.app).collect()));
+    }
+
+    /// Whether the run that starts now in `key` must leave the record to the other server.
+    pub(super) fn yields_record(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        records: &mut RecordStore,
+        now: Instant,
+        key: &ScopeKey,
+    ) -> bool {
+        let Some((app, other)) = contest(known, key) else { return false };
+        if !self.survivor.tries.contains_key(key) {
+            let receipt = known.receipts.get(&(ShortDigest::of_name(&key.handler), app.clone()));
+            let written = receipt.map(|it| it.revision.clone()).unwrap_or_default();
+            self.survivor.tries.insert(key.clone(), Tries { written, ..Tries::default() });
+            // If the other server runs, it is about to write too.
+            records.await_late_writes(known, now, key);
+        }
+        let (rank, answers) = (self.survivor.rank(known, facts, app, other), known.site_answers(app, other));
+        let tries = self.survivor.tries.entry(key.clone()).or_default();
+        let is_repeat = tries.written == rendezvous::revision(facts.governor.wanted(app).unwrap_or_default());
+        tries.has_answered |= answers;
+        tries.is_early = known.awaits_returns;
+        match rank {
+            _ if !known.safeguards.has(Safeguard::SurvivorRetries) => is_repeat,
+            Rank::First => false,
+            _ if tries.has_room => false,
+            _ if answers => is_repeat || !facts.governor.is_published(app, other),
+            Rank::Equal => false,
+            Rank::Second => is_repeat && !tries.has_answered && now < tries.next,
+        }
+    }
+
+    /// Corrects the `draft` of such a run to what it has read. `None` if the record has neither server.
+    pub(super) fn as_read(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        key: &ScopeKey,
+        draft: Receipt,
+        (lacks_own, report): (bool, Option<DnsReport>),
+        out: &mut Outbox,
+    ) -> Option<Receipt> {
+        let ((app, other), own) = (contest(known, key)?, &known.settings.name);
+        let claims = known.view.claims(app);
+        let mine = claims.get(own).filter(|it| !it.endpoints.is_empty())?;
+        let fallback = facts.governor.policy(app).map_or(&[][..], |it| &it.fallback);
+        let is_others = |address: &IpAddr| {
+            known.addresses_of(other, app).any(|it| it == *address) && fallback.iter().all(|it| it.address != *address)
+        };
+        // A handler without DNS records, such as one for a floating address, has one server at a time.
+        let has_other = report.map_or(lacks_own, |report| report.foreign.iter().any(is_others));
+        let found = [(!lacks_own).then_some((own, Some(mine))), has_other.then(|| (other, claims.get(other)))];
+        let found: BTreeMap<_, _> = found.into_iter().flatten().collect();
+        let endpoints: Vec<_> = found.values().flatten().flat_map(|it| it.endpoints.iter().cloned()).collect();
+        let (published, _) = Receipt::tell(found.keys().copied(), std::iter::empty(), std::iter::empty());
+        let tries = self.survivor.tries.get_mut(key)?;
+        tries.differs = published != draft.published;
+        tries.has_room = lacks_own
+            && mine.standing == AppCondition::Up
+            && facts.governor.is_published(app, own)
+            && (!has_other || facts.governor.is_published(app, other));
+        if tries.has_room {
+            out.push(Effect::Reconcile(vec![app.clone()]));
+        }
+        (!found.is_empty()).then(|| Receipt { published, revision: rendezvous::revision(&endpoints), ..draft })
+    }
+
+    /// Records the end of a run that was allowed to write `draft`. Returns the application if the run has switched it back.
+    pub(crate) fn record_try<'a>(
+        &mut self,
+        known: &'a Known,
+        facts: &Facts<'_>,
+        now: Now,
+        (key, draft): (&'a ScopeKey, &Receipt),
+        end: &RunEnd,
+    ) -> Option<&'a AppName> {
+        let (Some((app, other)), Some(handler)) = (contest(known, key), known.handler(key)) else { return None };
+        let (Some(tries), RunEnd::Done { changed, .. }) = (self.survivor.tries.get_mut(key), end) else { return None };
+        if tries.is_early {
+            *tries = Tries::default();
+            return None;
+        }
+        let is_switch = *changed && tries.written == draft.revision;
+        let switches = if *changed { tries.switches.saturating_add(1) } else { 0 };
+        // The try comes with the first regular reconcile after the pause.
+        let (every, doublings) = (handler.reconcile_every, switches.min(16));
+        let pause = every.saturating_mul((1 << doublings) - 1).min(MAX_PAUSE.saturating_sub(every.mul_f64(1.1)));
+        *tries = Tries { written: draft.revision.clone(), switches, next: now.at + pause, ..Tries::default() };
+        (is_switch && exclusive_priorities(known, facts, app, other).is_some()).then_some(app)
+    }
+
+    /// The applications for which the missing server is known to be alive.
+    pub(crate) fn split_problems(&self, known: &Known) -> Vec<ProblemStatus> {
+        let Some(other) = known.lost_peer() else { return Vec::new() };
+        let (own, now) = (&known.settings.name, known.seen.at);
+        let problem = |app: &AppName| {
+            let mut tries = self.survivor.tries.iter().filter(|(key, _)| key.app.as_ref() == Some(app));
+            let (text, next) = if known.site_answers(app, other) {
+                let text = format!("{app} still answers there, so only the link or its daemon is broken");
+                (text, format!("keeps asking and acts when the site stops answering, but never adds {other} to DNS"))
+            } else {
+                let (_, undone) = tries.find(|(_, it)| it.differs)?;
+                let wait = length(undone.next.since(now));
+                (
+                    format!("{other} has undone its change of {app}, so both were running"),
+                    format!("waits {wait} or more before it tries again"),
+                )
+            };
+            let remedy =
+                format!("Check that picored runs on {other}, and the network between them. Until then, {own} {next}.");
+            Some(ProblemKind::Split.about(app, format!("{own} cannot reach {other}, but {text}"), remedy))
+        };
+        known.view.apps().filter_map(problem).collect()
+    }
+}

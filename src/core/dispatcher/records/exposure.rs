@@ -1,0 +1,99 @@
+//! Until when resolvers may have cached this node's addresses, for each of its applications. Every drain waits for that
+//! instant, whatever has taken the node out of DNS.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::RecordStore;
+use super::late_writes::timeout;
+use super::listing::Proxied;
+use crate::cluster::known::Known;
+use crate::config::Drain;
+use crate::dispatcher::facts::Facts;
+use crate::node::effect::Listing;
+use crate::protocol::node_state::{NodeState, Version};
+use crate::types::name::AppName;
+use crate::types::time::Instant;
+
+/// The records are read at most this often, unless this node's own state or `drain_wait` changes.
+const MAX_AGE: Duration = Duration::from_millis(200);
+/// The report with a run's TTL and deadline may arrive this long after its receipt.
+const REPORT_DELAY: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+struct Exposure {
+    listing: Listing,
+    /// Set while no record and no file has this node.
+    removal: Option<Removal>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Removal {
+    since: Instant,
+    /// Until when a write from before the removal may arrive. Later writes do not have this node.
+    late_until: Option<Instant>,
+    /// By when such a write has been undone.
+    final_at: Instant,
+    /// When the last answer with this node expires, whatever `drain_wait` says.
+    expires: Instant,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Exposures {
+    apps: BTreeMap<AppName, Exposure>,
+    updated: (Instant, (Option<Version>, Drain)),
+}
+
+impl RecordStore {
+    /// Follows the applications that are not published here. With `needs_all`, as in a turn, it follows the others too.
+    pub(crate) fn update_exposures(&mut self, known: &Known, facts: &Facts<'_>, needs_all: bool, proxied: Proxied<'_>) {
+        let (now, own) = (known.seen.at, &known.settings.name);
+        let rules = known.settings.turns.drain;
+        let inputs = (known.node_states.get(own).map(NodeState::version), rules);
+        if inputs == self.exposures.updated.1 && now.since(self.exposures.updated.0) < MAX_AGE {
+            return;
+        }
+        let is_published = |app: &AppName| facts.governor.is_published(app, own);
+        let apps = known.settings.apps.iter().map(|app| &app.name).filter(|app| needs_all || !is_published(app));
+        let apps = self.listings(known, proxied, apps).into_iter().map(|(app, mut listing)| {
+            let before = self.exposures.apps.get(app);
+            // A node without a majority would not hear that it is published again.
+            let is_out = !listing.is_possible && !is_published(app) && known.sees_majority();
+            let cache_time = listing.cache_time(Drain { wait: None, ..rules });
+            let removal = is_out.then(|| self.follow_removal(known, app, before.and_then(|it| it.removal), cache_time));
+            // A reload may set or remove `drain_wait` during the wait.
+            listing.cached_until = removal
+                .map(|it| if rules.wait.is_some() { it.final_at + listing.cache_time(rules) } else { it.expires });
+            (app.clone(), Exposure { listing, removal })
+        });
+        self.exposures = Exposures { apps: apps.collect(), updated: (now, inputs) };
+    }
+
+    fn follow_removal(&self, known: &Known, app: &AppName, before: Option<Removal>, cache_time: Duration) -> Removal {
+        let now = known.seen.at;
+        let mut removal = before.unwrap_or(Removal { since: now, late_until: None, final_at: now, expires: now });
+        let (is_new, was_final_at) = (now.since(removal.since) <= REPORT_DELAY, removal.final_at);
+        for (scope, runs) in self.reports.iter().filter(|(scope, _)| scope.1 == *app && known.is_published_by(scope)) {
+            let deadline = self.late_writes.deadline(scope).filter(|at| is_new && *at > removal.since);
+            removal.late_until = removal.late_until.max(deadline);
+            // The run at the deadline undoes the write, unless it fails.
+            let is_failing = runs.failure(known, scope).is_some() && Some(runs.written_at) < removal.late_until;
+            let undone_from = deadline.max(is_failing.then_some(now));
+            removal.final_at =
+                undone_from.map_or(removal.final_at, |at| removal.final_at.max(at + timeout(known, scope)));
+        }
+        if is_new || removal.final_at > was_final_at {
+            removal.expires = removal.expires.max(removal.final_at + cache_time);
+        }
+        debug_assert!(
+            removal.since <= removal.final_at && removal.final_at <= removal.expires,
+            "a drain only gets longer"
+        );
+        removal
+    }
+
+    /// Where this node was published with `app` at the last update, if that has followed it.
+    pub(crate) fn exposure(&self, app: &AppName) -> Option<&Listing> {
+        self.exposures.apps.get(app).map(|it| &it.listing)
+    }
+}

@@ -1,0 +1,54 @@
+//! The publishers of an application, on any node, as `protection` needs to know them.
+
+use std::collections::BTreeSet;
+
+use super::RecordStore;
+use crate::cluster::known::Known;
+use crate::dispatcher::scope::handler_of;
+use crate::node::effect::AppPublisher;
+use crate::protocol::node_state::ShortDigest;
+use crate::protocol::receipt::Scope;
+use crate::types::event::EventKind;
+use crate::types::name::{AppName, NodeName};
+
+impl RecordStore {
+    /// The handlers that send visitors to `app`, including those that only dead members have.
+    pub(crate) fn publishers(&self, known: &Known, app: &AppName) -> Vec<AppPublisher> {
+        let members = || known.view.members().iter().filter(|(_, member)| !member.is_gone());
+        let own = known.settings.handlers.iter().filter(|it| known.publishes(it, app));
+        let is_somewhere = |tag| members().any(|(_, it)| it.handlers.iter().flatten().any(|it| it.name == tag));
+        let written = known.receipts.iter().map(|receipt| receipt.scope()).chain(self.reports.keys().cloned());
+        let remote = written.filter(|scope| scope.1 == *app && known.is_published_by(scope) && is_somewhere(scope.0));
+        let scopes: BTreeSet<_> = own.map(|it| (ShortDigest::of_name(&it.name), app.clone())).chain(remote).collect();
+        let mut publishers: Vec<_> = scopes.into_iter().filter_map(|scope| self.publisher(known, scope)).collect();
+        // Nodes do not say for which applications they maintain files.
+        let has_files = |name: &NodeName| {
+            *name != known.settings.name && known.node_states.get(name).is_some_and(|it| it.has_files)
+        };
+        if publishers.is_empty() && members().any(|(name, _)| has_files(name)) {
+            publishers.push(AppPublisher { is_confirmed: true, ..AppPublisher::default() });
+        }
+        publishers
+    }
+
+    /// `None` for a DNS handler that sees the application, but has records only for others.
+    fn publisher(&self, known: &Known, scope: Scope) -> Option<AppPublisher> {
+        let has_names = |scope: &Scope| !self.record_names(known, scope).is_empty();
+        if !has_names(&scope) && self.reports.keys().any(|other| other.0 == scope.0 && has_names(other)) {
+            return None;
+        }
+        let (own, records) = (handler_of(known, &scope), self.records_of(known, scope.clone()));
+        Some(AppPublisher {
+            name: own.map(|it| &it.name).or_else(|| Some(&known.handlers.remote.get(&scope.0)?.name)).cloned(),
+            tag: own.is_none_or(|it| !known.mode(it).is_per_node()).then_some(scope.0),
+            is_dns: has_names(&scope),
+            // The leader may decide after the event's run, and then only a `reconcile` brings the new set.
+            misses_runs: own.is_some_and(|it| {
+                !known.mode(it).reconciles && (has_names(&scope) || !it.on.contains(&EventKind::AppDown))
+            }),
+            is_failing: records.as_ref().is_some_and(|it| it.failure.is_some()),
+            is_confirmed: records.is_none_or(|it| !it.has_receipts || it.receipt.is_some() || it.success.is_some()),
+            unusable: self.unusable(known, &scope).into_iter().cloned().collect(),
+        })
+    }
+}

@@ -1,0 +1,358 @@
+//! The result of the last run of each handler that has DNS records or receipts, for each application. All nodes know it.
+//!
+//! The runner sends a report to all members after each run, so the next run makes up for a lost message. Failures are
+//! also repeated regularly, and a later receipt ends them. `records` combines the reports with the receipts.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use super::names::FailedNames;
+use super::{RecordStore, compat, may_report_dns, role, unusable};
+use crate::cluster::known::Known;
+use crate::dispatcher::ledger::ScopeKey;
+use crate::dispatcher::scope::handler_of;
+use crate::node::effect::{Effect, Outbox};
+use crate::protocol::message::Message;
+use crate::protocol::name_state::NameState;
+use crate::protocol::node_state::ShortDigest;
+use crate::protocol::receipt::{MAX_SCOPES, Receipt, Scope};
+use crate::protocol::reports::{MAX_REASON, RunFailure, RunReport, StateOfNames};
+use crate::types::dns_report::DnsReport;
+use crate::types::event::{RunEnd, StopReason};
+use crate::types::name::NodeName;
+use crate::types::role::Contact;
+use crate::types::text::shorten;
+use crate::types::time::{Instant, Now};
+
+/// On a node without the handler, foreign addresses expire after this time. Otherwise they expire after three runs.
+const KEEP: Duration = Duration::from_secs(3600);
+
+/// While the runs of all nodes fail, each node tries again within this time.
+const ALL_RETRY_BY: Duration = Duration::from_secs(75);
+
+/// The warning of runs that only read, after a change was refused.
+pub(crate) const UNPROVEN: &str = "the provider refused the last change, and none was needed since. Check the token's \
+                                   right to write, and test it with `picored maintenance run -- true`";
+
+/// What is known about the runs in one scope.
+#[derive(Debug, Default)]
+pub(super) struct Runs {
+    /// The epoch of the newest report.
+    pub(super) epoch: u64,
+    /// Whether the newest report is this node's.
+    is_own: bool,
+    /// The component in that report.
+    component: Option<ShortDigest>,
+    pub(super) success: Option<Success>,
+    /// The failure since that success.
+    failure: Option<Failure>,
+    /// The revision of the receipt when the provider refused this node a change, until a write has succeeded.
+    refused_at: Option<String>,
+    /// When a run last wrote any name.
+    pub(super) written_at: Instant,
+    /// Until when an earlier write may arrive, as the last successful run has reported.
+    late_until: Option<Instant>,
+    /// The members that the handler cannot publish. A success replaces them, and a failure adds to them.
+    pub(super) unusable: Vec<ShortDigest>,
+}
+
+/// The last successful run.
+#[derive(Debug)]
+pub(super) struct Success {
+    pub(super) node: NodeName,
+    pub(super) time: Now,
+    pub(super) dns: DnsReport,
+    /// Whether a node of 0.2.0 has sent it, so that it has only the foreign addresses.
+    pub(super) is_partial: bool,
+    pub(super) expires: Instant,
+    /// Until when resolvers may use an answer from before that run. A TTL that was lowered since still counts.
+    pub(super) cached_until: Instant,
+}
+
+/// The last failed run.
+#[derive(Debug)]
+pub(crate) struct Failure {
+    pub(crate) node: NodeName,
+    /// The time of the first failure in this series.
+    pub(crate) since: Instant,
+    last: Instant,
+    pub(super) is_delay: bool,
+    pub(crate) is_unreached: bool,
+    pub(crate) reason: String,
+    pub(super) names: Vec<(String, u8)>,
+    /// The state of each name. Empty for a handler without receipts.
+    pub(super) states: Vec<NameState>,
+    /// The warning of a run that has failed only because a member is unusable.
+    pub(super) warning: Option<String>,
+}
+
+impl Runs {
+    /// The failure, unless a later run has succeeded.
+    pub(super) fn failure(&self, known: &Known, scope: &Scope) -> Option<&Failure> {
+        let is_later = known.receipts.get(scope).is_some_and(|it| !it.revision.is_empty() && it.epoch > self.epoch);
+        let is_over =
+            |failure: &Failure| known.seen.at.since(failure.last) > ALL_RETRY_BY && has_silent_runner(known, scope);
+        self.failure.as_ref().filter(|failure| !is_later && !is_over(failure))
+    }
+
+    /// The messages that describe the last run.
+    fn messages(&self, known: &Known, scope: &Scope) -> Vec<Message> {
+        let (handler, app) = scope.clone();
+        let report = |dns, failure| {
+            let unusable = self.unusable.clone();
+            let states = StateOfNames::group(self.failure.iter().flat_map(|it| it.states.iter().cloned()));
+            let Self { epoch, component, .. } = *self;
+            let late_for = self.late_until.map(|at| at.since(known.seen.at)).filter(|it| !it.is_zero());
+            let report =
+                RunReport { handler, app: app.clone(), epoch, dns, failure, unusable, states, component, late_for };
+            Message::RunReport(Box::new(report.fit(&known.settings.name)))
+        };
+        match (&self.failure, &self.success) {
+            (Some(Failure { since, is_delay, is_unreached, reason, names, warning, .. }), _) => {
+                let failure = RunFailure {
+                    age: known.seen.at.since(*since),
+                    is_delay: *is_delay,
+                    reason: reason.clone(),
+                    is_unreached: *is_unreached,
+                };
+                let dns = DnsReport { names: names.clone(), warning: warning.clone(), ..DnsReport::default() };
+                vec![report(dns, Some(failure))]
+            }
+            (None, Some(Success { dns, .. })) if dns.foreign.is_empty() => vec![report(dns.clone(), None)],
+            (None, Some(Success { dns, .. })) => {
+                let for_older_nodes = Message::Foreign { handler, app: app.clone(), addresses: dns.foreign.clone() };
+                vec![for_older_nodes, report(dns.clone(), None)]
+            }
+            (None, None) => Vec::new(),
+        }
+    }
+}
+
+impl RecordStore {
+    /// Stores and sends the report of a run on this node, if its handler maintains DNS records or has receipts.
+    /// `draft` has the set that the run was asked to publish.
+    pub(crate) fn report_run(
+        &mut self,
+        known: &Known,
+        now: Now,
+        (key, draft): (&ScopeKey, Option<&Receipt>),
+        (end, contact): (&RunEnd, Contact),
+        out: &mut Outbox,
+    ) {
+        let (Some(app), Some(handler)) = (&key.app, known.handler(key)) else { return };
+        let scope = (ShortDigest::of_name(&key.handler), app.clone());
+        let is_unproven = self.track_refusal(known, &scope, draft, end);
+        let before = self.reports.get(&scope);
+        let is_watched = !self.record_names(known, &scope).is_empty() || known.mode(handler).has_receipts();
+        let warning = if let RunEnd::Done { attributes, .. } = end { DnsReport::warning(attributes) } else { None };
+        let warning = warning.or_else(|| is_unproven.then(|| UNPROVEN.to_owned()));
+        let (dns, failure, states) = match end {
+            // All that other nodes learn of a dry run is its text.
+            _ if handler.dry_run => {
+                let warning = DnsReport::warning(&[("dns-warning".into(), role::dry_run_text(end.word(), end.text()))]);
+                (DnsReport { warning, ..DnsReport::default() }, None, Vec::new())
+            }
+            RunEnd::Done { text, attributes, .. } if draft.is_none_or(|it| unusable::has_published(it, end)) => {
+                let reported = DnsReport::from_attributes(attributes).map(|dns| compat::complete(dns, &handler.config));
+                let dns = reported.unwrap_or_else(|| compat::report(text, &handler.config, app));
+                let dns = if may_report_dns(known, handler) { dns } else { DnsReport::default() };
+                (DnsReport { warning, ..dns }, None, Vec::new())
+            }
+            // A fenced run says nothing about the provider.
+            RunEnd::Stopped(StopReason::Fenced, _) => return,
+            _ if !is_watched => return,
+            _ => {
+                let earlier = before.and_then(|runs| runs.failure(known, &scope));
+                let age = earlier.map_or(Duration::ZERO, |earlier| now.at.since(earlier.since));
+                let FailedNames { reason, names, states } = self.failed_names(known, (handler, &scope), draft, end);
+                let (is_delay, is_unreached) = (matches!(end, RunEnd::RetryAfter(..)), contact == Contact::Failed);
+                let failure = RunFailure { age, is_delay, reason, is_unreached };
+                (DnsReport { names, warning, ..DnsReport::default() }, Some(failure), states)
+            }
+        };
+        if dns == DnsReport::default() && !is_watched && before.is_none() {
+            return;
+        }
+        let had_foreign = before.and_then(|runs| runs.success.as_ref()).is_some_and(|it| !it.dns.foreign.is_empty());
+        let clears_foreign = had_foreign && failure.is_none() && dns.foreign.is_empty();
+        let epoch = self.next_epoch(known, now, &scope);
+        let unusable = draft.map(|draft| unusable::of_run(known, handler, draft, end)).unwrap_or_default();
+        let component = known.node_states.get(&known.settings.name).and_then(|own| own.handler(scope.0)?.component);
+        let late_for = self.late_writes.deadline(&scope).filter(|at| *at > now.at && failure.is_none());
+        let late_for = late_for.map(|at| at.since(now.at));
+        let report = RunReport {
+            handler: scope.0,
+            app: app.clone(),
+            epoch,
+            dns,
+            failure,
+            unusable,
+            states,
+            component,
+            late_for,
+        };
+        self.store_report(known, now, known.settings.name.clone(), report, out);
+        if let Some(runs) = self.reports.get(&scope).filter(|_| known.mode(handler).has_one_runner()) {
+            let cleared = Message::Foreign { handler: scope.0, app: app.clone(), addresses: Vec::new() };
+            for message in clears_foreign.then_some(cleared).into_iter().chain(runs.messages(known, &scope)) {
+                out.tell_all(known, &message);
+            }
+        }
+    }
+
+    /// Follows refused changes. Returns whether this run has succeeded after one only because it had nothing to write.
+    fn track_refusal(&mut self, known: &Known, scope: &Scope, draft: Option<&Receipt>, end: &RunEnd) -> bool {
+        let (Some(runs), Some(draft), Some(held)) = (self.reports.get_mut(scope), draft, known.receipts.get(scope))
+        else {
+            return false;
+        };
+        let is_change = draft.revision != held.revision;
+        match end {
+            RunEnd::Permanent(_) if is_change => runs.refused_at = Some(held.revision.clone()),
+            RunEnd::Done { changed, .. } if *changed || is_change => runs.refused_at = None,
+            _ => {}
+        }
+        matches!(end, RunEnd::Done { .. }) && runs.refused_at.as_ref() == Some(&held.revision)
+    }
+
+    /// The epoch of the newest report in `scope`.
+    pub(crate) fn epoch(&self, scope: &Scope) -> u64 {
+        self.reports.get(scope).map_or(0, |runs| runs.epoch)
+    }
+
+    pub(crate) fn is_new(&self, report: &RunReport) -> bool {
+        report.epoch > self.epoch(&(report.handler, report.app.clone()))
+    }
+
+    /// The scopes with reports.
+    pub(crate) fn scopes(&self) -> impl Iterator<Item = &Scope> {
+        self.reports.keys()
+    }
+
+    /// The failure of the last run in `scope`, on any node.
+    pub(crate) fn failure(&self, known: &Known, scope: &Scope) -> Option<&Failure> {
+        self.reports.get(scope)?.failure(known, scope)
+    }
+
+    /// The scopes whose last run has failed.
+    pub(crate) fn failing<'a>(&'a self, known: &'a Known) -> impl Iterator<Item = &'a Scope> {
+        self.scopes().filter(|scope| self.failure(known, scope).is_some())
+    }
+
+    /// An epoch that is later than all receipts, and than the reports in `scope`.
+    pub(super) fn next_epoch(&self, known: &Known, now: Now, scope: &Scope) -> u64 {
+        known.receipts.next_epoch(now.wall).max(self.epoch(scope) + 1)
+    }
+
+    /// Stores the report of a run on `node`, if it is the newest.
+    pub(crate) fn store_report(
+        &mut self,
+        known: &Known,
+        now: Now,
+        node: NodeName,
+        report: RunReport,
+        out: &mut Outbox,
+    ) {
+        if self.is_new(&report) {
+            role::learn_role(known, &node, &report, out);
+        }
+        self.late_writes.record_report(known, now.at, &report);
+        let dns = report.dns.validated();
+        let states = self.merged_states(known, &report, &dns.names);
+        let RunReport { handler, app, epoch, failure, unusable, component, late_for, .. } = report;
+        let scope = (handler, app);
+        let expires = expiry(known, now.at, &scope);
+        let held = known.receipts.get(&scope).map(|receipt| &receipt.revision);
+        let is_valid = epoch < crate::protocol::receipt::LAST_EPOCH;
+        let Some(runs) = self.runs_of(scope).filter(|runs| is_valid && epoch > runs.epoch) else { return };
+        (runs.epoch, runs.is_own, runs.component) = (epoch, node == known.settings.name, component);
+        runs.late_until = late_for.map(|wait| now.at + wait);
+        if failure.is_none() || states.iter().any(NameState::is_up_to_date) {
+            runs.written_at = now.at;
+        }
+        // Another node may have written meanwhile.
+        runs.refused_at.take_if(|revision| Some(&*revision) != held);
+        let before = std::mem::take(&mut runs.unusable);
+        let kept = before.iter().copied().filter(|_| failure.is_some());
+        runs.unusable = unusable::bounded(unusable.into_iter().chain(kept));
+        let must_govern = runs.unusable != before;
+        if let Some(RunFailure { age, is_delay, reason, is_unreached }) = failure {
+            let (since, reason) = (now.at.before(age), shorten(&reason, MAX_REASON));
+            let DnsReport { names, warning, .. } = dns;
+            runs.failure =
+                Some(Failure { node, since, last: now.at, is_delay, is_unreached, reason, names, states, warning });
+        } else {
+            let earlier = runs.success.as_ref().map(|success| success.cached_until).unwrap_or_default();
+            let cached_until = earlier.max(now.at + dns.ttl.unwrap_or_default());
+            runs.success = Some(Success { node, time: now, dns, is_partial: false, expires, cached_until });
+            runs.failure = None;
+        }
+        if must_govern {
+            out.push(Effect::Govern);
+        }
+    }
+
+    /// Stores foreign addresses in the form of 0.2.0. Later releases send the same ones in a full report too.
+    pub(crate) fn store_foreign(
+        &mut self,
+        known: &Known,
+        now: Now,
+        node: NodeName,
+        scope: Scope,
+        foreign: Vec<IpAddr>,
+    ) {
+        let expires = expiry(known, now.at, &scope);
+        let Some(runs) = self.runs_of(scope) else { return };
+        let dns = DnsReport { foreign, ..DnsReport::default() }.validated();
+        match &mut runs.success {
+            Some(success) if success.dns.foreign == dns.foreign => {
+                (success.node, success.time, success.expires) = (node, now, expires);
+            }
+            success => {
+                let cached_until = success.as_ref().map(|it| it.cached_until).unwrap_or_default();
+                *success = Some(Success { node, time: now, dns, is_partial: true, expires, cached_until });
+            }
+        }
+    }
+
+    /// The entry of `scope`. If the table is full, a new one replaces the oldest.
+    fn runs_of(&mut self, scope: Scope) -> Option<&mut Runs> {
+        if self.reports.len() >= MAX_SCOPES && !self.reports.contains_key(&scope) {
+            let oldest = self.reports.iter().min_by_key(|(_, runs)| runs.epoch)?.0.clone();
+            self.reports.remove(&oldest);
+        }
+        Some(self.reports.entry(scope).or_default())
+    }
+
+    /// This node's reports that are still the newest, if other nodes use them.
+    fn own_reports<'a>(&'a self, known: &'a Known) -> impl Iterator<Item = (&'a Scope, &'a Runs)> {
+        let is_shared =
+            |scope: &Scope| handler_of(known, scope).is_some_and(|handler| known.mode(handler).has_one_runner());
+        self.reports.iter().filter(move |(scope, runs)| runs.is_own && is_shared(scope))
+    }
+
+    /// Sends this node's reports to a member that has just come up.
+    pub(crate) fn send_reports(&self, known: &Known, member: &NodeName, out: &mut Outbox) {
+        let messages: Vec<_> = self.own_reports(known).flat_map(|(scope, runs)| runs.messages(known, scope)).collect();
+        messages.into_iter().for_each(|message| out.push(Effect::Tell(member.clone(), message)));
+    }
+
+    /// Sends this node's failures again, because a permanent one is not followed by another run soon.
+    pub(crate) fn repeat_failures(&self, known: &Known, out: &mut Outbox) {
+        let failed = self.own_reports(known).filter(|(scope, runs)| runs.failure(known, scope).is_some());
+        let messages: Vec<_> = failed.flat_map(|(scope, runs)| runs.messages(known, scope)).collect();
+        messages.iter().for_each(|message| out.tell_all(known, message));
+    }
+}
+
+/// Whether a node of 0.2.0 can run `scope` and does not fail. Its successes have no report, nor a receipt if they change
+/// nothing. Such a node is known by its lack of values.
+fn has_silent_runner(known: &Known, (handler, _): &Scope) -> bool {
+    let mut able =
+        known.view.members().iter().filter(|(_, it)| it.handler(*handler).is_some() && it.failing.is_empty());
+    able.any(|(name, _)| known.node_states.get(name).is_some_and(|node_state| node_state.values.is_none()))
+}
+
+fn expiry(known: &Known, now: Instant, scope: &Scope) -> Instant {
+    now + handler_of(known, scope).map_or(KEEP, |handler| handler.reconcile_every * 3)
+}

@@ -1,0 +1,60 @@
+//! What reports say about the role of their handler. `cluster::known::handlers` has the rule.
+
+use super::{RecordStore, unusable};
+use crate::cluster::known::Known;
+use crate::config::{Handler, Writes};
+use crate::dispatcher::scope::handler_of;
+use crate::node::effect::{Effect, Outbox};
+use crate::protocol::node_state::ShortDigest;
+use crate::protocol::reports::RunReport;
+use crate::types::event::RunEnd;
+use crate::types::name::{HandlerName, NodeName};
+
+/// Makes the handler of a report from `node` a publisher, if the report shows that and no approval is needed.
+pub(super) fn learn_role(known: &Known, node: &NodeName, report: &RunReport, out: &mut Outbox) {
+    if report.dns.names.is_empty() && report.dns.foreign.is_empty() && report.unusable.is_empty() {
+        return;
+    }
+    let scope = (report.handler, report.app.clone());
+    let component = |node| known.node_states.get(node)?.handler(report.handler)?.component;
+    let is_same = component(&known.settings.name).is_none_or(|own| Some(own) == component(node));
+    let is_news = match handler_of(known, &scope) {
+        Some(handler) => is_same && known.may_earn_role(handler),
+        None => !known.is_published_by(&scope),
+    };
+    if is_news {
+        out.push(Effect::Reported(report.handler));
+    }
+}
+
+/// The result of a dry run as the rest of a sentence about its handler. The host words that of a successful one.
+pub(crate) fn dry_run_text(outcome: &str, text: &str) -> String {
+    if outcome == "done" { text.to_owned() } else { format!("fails: {text}") }
+}
+
+impl RecordStore {
+    /// Records whether a run has reported like a publisher, so that an operator can decide whether it is one.
+    pub(crate) fn record_ignored_report(&mut self, known: &Known, handler: &Handler, end: &RunEnd) {
+        let reports = end.attribute("dns-record").is_some_and(|it| !it.is_empty()) || unusable::named(end).count() > 0;
+        if reports && !known.may_earn_role(handler) && handler.writes() != Writes::No {
+            self.ignored.insert(handler.name.clone());
+        }
+    }
+
+    pub(crate) fn has_ignored_report(&self, handler: &HandlerName) -> bool {
+        self.ignored.contains(handler)
+    }
+
+    pub(crate) fn forget_ignored_report(&mut self, handler: &HandlerName) {
+        self.ignored.remove(handler);
+    }
+
+    /// What the last dry runs of a handler would have written, on any node. Each sentence begins with a full stop.
+    pub(crate) fn dry_results(&self, handler: &HandlerName) -> String {
+        let reports = self.reports.iter().filter(|((tag, _), _)| *tag == ShortDigest::of_name(handler));
+        let results = reports.filter_map(|((_, app), runs)| {
+            Some(format!(". For {app} it {}", runs.success.as_ref()?.dns.warning.as_ref()?))
+        });
+        results.collect()
+    }
+}

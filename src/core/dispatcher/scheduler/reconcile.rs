@@ -1,0 +1,88 @@
+//! Reconciling: runs that compare a DNS record with the whole published set, and so make up for whatever went wrong
+//! before. They come at regular times, after a change without an event, and when a node takes a scope over.
+
+use rand::RngExt;
+
+use super::Scheduler;
+use crate::cluster::known::Known;
+use crate::config::Handler;
+use crate::dispatcher::facts::Facts;
+use crate::dispatcher::ledger::ScopeKey;
+use crate::lifecycle::{self, Request};
+use crate::types::event::{Event, EventKind};
+use crate::types::name::HandlerName;
+use crate::types::time::{Instant, Now};
+
+impl Scheduler {
+    pub(crate) fn reconcile_scope(&mut self, known: &Known, facts: &Facts<'_>, now: Now, key: &ScopeKey) {
+        let Some(handler) = known.handler(key) else { return };
+        let mode = known.mode(handler);
+        if !mode.reconciles || mode.is_notifier {
+            return;
+        }
+        // An application that was never up has nothing to reconcile. The handler's own queue is reconciled only if the
+        // handler sees no application.
+        let wanted = match &key.app {
+            Some(app) => facts.governor.wanted(app).is_some(),
+            None => mode.has_single_scope() || !known.view.apps().any(|app| handler.sees(app)),
+        };
+        if wanted {
+            let event = self.reconcile_event(known, now, key);
+            self.enqueue(known, now, key.clone(), event);
+        }
+    }
+
+    pub(crate) fn reconcile_event(&mut self, known: &Known, now: Now, key: &ScopeKey) -> Event {
+        let id = format!("{}/{}/{}", EventKind::Reconcile, known.settings.name, self.next_event_number());
+        Event::new(id, EventKind::Reconcile, key.app.clone(), None, now.wall)
+    }
+
+    pub(crate) fn schedule_reconcile(&mut self, now: Instant, handler: &Handler) {
+        let wait = handler.reconcile_every.mul_f64(self.rng.random_range(0.9..=1.1));
+        self.activity.entry(handler.name.clone()).or_default().reconcile_at = now + wait;
+    }
+
+    /// The next regular `reconcile`, or end of a cooldown.
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.activity.values().map(|it| it.reconcile_at).chain(self.runners.poll_timeout()).min()
+    }
+
+    /// Queues a `reconcile` for each handler whose interval has elapsed.
+    pub(crate) fn handle_timeout(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+        let is_due = |handler: &Handler| self.activity.get(&handler.name).is_some_and(|it| it.reconcile_at <= now.at);
+        let due: Vec<_> = known.settings.handlers.iter().filter(|handler| is_due(handler)).cloned().collect();
+        for handler in due {
+            self.schedule_reconcile(now.at, &handler);
+            // If it cannot be loaded, other nodes run it, so no delivery on this node would try again.
+            self.versions.on_version(
+                known,
+                now,
+                &handler.name,
+                lifecycle::Event::Request(Request::Load),
+                &mut self.out,
+            );
+            self.reconcile(known, facts, now, &handler.name);
+        }
+        self.runners.handle_timeout(now.at, &mut self.out);
+    }
+
+    /// Queues a `reconcile` in each of the handler's scopes that this node runs.
+    pub(crate) fn reconcile(&mut self, known: &Known, facts: &Facts<'_>, now: Now, handler: &HandlerName) {
+        if known.is_member() {
+            self.reconcile_where(known, facts, now, |key| key.handler == *handler);
+        }
+    }
+
+    /// The same for the scopes that `is_one` accepts.
+    pub(crate) fn reconcile_where(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        now: Now,
+        is_one: impl Fn(&ScopeKey) -> bool,
+    ) {
+        for key in Vec::from_iter(self.runners.own().filter(|key| is_one(key)).cloned()) {
+            self.reconcile_scope(known, facts, now, &key);
+        }
+    }
+}
