@@ -84,6 +84,33 @@ async fn programming_error_is_reported_until_a_real_run_succeeds() {
 }
 
 #[tokio::test]
+async fn plain_program_that_crashes_or_lacks_a_grant_needs_attention_before_any_event() {
+    let call = r#"{\"http\": {\"method\": \"POST\", \"url\": \"https://chat.example/hook\"}}\n"#;
+    let print = "(i32.store (i32.const 0) (i32.const 16)) (i32.store (i32.const 4) (i32.const 65))
+                 (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))";
+    let (site, on) = (Site::cold(), "on = ['app-down']");
+    let granted = format!("{on}\nhttp = [{{ allow = 'https://chat.example', methods = ['POST'] }}]");
+    let mut setup = site.setup("n1", "127.0.0.1:0");
+    // They are loaded in this order.
+    for (name, steps, keys) in [("fine", print, &*granted), ("crash", "unreachable", on), ("ungranted", print, on)] {
+        let module = format!(
+            r#"(module (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
+                (memory (export "memory") 1) (data (i32.const 16) "{call}") (func (export "_start") {steps}))"#
+        );
+        let path = site.path(&format!("{name}.wasm"));
+        fs::write(&path, wat::parse_str(module).unwrap()).unwrap();
+        setup = setup.handler(name, &path, keys);
+    }
+    let node = site.start(&setup);
+    node.shows_handler("crash", "the crash", |shown| shown.state.contains("crashes on a made-up app-down")).await;
+    node.shows_handler("ungranted", "the missing grant", |shown| !shown.missing.is_empty()).await;
+    let (_, problems, _) = node.told(&["status", "--check"]).await;
+    assert!(problems.contains("WARNING: crash ") && problems.contains("WARNING: ungranted "), "{problems}");
+    assert!(!problems.contains("fine"), "{problems}");
+    stop(node).await;
+}
+
+#[tokio::test]
 async fn log_flood_over_several_runs_is_dropped_without_failing_them() {
     let site = Site::cold();
     let script = b"export default () => { for (let i = 0; i < 900; i++) console.log(`#${i}`); };";

@@ -15,6 +15,7 @@ mod durable;
 mod failure;
 mod fence;
 mod files;
+mod frozen;
 mod handlers;
 mod health;
 mod hostile;

@@ -92,6 +92,11 @@ fn assert_undamaged(node: &Node<'_>, state_dir: &Path) {
     assert_eq!(files.filter(|name| name.ends_with(".damaged")).collect::<Vec<_>>(), [""; 0]);
 }
 
+async fn assert_publishers(node: &Node<'_>, expected: &[&str]) {
+    let handlers = node.shows("the handlers", |status| Some(status.handlers.clone())).await;
+    assert_eq!(Vec::from_iter(handlers.iter().filter(|it| it.role.publishes).map(|it| it.name.as_str())), expected);
+}
+
 /// The node was killed with deliveries that wait, a hold, and an application in maintenance.
 #[tokio::test]
 async fn state_directory_of_0_1_0_opens_whole() {
@@ -136,6 +141,7 @@ async fn state_directory_of_0_1_0_opens_whole() {
     node.logs("the tenth run", 1, is_next).await;
     let (_, history, _) = node.told(&["events", "--since", "36500d"]).await;
     assert!(history.contains("on web3"), "{history}");
+    assert_publishers(&node, &["counter"]).await;
     assert_undamaged(&node, &setup.state_dir);
 }
 
@@ -232,6 +238,7 @@ async fn state_directory_of_0_3_0_opens_whole() {
     // A hold is shown once its server is a member.
     let _held = site.start(&site.setup("web2", "127.0.0.1:0").seed(node.address().await));
     assert_orders_and_history(&node).await;
+    assert_publishers(&node, &["dns"]).await;
     assert_undamaged(&node, &setup.state_dir);
 }
 
@@ -268,6 +275,7 @@ async fn state_directory_of_0_4_0_opens_whole() {
     node.logs("its return to DNS", 1, |line| says(line, "dns", "A: 192.0.2.1 192.0.2.2")).await;
     node.logs("the incident's end", 1, |line| says(line, "people", "turn")).await;
     assert_eq!(node.logged(|line| says(line, "people", "exited with")), Vec::<Line>::new(), "it was reported before");
+    assert_publishers(&node, &["dns"]).await;
     assert_undamaged(&node, &setup.state_dir);
 }
 
@@ -308,5 +316,6 @@ async fn state_directory_of_0_5_0_opens_whole() {
     assert_eq!(node.told(&["get", "motd"]).await, (Some(0), "hello\n".into(), String::new()));
     let (_, uptime, _) = node.told(&["uptime"]).await;
     assert!(uptime.contains("the check failed (status 503, expected 200-399); left DNS after 2 s"), "{uptime}");
+    assert_publishers(&node, &[]).await;
     assert_undamaged(&node, &setup.state_dir);
 }

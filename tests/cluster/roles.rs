@@ -1,13 +1,17 @@
-//! Roles in real daemons: the approval of a publisher, and a section with `dry_run = true`.
+//! Roles in real daemons: how a handler becomes a publisher, and a section with `dry_run = true`.
 
+use picored::storage::journal::Journal;
 use picored_testkit::components::version;
 use picored_testkit::http::{Recorder, path, response};
+use picored_testkit::node::has_ended;
+use picored_testkit::script_engine::NODE_KEY;
 use picored_testkit::site::Site;
 
 use super::scripts::setup;
 use super::upgrade::{runs, stop};
 
 const PLAIN: &[u8] = b"export default () => 'old';";
+const GRANT: &str = "http = [{ allow = 'https://api.example', methods = ['PUT'] }]";
 
 fn writer(text: &str) -> Vec<u8> {
     format!("export const description = {{ attributes: {{ writes: 'dns' }} }};\nexport default () => {text:?};").into()
@@ -15,7 +19,7 @@ fn writer(text: &str) -> Vec<u8> {
 
 #[tokio::test]
 async fn version_that_newly_declares_writes_waits_for_approval_unless_its_section_publishes() {
-    for section in ["", "publishes = true"] {
+    for section in [GRANT, "publishes = true"] {
         let site = Site::cold();
         let setup = setup(&site, PLAIN, section);
         let node = site.start(&setup);
@@ -27,7 +31,7 @@ async fn version_that_newly_declares_writes_waits_for_approval_unless_its_sectio
         };
         runs(&node, PLAIN).await;
         let (code, output) = upgrade("new").await;
-        if section.is_empty() {
+        if section == GRANT {
             assert!(code == Some(1) && output.contains("new: cluster publishes"), "{output}");
             node.shows_handler("told", "what waits", |shown| shown.held.is_some() && !shown.role.publishes).await;
             assert_eq!(node.told(&["handler", "approve", "told", &version(&writer("new"))]).await.0, Some(0));
@@ -35,6 +39,61 @@ async fn version_that_newly_declares_writes_waits_for_approval_unless_its_sectio
         runs(&node, &writer("new")).await;
         node.shows_handler("told", "that it publishes", |shown| shown.role.publishes).await;
         assert_eq!(upgrade("newer").await.0, Some(0));
+        stop(node).await;
+    }
+}
+
+#[tokio::test]
+async fn writes_without_a_grant_that_writes_gives_no_role() {
+    for section in ["", "http = [{ allow = 'https://api.example', methods = ['POST'], access = 'read' }]"] {
+        let site = Site::cold();
+        let node = site.start(&setup(&site, &writer("new"), section));
+        runs(&node, &writer("new")).await;
+        let publishes = node.shows("the handler", |status| Some(status.handlers.first()?.role.publishes)).await;
+        assert!(!publishes, "{section}");
+        stop(node).await;
+    }
+}
+
+#[tokio::test]
+async fn first_approval_shows_a_role_that_a_setting_gives() {
+    let script = b"export const description = { wants: [{ kind: 'config', value: 'record', reason: '' }, \
+                   { kind: 'http', value: 'PUT https://api.example/', reason: '' }] };\nexport default () => '';";
+    let site = Site::cold();
+    let setup = setup(&site, script, "");
+    site.write(&setup);
+    let text = std::fs::read_to_string(site.path("n1.toml")).unwrap();
+    let short = text.replace("source = ", "record = 'www.example.org'\nprovider = ");
+    let node = site.start(&setup);
+    runs(&node, script).await;
+    std::fs::write(site.path("n1.toml"), short.replace("\"told\"", "\"short\"")).unwrap();
+    node.reload(&[]).await;
+    node.shows_handler("short", "what waits", |shown| shown.held.is_some()).await;
+    let (_, list, _) = node.told(&["handler", "list"]).await;
+    assert!(list.contains("new: cluster publishes") && list.contains("can delay a drain"), "{list}");
+    stop(node).await;
+}
+
+/// The entry is as 0.5.0 wrote it. The host shows that it knows the role by retrying a run whose write was refused.
+#[tokio::test]
+async fn role_that_was_earned_under_0_5_0_counts_for_the_node_and_the_host() {
+    for has_reported in [true, false] {
+        let (site, api) = (Site::cold(), Recorder::start(|_| response(403, "", "")));
+        let origin = api.origin();
+        let script = format!("export default async () => {{ await fetch('{origin}/', {{ method: 'PUT' }}); }};");
+        let grant = format!("http = [{{ allow = '{origin}', methods = ['PUT'], allow_private = ['127.0.0.1/32'] }}]");
+        let setup = setup(&site, script.as_bytes(), &grant);
+        let entry = serde_json::json!({
+            "first": version(script.as_bytes()), "has_reported": has_reported, "is_refused": false, "written_with": null
+        });
+        let (journal, _) = Journal::open(&setup.state_dir.join("journal"), &NODE_KEY).unwrap();
+        journal.write("role/told".into(), Some(entry.to_string().into())).wait().await;
+        drop(journal);
+        let node = site.start(&setup);
+        let ended = node.logs("a run", 1, |line| has_ended(line, "told")).await;
+        assert_eq!(ended[0]["ended_as"], if has_reported { "retry" } else { "done" });
+        let (_, status, _) = node.told(&["status"]).await;
+        assert_eq!(status.contains("told is a publisher only because of its reports"), has_reported, "{status}");
         stop(node).await;
     }
 }

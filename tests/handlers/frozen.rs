@@ -7,8 +7,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use picored::handler::Limits;
+use picored_core::config::Handler;
 use picored_core::config::case::Cases;
-use picored_testkit::support::{handler, host_in};
+use picored_testkit::support::{grant, handler, host_in};
 
 fn contract() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("wit")
@@ -39,7 +40,7 @@ fn another_contract_has_another_version() {
 async fn handlers_of_every_version_and_language_go_on_working() {
     // A cache holds 64 entries. In the shared one, these would evict components that other tests still need.
     let cache = Path::new(env!("CARGO_TARGET_TMPDIR")).join("frozen-code");
-    let mut tried = Vec::new();
+    let (mut tried, mut publishers) = (Vec::new(), Vec::new());
     for version in fs::read_dir(contract().join("frozen")).unwrap() {
         let version = version.unwrap().path();
         let files = fs::read_dir(&version).unwrap().map(|entry| entry.unwrap().path());
@@ -54,6 +55,11 @@ async fn handlers_of_every_version_and_language_go_on_working() {
                 assert!(wrong.is_empty(), "{}: {}: {wrong:#?}", component.display(), case.name);
             }
             let name = component.strip_prefix(contract().join("frozen")).unwrap().with_extension("");
+            // With the settings of its first case, and a grant that writes.
+            let http = vec![grant("https://api.example", &["PUT"], &["/"], &[])];
+            if (Handler { config: cases[0].config.clone(), http, ..loaded.handler().clone() }).is_publisher() {
+                publishers.push(name.display().to_string());
+            }
             tried.push(name.display().to_string());
         }
     }
@@ -63,4 +69,8 @@ async fn handlers_of_every_version_and_language_go_on_working() {
                     0.1.2/floating-hetzner 0.1.2/javascript 0.1.2/notify 0.1.2/on-change \
                     0.1.2/setjmp 0.1.2/throw 0.1.2/zig";
     assert_eq!(tried.join(" "), expected);
+    publishers.sort();
+    let expected = "0.1.0/c 0.1.0/javascript 0.1.0/rust 0.1.2/dns-gandi 0.1.2/dns-powerdns \
+                    0.1.2/dns-powerdns-js 0.1.2/dns-rfc2136 0.1.2/floating-hetzner 0.1.2/javascript";
+    assert_eq!(publishers.join(" "), expected);
 }

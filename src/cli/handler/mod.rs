@@ -124,6 +124,10 @@ fn held(handler: &str, status: &HeldStatus) -> String {
         let standing = standing.as_deref().map(|standing| format!(" ({standing})")).unwrap_or_default();
         text += &format!("  new: {}{standing}\n{}", printable(right), indented(remedy));
     }
+    if gains.iter().any(|gain| gain.right.split_once(' ') == Some(picored_core::types::role::PUBLISHES)) {
+        text +=
+            "  a publisher can delay a drain, and pass a server over; `publishes = false` in its section denies that\n";
+    }
     if gains.iter().any(|gain| gain.right.starts_with("grant http ")) {
         text += "  each URL includes all paths below it, with any query and body unless its line says otherwise\n";
     }

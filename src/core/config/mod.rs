@@ -445,6 +445,21 @@ impl Handler {
         self.publishes.or_else(|| (has_target || !self.dns.is_empty() || self.maintains_files()).then_some(true))
     }
 
+    /// Whether it is a publisher, if its component `claims` that role or not. This is the only definition of the role.
+    pub fn is_publisher_if(&self, claims: bool) -> bool {
+        self.publishes_by_section().unwrap_or_else(|| claims && self.writes() != Writes::No)
+    }
+
+    /// The same for a section that a [description](Self::described) has completed.
+    pub fn is_publisher(&self) -> bool {
+        self.is_publisher_if(self.derived.is_failover)
+    }
+
+    /// The same before the component is loaded, when a short section has no grants yet.
+    pub fn will_be_publisher_if(&self, claims: bool) -> bool {
+        self.is_publisher_if(claims) || claims && self.publishes.is_none() && self.derived.deferred.is_some()
+    }
+
     /// Whether each node keeps files of its own up to date with it.
     pub(crate) fn maintains_files(&self) -> bool {
         !self.files.is_empty() && self.run_on != RunOn::One && self.on.contains(&EventKind::Reconcile)

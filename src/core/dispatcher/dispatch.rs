@@ -176,7 +176,7 @@ impl Dispatcher {
         (end, contact): (&RunEnd, Contact),
     ) {
         if let Some(handler) = known.handler(key).filter(|_| key.app.is_some()) {
-            self.records.record_ignored_report(known, handler, end);
+            self.records.record_ignored_report(handler, end);
         }
         self.records.report_run(known, now, (key, draft), (end, contact), &mut self.scheduler.out);
         self.incidents.mark_changed();

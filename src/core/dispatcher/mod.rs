@@ -54,7 +54,6 @@ pub(crate) use self::facts::{Facts, Quorum};
 pub(crate) use self::incidents::{sends_notices, test_notice};
 pub use self::manual::{ManualError, ManualEvent};
 pub(crate) use self::records::Shares;
-pub use self::records::is_failover_handler;
 pub(crate) use self::snapshot::snapshot;
 pub(crate) use self::verify::watch_tokens;
 

@@ -15,6 +15,10 @@ use crate::types::role::RoleStatus;
 use crate::types::status::{DeliveryStatus, HandlerStatus, MismatchStatus, ProblemKind, ProblemStatus, state};
 use crate::types::time::Now;
 
+/// The remedy for a role that no operator has decided.
+const DECIDE: &str = "If it sends visitors to servers, add `publishes = true` to its section on every server. Otherwise \
+                      add `publishes = false`.";
+
 impl Dispatcher {
     /// `differing_keys` compares the sections of a handler on two nodes.
     pub(crate) fn handler_status(
@@ -105,9 +109,11 @@ impl Dispatcher {
                 let text = format!(
                     "{name} reports records or unusable servers, but is no publisher, so no drain waits for it"
                 );
-                let remedy = "If it sends visitors to servers, add `publishes = true` to its section on every server. \
-                              Otherwise add `publishes = false`.";
-                found.push(ProblemKind::Grants.about(name, text, remedy));
+                found.push(ProblemKind::Grants.about(name, text, DECIDE));
+            }
+            if known.relies_on_earned_role(handler) {
+                let text = format!("{name} is a publisher only because of its reports to an earlier release");
+                found.push(ProblemKind::Role.about(name, text, DECIDE));
             }
             if handler.dry_run {
                 let text = format!("{name} writes nothing, because it has `dry_run = true`{}", self.dry_results(name));

@@ -20,7 +20,7 @@ const LOCAL_OUTAGE: Duration = Duration::from_secs(15);
 pub struct Probation {
     /// When the version took over.
     pub since: Instant,
-    /// Whether going back would remove the handler. Then one successful run is enough.
+    /// Whether the handler had no version before. Then one successful run is enough.
     pub is_first_version: bool,
     /// Whether picored may go back by itself.
     pub has_way_back: bool,

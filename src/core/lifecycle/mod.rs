@@ -168,9 +168,7 @@ impl Lifecycle {
     pub fn probation(&self) -> Option<Probation> {
         let running = self.running()?;
         let Some(ordered) = self.ordered else { return running.probation };
-        // The fallback of a first version is no handler at all.
-        let is_usable = running.fallback_works.is_none_or(|works| works && !ordered.is_first_version);
-        Some(Probation { has_way_back: ordered.has_way_back && is_usable, ..ordered })
+        Some(Probation { has_way_back: ordered.has_way_back && running.fallback_works != Some(false), ..ordered })
     }
 
     /// The verdict on the running version, if it is on probation.

@@ -151,7 +151,7 @@ const fn local_probation(since: Instant, has_way_back: bool) -> Probation {
 impl Lifecycle {
     /// Whether the next version gets the running one's fallback, because the running one is not proven.
     pub fn passes_fallback_on(&self) -> bool {
-        self.probation().is_some_and(|probation| probation.has_way_back && !probation.is_first_version)
+        self.probation().is_some_and(|probation| probation.has_way_back)
     }
 
     /// Whether the fallback of a version that takes over now was seen to work; `None` if no handler ran before.

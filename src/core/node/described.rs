@@ -5,12 +5,18 @@
 
 use super::Node;
 use crate::config::Handler;
+use crate::types::name::HandlerName;
 
 impl Node {
     /// Completes a handler's section with the result of [`Handler::described`] for the version that runs next. This does not
     /// affect whether nodes agree on the handler.
     pub fn apply_description(&mut self, described: &Handler) {
         self.originals.apply(&mut self.known.settings.handlers, described);
+    }
+
+    /// Whether a handler has the role of a publisher, even if `dry_run` suspends that.
+    pub fn is_publisher(&self, name: &HandlerName) -> bool {
+        self.known.settings.handlers.iter().any(|it| it.name == *name && self.known.mode(it).has_role)
     }
 }
 

@@ -348,7 +348,7 @@ impl Node {
                 });
             }
             Message::DescribeHandlers(tags) => self.local(now, |it, known| it.describe_handlers(known, from, &tags)),
-            Message::Handlers(infos) => self.local(now, |it, known| it.on_handlers(known, infos)),
+            Message::Handlers(infos) => self.local(now, |it, known| it.on_handlers(known, &sender, infos)),
             Message::Notified(notified) => {
                 self.dispatcher(now, |it, known, _| {
                     it.incidents.on_notified(known, (from, &sender), &notified, &mut it.scheduler.out)

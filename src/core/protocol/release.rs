@@ -41,6 +41,11 @@ impl Release {
         (self.major, self.minor) >= (0, 6)
     }
 
+    /// Whether nodes of this release tell the others of the handlers that have earned the role of a publisher.
+    pub fn passes_roles_on(self) -> bool {
+        (self.major, self.minor) >= (0, 6)
+    }
+
     /// Whether nodes of this release report the symptoms of their applications.
     pub fn reports_symptoms(self) -> bool {
         (self.major, self.minor) >= (0, 5)

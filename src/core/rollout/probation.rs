@@ -74,8 +74,9 @@ impl Rollouts {
         applied.map(|it| (it.terms.handler.clone(), is_open(it).then(|| probation(it)))).collect()
     }
 
+    /// The fallback of a first version is no handler at all, which only an operator may choose.
     fn has_way_back(&self, rollout: &Rollout) -> bool {
-        !self.without_way_back.contains(&rollout.record.order)
+        rollout.terms.probation == rollout::Probation::Full && !self.without_way_back.contains(&rollout.record.order)
     }
 
     /// What the other members report on an order.

@@ -5,7 +5,6 @@ use std::fmt::Display;
 
 use serde::{Deserialize, Serialize};
 
-use super::digest::Digest;
 use super::name::HandlerName;
 use super::text::list;
 
@@ -16,9 +15,7 @@ pub const PUBLISHES: (&str, &str) = ("cluster", "publishes");
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StoredRole {
-    /// The first component that ran on this node. No other can make the handler a publisher by its reports.
-    pub first: Option<Digest>,
-    /// Whether it has become a publisher in that way.
+    /// Whether its reports have made it a publisher under an earlier release, on this node or another one.
     pub has_reported: bool,
     /// Whether its dry runs on this node keep failing.
     pub is_refused: bool,

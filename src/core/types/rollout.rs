@@ -25,13 +25,13 @@ pub struct Terms {
     pub components: Vec<Digest>,
 }
 
-/// For how long a new version can be rolled back automatically.
+/// For how long a new version is judged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Probation {
     /// Never: the order has no fallback, or it removes the handler.
     None,
-    /// Until a run succeeds. Going back would remove the handler, which is worse than a handler that sometimes fails.
+    /// Until a run succeeds. If it fails before that, it stays and needs attention: going back would remove the handler.
     FirstRun,
     /// Until it has proven itself on real events.
     Full,

@@ -298,6 +298,11 @@ impl Driver {
         }
     }
 
+    /// Tells the running version of a handler whether the node counts it as a publisher.
+    pub(super) fn apply_role(&self, name: &HandlerName) {
+        self.handlers.current(name).iter().for_each(|loaded| loaded.set_publisher(self.node.is_publisher(name)));
+    }
+
     /// Tells the node how a handler reaches its provider, if it is loaded.
     pub(super) fn read_access(&mut self, name: HandlerName) {
         if let Some(loaded) = self.handlers.current(&name) {
@@ -338,6 +343,7 @@ impl Driver {
                 for ask in &missing {
                     tracing::warn!(target: "picored::handler", handler = %name, ask = ask.ask, remedy = ask.remedy, "is not granted");
                 }
+                self.apply_role(&name);
                 self.handlers.start_waiting(&name, "");
                 self.handlers.current(&name).iter().for_each(|loaded| self.start_preflight(loaded));
                 self.read_access(name.clone());

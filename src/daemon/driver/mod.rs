@@ -451,7 +451,10 @@ impl Driver {
                 }
                 Output::Rollout(task) => self.start_task(*task),
                 Output::Keep(stored) => self.deliveries.persist(&stored),
-                Output::PersistRole(handler, role) => self.deliveries.persist_role(&handler, role.as_deref()),
+                Output::PersistRole(handler, role) => {
+                    self.deliveries.persist_role(&handler, role.as_deref());
+                    self.apply_role(&handler);
+                }
                 Output::ReadAccess(handler) => self.read_access(handler),
                 Output::Verify(handler, events, snapshot) => self.verify(handler, events, snapshot),
                 Output::Settled(id) => self.deliveries.settle(&id),

@@ -1,4 +1,4 @@
-//! Finds a script's programming errors and refused requests before a real event does. Part of the driver.
+//! Finds the errors and refused requests of scripts and plain programs before a real event does. Part of the driver.
 
 use std::sync::Arc;
 
@@ -12,14 +12,15 @@ use crate::diagnostics::config_lint;
 use crate::handler::{Defect, Loaded};
 
 impl Driver {
-    /// Tries a script that has just taken over. Components need no trial, because they declare what they need.
+    /// Tries a script or a plain program that has just taken over.
     pub(super) fn start_preflight(&self, loaded: &Arc<Loaded>) {
-        let scenes =
-            if loaded.is_script() { config_lint::scenes(self.reload.config(), loaded.handler()) } else { Vec::new() };
+        let scenes = loaded.needs_preflight().then(|| config_lint::scenes(self.reload.config(), loaded.handler()));
+        let scenes = scenes.unwrap_or_default();
         if !scenes.is_empty() {
             let loaded = Arc::clone(loaded);
             report(&self.reports.0, async move {
-                if let Some(Defect { event, reason, is_certain: true }) = loaded.find_defect(&scenes).await {
+                loaded.find_defect(&scenes).await;
+                if let Some(Defect { event, reason, .. }) = loaded.defect() {
                     let handler = &loaded.handler().name;
                     tracing::warn!(target: "picored::handler", %handler, %event, reason, "has a programming error");
                 }
@@ -29,12 +30,13 @@ impl Driver {
         }
     }
 
-    /// Shows a script with a programming error as not ready. It still gets its events.
+    /// Shows a handler with a defect as not ready. It still gets its events.
     pub(super) fn report_defects(&self, handlers: &mut [HandlerStatus]) {
         for handler in handlers.iter_mut().filter(|handler| handler.state == state::Handler::Ready) {
             let loaded = HandlerName::new(&handler.name).ok().and_then(|name| self.handlers.current(&name));
-            if let Some(Defect { event, reason, .. }) = loaded.and_then(|loaded| loaded.defect()) {
-                handler.state = state::Handler::Other(format!("programming error on {event}: {reason}").into());
+            if let Some(Defect { event, reason, is_certain }) = loaded.and_then(|loaded| loaded.defect()) {
+                let what = if is_certain { "programming error on" } else { "crashes on a made-up" };
+                handler.state = state::Handler::Other(format!("{what} {event}: {reason}").into());
             }
         }
     }

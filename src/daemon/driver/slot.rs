@@ -16,7 +16,8 @@ use picored_core::lifecycle::{self, Candidate, Change, Origin, Pinning, Ticket};
 use picored_core::node::{Input, Invocation};
 use picored_core::permissions::lock::{Locked, Pin, stated_version};
 use picored_core::types::digest::Digest;
-use picored_core::types::status::{HeldStatus, LockStatus, PinStatus, RolledBackStatus};
+use picored_core::types::role::PUBLISHES;
+use picored_core::types::status::{GainStatus, HeldStatus, LockStatus, PinStatus, RolledBackStatus};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -164,9 +165,19 @@ impl Slot {
     }
 
     fn held(&self, locked: &Locked) -> Option<HeldStatus> {
-        locked.held.as_ref()?;
+        let pin = locked.held.as_ref()?;
         let own = self.current.as_ref().map(|loaded| versions::pin(loaded, Provenance::default()));
-        locked.held_status(own.as_ref(), |kind, value| want_status(kind, value, &self.config))
+        let mut held = locked.held_status(own.as_ref(), |kind, value| want_status(kind, value, &self.config))?;
+        // The role need not be a new ask: it can also come with the section, or with a grant that is derived now.
+        let claims = pin.is_failover || pin.grants.iter().any(|grant| grant.starts_with("dns "));
+        let right = format!("{} {}", PUBLISHES.0, PUBLISHES.1);
+        if self.config.will_be_publisher_if(claims)
+            && !self.current.as_ref().is_some_and(|loaded| loaded.is_publisher())
+            && held.gains.iter().all(|gain| gain.right != right)
+        {
+            held.gains.push(GainStatus { right, ..GainStatus::default() });
+        }
+        Some(held)
     }
 
     /// The input that shows the lock in the status, or the signed section in its place. There is none while nothing

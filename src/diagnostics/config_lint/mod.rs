@@ -221,7 +221,11 @@ pub(crate) fn scenes(config: &Config, handler: &Handler) -> Vec<(Event, Arc<Snap
     let Some((event, snapshot)) = scene(config, handler, &apps) else { return Vec::new() };
     let snapshot = Arc::new(snapshot);
     let of_kind = |kind: &EventKind| {
-        let attributes = vec![("message".to_owned(), "This is a test.".to_owned())];
+        let mut attributes = vec![("message".to_owned(), "This is a test.".to_owned())];
+        // A handler may rely on what the contract promises.
+        if matches!(kind, EventKind::AppDown | EventKind::MemberDown) {
+            attributes.push(("cause".to_owned(), "unreachable".to_owned()));
+        }
         (Event { kind: *kind, attributes, ..event.clone() }, snapshot.clone())
     };
     handler.on.iter().map(of_kind).collect()

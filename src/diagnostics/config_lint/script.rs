@@ -1,4 +1,4 @@
-//! Warns about a script that has a programming error before its first call to the outside.
+//! Warns about a script or a plain program that has a programming error before its first call to the outside.
 
 use std::sync::Arc;
 

@@ -7,7 +7,6 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use picored_core::config::Handler;
-use picored_core::dispatcher::is_failover_handler;
 use picored_core::types::event::{Event, RunEnd};
 use picored_core::types::snapshot::Snapshot;
 
@@ -31,7 +30,7 @@ impl Loaded {
 impl Mode {
     /// The section whose HTTP grants apply in this mode.
     pub(crate) fn http_section<'s>(&self, section: &'s Handler) -> Cow<'s, Handler> {
-        if matches!(self, Self::DryRun) && is_failover_handler(section) && section.can_write_only_by_get() {
+        if matches!(self, Self::DryRun) && section.is_publisher() && section.can_write_only_by_get() {
             return Cow::Owned(section.with_declared_reads_only());
         }
         Cow::Borrowed(section)

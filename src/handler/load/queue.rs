@@ -7,14 +7,13 @@
 use std::collections::BTreeMap;
 
 use picored_core::config::Handler;
-use picored_core::dispatcher::is_failover_handler;
 use picored_core::types::name::HandlerName;
 use tokio::sync::watch;
 
 /// The priority of a compilation, highest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Priority {
-    /// A handler that writes DNS or moves an address cannot run without it.
+    /// A publisher cannot run without it.
     Failover,
     /// Another handler cannot run without it.
     Normal,
@@ -25,7 +24,7 @@ pub(crate) enum Priority {
 impl Priority {
     /// The priority of a compilation that `handler` needs before it can run.
     pub(crate) fn blocking(handler: &Handler) -> Self {
-        if is_failover_handler(handler) { Self::Failover } else { Self::Normal }
+        if handler.will_be_publisher_if(handler.derived.is_failover) { Self::Failover } else { Self::Normal }
     }
 }
 

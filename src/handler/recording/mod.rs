@@ -130,7 +130,7 @@ impl Loaded {
         let kind = event.kind;
         let (end, recorded, recording) =
             self.record(Mode::Live { rolling, is_recovery }, event, attempt, snapshot).await;
-        if self.is_script() && matches!(end, RunEnd::Done { .. }) {
+        if self.needs_preflight() && matches!(end, RunEnd::Done { .. }) {
             self.health.record_success(kind);
         }
         let is_failure =

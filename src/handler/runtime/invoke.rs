@@ -83,12 +83,11 @@ pub(super) async fn invoke(
 fn report_refused(end: &mut RunEnd, write: &RefusedWrite, section: &Handler) {
     let has_other_writes = !section.dns.is_empty() || section.has_access(Access::Machine);
     let has_reported_it = ["dns-warning", "unusable-member"].iter().any(|key| end.attribute(key).is_some());
-    let publishes = section.publishes_by_section().unwrap_or(section.derived.is_failover);
     let has_warning = end.attribute("warning").is_some();
     let reason = format!("the handler has reported success, but {write}");
     match end {
         RunEnd::Done { .. } if has_other_writes || has_reported_it => {}
-        RunEnd::Done { .. } if publishes => *end = RunEnd::Retry(reason),
+        RunEnd::Done { .. } if section.is_publisher() => *end = RunEnd::Retry(reason),
         RunEnd::Done { attributes, .. } if !has_warning => attributes.push(("warning".into(), reason)),
         // Otherwise the advice would be to grant the request that follows the redirect, or to wait longer.
         RunEnd::Retry(text) | RunEnd::Permanent(text) if write.is_redirect() => *text = format!("{write}; {text}"),

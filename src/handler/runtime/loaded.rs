@@ -3,7 +3,7 @@
 //! An idle handler costs only its config, its open files and its `wasi:keyvalue` data.
 
 use std::borrow::Cow;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use picored_core::config::case::{Case, Exchange};
 use picored_core::config::{Handler, Source};
@@ -44,6 +44,8 @@ pub struct Loaded {
     keyvalue: Arc<Stored>,
     description: Description,
     is_plain: bool,
+    /// Whether the node counts it as a publisher, once it has taken over.
+    role: Mutex<Option<bool>>,
     pub(crate) health: Health,
 }
 
@@ -128,6 +130,7 @@ impl Loaded {
             keyvalue,
             description,
             is_plain,
+            role: Mutex::default(),
             health: Health::default(),
         }))
     }
@@ -150,6 +153,22 @@ impl Loaded {
     /// Whether it is a script on an engine.
     pub fn is_script(&self) -> bool {
         self.program.script.is_some()
+    }
+
+    /// Whether it is a plain WASI program.
+    pub const fn is_plain(&self) -> bool {
+        self.is_plain
+    }
+
+    /// Makes all further runs follow the node, which also knows whether the role was approved or earned.
+    pub fn set_publisher(&self, is_publisher: bool) {
+        *self.role.lock().unwrap_or_else(PoisonError::into_inner) = Some(is_publisher);
+    }
+
+    /// Whether its runs are those of a publisher.
+    pub fn is_publisher(&self) -> bool {
+        let role = *self.role.lock().unwrap_or_else(PoisonError::into_inner);
+        role.unwrap_or_else(|| self.handler.is_publisher())
     }
 
     /// Whether its code is mapped right now.
@@ -196,7 +215,10 @@ impl Loaded {
         attempt: u32,
         snapshot: Arc<Snapshot>,
     ) -> (RunEnd, Report) {
-        let (mode, section, is_rehearsal) = rehearsal::restrict(mode, section);
+        let (mode, mut section, is_rehearsal) = rehearsal::restrict(mode, section);
+        if self.is_publisher() != self.handler.is_publisher() {
+            Arc::make_mut(&mut section).publishes = Some(self.is_publisher());
+        }
         let this = self.clone();
         let run = contained(async move {
             let Self { host, handler, program, code, lookups, keyvalue, .. } = &*this;

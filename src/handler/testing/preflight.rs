@@ -1,7 +1,7 @@
 //! Tries a handler's config. A handler that fails before its first call to the outside is usually misconfigured.
 //!
 //! Nothing is sent or stored, and a preflight ends at its first request, file or action.
-//! Used by `picored check`, by a reload, and for each script that takes over.
+//! Used by `picored check`, by a reload, and for each script or plain program that takes over.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -19,32 +19,33 @@ use crate::handler::runtime::script_error::ScriptError;
 /// A failure that takes longer than this is not a mistake in the config.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A programming error that a script has made in a preflight.
+/// A programming error that a script or a plain program has made in a preflight.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Defect {
     /// The kind of the made-up event.
     pub event: EventKind,
     /// The error, with its file and line.
     pub reason: String,
-    /// Whether the code itself is wrong. Otherwise the script may work with real data.
+    /// Whether the code itself is wrong. Otherwise it may work with real data.
     pub is_certain: bool,
 }
 
-/// For each kind of event, a script's certain defect, or `None` once a real run has succeeded.
+/// For each kind of event, the defect to report, or `None` once a real run has succeeded.
 #[derive(Default)]
 pub(crate) struct Health(Mutex<Vec<(EventKind, Option<Defect>)>>);
 
 impl Health {
-    /// A real run outranks a preflight, whose made-up event may reach code that real ones never do.
+    /// A real run outranks a preflight, whose made-up event may reach code that real ones never do. Any success
+    /// disproves an uncertain defect.
     pub(crate) fn record_success(&self, event: EventKind) {
         let mut known = self.lock();
-        known.retain(|(kind, _)| *kind != event);
+        known.retain(|(kind, defect)| *kind != event && defect.as_ref().is_none_or(|it| it.is_certain));
         known.push((event, None));
     }
 
     fn record_defect(&self, defect: Defect) {
         let mut known = self.lock();
-        if known.iter().all(|(kind, _)| *kind != defect.event) {
+        if known.iter().all(|(kind, _)| *kind != defect.event && defect.is_certain) {
             known.push((defect.event, Some(defect)));
         }
     }
@@ -55,25 +56,34 @@ impl Health {
 }
 
 impl Loaded {
-    /// Runs a script in each scene up to its first call. Returns a certain defect, or else an uncertain one if every
-    /// scene has one.
+    /// Whether the daemon tries it in advance. A component declares what it needs instead.
+    pub fn needs_preflight(&self) -> bool {
+        self.is_script() || self.is_plain()
+    }
+
+    /// Runs a script or a plain program in each scene up to its first call. Returns a certain defect, or else an uncertain
+    /// one if every scene has one.
     pub async fn find_defect(self: &Arc<Self>, scenes: &[(Event, Arc<Snapshot>)]) -> Option<Defect> {
         let mut uncertain = Vec::new();
-        for (event, snapshot) in scenes.iter().filter(|_| self.is_script()) {
+        for (event, snapshot) in scenes.iter().filter(|_| self.needs_preflight()) {
             let ended = self.run_until_first_call(event.clone(), snapshot.clone(), &Arc::default()).await;
             let Some((end, error)) = ended else { continue };
             let defect = |is_certain| Defect { event: event.kind, reason: end.text().to_owned(), is_certain };
-            match error {
-                ScriptError::Code => self.health.record_defect(defect(true)),
-                ScriptError::Input => uncertain.push(defect(false)),
-                ScriptError::None => {}
+            let has_crashed = self.is_plain() && matches!(end, RunEnd::Stopped(StopReason::Trap, _));
+            if error == ScriptError::Code {
+                self.health.record_defect(defect(true));
+            } else if error == ScriptError::Input || has_crashed {
+                uncertain.push(defect(false));
             }
         }
-        let always_fails = uncertain.len() == scenes.len();
-        self.defect().or(uncertain.into_iter().next().filter(|_| always_fails))
+        let constant = uncertain.first().filter(|_| uncertain.len() == scenes.len()).cloned();
+        // A program cannot say that its code is wrong, so crashing on every event is the best evidence.
+        constant.iter().filter(|_| self.is_plain()).for_each(|defect| self.health.record_defect(defect.clone()));
+        self.defect().or(constant)
     }
 
-    /// A certain defect that [`Loaded::find_defect`] has found, unless a real run for such an event has succeeded.
+    /// A script's certain defect or a program's crash that [`Loaded::find_defect`] has found, unless a real run has
+    /// disproved it.
     pub fn defect(&self) -> Option<Defect> {
         self.health.lock().iter().find_map(|(_, defect)| defect.clone())
     }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use picored::handler::{Host, Limits, Loaded};
 use picored_core::config::Handler;
-use picored_core::types::event::{RunEnd, StopReason};
-use picored_testkit::support::{handler, host_in, run};
+use picored_core::types::event::{Event, EventKind, RunEnd, StopReason};
+use picored_testkit::support::{event, handler, host_in, run, snapshot};
 use tempfile::TempDir;
 
 /// The functions that steps can call. Address 0 has an iovec, 8 and 12 results, and 1024 a buffer.
@@ -100,4 +100,26 @@ fn line(end: &RunEnd) -> serde_json::Value {
 fn assert_stopped(end: &RunEnd, expected: StopReason, words: &str) {
     let is_expected = matches!(end, RunEnd::Stopped(reason, text) if *reason == expected && text.contains(words));
     assert!(is_expected, "expected {expected} with {words:?}: {end:?}");
+}
+
+#[tokio::test]
+async fn crash_is_a_defect_only_if_it_happens_on_every_event_and_no_real_run_has_succeeded() {
+    // The id is in the first line, so a long one makes that line longer than any other.
+    let crash_if_long = "(if (i32.gt_u (call $read) (i32.const 5000)) (then unreachable))";
+    let scene = |length| (Event { id: "x".repeat(length), ..event() }, snapshot());
+    for (steps, lengths, is_defect) in [
+        (crash_if_long, [5000, 5000], true),
+        (crash_if_long, [5000, 1], false),
+        ("(call $exit (i32.const 1))", [1, 1], false),
+    ] {
+        let program = Program::new("", steps);
+        let (loaded, scenes) = (program.load(program.section()).await, lengths.map(scene));
+        loaded.find_defect(&scenes).await;
+        assert_eq!(loaded.defect().is_some(), is_defect, "{steps} {lengths:?}");
+        let other = Event { kind: EventKind::MemberLeft, ..event() };
+        loaded.run_and_record_failure(other, 1, snapshot(), Default::default(), false).await;
+        assert_eq!(loaded.defect(), None);
+        loaded.find_defect(&scenes).await;
+        assert_eq!(loaded.defect(), None);
+    }
 }

@@ -5,7 +5,7 @@ use picored_core::types::digest::Digest;
 use picored_core::types::event::{EventKind, Outcome, RunEnd, StopReason};
 use picored_core::types::rollout::Probation;
 use picored_core::types::status::Phase;
-use picored_sim::Order;
+use picored_sim::{Component, Order};
 
 use crate::net::{Net, chat, names, seeds};
 use crate::rollouts::{ALL, order};
@@ -97,6 +97,43 @@ fn nodes_never_go_back_to_having_no_handler_where_one_ran() {
     net.submit(0, &order).unwrap();
     net.run(60_000);
     assert_eq!((net.marks(), net.rollout(0).unwrap().phase), (vec![2; 5], Phase::Probation));
+}
+
+#[test]
+fn first_version_that_fails_stays_needs_attention_and_loses_no_event() {
+    for end in [retry(), RunEnd::Permanent("status 401".into())] {
+        let mut net = Net::new(1);
+        // No node has run a version before.
+        net.handlers.components = ALL.map(|slot| (slot, Component::Hanging)).into();
+        net.settle_with_orders(|settings| {
+            let hook = &mut settings.handlers[0];
+            (hook.on, hook.publishes) = (vec![EventKind::AppDown], Some(false));
+        });
+        let order = Order { probation: Probation::FirstRun, ..order(10, [2, 1]) };
+        net.rollouts.sign(&order);
+        net.submit(0, &order).unwrap();
+        net.settles(0, Phase::Probation, 5000);
+        let is_reported = |net: &Net| {
+            ALL.into_iter().any(|slot| net.node(slot).status().problems.iter().any(|it| it.kind == "version"))
+        };
+        assert!(!is_reported(&net));
+
+        net.handlers.bad_versions = [(Digest::new([2; 32]), end.clone())].into();
+        net.set_apps(2, false);
+        net.run(240_000);
+        assert_eq!((net.marks(), net.rollout(0).unwrap().phase), (vec![2; 5], Phase::Probation));
+        assert!(is_reported(&net));
+        let has_dead_letter = ALL.into_iter().any(|slot| !net.node(slot).status().dead.is_empty());
+        assert_eq!(has_dead_letter, end != retry());
+
+        net.handlers.bad_versions.clear();
+        if has_dead_letter {
+            net.set_apps(3, false);
+        }
+        net.settles(0, Phase::Confirmed, 400_000);
+        net.run(5000);
+        assert!(!is_reported(&net));
+    }
 }
 
 #[test]

@@ -1,7 +1,8 @@
-//! Only a publisher has a say in DNS and drains, and no upgrade makes a handler one.
+//! Only a publisher has a say in DNS and drains, and neither a report nor an upgrade makes a handler one.
 
 use picored_core::config::Handler;
 use picored_core::types::event::RunEnd;
+use picored_core::types::role::StoredRole;
 use picored_sim::version;
 
 use crate::net::{Net, www};
@@ -27,6 +28,16 @@ fn site(reporting: &[u8], change: fn(&mut Handler)) -> Net {
     net
 }
 
+/// The same, on whose first server the handler has earned the role under an earlier release.
+fn site_with_earned_role(reporting: &[u8], change: fn(&mut Handler)) -> Net {
+    let mut net = site(reporting, change);
+    net.kill(0);
+    net.disk_mut(0).roles.insert("dns".parse().unwrap(), StoredRole { has_reported: true, ..StoredRole::default() });
+    net.start(0);
+    net.run(320_000);
+    net
+}
+
 fn upgrade_and_restart(net: &mut Net) {
     (0..3).for_each(|machine| net.upgrade(machine, &"dns".parse().unwrap(), 2));
     net.run(5000);
@@ -46,17 +57,53 @@ fn is_ignored(net: &Net) -> bool {
     (0..3).any(|machine| net.node(machine).status().handlers[0].role.reports_ignored)
 }
 
+fn has_note(net: &Net, machine: usize) -> bool {
+    net.node(machine).status().notes.iter().any(|it| it.kind == "role" && it.remedy.contains("publishes = true"))
+}
+
 #[test]
-fn handler_that_reports_records_keeps_its_role_after_an_upgrade_and_on_a_new_server() {
-    let mut net = site(&[1, 2], |_| {});
-    assert_publishes(&net, true);
-    net.start(3);
-    net.run(20_000);
-    assert_publishes(&net, true);
-    let mut net = site(&[1, 2], |_| {});
+fn new_handler_cannot_earn_the_role_by_its_reports() {
+    let net = site(&[1], |_| {});
+    assert_publishes(&net, false);
+    assert!(is_ignored(&net) && !has_note(&net, 0) && net.node(0).passed_over(&www()).is_empty());
+}
+
+#[test]
+fn earned_role_outlasts_an_upgrade_and_has_a_note_until_the_section_decides() {
+    let mut net = site_with_earned_role(&[1, 2], |_| {});
     upgrade_and_restart(&mut net);
     assert_publishes(&net, true);
-    assert!(!is_ignored(&net));
+    assert!(!is_ignored(&net) && (0..3).all(|machine| has_note(&net, machine)));
+    for machine in 0..3 {
+        let mut config = net.running_config(machine);
+        config.handlers[0].publishes = Some(true);
+        net.reconfigure(machine, config).unwrap();
+        assert!(!has_note(&net, machine));
+    }
+}
+
+#[test]
+fn new_server_inherits_an_earned_role_only_for_the_same_handler() {
+    // No run reports anything now, as with a floating address that all servers can take.
+    let mut net = site_with_earned_role(&[], |_| {});
+    net.start(3);
+    net.start_with(4, |settings| drop(settings.handlers[0].config.insert("url".into(), "other".into())));
+    net.handlers.components.insert(5, picored_sim::Component::Marked(2));
+    net.start(5);
+    net.run(10_000);
+    let roles = |net: &Net| [3, 4, 5].map(|machine| net.node(machine).status().handlers[0].role.publishes);
+    assert_eq!(roles(&net), [true, false, false]);
+    (0..6).for_each(|machine| net.kill(machine));
+    net.start(3);
+    net.run(5000);
+    assert!(net.node(3).status().handlers[0].role.publishes, "it is on the new server's own disk");
+}
+
+#[test]
+fn earned_role_needs_a_grant_that_writes() {
+    let net = site_with_earned_role(&[], |handler| handler.http.clear());
+    assert_publishes(&net, false);
+    assert!(!has_note(&net, 0));
 }
 
 #[test]

@@ -57,10 +57,14 @@ impl Review {
         if let Some(target) = target.filter(|target| target.digest.is_some()) {
             rows.push(("author", author(target, artifact)));
         }
-        rows.push((
-            "if it fails",
-            order.fallback.as_ref().map_or("it stays".into(), |it| format!("back to {}", describe(it))),
-        ));
+        let declares_writes = artifact.is_some_and(|it| it.description.defaults.is_failover);
+        if section.as_ref().is_some_and(|section| section.is_publisher_if(declares_writes)) {
+            rows.push(("role", "publisher: it can delay a drain, and pass a server over".into()));
+        }
+        // The servers never go back to having no handler.
+        let is_version = |it: &&Goal| it.target().is_some() || **it != base.current || base.section.is_some();
+        let fallback = order.fallback.as_ref().filter(|it| **it != Goal::Removed).filter(is_version);
+        rows.push(("if it fails", fallback.map_or("it stays".into(), |it| format!("back to {}", describe(it)))));
         let mut text: String = rows.iter().map(|(name, value)| format!("{name:<11}  {value}\n")).collect();
 
         let old = base.section.as_ref().map(Handler::to_section).unwrap_or_default();
@@ -210,6 +214,17 @@ mod tests {
         assert!(warning("other:1", "1").unwrap().contains("another repository"));
         assert!(warning("hook:1", "1").unwrap().contains("its tag"));
         assert_eq!([warning("hook:1", "0"), warning("hook:2", "1")], [None, None]);
+    }
+
+    #[test]
+    fn review_shows_the_role_and_promises_no_removal() {
+        let key = TestKey::new();
+        let base = base(&key, None, &serde_json::json!({})).unwrap();
+        for (lines, fallback) in [("", Goal::Config), ("config = { record = 'www' }", Goal::Removed)] {
+            let text = Review::new(&order(goal("1.0.0", lines), Some(fallback)), &base, None, Vec::new()).unwrap().text;
+            assert!(text.contains("if it fails  it stays"), "{text}");
+            assert_eq!(text.contains("publisher: it can delay a drain"), !lines.is_empty(), "{text}");
+        }
     }
 
     #[test]

@@ -1,26 +1,26 @@
 //! What this node knows about handlers beyond its own config: their roles, and the handlers of other nodes.
 //!
 //! A *publisher* sends visitors to servers. Only a publisher delays a drain, sets a TTL, passes a server over, or fails as an
-//! update. Its section gives it that role, or the approved description of its component. Earlier releases had neither, so
-//! the first component of a handler also gets the role by reporting records or unusable members. No later one does.
+//! update. Its section gives it that role, or the approved description of its component: see [`Handler::is_publisher_if`].
+//!
+//! Up to 0.5.0, a handler could also *earn* the role by reporting records or unusable members. Such a handler keeps it, and
+//! a node *inherits* it from a member that runs the same section and component. No report earns it any more.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Known;
-use crate::config::{Handler, Writes};
+use crate::config::Handler;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::mode::Mode;
 use crate::protocol::node_state::{HandlerTag, ShortDigest};
 use crate::protocol::receipt::Scope;
 use crate::protocol::reports::{HandlerInfo, SectionKeys};
-use crate::types::digest::Digest;
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::status::AbsentHandler;
 
 /// What the approved description of a running component says about its role.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Component {
-    pub(crate) version: Digest,
     pub(crate) is_notifier: bool,
     pub(crate) publishes: bool,
 }
@@ -41,10 +41,10 @@ impl Known {
     /// How `handler` is scheduled.
     pub(crate) fn mode(&self, handler: &Handler) -> Mode {
         let component = self.handlers.components.get(&handler.name);
-        let has_role = handler.publishes_by_section().unwrap_or_else(|| {
-            component.map_or(handler.derived.is_failover, |it| it.publishes)
-                || self.settings.stored_roles.get(&handler.name).is_some_and(|it| it.has_reported)
-        });
+        let has_role = match component {
+            Some(component) => handler.is_publisher_if(component.publishes || self.has_earned_role(handler)),
+            None => handler.will_be_publisher_if(handler.derived.is_failover || self.has_earned_role(handler)),
+        };
         Mode::new(handler, component.is_some_and(|it| it.is_notifier), has_role)
     }
 
@@ -67,12 +67,31 @@ impl Known {
         }
     }
 
-    /// Whether `handler` is no publisher yet, but becomes one when it reports records or unusable members.
-    pub(crate) fn may_earn_role(&self, handler: &Handler) -> bool {
-        let first = self.settings.stored_roles.get(&handler.name).and_then(|it| it.first);
-        let running = self.handlers.components.get(&handler.name).map(|it| it.version);
-        let is_first = handler.watch || first.is_none() || first == running;
-        is_first && handler.publishes.is_none() && !self.mode(handler).has_role && handler.writes() != Writes::No
+    fn has_earned_role(&self, handler: &Handler) -> bool {
+        self.settings.stored_roles.get(&handler.name).is_some_and(|it| it.has_reported)
+    }
+
+    /// Whether `handler` is loaded, and neither its section nor its component says whether it publishes.
+    fn has_undeclared_role(&self, handler: &Handler) -> bool {
+        let component = self.handlers.components.get(&handler.name);
+        handler.publishes_by_section().is_none() && component.is_some_and(|it| !it.publishes && !it.is_notifier)
+    }
+
+    /// Whether `handler` is a publisher only because it has earned that role.
+    pub(crate) fn relies_on_earned_role(&self, handler: &Handler) -> bool {
+        self.has_earned_role(handler) && self.has_undeclared_role(handler) && self.mode(handler).has_role
+    }
+
+    /// Whether `handler` inherits the role if `node` has it.
+    pub(crate) fn may_inherit_role(&self, handler: &Handler, node: &NodeName) -> bool {
+        !self.has_earned_role(handler) && self.has_undeclared_role(handler) && self.runs_alike(handler, node)
+    }
+
+    /// Whether `node` is another one, and has the same section and component of `handler` as this node.
+    pub(crate) fn runs_alike(&self, handler: &Handler, node: &NodeName) -> bool {
+        let name = ShortDigest::of_name(&handler.name);
+        let tag = |node| self.node_states.get(node)?.handler(name).map(|it| (it.config, it.component));
+        *node != self.settings.name && tag(node).is_some_and(|it| Some(it) == tag(&self.settings.name))
     }
 
     /// How the handler of a scope is scheduled, if the config has it.

@@ -12,7 +12,7 @@ use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::Handler;
 use crate::dispatcher::facts::Facts;
-use crate::dispatcher::records::{Records, is_failover_handler};
+use crate::dispatcher::records::Records;
 use crate::dispatcher::scheduler::Scheduler;
 use crate::node::effect::Outbox;
 use crate::protocol::node_state::ShortDigest;
@@ -132,7 +132,7 @@ impl Incidents {
         let Sources { known, facts, .. } = sources;
         let is_open = self.notified.contains_key(&list_key(handler));
         // Without a leader, a handler must not get the chance to change DNS or this machine.
-        if is_open != facts.has_quorum || known.mode(handler).has_single_scope() || is_failover_handler(handler) {
+        if is_open != facts.has_quorum || known.mode(handler).has_single_scope() || handler.is_publisher() {
             return None;
         }
         self.is_timed = true;

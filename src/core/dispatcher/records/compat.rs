@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use crate::config::Handler;
 use crate::permissions::policy::domain;
 use crate::types::dns_report::{DnsReport, MAX_FOREIGN};
 use crate::types::name::AppName;
@@ -17,12 +16,6 @@ type Settings = BTreeMap<String, String>;
 
 /// The addresses follow these words, with a space between them, up to the next `;` or `)`.
 const WORDS: &str = "kept foreign ";
-
-/// Whether `handler` maintains DNS records or a floating address. Its description says so. The config's keys are the only
-/// hint for a component that was never loaded, or is older than that attribute.
-pub fn is_failover_handler(handler: &Handler) -> bool {
-    handler.publishes_by_section().filter(|_| !handler.maintains_files()).unwrap_or(handler.derived.is_failover)
-}
 
 /// The report of a run without DNS attributes.
 pub(super) fn report(text: &str, config: &Settings, app: &AppName) -> DnsReport {

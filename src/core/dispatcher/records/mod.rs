@@ -39,7 +39,6 @@ use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::status::{DnsFailure, DnsStatus, FailedUpdate, ForeignStatus, NameStatus, UpdateWarning};
 use crate::types::time::{Instant, Wall};
 
-pub use self::compat::is_failover_handler;
 pub(super) use self::reports::{Failure, UNPROVEN};
 pub(super) use self::role::dry_run_text;
 pub(super) use self::served::{Served, Watched};
@@ -343,5 +342,5 @@ impl RecordStore {
 /// Whether what `handler` says about DNS records counts. The node that runs it decides, because grants may differ
 /// between machines.
 pub(super) fn may_report_dns(known: &Known, handler: &Handler) -> bool {
-    (known.mode(handler).has_role || known.may_earn_role(handler)) && handler.writes() != Writes::No
+    known.mode(handler).has_role && handler.writes() != Writes::No
 }

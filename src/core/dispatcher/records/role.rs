@@ -10,16 +10,15 @@ use crate::protocol::reports::RunReport;
 use crate::types::event::RunEnd;
 use crate::types::name::{HandlerName, NodeName};
 
-/// Makes the handler of a report from `node` a publisher, if the report shows that and no approval is needed.
+/// Learns from a report that its handler is a publisher on `node`: only then does it name records or members.
 pub(super) fn learn_role(known: &Known, node: &NodeName, report: &RunReport, out: &mut Outbox) {
     if report.dns.names.is_empty() && report.dns.foreign.is_empty() && report.unusable.is_empty() {
         return;
     }
     let scope = (report.handler, report.app.clone());
-    let component = |node| known.node_states.get(node)?.handler(report.handler)?.component;
-    let is_same = component(&known.settings.name).is_none_or(|own| Some(own) == component(node));
+    let is_earlier = known.node_states.get(node).is_some_and(|it| !it.release.passes_roles_on());
     let is_news = match handler_of(known, &scope) {
-        Some(handler) => is_same && known.may_earn_role(handler),
+        Some(handler) => is_earlier && known.may_inherit_role(handler, node),
         None => !known.is_published_by(&scope),
     };
     if is_news {
@@ -34,9 +33,9 @@ pub(crate) fn dry_run_text(outcome: &str, text: &str) -> String {
 
 impl RecordStore {
     /// Records whether a run has reported like a publisher, so that an operator can decide whether it is one.
-    pub(crate) fn record_ignored_report(&mut self, known: &Known, handler: &Handler, end: &RunEnd) {
+    pub(crate) fn record_ignored_report(&mut self, handler: &Handler, end: &RunEnd) {
         let reports = end.attribute("dns-record").is_some_and(|it| !it.is_empty()) || unusable::named(end).count() > 0;
-        if reports && !known.may_earn_role(handler) && handler.writes() != Writes::No {
+        if reports && handler.writes() != Writes::No {
             self.ignored.insert(handler.name.clone());
         }
     }

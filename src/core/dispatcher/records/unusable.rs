@@ -45,7 +45,7 @@ pub(super) fn bounded(members: impl Iterator<Item = ShortDigest>) -> Vec<ShortDi
 /// Whether `handler` may influence which server is published. A handler that can change nothing outside must not.
 fn may_steer(known: &Known, handler: &Handler) -> bool {
     let mode = known.mode(handler);
-    (mode.has_role || known.may_earn_role(handler)) && mode.has_receipts() && handler.writes() == Writes::Yes
+    mode.has_role && mode.has_receipts() && handler.writes() == Writes::Yes
 }
 
 impl RecordStore {

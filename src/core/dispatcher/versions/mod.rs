@@ -12,7 +12,6 @@ use crate::cluster::known::Known;
 use crate::cluster::known::handlers::Component;
 use crate::config::{Handler, Source};
 use crate::dispatcher::candidates::rejecter;
-use crate::dispatcher::records::is_failover_handler;
 use crate::dispatcher::scope::{follow_config, handler_of};
 use crate::lifecycle::{self, Context, Event, Lifecycle, Request, Run, Takeover, Task, Verdict};
 use crate::node::boundary::{Notice, Output};
@@ -134,7 +133,9 @@ impl Versions {
     /// component takes many seconds, and must not delay a failover or its notice.
     pub(crate) fn load_next(&mut self, known: &Known, now: Now, out: &mut Outbox) {
         let unloaded = known.settings.handlers.iter().filter(|it| self.is_loading(&it.name));
-        let next = unloaded.min_by_key(|it| (!is_failover_handler(it), !matches!(it.source, Source::Builtin(_))));
+        let next = unloaded.min_by_key(|it| {
+            (!known.mode(it).has_role, it.maintains_files(), !matches!(it.source, Source::Builtin(_)))
+        });
         if let Some(next) = next.filter(|_| !self.books.values().any(|book| book.lifecycle.is_loading())) {
             self.on_version(known, now, &next.name, Event::Request(Request::Load), out);
         }
@@ -251,7 +252,7 @@ impl Versions {
             }
             lifecycle::Output::TookOver { takeover, version, before, is_notifier, failure } => {
                 let is_news = takeover != Takeover::Load && before != Some(version);
-                let component = Component { version, is_notifier, publishes: book.lifecycle.publishes() };
+                let component = Component { is_notifier, publishes: book.lifecycle.publishes() };
                 if takeover != Takeover::Rollback {
                     book.given_up.clear();
                 }

@@ -171,6 +171,8 @@ open_enum! {
         Takeover = "takeover",
         /// A publisher has no declared reads, or has not written with its token.
         Unverified = "unverified",
+        /// A handler is a publisher only because of its reports to an earlier release.
+        Role = "role",
         /// A handler has `dry_run = true`.
         DryRun = "dry-run",
     }
@@ -278,9 +280,12 @@ impl ProblemKind {
             | Self::Takeover
             | Self::DryRun
             | Self::Other(_) => Level::Warning,
-            Self::Unresolved | Self::UntestedAddress | Self::Unverified | Self::Protection | Self::SplitRisk => {
-                Level::Note
-            }
+            Self::Unresolved
+            | Self::UntestedAddress
+            | Self::Unverified
+            | Self::Protection
+            | Self::SplitRisk
+            | Self::Role => Level::Note,
         }
     }
 
@@ -334,6 +339,7 @@ impl ProblemKind {
             | Self::HandlerMismatch
             | Self::Grants
             | Self::Component
+            | Self::Role
             | Self::DryRun
             | Self::Order => Chat::Silent("it follows from an operator's change"),
             Self::Overflow => Chat::Silent("the failures that cause it have their own messages"),

@@ -16,7 +16,6 @@ use self::ledger::{Ledger, Owner, RunId};
 use crate::handler::Limits;
 use crate::handler::egress::Egress;
 use crate::handler::egress::stub::Mode;
-use crate::handler::load::queue::Priority;
 
 /// The memory of all runs.
 pub(crate) struct MemoryBudget(watch::Sender<Ledger>);
@@ -46,7 +45,7 @@ impl MemoryBudget {
     /// Registers a run that starts now and may grow to `limit` bytes.
     pub(crate) fn share(&self, section: &Handler, limit: usize, egress: Arc<Egress>) -> Share {
         let (handler, is_live) = (section.name.clone(), matches!(egress.mode(), Mode::Live { .. }));
-        let publishes = Priority::blocking(section) == Priority::Failover;
+        let publishes = section.is_publisher();
         let limit = limit.min(self.0.borrow().max_limit(publishes));
         let mut id = RunId::default();
         self.0.send_modify(|ledger| id = ledger.enter(Owner { handler: handler.clone(), is_live, publishes }, limit));
