@@ -10,6 +10,7 @@ use picored::handler::{Host, Limits, Loaded, Managed, Secrets};
 use picored_core::config::Config;
 use picored_core::config::case::Cases;
 use picored_core::types::event::{RunEnd, StopReason};
+use picored_testkit::http::{Recorder, response};
 use picored_testkit::script_engine;
 use picored_testkit::support::{done, event, fixture, guest, handler, host, run, run_in, snapshot};
 use picored_testkit::tcp::Listener;
@@ -87,6 +88,26 @@ async fn an_action_may_outlast_the_timeout_but_the_guest_and_the_fence_may_not()
     assert!(matches!(sleeping, (RunEnd::Stopped(StopReason::Timeout, _), true)), "{sleeping:?}");
     assert!(matches!(for_cluster, (RunEnd::Stopped(StopReason::Fenced, _), false)), "{for_cluster:?}");
     assert!(for_cluster.0.text().contains("raise `timeout`"), "{for_cluster:?}");
+}
+
+#[tokio::test]
+async fn a_throttled_run_is_repeated_only_if_it_has_run_no_action() {
+    let (api, folder) = (Recorder::start(|_| response(503, "", "")), tempfile::tempdir().unwrap());
+    let (url, path) = (api.origin(), folder.path().join("script.js"));
+    for (call, word) in [("run('a', [])", "done"), ("", "retry")] {
+        let script = format!(
+            "import {{ run }} from 'picored';
+             export default async () => {{ {call}; await fetch('{url}', {{ method: 'POST' }}); }}"
+        );
+        fs::write(&path, script).unwrap();
+        let lines = format!(
+            "actions = ['a']\nhttp = [{{ allow = '{url}', methods = ['POST'], allow_private = ['127.0.0.1/32'] }}]\n\
+             [action.a]\ncommand = ['/bin/true']"
+        );
+        let scene = Scene::of(path.clone(), &lines).await;
+        let end = run(&scene.loaded).await;
+        assert_eq!(end.word(), word, "{end:?}");
+    }
 }
 
 #[tokio::test]

@@ -1,8 +1,13 @@
 //! Runs that report success although the server has not carried out their write.
 
-use picored::handler::Limits;
+use std::sync::Arc;
+use std::time::Duration;
+
+use picored::handler::{Limits, Loaded};
 use picored_core::config::Handler;
+use picored_core::config::case::Cases;
 use picored_core::types::event::RunEnd;
+use picored_testkit::http::{Recorder, path, response};
 use picored_testkit::script_engine;
 use picored_testkit::server::Server;
 use picored_testkit::support::{grant, handler, run};
@@ -32,4 +37,76 @@ async fn lost_write_is_a_warning_and_fails_a_publisher() {
 async fn redirect_to_the_result_of_a_write_is_a_success() {
     let end = post("/result", &["GET", "POST"], true).await;
     assert!(matches!(&end, RunEnd::Done { attributes, .. } if attributes.is_empty()), "{end:?}");
+}
+
+/// Answers `/STATUS` with that status, `/STATUS/TEXT` also with that `Retry-After`, and other paths not at all.
+fn api() -> Recorder {
+    Recorder::start(|request| {
+        let mut parts = path(request).split('/').skip(1);
+        let Ok(status) = parts.next().unwrap().parse() else { return String::new() };
+        response(status, &parts.map(|wait| format!("retry-after: {wait}\r\n")).collect::<String>(), "")
+    })
+}
+
+/// A script that makes `requests`, each a method and a path, and ignores all answers and errors.
+async fn careless(origin: &str, requests: &[&str]) -> Arc<Loaded> {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("script.js");
+    let script = format!(
+        "export default async () => {{
+           for (const [method, path] of {requests:?}.map((it) => it.split(' ')))
+             await fetch('{origin}' + path, {{ method }}).catch(() => {{}});
+         }}"
+    );
+    std::fs::write(&path, script).unwrap();
+    let http = vec![grant(origin, &["GET", "POST"], &["/"], &["127.0.0.1/32"])];
+    script_engine::host(Limits::default()).load(&Handler { http, ..handler(path) }).await.unwrap()
+}
+
+#[tokio::test]
+async fn success_is_retried_if_every_write_got_429_or_503() {
+    let api = api();
+    for (requests, wait) in [
+        (&["GET /200", "POST /503"][..], None),
+        (&["POST /429/7", "POST /503/3", "POST /503"], Some(Duration::from_secs(7))),
+        (&["POST /503/tomorrow"], None),
+    ] {
+        let end = run(&careless(&api.origin(), requests).await).await;
+        let reason = format!(
+            "the handler has reported success, but no write was accepted: {} answered POST with status 503",
+            api.address()
+        );
+        assert_eq!(end, wait.map_or(RunEnd::Retry(reason.clone()), |wait| RunEnd::RetryAfter(wait, reason)));
+    }
+}
+
+#[tokio::test]
+async fn success_stands_if_a_write_may_have_been_carried_out_or_there_was_none() {
+    let api = api();
+    for requests in [
+        &["POST /503", "POST /200"][..],
+        &["POST /200", "POST /429"],
+        &["POST /500", "POST /503"],
+        &["POST /unanswered", "POST /503"],
+        &["GET /503", "GET /429/7"],
+    ] {
+        let end = run(&careless(&api.origin(), requests).await).await;
+        assert_eq!(end.word(), "done", "{requests:?}: {end:?}");
+    }
+}
+
+#[tokio::test]
+async fn test_case_ends_as_the_real_run_would() {
+    let loaded = careless("https://example.org", &["POST /a"]).await;
+    for (answer, end) in [
+        ("status = 429, headers.retry-after = '7'", "retry-after = '7s'"),
+        ("status = 503", "retry = '*no write was accepted*'"),
+        ("status = 500", "done = 'changed'"),
+    ] {
+        let text = format!(
+            "[[case]]\nname = 'a'\nhttp = [{{ request = 'POST https://example.org/a', {answer} }}]\nexpect = {{ {end} }}"
+        );
+        let differences = loaded.test(&Cases::parse(&text).unwrap().cases[0]).await;
+        assert!(differences.is_empty(), "{answer}: {differences:?}");
+    }
 }

@@ -10,8 +10,8 @@ use picored_core::types::event::{Event, RunEnd, StopReason};
 use wasmtime::Store;
 use wasmtime::component::Instance;
 
-use crate::handler::capabilities::http::RefusedWrite;
-use crate::handler::capabilities::{Report, Run};
+use crate::handler::capabilities::http::{RefusedWrite, Throttled};
+use crate::handler::capabilities::{Capabilities, Report, Run};
 use crate::handler::egress::Egress;
 use crate::handler::load::code::Pre;
 use crate::handler::load::script::Script;
@@ -66,7 +66,9 @@ pub(super) async fn invoke(
         tracing::warn!(target: "picored::handler", %handler, reason, "a call was refused");
     }
     let mut end = run_end(result, &state.egress).unwrap_or_else(RunEnd::from);
-    if let Some(write) = state.capabilities.http.refused_write() {
+    if let Some(retry) = retry_if_throttled(&end, &state.capabilities) {
+        end = retry;
+    } else if let Some(write) = state.capabilities.http.refused_write() {
         report_refused(&mut end, &write, section);
     }
     let mut report = state.capabilities.finish(matches!(end, RunEnd::Done { .. })).await;
@@ -76,6 +78,19 @@ pub(super) async fn invoke(
         mark_stale(&mut end, file);
     }
     (end, report)
+}
+
+/// The retry that replaces a success if every write got 429 or 503. The run has changed nothing, so it repeats nothing.
+fn retry_if_throttled(end: &RunEnd, Capabilities { http, dns, local, .. }: &Capabilities) -> Option<RunEnd> {
+    if !matches!(end, RunEnd::Done { .. }) || local.is_used() || dns.has_updates() {
+        return None;
+    }
+    let Throttled { last, wait } = http.throttled()?;
+    let reason = format!("the handler has reported success, but no write was accepted: {last}");
+    Some(match wait {
+        Some(wait) => RunEnd::RetryAfter(wait, reason),
+        None => RunEnd::Retry(reason),
+    })
 }
 
 /// Corrects the end of a run whose HTTP writes were all refused. A publisher must not confirm its record then, and is

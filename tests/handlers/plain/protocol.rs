@@ -65,14 +65,14 @@ async fn environment_has_the_main_fields_and_nothing_else() {
 
 #[tokio::test]
 async fn failed_call_fails_the_run_unless_its_answer_was_read() {
-    let server = Recorder::start(|_| response(503, "", ""));
+    let server = Recorder::start(|_| response(500, "", ""));
     let call = format!("{}\n", json!({ "http": { "method": "POST", "url": server.origin() } }));
     let end_of = async |steps: &str| {
         let program = Program::new(&call, steps);
         run(&program.load(granting(&server, &program)).await).await
     };
     for steps in ["PRINT", &format!("{READ_TO_END} PRINT")] {
-        assert_eq!(end_of(steps).await, RunEnd::Retry("the call in line 1 of its output failed: status 503".into()));
+        assert_eq!(end_of(steps).await, RunEnd::Retry("the call in line 1 of its output failed: status 500".into()));
     }
     done(end_of(&format!("PRINT {READ_TO_END}")).await);
 }

@@ -65,6 +65,11 @@ impl Capability for Dns {
 }
 
 impl Dns {
+    /// Whether the run has asked for an update.
+    pub(crate) fn has_updates(&self) -> bool {
+        self.calls.iter().any(TracedDns::is_update)
+    }
+
     /// Counts, records and answers a call.
     async fn answer(&mut self, traced: TracedDns, call: Result<Call, EgressError>) -> Answer {
         self.egress.mode().record_attempt();

@@ -214,22 +214,25 @@ impl Client {
             })?;
         let message = self.message(request, &target, site.as_ref(), grant)?;
         let tls_name = site.as_ref().map_or(target.host(), HostHeader::host);
-        if self.egress.mode().stubs(is_write) {
+        let method = message.method().clone();
+        if is_write {
+            self.writes.begin();
+        }
+        let response = if self.egress.mode().stubs(is_write) {
             let (delay, reply) = self.stub.reply(index);
             *simulated_delay = Some(delay.min(self.limits.total));
             if delay > self.limits.total {
                 return Err(self.late(&target));
             }
-            return self.read_body(reply?.map(|body| body.map_err(|never| match never {}))).await;
-        }
-
-        self.stub.record_sent(index);
-        let route = Route { grant, target: &target, tls_name, is_write };
-        let method = message.method().clone();
-        let response = match grant.issuer() {
-            // Boxed, so that other requests do not pay for the size of this future.
-            Some(issuer) => Box::pin(self.transmit_with_token(route, issuer, message)).await?,
-            None => self.transmit(route, message).await?,
+            self.read_body(reply?.map(|body| body.map_err(|never| match never {}))).await?
+        } else {
+            self.stub.record_sent(index);
+            let route = Route { grant, target: &target, tls_name, is_write };
+            match grant.issuer() {
+                // Boxed, so that other requests do not pay for the size of this future.
+                Some(issuer) => Box::pin(self.transmit_with_token(route, issuer, message)).await?,
+                None => self.transmit(route, message).await?,
+            }
         };
         if is_write {
             self.writes.record(method, &target, &response);

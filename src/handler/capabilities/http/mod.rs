@@ -32,7 +32,7 @@ use self::client::{Client, Outcome, Request};
 use self::started::Started;
 use self::wasi_http::Hooks;
 pub(crate) use self::wasi_http::link_plain_denials;
-pub(crate) use self::writes::RefusedWrite;
+pub(crate) use self::writes::{RefusedWrite, Throttled};
 use super::{Capability, Report, Run};
 use crate::handler::runtime::bindings::picored::handler::http;
 use crate::handler::runtime::store::State;
@@ -68,9 +68,14 @@ impl Capability for Http {
 }
 
 impl Http {
-    /// The run's last write, if no server has accepted any.
+    /// The run's last write, if no server has accepted any. A test case may expect success after any status.
     pub(crate) fn refused_write(&self) -> Option<RefusedWrite> {
-        self.client.writes.refused()
+        self.client.writes.refused().filter(|_| !self.client.egress().mode().is_simulated())
+    }
+
+    /// The run's writes, if each got 429 or 503.
+    pub(crate) fn throttled(&self) -> Option<Throttled> {
+        self.client.writes.throttled()
     }
 }
 

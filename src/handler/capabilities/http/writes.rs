@@ -1,12 +1,13 @@
-//! Whether the servers have accepted any write of a run.
+//! Whether the servers have accepted any write of a run, or have asked for all of them to be repeated.
 //!
 //! Many HTTP libraries raise no error for a status, and follow a redirect with a `GET` that has lost the body. The handler
 //! then reports success, and only the daemon can tell that nothing was written.
 
 use std::fmt;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use hyper::header::LOCATION;
+use hyper::header::{LOCATION, RETRY_AFTER};
 use hyper::{Method, StatusCode, Uri};
 use picored_core::permissions::policy::Target;
 
@@ -21,6 +22,10 @@ pub(crate) struct RefusedWrite {
 }
 
 impl RefusedWrite {
+    fn new(method: Method, target: &Target, response: &Response) -> Self {
+        Self { method, server: target.authority(), status: response.status }
+    }
+
     pub(crate) fn is_redirect(&self) -> bool {
         self.status.is_redirection()
     }
@@ -41,28 +46,73 @@ enum Progress {
     Accepted,
 }
 
-/// The answers to the writes that a run has really sent.
+/// The writes of a run, if each got 429 or 503. No server has carried one out, so the run is safe to repeat.
+#[derive(Clone, Debug)]
+pub(crate) struct Throttled {
+    pub(crate) last: RefusedWrite,
+    /// The longest `Retry-After`.
+    pub(crate) wait: Option<Duration>,
+}
+
 #[derive(Default)]
-pub(super) struct Writes(Mutex<Progress>);
+struct Answers {
+    progress: Progress,
+    throttled: Option<Throttled>,
+    /// The writes that got neither 429 nor 503. One without an answer may have been carried out.
+    unthrottled: usize,
+}
+
+/// The answers to the granted writes of a run.
+#[derive(Default)]
+pub(super) struct Writes(Mutex<Answers>);
 
 impl Writes {
+    fn answers(&self) -> MutexGuard<'_, Answers> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Counts a write before it is sent or stubbed.
+    pub(super) fn begin(&self) {
+        self.answers().unthrottled += 1;
+    }
+
+    /// Records the answer to a write that has [begun](Self::begin).
     pub(super) fn record(&self, method: Method, target: &Target, response: &Response) {
-        let mut progress = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut answers = self.answers();
         if !is_refusal(&method, target, response) {
-            *progress = Progress::Accepted;
-        } else if !matches!(*progress, Progress::Accepted) {
-            *progress =
-                Progress::AllRefused(RefusedWrite { method, server: target.authority(), status: response.status });
+            answers.progress = Progress::Accepted;
+            return;
+        }
+        let last = RefusedWrite::new(method, target, response);
+        if matches!(response.status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE) {
+            let wait = retry_after(response).max(answers.throttled.as_ref().and_then(|earlier| earlier.wait));
+            answers.throttled = Some(Throttled { last: last.clone(), wait });
+            answers.unthrottled -= 1;
+        }
+        if !matches!(answers.progress, Progress::Accepted) {
+            answers.progress = Progress::AllRefused(last);
         }
     }
 
     /// The last write, if all were refused.
     pub(super) fn refused(&self) -> Option<RefusedWrite> {
-        match &*self.0.lock().unwrap_or_else(PoisonError::into_inner) {
+        match &self.answers().progress {
             Progress::AllRefused(last) => Some(last.clone()),
             Progress::None | Progress::Accepted => None,
         }
     }
+
+    /// `None` unless there was a write, and each got 429 or 503.
+    pub(super) fn throttled(&self) -> Option<Throttled> {
+        let answers = self.answers();
+        answers.throttled.clone().filter(|_| answers.unthrottled == 0)
+    }
+}
+
+/// A `Retry-After` in seconds, within the range of the contract. A date is ignored, as the SDKs do.
+fn retry_after(response: &Response) -> Option<Duration> {
+    let seconds = response.headers.get(RETRY_AFTER)?.to_str().ok()?.trim().parse().ok()?;
+    Some(Duration::from_secs(seconds).min(Duration::from_millis(u32::MAX.into())))
 }
 
 /// A status that can mean "done" or "done already" is no refusal.
@@ -90,6 +140,7 @@ mod tests {
         for (status, location) in answers {
             let headers = [(LOCATION, location.parse().unwrap())].into_iter().collect();
             let response = Response { status: StatusCode::from_u16(*status).unwrap(), headers, body: Bytes::new() };
+            writes.begin();
             writes.record(method.clone(), &target, &response);
         }
         writes.refused().is_some()

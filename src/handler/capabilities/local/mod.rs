@@ -165,6 +165,11 @@ impl local::Host for Local {
 }
 
 impl Local {
+    /// Whether the run has called `put` or `run`.
+    pub(crate) const fn is_used(&self) -> bool {
+        self.calls > 0
+    }
+
     fn names(&self, named: Named) -> Vec<String> {
         self.authority.as_ref().map(|(section, _)| named.granted(section)).unwrap_or_default()
     }
