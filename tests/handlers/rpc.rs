@@ -84,6 +84,40 @@ async fn request_needs_each_required_field_exactly_once() {
 }
 
 #[tokio::test]
+async fn dry_run_withholds_what_resembles_a_write() {
+    let calls = [
+        "'/?do=setHosts&zone=a'",
+        "'/?DO=setHosts&zone=a'",
+        "'/?do=set_hosts&zone=A'",
+        "'/?zone=a', { method: 'POST', body: new URLSearchParams({ do: 'setHosts' }) }",
+        "'/?do=getHosts&zone=a'",
+        "'/?DO=setHosts&zone=other'",
+    ];
+    let write = "methods = ['GET', 'POST']\nquery = { do = 'setHosts', zone = 'a' }\naccess = 'write'";
+    let api = api();
+    let loaded = load(&api, "", &calls, &[write, "methods = ['GET', 'POST']\naccess = 'read'"]).await;
+    assert_eq!(done(loaded.strict_dry_run(event(), snapshot()).await.0), "||||ok|ok");
+    assert_eq!(done(run(&loaded).await), "ok|ok|ok|ok|ok|ok");
+}
+
+#[tokio::test]
+async fn field_that_names_another_method_is_refused_unless_the_grant_lists_it() {
+    let calls = [
+        "'/?_method=DELETE', { method: 'POST' }",
+        "'/', { method: 'POST', body: new URLSearchParams({ _method: 'delete' }) }",
+        "'/put?_method=DELETE', { method: 'POST' }",
+        "'/put?_method=PUT&_HttpMethod=DELETE', { method: 'POST' }",
+        "'/put?_method=PUT', { method: 'POST' }",
+        "'/?method=list', { method: 'POST' }",
+    ];
+    let api = api();
+    let grants = ["methods = ['POST']\npaths = ['/put']\nquery._method = 'PUT'", "methods = ['POST']"];
+    let said = done(run(&load(&api, "", &calls, &grants).await).await);
+    assert!(said.matches("use another method").count() == 4 && said.ends_with("|ok|ok"), "{said}");
+    assert_eq!(api.seen().len(), 2);
+}
+
+#[tokio::test]
 async fn login_gets_all_secrets_and_a_signature_over_them() {
     for (scheme, parent, body, sent) in [
         ("form", "", "user=me", "pass=second-secret&key=first-secret&user=me"),

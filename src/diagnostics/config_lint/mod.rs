@@ -8,6 +8,7 @@ mod addresses;
 mod checks;
 mod events;
 mod fallback;
+mod grants;
 mod managed;
 pub(crate) mod named_files;
 mod quotas;
@@ -71,6 +72,7 @@ pub(crate) fn without_asking(config: &Config, known: Option<usize>) -> Vec<Strin
         .chain(addresses::warnings(config, size))
         .chain(managed::warnings(config))
         .chain(config.handlers.iter().filter_map(events::warning))
+        .chain(config.handlers.iter().flat_map(grants::warnings))
         .chain(size::warnings(config, size))
         .chain(quotas::warnings(config, size))
         .chain(config.shared_records(&config.handlers).iter().map(sentence))

@@ -3,6 +3,8 @@
 //! The server parses the same bytes, and servers disagree on odd input. So a value counts only in its standard
 //! spelling, while every spelling that some server accepts counts as an occurrence.
 
+use std::borrow::Cow;
+
 use percent_encoding::percent_decode;
 use picored_core::permissions::policy::{FieldPlace, Target, field_path, same_field, same_header};
 use serde::Deserialize;
@@ -12,6 +14,8 @@ use serde::de::IgnoredAny;
 pub(crate) const FORM_TYPE: &str = "application/x-www-form-urlencoded";
 /// PHP and Node.js ignore all parameters after the thousandth. This leaves room for the secrets.
 const MAX_POSITION: usize = 990;
+/// Fields that replace the method of a request: in Rack, Symfony, Express and WordPress, at Salesforce, and at Google.
+const METHOD_FIELDS: [&str; 3] = ["_method", "_httpmethod", "$httpmethod"];
 
 /// The query of `target`, without the `?`.
 pub(crate) fn query(target: &Target) -> &str {
@@ -20,17 +24,42 @@ pub(crate) fn query(target: &Target) -> &str {
 
 /// How many parameters of a query or a form some server could take for `name`.
 pub(crate) fn occurrences(encoded: &[u8], name: &str) -> usize {
-    // Some servers also split at `;`, read `name[key]` as a part of `name`, and decode `%u0041`.
-    let is_same = |pair: &&[u8]| {
-        let written = pair.split(|byte| *byte == b'=').next().unwrap_or_default();
-        let mut own = percent_decode(written).decode_utf8_lossy();
-        if own.contains('%') {
-            let short = own.replace("%u00", "%").replace("%U00", "%");
-            own = percent_decode(short.as_bytes()).decode_utf8_lossy().into_owned().into();
-        }
-        same_field(&own, name) || own.split_once(['[', '\0']).is_some_and(|(stem, _)| same_field(stem, name))
+    // Some servers read `name[key]` as a part of `name`.
+    let is_same = |own: &Cow<'_, str>| {
+        same_field(own, name) || own.split_once(['[', '\0']).is_some_and(|(stem, _)| same_field(stem, name))
     };
-    encoded.split(|byte| matches!(byte, b'&' | b';')).filter(|pair| !pair.is_empty()).filter(is_same).count()
+    parameter_names(encoded).filter(is_same).count()
+}
+
+/// The names in a query or a form. Some servers also split at `;`, and decode `%u0041`.
+fn parameter_names(encoded: &[u8]) -> impl Iterator<Item = Cow<'_, str>> {
+    encoded.split(|byte| matches!(byte, b'&' | b';')).filter(|pair| !pair.is_empty()).map(|pair| {
+        let written = pair.split(|byte| *byte == b'=').next().unwrap_or_default();
+        let name = percent_decode(written).decode_utf8_lossy();
+        if !name.contains('%') {
+            return name;
+        }
+        let short = name.replace("%u00", "%").replace("%U00", "%");
+        percent_decode(short.as_bytes()).decode_utf8_lossy().into_owned().into()
+    })
+}
+
+/// The names of the parts of a multipart body, and perhaps some of its content.
+fn part_names(body: &[u8]) -> impl Iterator<Item = Cow<'_, str>> {
+    body.split(|byte| matches!(byte, b';' | b':' | b'\n')).filter_map(|parameter| {
+        let (key, rest) = parameter.trim_ascii_start().split_at_checked("name".len())?;
+        let value = rest.trim_ascii_start().strip_prefix(b"=").filter(|_| key.eq_ignore_ascii_case(b"name"))?;
+        let mut words = value.split(|byte| matches!(byte, b'"' | b'\'') || byte.is_ascii_whitespace());
+        Some(String::from_utf8_lossy(words.find(|word| !word.is_empty())?).replace('\\', "").into())
+    })
+}
+
+/// Whether some server takes the field `name` for the request's method. Here the punctuation counts, because `method` is
+/// an ordinary field. PHP reads `.` as `_`, and Rack drops brackets.
+fn is_method_field(name: &str) -> bool {
+    let stem = name.trim_start_matches([' ', '+', '[', ']']).split(['[', ']', '\0']).next().unwrap_or_default();
+    let folded = || stem.bytes().map(|byte| if byte == b'.' { b'_' } else { byte.to_ascii_lowercase() });
+    METHOD_FIELDS.iter().any(|field| folded().eq(field.bytes()))
 }
 
 /// A member of a JSON object.
@@ -80,6 +109,8 @@ pub(crate) fn members_like<'t>(json: &'t [u8], name: &str) -> Option<Vec<Member<
 pub(crate) enum Found {
     Value(String),
     Missing,
+    /// Only some servers find it: it has another spelling, place or type, or it may be in a batch of JSON requests.
+    Ambiguous,
     /// It is there more than once, in the query and the body together.
     Repeated,
     /// The body could hide it.
@@ -112,15 +143,41 @@ impl Fields<'_> {
             true => self.body.splitn(2, |byte| matches!(byte, b'&' | b';')).nth(1).unwrap_or_default(),
             false => self.body,
         };
-        if occurrences(self.query.as_bytes(), top) + occurrences(as_form, top) + in_json > 1 {
+        let count = occurrences(self.query.as_bytes(), top) + occurrences(as_form, top) + in_json;
+        if count > 1 {
             return Found::Repeated;
         }
-        match place {
+        let value = match place {
             FieldPlace::Query => parameter(self.query.as_bytes(), name),
             FieldPlace::Form if media_type == FORM_TYPE && !is_json => parameter(self.body, name),
-            FieldPlace::Json if is_json && media_type != FORM_TYPE => at_pointer(self.body, name),
-            FieldPlace::Form | FieldPlace::Json => Found::Missing,
+            FieldPlace::Json if in_json == 1 && media_type != FORM_TYPE => return at_pointer(self.body, name),
+            FieldPlace::Form | FieldPlace::Json => None,
+        };
+        match value {
+            Some(value) => Found::Value(value),
+            None if count == 1 || is_json && start == Some(&b'[') => Found::Ambiguous,
+            None => Found::Missing,
         }
+    }
+
+    /// The names of the fields that make some servers use another method than the request's own.
+    pub(crate) fn method_fields(&self) -> impl Iterator<Item = Cow<'_, str>> {
+        let types = self.headers.iter().filter(|(name, _)| same_header(name, "content-type"));
+        let types: Vec<_> = types.map(|(_, value)| String::from_utf8_lossy(value).to_ascii_lowercase()).collect();
+        let is_multipart = types.iter().any(|it| it.contains("multipart"));
+        // Rack also reads a form without a type, and a multipart body without a boundary.
+        let is_form = is_multipart
+            || types.is_empty()
+            || types
+                .iter()
+                .any(|it| it.contains(FORM_TYPE) || it.trim_start().starts_with([';', ',']) || it.trim().is_empty());
+        let body = |is_read: bool| if is_read { self.body } else { &[] };
+        let json = body(self.body.trim_ascii_start().starts_with(b"{"));
+        // A name that is not valid Unicode ends the search, and could hide the field.
+        let in_json = members(json).into_iter().flatten();
+        let in_json = in_json.map(|member| member.map_or(METHOD_FIELDS[0].into(), |it| it.name.into()));
+        let parameters = parameter_names(self.query.as_bytes()).chain(parameter_names(body(is_form)));
+        parameters.chain(part_names(body(is_multipart))).chain(in_json).filter(|name| is_method_field(name))
     }
 
     /// The body's media type in lower case, which may be empty. `None` if a server would decode the body first.
@@ -141,10 +198,10 @@ impl Fields<'_> {
     }
 }
 
-fn parameter(encoded: &[u8], name: &str) -> Found {
+fn parameter(encoded: &[u8], name: &str) -> Option<String> {
     let pairs = encoded.split(|byte| *byte == b'&').take(MAX_POSITION);
     let found = pairs.flat_map(url::form_urlencoded::parse).find(|(own, _)| own == name);
-    found.map_or(Found::Missing, |(_, value)| Found::Value(value.into_owned()))
+    found.map(|(_, value)| value.into_owned())
 }
 
 /// A string counts with its content, and a number, `true`, `false` or `null` as it is written.
@@ -152,13 +209,14 @@ fn at_pointer(mut json: &[u8], pointer: &str) -> Found {
     for name in field_path(pointer) {
         match &members_like(json, name).unwrap_or_default()[..] {
             [only] if only.name == name => json = only.value,
-            [] | [_] => return Found::Missing,
+            [] if !json.starts_with(b"[") => return Found::Missing,
+            [] | [_] => return Found::Ambiguous,
             _ => return Found::Repeated,
         }
     }
     match json.first() {
-        Some(b'"') => serde_json::from_slice(json).map_or(Found::Missing, Found::Value),
-        Some(b'{' | b'[') => Found::Missing,
+        Some(b'"') => serde_json::from_slice(json).map_or(Found::Ambiguous, Found::Value),
+        Some(b'{' | b'[') => Found::Ambiguous,
         _ => Found::Value(String::from_utf8_lossy(json).into_owned()),
     }
 }
@@ -166,7 +224,7 @@ fn at_pointer(mut json: &[u8], pointer: &str) -> Found {
 #[cfg(test)]
 mod tests {
     use FieldPlace::{Form, Json, Query};
-    use Found::{Missing, Repeated, Unreadable};
+    use Found::{Ambiguous, Missing, Repeated, Unreadable};
 
     use super::*;
 
@@ -179,9 +237,12 @@ mod tests {
         for (place, name, query, media_type, body, expected) in [
             (Query, "do", "a=do&d%6f=x+%79", "", "", value("x y")),
             (Query, "do", "do=x", "text/xml", "<a b='c'/>", value("x")),
-            (Query, "do", "DO=x", "", "", Missing),
-            (Query, "do", "a=1;do=x", "", "", Missing),
-            (Query, "do", &late, "", "", Missing),
+            (Query, "do", "DO=x", "", "", Ambiguous),
+            (Query, "do", "done=x", "", "", Missing),
+            (Json, "/p/id", "", JSON, r#"{"p":{"other":7}}"#, Missing),
+            (Json, "/p/id", "", JSON, r#"{"p":{"ID":7}}"#, Ambiguous),
+            (Query, "do", "a=1;do=x", "", "", Ambiguous),
+            (Query, "do", &late, "", "", Ambiguous),
             (Query, "do", "do=x&do=x", "", "", Repeated),
             (Query, "do", "do=x&a=1;Do[]=y", "", "", Repeated),
             (Query, "do", "do=x&%u0064o=y", "", "", Repeated),
@@ -191,12 +252,12 @@ mod tests {
             (Query, "do", "do=x", "multipart/form-data; boundary=b", "--b", Unreadable),
             (Query, "do", "do=x", "text/plain; charset=ibm037", "a", Unreadable),
             (Form, "do", "", FORM_TYPE, "a=1&do=x", value("x")),
-            (Form, "do", "", "text/xml", "<a>&do=x&</a>", Missing),
-            (Form, "do", "do=x", FORM_TYPE, "", Missing),
+            (Form, "do", "", "text/xml", "<a>&do=x&</a>", Ambiguous),
+            (Form, "do", "do=x", FORM_TYPE, "", Ambiguous),
             (Json, "do", "", JSON, r#" {"a": {"do": 1}, "do": "\u0078"} "#, value("x")),
             (Json, "/p/id", "", "text/plain;charset=UTF-8", r#"{"p":{"id":7}}"#, value("7")),
-            (Json, "do", "", JSON, r#"{"do":["x"]}"#, Missing),
-            (Json, "do", "", JSON, r#"[{"do":"x"}]"#, Missing),
+            (Json, "do", "", JSON, r#"{"do":["x"]}"#, Ambiguous),
+            (Json, "do", "", JSON, r#"[{"do":"x"}]"#, Ambiguous),
             (Json, "do", "", JSON, r#"{"do":"x","\u0064o":"y"}"#, Repeated),
             (Json, "do", "", JSON, r#"{"do":"x","a":"&do=y&"}"#, Repeated),
             (Json, "/p/id", "", JSON, r#"{"p":{"id":7,"ID":8}}"#, Repeated),
@@ -207,6 +268,32 @@ mod tests {
             let headers = [("Content-Type".to_owned(), media_type.into())];
             let found = Fields { query, headers: &headers, body: body.as_bytes() }.find(place, name);
             assert_eq!(found, expected, "{name} in ?{query} and {body}");
+        }
+    }
+
+    #[test]
+    fn method_field_is_found_wherever_a_server_reads_one() {
+        let multipart = "multipart/form-data; boundary=b";
+        for (query, media_type, body, expected) in [
+            ("a=1&_method=DELETE", "", "", true),
+            ("a=1;%5FMethod=DELETE", "", "", true),
+            ("+.method=DELETE", "", "", true),
+            ("_method[]=DELETE", "", "", true),
+            ("%24httpMethod=DELETE", "", "", true),
+            ("", FORM_TYPE, "a=1&_method=delete", true),
+            ("", "", "_method=delete", true),
+            ("", JSON, r#"{"a":1,"\u005fmethod":"DELETE"}"#, true),
+            ("", JSON, r#"{"\ud800":1,"_method":"DELETE"}"#, true),
+            ("", multipart, "--b\r\nContent-Disposition: form-data; name=\"_method\"\r\n\r\nDELETE\r\n--b--", true),
+            ("", multipart, "--b\r\ncontent-disposition: form-data;NAME=_method\r\n\r\nDELETE\r\n--b--", true),
+            ("method=a&payment_method=b&c=_method", FORM_TYPE, "httpMethod=a&_methods=b", false),
+            ("", JSON, r#"{"method":"a","b":{"_method":"c"},"text":"GET /?a&_method=PUT failed"}"#, false),
+            ("", "text/plain", "GET /?a&_method=PUT failed", false),
+            ("", multipart, "--b\r\nContent-Disposition: form-data; name=a\r\n\r\n<input name=\"_method\">", false),
+        ] {
+            let headers = [("Content-Type".to_owned(), media_type.into())];
+            let fields = Fields { query, headers: &headers, body: body.as_bytes() };
+            assert_eq!(fields.method_fields().next().is_some(), expected, "?{query} and {body}");
         }
     }
 }
