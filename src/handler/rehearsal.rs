@@ -10,13 +10,17 @@ use picored_core::types::dry_run::RecordedRequest;
 use picored_core::types::event::{Event, RunEnd, StopReason};
 use picored_core::types::role::{ProviderAccess, Verification};
 use picored_core::types::snapshot::Snapshot;
-use picored_core::types::text::list;
+use picored_core::types::text::{list, shorten};
 use ring::digest::{Context, SHA256};
 
 use super::capabilities::{Recorded, Report};
 use super::egress::stub::Mode;
 use super::runtime::text::{SHORT, clean};
 use super::{Host, Loaded};
+
+/// How many writes the text of a run names, and their size together. `status` shows 240 bytes of that text.
+const MAX_LISTED: usize = 3;
+const MAX_LIST_BYTES: usize = 195;
 
 /// Applies `dry_run = true` to a run. The flag says whether it would have been a real one.
 pub(super) fn restrict(mode: Mode, section: Arc<Handler>) -> (Mode, Arc<Handler>, bool) {
@@ -26,17 +30,25 @@ pub(super) fn restrict(mode: Mode, section: Arc<Handler>) -> (Mode, Arc<Handler>
     (Mode::DryRun, Arc::new(section.with_declared_reads_only()), !matches!(mode, Mode::DryRun))
 }
 
-/// Rewrites the end of a run that would have been a real one, so that it claims no change.
+/// Rewrites the end of a run that would have been a real one, so that it claims no change. The list of writes comes first
+/// and is short, so that neither the guest's text nor a long URL can displace a write.
 pub(super) fn reword(end: RunEnd, report: &Report) -> RunEnd {
     let requests = report.requests.iter().filter(|it| is_withheld(it)).map(|it| format!("{} {}", it.method, it.url));
     let calls = report.calls.iter().filter(|it| it.error.is_none() && (it.kind != "file" || !it.diff.is_empty()));
     let writes: Vec<_> = requests.chain(calls.map(|it| format!("{} {}", it.kind, it.name))).collect();
-    let text = match (&end, writes.is_empty()) {
-        (RunEnd::Done { text, .. }, true) => format!("would write nothing: {text}"),
-        (RunEnd::Done { text, .. }, false) => format!("would write {text}, by {}", list(&writes, 3)),
+    let room = MAX_LIST_BYTES / writes.len().clamp(2, MAX_LISTED);
+    let listed = list(&writes.iter().map(|write| shorten(write, room)).collect::<Vec<_>>(), MAX_LISTED);
+    let own = match writes.len() {
+        0 => "would write nothing".to_owned(),
+        1 => format!("would write once: {listed}"),
+        count => format!("would write {count} times: {listed}"),
+    };
+    let text = match &end {
+        RunEnd::Done { text, .. } if text.is_empty() => own,
+        RunEnd::Done { text, .. } => format!("{own}; the handler says: {text}"),
+        _ if writes.is_empty() => return end,
         // A retry would fail on the same stubbed reply.
-        (_, false) => format!("would send {}, and cannot go on without a real reply: {}", list(&writes, 3), end.text()),
-        (_, true) => return end,
+        _ => format!("{own}, and cannot go on without a real reply: {}", end.text()),
     };
     RunEnd::Done { changed: false, text: clean(&text, SHORT), attributes: Vec::new() }
 }

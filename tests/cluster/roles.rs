@@ -120,3 +120,30 @@ async fn section_with_dry_run_sends_only_declared_reads_and_status_names_the_res
     assert!(warnings.contains("told has `dry_run = true`"), "{warnings}");
     stop(node).await;
 }
+
+#[tokio::test]
+async fn text_of_a_handler_with_dry_run_hides_no_write() {
+    let site = Site::cold();
+    let script = b"export const description = { attributes: { incidents: 'true' } };
+        export default async () => {
+          await fetch('http://127.0.0.1:1/' + 'a'.repeat(900), { method: 'POST' });
+          await fetch('http://127.0.0.1:1/zone', { method: 'DELETE' });
+          return 'nothing' + ' '.repeat(1100) + '.';
+        };";
+    let lines = "dry_run = true\n\
+                 http = [{ allow = 'http://127.0.0.1:1', methods = ['POST', 'DELETE'], allow_private = ['127.0.0.1/32'] }]";
+    let writes =
+        |text: &str| text.contains("would write 2 times: POST ") && text.contains("DELETE http://127.0.0.1:1/zone;");
+    let node = site.start(&setup(&site, script, lines));
+    runs(&node, script).await;
+    let (code, output, _) = node.told(&["notify", "test", "told"]).await;
+    assert!(code == Some(1) && output.contains("not sent: it has `dry_run = true`") && writes(&output), "{output}");
+    stop(node).await;
+
+    let (site, script) = (Site::cold(), script.splitn(2, |byte| *byte == b'\n').last().unwrap());
+    let node = site.start(&setup(&site, script, &format!("publishes = true\n{lines}")));
+    node.shows_handler("told", "a run", |shown| shown.last.is_some()).await;
+    let (_, status, _) = node.told(&["status"]).await;
+    assert!(status.lines().any(|line| line.contains("told writes nothing") && writes(line)), "{status}");
+    stop(node).await;
+}

@@ -132,7 +132,8 @@ fn exit_code(ran: &HandlerRun) -> ExitCode {
 
 fn text(run: &HandlerRun, dry_run: bool) -> String {
     let log = run.log.iter().map(|line| format!("log {}\n", printable(line)));
-    let mut text: String = log.chain(run.requests.iter().map(request)).chain(run.calls.iter().map(call)).collect();
+    // The daemon's own list comes first, so that the handler's lines cannot pose as it.
+    let mut text: String = run.requests.iter().map(request).chain(run.calls.iter().map(call)).chain(log).collect();
     let (said, remedy) =
         denial::split(&run.text).map_or((run.text.as_str(), None), |(said, remedy)| (said, Some(remedy)));
     let line = match (&run.ended_as, &run.outcome) {

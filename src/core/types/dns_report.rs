@@ -28,7 +28,7 @@ pub(crate) const MAX_RECORDS: usize = 8;
 const MAX_NAME: usize = 253;
 const MAX_NAMES: usize = 400;
 /// The maximum length of a warning, in bytes.
-const MAX_WARNING: usize = 240;
+pub(crate) const MAX_WARNING: usize = 240;
 /// Resolvers keep no record longer than this.
 const MAX_TTL: Duration = Duration::from_secs(7 * 24 * 3600);
 

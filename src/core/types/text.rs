@@ -12,6 +12,14 @@ pub fn shorten(text: &str, max: usize) -> String {
     format!("{}…{}", &text[..head], &text[tail..])
 }
 
+/// The start of `text`, in at most `max` bytes.
+pub(crate) fn truncate(text: &str, max: usize) -> String {
+    if text.len() <= max {
+        return text.to_owned();
+    }
+    format!("{}…", &text[..text.floor_char_boundary(max.saturating_sub('…'.len_utf8()))])
+}
+
 /// `a, b and c`, or `a, b, c and 7 more` if there are more than `max` names.
 pub fn list(names: &[impl AsRef<str>], max: usize) -> String {
     let mut shown: Vec<_> = names.iter().take(max).map(AsRef::as_ref).collect();

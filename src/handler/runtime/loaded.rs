@@ -204,7 +204,12 @@ impl Loaded {
 
     /// Runs a notifier once with a test message. That changes nothing in the cluster, so it needs no leader.
     pub async fn test_notice(self: &Arc<Self>, event: Event, snapshot: Arc<Snapshot>) -> RunEnd {
-        self.run_in(Mode::TestNotice, self.handler.clone(), event, 1, snapshot).await.0
+        match self.run_in(Mode::TestNotice, self.handler.clone(), event, 1, snapshot).await.0 {
+            RunEnd::Done { text, .. } if self.handler.dry_run => {
+                RunEnd::Permanent(format!("it has `dry_run = true`, and {text}"))
+            }
+            end => end,
+        }
     }
 
     pub(crate) async fn run_in(

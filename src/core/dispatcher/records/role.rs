@@ -7,8 +7,10 @@ use crate::dispatcher::scope::handler_of;
 use crate::node::effect::{Effect, Outbox};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::RunReport;
+use crate::types::dns_report::MAX_WARNING;
 use crate::types::event::RunEnd;
 use crate::types::name::{HandlerName, NodeName};
+use crate::types::text::truncate;
 
 /// Learns from a report that its handler is a publisher on `node`: only then does it name records or members.
 pub(super) fn learn_role(known: &Known, node: &NodeName, report: &RunReport, out: &mut Outbox) {
@@ -26,9 +28,10 @@ pub(super) fn learn_role(known: &Known, node: &NodeName, report: &RunReport, out
     }
 }
 
-/// The result of a dry run as the rest of a sentence about its handler. The host words that of a successful one.
+/// The result of a dry run as the rest of a sentence about its handler. The host words that of a successful one, and
+/// starts it with the writes.
 pub(crate) fn dry_run_text(outcome: &str, text: &str) -> String {
-    if outcome == "done" { text.to_owned() } else { format!("fails: {text}") }
+    if outcome == "done" { truncate(text, MAX_WARNING) } else { format!("fails: {text}") }
 }
 
 impl RecordStore {
