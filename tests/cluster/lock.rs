@@ -18,7 +18,7 @@ use picored_testkit::warm_cache::precompile;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::upgrade::{runs, said, setup, stop, upgrade};
+use super::upgrade::{prove, runs, said, setup, stop, upgrade};
 
 /// The entry of the handler `told`.
 fn locked(site: &Site) -> Value {
@@ -185,6 +185,28 @@ async fn a_signature_that_is_required_later_applies_to_what_waits_and_runs() {
     upload("next", Some("minisign key 1")).await;
     assert_eq!(approve("next").await.0, Some(0));
     stop(node).await;
+}
+
+#[tokio::test]
+async fn a_rollback_warns_if_it_loses_the_signature() {
+    let name = HandlerName::new("told").unwrap();
+    for (signers, warns) in [([None, Some("key")], true), ([Some("key"); 2], false), ([None; 2], false)] {
+        let site = Site::new();
+        let node = site.start(&setup(&site, &marked("old."), ""));
+        runs(&node, &marked("old.")).await;
+        for (mark, signer) in ["runs", "next"].into_iter().zip(signers) {
+            let origin =
+                Provenance { reference: Some(format!("oci://a.example/b:{mark}")), signer: signer.map(Into::into) };
+            if client::upgrade(node.socket(), &name, marked(mark), &origin).await.unwrap().held.is_some() {
+                assert_eq!(node.told(&["handler", "approve", "told", &version(&marked(mark))]).await.0, Some(0));
+            }
+            prove(&node, "told").await;
+        }
+        let (code, _, error) = node.told(&["handler", "rollback", "told"]).await;
+        assert_eq!((code, error.contains("without a verified signature")), (Some(0), warns), "{signers:?}: {error}");
+        runs(&node, &marked("runs")).await;
+        stop(node).await;
+    }
 }
 
 #[tokio::test]

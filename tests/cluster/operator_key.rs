@@ -129,6 +129,9 @@ async fn new_right_to_incidents_is_shown_and_needs_consent() {
     let review = String::from_utf8_lossy(&again.stderr);
     assert!(again.status.success() && review.contains("also gets    cluster incidents\n"), "{again:?}");
     assert!(!review.contains("new rights") && review.contains("asked for, and granted:\n  http POST"), "{review}");
+    assert!(!review.contains("not asked for"), "{review}");
+    let wider = laptop.handler(&web2, "upgrade own builtin:notify --rights current --value spare");
+    assert!(String::from_utf8_lossy(&wider.stderr).contains("removes a grant):\n  value spare\n"), "{wider:?}");
 }
 
 #[tokio::test]

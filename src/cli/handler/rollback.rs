@@ -3,9 +3,10 @@
 use std::process::ExitCode;
 
 use picored_core::types::name::HandlerName;
+use picored_core::types::status::PinStatus;
 
 use super::cluster::ClusterArgs;
-use crate::admin::Rollback;
+use crate::admin::{Rollback, client};
 use crate::cli::client::Daemon;
 
 /// Go back to the last component of a handler that was seen to work
@@ -32,6 +33,20 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     if args.cluster.is_set() {
         return args.cluster.open(&args.name, &args.daemon)?.rollback(args.to_config);
     }
+    let was_signed = pin(args).is_some_and(|pin| pin.signer.is_some());
     let change = args.daemon.send(&Rollback { handler: args.name.clone() })?;
+    let is_unsigned = |PinStatus { reference, signer }| {
+        signer.is_none() && !reference.is_some_and(|origin| origin.starts_with("builtin:"))
+    };
+    if was_signed && pin(args).is_some_and(is_unsigned) {
+        let name = &args.name;
+        crate::cli::warn(&[format!("{name} now runs a component without a verified signature, unlike the one before")]);
+    }
     super::show(&change, args.daemon.json)
+}
+
+/// The origin of the component that runs. A failure to ask must not prevent the rollback, nor hide its result.
+fn pin(args: &Args) -> Option<PinStatus> {
+    let handlers = args.daemon.ask(async |socket| client::handlers(&socket).await).ok()?;
+    handlers.into_iter().find(|handler| handler.name == args.name.as_str())?.pinned
 }

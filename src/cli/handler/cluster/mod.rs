@@ -10,6 +10,7 @@ mod draft;
 mod implied;
 mod progress;
 mod review;
+mod unasked;
 
 use std::io::{self, IsTerminal};
 use std::process::ExitCode;

@@ -14,6 +14,7 @@ use similar::{ChangeTag, TextDiff};
 
 use super::artifact::Artifact;
 use super::base::Base;
+use super::unasked;
 use crate::handler::want_status;
 use crate::operator::{Goal, Order, Target};
 use crate::telemetry::log::printable;
@@ -77,11 +78,16 @@ impl Review {
         if let Some((artifact, section)) = artifact.zip(section.as_ref()) {
             text += &list("asked for, and granted", &granted(artifact, section));
             text += &list("asked for, but not granted", &denied(artifact, section));
+            let unasked = unasked::grants(section, &artifact.description.wants);
+            text += &list("granted, but not asked for (only --section removes a grant)", &unasked);
         }
         let sections = base.section.as_ref().zip(section.as_ref());
         let mut warnings = Vec::from_iter(sections.and_then(|(old, new)| changed_origin(&old.source, &new.source)));
         if let Some([old, new]) = &downgrade {
             warnings.push(format!("this is a downgrade, from {} to {}", foreign(old), foreign(new)));
+        }
+        if base.current.target().zip(target).is_some_and(|(old, new)| loses_signature(old, new)) {
+            warnings.push("its author has not signed this component, unlike the present one".into());
         }
         let failed = base.failed.as_ref().and_then(Goal::target).and_then(|failed| failed.digest);
         if failed.is_some() && failed == target.and_then(|target| target.digest) {
@@ -130,6 +136,11 @@ fn author(target: &Target, artifact: Option<&Artifact>) -> String {
         None if target.evidence.is_empty() => "not signed".into(),
         None => "signed; not verified here, but by each server whose [[registry]] requires it".into(),
     }
+}
+
+/// A built-in handler has no digest, and needs no signature.
+fn loses_signature(old: &Target, new: &Target) -> bool {
+    !old.evidence.is_empty() && new.evidence.is_empty() && new.digest.is_some()
 }
 
 /// All lines of both texts, with `-` and `+` before those that only one has.
@@ -195,7 +206,29 @@ pub(super) fn gains(old: Option<&Handler>, new: &Handler) -> Vec<String> {
 mod tests {
     use super::super::base::tests::{base, goal, order};
     use super::*;
+    use crate::operator::Evidence;
     use crate::operator::testing::TestKey;
+
+    #[test]
+    fn step_from_a_signed_to_an_unsigned_component_warns() {
+        let component = |version: &str, evidence| {
+            let digest = Some(picored_core::types::digest::Digest::of(version.as_bytes()));
+            Goal::Run(Target { digest, evidence: Box::new(evidence), ..goal(version, "").target().unwrap().clone() })
+        };
+        let signed = |version| component(version, Evidence::minisign("signature".into()));
+        let unsigned = |version| component(version, Evidence::default());
+        let key = TestKey::new();
+        for (old, new, warns) in [
+            (signed("2"), unsigned("1"), true),
+            (signed("2"), signed("1"), false),
+            (signed("2"), goal("1", ""), false),
+            (unsigned("2"), unsigned("1"), false),
+        ] {
+            let base = base(&key, Some(key.sign(&order(old, None))), &serde_json::json!({})).unwrap();
+            let Review { text, .. } = Review::new(&order(new, None), &base, None, Vec::new()).unwrap();
+            assert_eq!(text.contains("warning: its author has not signed"), warns, "{text}");
+        }
+    }
 
     #[test]
     fn only_a_higher_memory_limit_is_a_gain() {
