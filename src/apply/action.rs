@@ -1,7 +1,7 @@
 //! Prepares an action's command: its user, directory, environment and secrets.
 //!
 //! Secrets are read here and never come from the daemon, which could otherwise choose a variable of a root command. They
-//! are redacted before the output leaves this process. Called by `server` and `inspect`.
+//! are redacted before the output of any command leaves this process. Called by `server` and `inspect`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,17 +36,33 @@ pub(super) fn prepare<'c>(
         Some(directory) => runnable.in_directory(directory)?,
         None => runnable,
     };
-    let names: BTreeSet<_> = action.secret_env.values().collect();
-    for name in &names {
-        // A user who could replace the file by a symlink would have root read any other file.
-        if let Some(SecretSource::File(path)) = config.secrets.get(*name) {
-            Trust::own().verify_file(path).map_err(|error| error.context(&format!("cannot use the secret {name}")))?;
-        }
-    }
+    let mut names: BTreeSet<_> = action.secret_env.values().collect();
+    names.iter().try_for_each(|name| verify(config, name))?;
+    names.extend(usable_secrets(config, read_secrets));
     let ActionSecrets { values, redact } = read_secrets(config, &names, arguments).map_err(Error::failed)?;
     let mut env = action.env.clone();
     env.extend(action.secret_env.iter().map(|(variable, name)| (variable.clone(), values[name].clone())));
     Ok(runnable.with_env(env, redact))
+}
+
+/// Removes the secrets of all actions from the error of a file's `check` or `reload`. `input` has the caller's text.
+pub(super) fn redacted(error: Error, config: &Config, input: &[String], read_secrets: ReadSecrets) -> Error {
+    let secrets = read_secrets(config, &usable_secrets(config, read_secrets), input);
+    Error::new(error.kind, secrets.map_or_else(|reason| reason, |secrets| (secrets.redact)(&error.reason)))
+}
+
+/// The secrets that any action can get. One command may store its secret where another prints it, so each output is
+/// searched for all of them. A secret that cannot be read fails only its own action.
+fn usable_secrets(config: &Config, read_secrets: ReadSecrets) -> BTreeSet<&SecretName> {
+    let mut names: BTreeSet<_> = config.actions.values().flat_map(|action| action.secret_env.values()).collect();
+    names.retain(|name| verify(config, name).is_ok() && read_secrets(config, &[*name].into(), &[]).is_ok());
+    names
+}
+
+/// A user who could replace a secret's file by a symlink would have root read any other file.
+fn verify(config: &Config, name: &SecretName) -> Result<(), Error> {
+    let Some(SecretSource::File(path)) = config.secrets.get(name) else { return Ok(()) };
+    Trust::own().verify_file(path).map_err(|error| error.context(&format!("cannot use the secret {name}")))
 }
 
 /// A line for each action whose arguments can name any file. These are not warnings, because most commands do not use

@@ -4,9 +4,11 @@
 //! are left running, because a reload may start a service. A timeout kills the whole process group.
 
 use std::collections::BTreeMap;
+use std::ffi::CString;
 use std::fs::File;
 use std::io::{self, PipeReader, Read};
 use std::os::fd::{AsFd, BorrowedFd, RawFd};
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
@@ -18,7 +20,7 @@ use picored_core::types::name::ActionName;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::{Access, AtFlags, CWD, Mode, accessat};
 use rustix::io::Errno;
-use rustix::process::{Pid, Signal, geteuid, kill_process_group, setsid, umask};
+use rustix::process::{Pid, Signal, chdir, geteuid, kill_process_group, setsid, umask};
 
 use super::account::{self, Credentials};
 use super::action::Redact;
@@ -90,8 +92,15 @@ impl<'c> Runnable<'c> {
         let (path, program) = (&self.command.program, self.command.program.display());
         let failed = |problem: String| Err(Error::failed(format!("cannot run {program}: {problem}")));
         account::with_credentials(self.credentials.as_ref(), || {
-            if accessat(CWD, path, Access::EXEC_OK, AtFlags::EACCESS) == Err(Errno::ACCESS) {
-                let user = self.user.as_ref().map_or("this user", |user| &user.name);
+            let user = self.user.as_ref().map_or("this user", |user| &user.name);
+            let is_closed = |path: &Path| accessat(CWD, path, Access::EXEC_OK, AtFlags::EACCESS) == Err(Errno::ACCESS);
+            if is_closed(self.directory) {
+                let directory = self.directory.display();
+                return failed(format!(
+                    "{user} may not enter {directory}: give that user access, or change `directory`"
+                ));
+            }
+            if is_closed(path) {
                 return failed(format!(
                     "{user} may not execute it: run `chmod +x {program}`, and check its directories"
                 ));
@@ -153,15 +162,18 @@ impl<'c> Runnable<'c> {
         if let Some(user) = &self.user {
             command.env("HOME", &user.home).env("USER", &user.name).env("LOGNAME", &user.name);
         }
-        command.envs(&self.env).current_dir(self.directory);
+        command.envs(&self.env);
         command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
         let credentials = self.credentials.clone();
+        let directory = CString::new(self.directory.as_os_str().as_bytes())?;
         // SAFETY: the closure only makes system calls. It neither allocates nor takes a lock.
         unsafe {
             command.pre_exec(move || {
                 setsid()?;
                 record()?;
-                credentials.as_ref().map_or(Ok(()), Credentials::assume)
+                credentials.as_ref().map_or(Ok(()), Credentials::assume)?;
+                // Only now, because the user's symlink could lead through a directory that is closed to that user.
+                Ok(chdir(directory.as_c_str())?)
             });
         }
         Ok((command.spawn()?, reader))

@@ -15,7 +15,7 @@ use rustix::io::Errno;
 use rustix::process::geteuid;
 use serde_json::Value;
 
-use super::action::{ReadSecrets, prepare};
+use super::action::{ReadSecrets, prepare, redacted};
 use super::command::{self, Runnable};
 use super::file::{self, Target};
 use super::inspect::inspect;
@@ -60,13 +60,17 @@ fn handle(settings: &Settings) -> Result<Value, Error> {
             let target = Target::open(&name, file, caller)?;
             let lock = acquire(settings, FILES_LOCK)?;
             file::settle_others(&config, &name, caller, &lock);
-            target.put(text, recovery, &lock).map(Value::from)
+            let written = target.put(text.clone(), recovery, &lock);
+            written.map(Value::from).map_err(|error| redacted(error, &config, &[text], settings.read_secrets))
         }
         Request::Read { file: name } => {
             Target::open(&name, managed_file(&config, &name)?, caller)?.read().map(Value::from)
         }
         Request::Run { action, arguments } => run_action(settings, &config, &action, &arguments).map(Value::from),
-        Request::Recover {} => file::recover(&config, caller, &acquire(settings, FILES_LOCK)?).map(Value::from),
+        Request::Recover {} => {
+            let recovered = file::recover(&config, caller, &acquire(settings, FILES_LOCK)?);
+            recovered.map(Value::from).map_err(|error| redacted(error, &config, &[], settings.read_secrets))
+        }
         Request::Inspect {} => Ok(inspect(&settings.config_file, &config, caller, settings.read_secrets).into()),
     }
 }

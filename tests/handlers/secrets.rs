@@ -106,7 +106,7 @@ async fn a_secret_goes_with_the_request_as_its_grant_says() {
         let server = Server::start("").await;
         let scene = Scene::new(grant(&server.origin(), &format!("auth = {{ {auth}, secret = \"key\" }}")));
         // Whatever a guest puts in the same place goes, and so does what would give the answer another form.
-        let headers = "Authorization: mine\nX-API-Key: mine\nx_api_key: mine\naccept-encoding: gzip\nrange: bytes=0-3\nx-other: 1";
+        let headers = "Authorization: mine\nX-API-Key: mine\nx_api_key: mine\naccept-encoding: gzip\naccept-charset: utf-16\naccept_charset: utf-16\nrange: bytes=0-3\nx-other: 1";
         let url = format!("{}/a", server.origin());
         for said in scene.ask(&[("url", &url), ("headers", headers)]).await {
             assert!(said.starts_with("status 200 "), "{said}");
@@ -120,8 +120,26 @@ async fn a_secret_goes_with_the_request_as_its_grant_says() {
                 lines.iter().filter(|line| line.replace('_', "-").starts_with(&format!("{name}: "))).collect();
             assert_eq!(same, [&expected], "{request}");
             assert!(lines.contains(&"x-other: 1"), "{request}");
-            assert!(!request.contains("gzip") && !request.contains("bytes="), "{request}");
+            assert!(["gzip", "utf-16", "bytes="].iter().all(|it| !request.contains(it)), "{request}");
         }
+    }
+}
+
+#[tokio::test]
+async fn a_key_is_redacted_without_its_prefix() {
+    for (secret, scheme, shown) in [
+        ("GenieKey 0123456789", "header = 'Authorization'", "[secret]"),
+        ("Token token=\"0123456789\"", "header = 'Authorization'", "[secret]"),
+        ("PVEAPIToken=root@pam!dns=0123456789", "header = 'Authorization'", "[secret]"),
+        ("a phrase that ends in 0123456789", "scheme = 'basic', user = 'a'", "0123456789"),
+    ] {
+        let server = Server::start("").await;
+        let scene =
+            Scene::with_secret(secret, grant(&server.origin(), &format!("auth = {{ {scheme}, secret = 'key' }}")));
+        for said in scene.ask(&[("url", &format!("{}/echo/GenieKey/0123456789", server.origin()))]).await {
+            assert!(said.contains(&format!("/echo/GenieKey/{shown}")), "{secret}: {said}");
+        }
+        assert_eq!(head(&server.seen()[0]).contains(&&*format!("authorization: {secret}")), shown == "[secret]");
     }
 }
 

@@ -1,13 +1,14 @@
 //! Actions: their environment, user, output and timeout, and that two runs never overlap.
 
 use std::collections::BTreeSet;
+use std::os::unix::fs::{lchown, symlink};
 use std::os::unix::net::UnixStream;
 use std::process::Command;
 
-use picored::apply::ErrorKind::{Denied, Failed, Shape, Timeout};
+use picored::apply::ErrorKind::{Check, Denied, Failed, Shape, Timeout};
 use picored_testkit::wait::{CEILING, until_done};
 
-use super::{Host, PAUSE, Server, action, is_root, process_state, run};
+use super::{Host, NOBODY, PAUSE, Server, action, is_root, process_state, put, run};
 
 #[test]
 fn action_gets_its_arguments_without_a_shell_and_inherits_nothing() {
@@ -148,4 +149,36 @@ fn secret_reaches_the_command_and_is_redacted_from_its_output() {
     host.fails(&run("a", &["1"]), Failed, &["exited with 1: sent [secret]"]);
     host.chmod("token", 0o666);
     host.fails(&run("a", &["0"]), Denied, &["cannot use the secret t", "other users can write"]);
+}
+
+#[test]
+fn secret_is_redacted_from_the_output_of_other_commands() {
+    let host = Host::new(&format!(
+        "{}env = {{ TOKEN = {{ secret = 't' }} }}\n{}env = {{ TOKEN = {{ secret = 'absent' }} }}\n{}\
+         [file.a]\npath = '$D/etc/a'\nlines = ['{{word}}']\ncheck = ['/bin/sh', '-c', 'cat $D/stored; false']\n\
+         [secrets]\nt.file = '$D/token'\nabsent.file = '$D/absent'\n",
+        action("deploy", "echo has $TOKEN > stored"),
+        action("broken", "true"),
+        action("health", "cat stored"),
+    ));
+    host.write("token", "first-token");
+    host.ok(&run("deploy", &[]));
+    assert_eq!(host.ok(&run("health", &[])), "has [secret]");
+    host.fails(&put("a", "x"), Check, &["has [secret]"]);
+    host.fails(&run("broken", &[]), Failed, &["cannot use the secret absent"]);
+}
+
+#[test]
+fn directory_is_entered_with_the_rights_of_the_user() {
+    if !is_root() {
+        return;
+    }
+    let host = Host::new("[action.a]\ncommand = ['/bin/cat', 'dump']\nuser = 'nobody'\ndirectory = '$D/current'\n");
+    host.mkdir("etc/backup");
+    host.write("etc/backup/dump", "text");
+    symlink("etc/backup", host.path("current")).unwrap();
+    lchown(host.path("current"), Some(NOBODY), None).unwrap();
+    assert_eq!(host.ok(&run("a", &[])), "text");
+    host.chmod("etc", 0o700);
+    host.fails(&run("a", &[]), Failed, &["nobody may not enter $D/current"]);
 }

@@ -17,7 +17,7 @@ use bytes::{Bytes, BytesMut};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Body;
 use hyper::client::conn::http1;
-use hyper::header::{ACCEPT_ENCODING, CONTENT_LENGTH, HOST, HeaderMap, HeaderName, HeaderValue};
+use hyper::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderName, HeaderValue};
 use hyper::{Method, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use picored_core::permissions::policy::{self, Grant, Host, HostHeader, Origin, Scheme, Target};
@@ -341,7 +341,7 @@ impl Client {
             headers.try_append(name, value).map_err(|_| invalid("too many headers".into()))?;
         }
         if self.discloses_to(target) {
-            headers.remove(ACCEPT_ENCODING);
+            auth::request_default_encoding(headers);
         }
         auth::attach(self.egress.secrets(), &grant.auth, target, request.body, &mut message)?;
         self.address_to_proxy(&mut message, target, grant)?;

@@ -11,7 +11,8 @@ use bytes::Bytes;
 use http_body_util::Full;
 use hyper::Request;
 use hyper::header::{
-    ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, PROXY_AUTHORIZATION, RANGE,
+    ACCEPT_CHARSET, ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue,
+    PROXY_AUTHORIZATION, RANGE,
 };
 use picored_core::permissions::policy::{Auth, AuthScheme, Login, Target, path_with_secret, same_header};
 use picored_core::types::name::SecretName;
@@ -126,10 +127,16 @@ pub(super) fn pair(user: &str, password: &[u8]) -> Zeroizing<String> {
     Zeroizing::new(STANDARD.encode(&*pair))
 }
 
-/// A compressed or partial response could contain the secret in a form that redaction does not detect.
+/// A partial response could contain a piece of the secret, which redaction does not detect.
 fn request_plain_response(headers: &mut HeaderMap) {
-    headers.remove(ACCEPT_ENCODING);
+    request_default_encoding(headers);
     headers.remove(RANGE);
+}
+
+/// In another compression or charset, a response could contain a secret in a form that redaction does not detect.
+pub(crate) fn request_default_encoding(headers: &mut HeaderMap) {
+    remove(headers, ACCEPT_ENCODING.as_str());
+    remove(headers, ACCEPT_CHARSET.as_str());
 }
 
 pub(super) fn hex(bytes: &[u8]) -> String {

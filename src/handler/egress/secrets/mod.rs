@@ -112,12 +112,12 @@ impl Secrets {
         Self::read_as(sources, formats(handlers))
     }
 
-    /// Reads the `used` secrets of `sources`, for health checks.
+    /// Reads the `used` secrets of `sources`, for health checks and actions.
     pub(crate) fn read_named(
         sources: &BTreeMap<SecretName, SecretSource>,
         used: BTreeSet<&SecretName>,
     ) -> Result<Arc<Self>, Vec<SecretError>> {
-        Self::read_as(sources, used.into_iter().map(|name| (name, Format::Plain)).collect())
+        Self::read_as(sources, used.into_iter().map(|name| (name, Format::Prefixed)).collect())
     }
 
     fn read_as(
@@ -261,6 +261,9 @@ impl Known {
 fn formats(handlers: &[Handler]) -> BTreeMap<&SecretName, Format> {
     let grants = || handlers.iter().flat_map(Handler::routes);
     let plain = grants().flat_map(Grant::secrets).map(|name| (name, Format::Plain));
+    let in_headers =
+        grants().flat_map(|grant| &grant.auth).filter(|auth| matches!(auth.scheme, AuthScheme::Header { .. }));
+    let plain = plain.chain(in_headers.map(|auth| (&auth.secret, Format::Prefixed)));
     let structured = grants().flat_map(|grant| &grant.auth).filter_map(|auth| match auth.scheme {
         AuthScheme::Ovh => Some((&auth.secret, Format::Ovh)),
         AuthScheme::OAuth2Jwt { .. } => Some((&auth.secret, Format::ServiceKey)),

@@ -96,6 +96,8 @@ pub enum SecretError {
 pub(super) enum Format {
     /// Any line of text.
     Plain,
+    /// A line that may have a prefix before the key, as in `GenieKey KEY` or `Token token=KEY`.
+    Prefixed,
     /// OVH's three keys.
     Ovh,
     /// A TSIG key with its name and algorithm.
@@ -131,7 +133,7 @@ impl Value {
         let key = match format {
             Format::Tsig => tsig::normalize(bytes).map(Some),
             Format::ServiceKey => service_key::normalize(bytes).map(Some),
-            Format::Plain | Format::Ovh | Format::Any => Ok(None),
+            Format::Plain | Format::Prefixed | Format::Ovh | Format::Any => Ok(None),
         };
         let key = key.map_err(|advice| unusable(advice.to_owned()))?;
         let value = key.as_ref().map_or(bytes.trim_ascii(), |line| line.as_bytes());
@@ -157,13 +159,22 @@ impl Value {
     pub(super) fn needles(&self) -> Needles {
         let parts = self.0.rsplit(|byte| *byte == b':').map(<[u8]>::trim_ascii);
         let confidential = match self.1 {
-            Format::Plain | Format::Any => 0,
+            Format::Plain => 0,
+            Format::Prefixed | Format::Any => return Needles::of_parts(keys(self.bytes()).chain([self.bytes()])),
             Format::Tsig => 1,
             Format::Ovh => 2,
             Format::ServiceKey => return Needles::of_each(service_key::pem_lines(self.bytes())),
         };
         Needles::of_parts(parts.take(confidential).chain([self.bytes()]))
     }
+}
+
+/// What a server may quote of a value with a prefix: all that follows the first word, and the last word.
+fn keys(value: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let after_scheme = value.splitn(2, |byte| *byte == b' ').nth(1).map(<[u8]>::trim_ascii);
+    let last = value.rsplit(|byte| b" =:\"".contains(byte)).find(|word| !word.is_empty());
+    let last = last.filter(|word| Some(*word) != after_scheme);
+    after_scheme.into_iter().chain(last).filter(move |key| (MIN_SECRET_BYTES..value.len()).contains(&key.len()))
 }
 
 /// Reads the value from a file. Also returns the file's stamp if it is reliable.
