@@ -8,7 +8,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 /// All of the daemon's state files, each with the consequence of losing it.
-pub(super) const FILES: [(&str, &str); 14] = [
+pub(super) const FILES: [(&str, &str); 16] = [
     (
         "generation",
         "the clock decides on this server's generation. If peers refuse this server, its clock is behind: set it right and \
@@ -27,6 +27,8 @@ pub(super) const FILES: [(&str, &str); 14] = [
          out of the record by hand",
     ),
     ("receipts", "what was published last is learned from the other servers"),
+    ("file-inputs", "a server that leaves cannot be taken out of a managed file until its handler has succeeded again"),
+    ("incidents", "the open incidents are learned from the other servers, or else reported again"),
     ("values", "the cluster-wide values are fetched from the other servers, if one of them has them"),
     ("turns", "this server has no turn any more, and learns those of other servers from them"),
     ("rollouts", "the config's handlers run until the signed orders are fetched from the other servers"),
@@ -40,6 +42,7 @@ pub(super) const FILES: [(&str, &str); 14] = [
 /// Logs what is lost with the file of this name, and why.
 pub(super) fn report(dir: &Path, name: &str, reason: &str, copy: Option<&Path>) {
     let lost = FILES.iter().find(|(file, _)| *file == name).map_or("", |(_, lost)| lost);
+    debug_assert!(!lost.is_empty(), "{name} is not in FILES");
     let (file, copy) = (dir.join(name), copy.map(|copy| copy.display().to_string()));
     tracing::error!(
         target: "picored::store", file = %file.display(), reason, copy, lost, "a file of the state_dir cannot be used"

@@ -94,6 +94,13 @@ impl Inventory {
         self.write();
     }
 
+    /// Removes a file whose loss was reported, so that the next start does not report it again.
+    pub(super) fn forget(&mut self, name: &str) {
+        if self.files.remove(name).is_some() {
+            self.write();
+        }
+    }
+
     /// Records the file's next content alongside its current one. If this write fails, writing the file will fail too.
     pub(super) fn note(&mut self, name: &str, bytes: &[u8]) {
         let versions = self.files.entry(name.to_owned()).or_default();

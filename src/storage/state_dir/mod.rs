@@ -138,6 +138,10 @@ const KEPT: [(&str, &str); 8] = [
     (turns::FILE, "{}"),
 ];
 
+/// Files that an older release does not create, or that only their first use creates. They count as lost only if the
+/// inventory has them.
+const OPTIONAL: [&str; 6] = [values::FILE, orders::NOTES, turns::FILE, rollouts::FILE, "file-inputs", "incidents"];
+
 impl StateDir {
     /// Opens and locks the directory, creating it (0700) if it is missing.
     ///
@@ -177,12 +181,11 @@ impl StateDir {
                 // Its pins must not be forgotten: see `retain_components`.
                 Some(_) if name == components::LOCK => {}
                 Some(reason) => damage::give_up(path, name, &reason),
-                // Releases up to 0.2.0 create none of these, and only the first order creates the last.
-                None if [values::FILE, orders::NOTES, turns::FILE, rollouts::FILE].contains(&name)
-                    && !inventory.has(name) => {}
+                None if OPTIONAL.contains(&name) && !inventory.has(name) => {}
                 None if is_known => {
                     if let Some(reason) = lost(path, name) {
                         damage::report(path, name, reason, None);
+                        inventory.forget(name);
                     }
                 }
                 None => {}

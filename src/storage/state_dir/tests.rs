@@ -120,6 +120,8 @@ async fn filled(path: &Path) -> [u8; 32] {
     state.keep_maintenance(&[("www".parse().unwrap(), Default::default())]);
     state.keep_holds(&[("www".parse().unwrap(), None), ("web2".parse().unwrap(), None)]);
     state.persist_orders(&Default::default());
+    state.persist_proven(&Default::default());
+    state.keep_notified(&[]);
     state.written().await;
     let (journal, _) = state.journal().unwrap();
     journal.write("a".into(), Some(b"owed".to_vec())).wait().await;
@@ -181,6 +183,22 @@ async fn no_damaged_file_keeps_a_daemon_from_starting() {
             assert_eq!(left, None, "{name} {how}");
         }
     }
+}
+
+#[tokio::test]
+async fn each_file_names_its_loss_and_a_missing_optional_one_is_expected_only_once() {
+    let (_dir, path) = place();
+    drop(StateDir::open(&path).unwrap());
+    let is_expected = |name: &str| Inventory::open(&path).0.has(name);
+    assert!(!is_expected("file-inputs"), "a server without managed files has lost nothing");
+    filled(&path).await;
+    for name in fs::read_dir(&path).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap()) {
+        assert!(!is_expected(&name) || damage::FILES.iter().any(|(file, _)| *file == name), "{name}");
+    }
+    fs::remove_file(path.join("file-inputs")).unwrap();
+    assert!(is_expected("file-inputs"));
+    drop(StateDir::open(&path).unwrap());
+    assert!(!is_expected("file-inputs"));
 }
 
 #[test]
