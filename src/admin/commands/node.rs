@@ -130,7 +130,7 @@ impl Command for Maintenance {
         encode_optional(query, "app", self.app.as_ref());
         encode_limit(query, self.limit);
         encode_optional(query, "server", self.server.as_ref());
-        encode_optional(query, "note", self.note.as_ref());
+        encode_optional(query, "note", self.note.as_ref().map(Note::as_str));
         Vec::new()
     }
 

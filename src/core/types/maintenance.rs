@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use super::text::is_bidi_control;
 use super::time::Wall;
 
 /// The maximum length of a [`Note`], in bytes.
@@ -28,7 +29,7 @@ pub enum NoteError {
 pub struct Note(Arc<str>);
 
 impl Note {
-    /// The text.
+    /// The text as it was written, for the wire and the disk. People get its `Display`.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -47,9 +48,11 @@ impl FromStr for Note {
     }
 }
 
+/// The text with its bidirectional controls escaped. They are not refused, because older nodes send them.
 impl fmt::Display for Note {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&self.0)
+        let shown = |c: char| if is_bidi_control(c) { c.escape_unicode().to_string() } else { c.to_string() };
+        f.pad(&self.0.chars().map(shown).collect::<String>())
     }
 }
 
@@ -73,5 +76,12 @@ mod tests {
         assert_eq!("a\nwww -".parse::<Note>(), Err(NoteError::Control('\n')));
         assert_eq!("\u{1b}[2J".parse::<Note>(), Err(NoteError::Control('\u{1b}')));
         assert_eq!("ä".repeat(101).parse::<Note>(), Err(NoteError::TooLong(202)));
+    }
+
+    #[test]
+    fn bidirectional_controls_are_shown_escaped() {
+        let text = "שלום \u{202e}a\u{2067}\u{200f}\u{61c}";
+        let note: Note = text.parse().unwrap();
+        assert_eq!((note.as_str(), &*note.to_string()), (text, r"שלום \u{202e}a\u{2067}\u{200f}\u{61c}"));
     }
 }

@@ -1,5 +1,10 @@
 //! Wording and shortening of texts that people read.
 
+/// Whether `c` changes the direction of the text around it (Unicode's `Bidi_Control`), which can disguise that text.
+pub const fn is_bidi_control(c: char) -> bool {
+    matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
 /// `text` in at most `max` bytes. The middle of a longer one is left out, because an error usually starts with its
 /// context and ends with its cause.
 pub fn shorten(text: &str, max: usize) -> String {

@@ -44,7 +44,8 @@ impl Service {
         let is_standby = is_running && known.is_turn_standby(server, app);
         let turn = known.turn(server).filter(|it| it.has_failed || it.phase.is_maintenance());
         let reason = || known.check_failure(app, server).unwrap_or_default();
-        let note = || known.node_states.get(server)?.app(app)?.maintenance.as_ref()?.note.as_ref();
+        let term = known.node_states.get(server).and_then(|state| state.app(app)?.maintenance.as_ref());
+        let note = term.and_then(|term| term.note.as_ref()).map(ToString::to_string).unwrap_or_default();
         let (cause, detail, is_serving) = match (member.state, seen.state, turn) {
             (MemberState::Down, ..) if turn.is_none_or(|it| it.work != TurnWork::Reboot) => {
                 (Cause::Unreachable, "", false)
@@ -55,7 +56,7 @@ impl Service {
             (_, AppState::Unknown, _) => return Self::Unknown,
             (_, AppState::Maintenance, _) if known.is_stopping(server) => (Cause::Stop, "", true),
             (_, AppState::Maintenance, _) if is_standby => return Self::Up,
-            (_, AppState::Maintenance, _) => (Cause::Maintenance, note().map_or("", |it| it.as_str()), true),
+            (_, AppState::Maintenance, _) => (Cause::Maintenance, note.as_str(), true),
             (_, AppState::Down, _) => (Cause::Check, reason(), false),
             (_, AppState::Up, _) => (Cause::Observers, reason(), false),
         };

@@ -1,6 +1,7 @@
 //! Sanitizes guest text for a log line, a table cell or a terminal: one line, bounded length, no control characters.
 
 use picored_core::types::dns_report::split_up_to_date;
+use picored_core::types::text::is_bidi_control;
 
 /// How many bytes of a reason or an outcome `picored` shows.
 pub(crate) const SHORT: usize = 1 << 10;
@@ -16,10 +17,8 @@ pub(crate) fn clean(text: &str, limit: usize) -> String {
         match character {
             '\n' => clean.push_str("\\n"),
             '\t' => clean.push(' '),
-            '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {
-                clean.extend(character.escape_unicode());
-            }
-            other if other.is_control() => clean.extend(other.escape_unicode()),
+            '\u{2028}' | '\u{2029}' => clean.extend(character.escape_unicode()),
+            other if other.is_control() || is_bidi_control(other) => clean.extend(other.escape_unicode()),
             other => clean.push(other),
         }
     }

@@ -38,7 +38,7 @@ impl StateDir {
     /// Persists which applications are in maintenance, and until when. The write happens in the background and needs a
     /// tokio runtime: see [`Self::written`].
     pub fn keep_maintenance(&self, apps: &[Maintained]) {
-        let notes = apps.iter().filter_map(|(app, term)| Some(format!("{app} {}\n", term.note.as_ref()?)));
+        let notes = apps.iter().filter_map(|(app, term)| Some(format!("{app} {}\n", term.note.as_ref()?.as_str())));
         self.writer.write(NOTES, notes.collect());
         self.keep_terms("maintenance", &apps.iter().map(|(app, term)| (app, term.until)).collect::<Vec<_>>());
     }

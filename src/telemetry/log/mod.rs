@@ -15,6 +15,7 @@ use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use picored_core::types::text::is_bidi_control;
 use picored_core::types::time::Wall;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::Value;
@@ -176,10 +177,12 @@ pub fn printable(text: &str) -> Cow<'_, str> {
     Cow::Owned(safe)
 }
 
-/// Combining marks, joiners and special spaces are ordinary text in many scripts. Line separators, direction overrides and
-/// isolates are not, nor are invisible format characters that no script needs.
+/// Combining marks, joiners and special spaces are ordinary text in many scripts. Line separators and bidirectional
+/// controls are not, nor are invisible format characters that no script needs.
 fn is_printable(c: char) -> bool {
-    !c.is_control() && !matches!(c, '\u{2028}'..='\u{202e}' | '\u{2061}'..='\u{206f}' | '\u{feff}')
+    !c.is_control()
+        && !is_bidi_control(c)
+        && !matches!(c, '\u{2028}' | '\u{2029}' | '\u{2061}'..='\u{206f}' | '\u{feff}')
 }
 
 fn text(event: &Event<'_>, colour: bool, missing: u64) -> String {

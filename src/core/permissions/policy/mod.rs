@@ -41,6 +41,7 @@ pub(crate) use target::host_name_problem;
 pub use target::{Host, MAX_URL_LEN, Scheme, Target};
 
 use crate::types::redact::without_passwords;
+use crate::types::text::is_bidi_control;
 
 /// The maximum length of a component's text in a reason, in characters.
 const MAX_QUOTED: usize = 200;
@@ -207,7 +208,7 @@ pub(crate) fn is_header_name(name: &str) -> bool {
 /// `text` without passwords and control characters, cut to the length that a reason may have.
 pub(crate) fn quoted(text: &str) -> String {
     let text = without_passwords(text);
-    let shown = |c: char| if c.is_control() { char::REPLACEMENT_CHARACTER } else { c };
+    let shown = |c: char| if c.is_control() || is_bidi_control(c) { char::REPLACEMENT_CHARACTER } else { c };
     let mut out: String = text.chars().take(MAX_QUOTED).map(shown).collect();
     if text.chars().nth(MAX_QUOTED).is_some() {
         out.push('…');

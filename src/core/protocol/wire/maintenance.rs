@@ -18,7 +18,7 @@ impl Wire for Wall {
 
 impl Wire for Note {
     fn write(&self, to: &mut Vec<u8>) {
-        self.to_string().write(to);
+        self.as_str().to_owned().write(to);
     }
 
     fn read(from: &mut &[u8]) -> Option<Self> {
