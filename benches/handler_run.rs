@@ -218,6 +218,7 @@ fn fixture() -> Handler {
         files: Vec::new(),
         actions: Vec::new(),
         memory_limit: None,
+        args: Default::default(),
         publishes: None,
         dry_run: false,
         derived: Default::default(),

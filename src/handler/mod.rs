@@ -46,6 +46,7 @@ pub use self::load::description::{Description, Usual};
 pub use self::load::inspect::{Anatomy, ScriptAnatomy, anatomy};
 pub use self::load::script::{NotAScript, is_script, pack as pack_script};
 pub(crate) use self::load::source::builtin;
+pub use self::plain::description::with_description;
 pub use self::recording::Recording;
 pub use self::runtime::limits::{Limits, MAX_COMPONENT_BYTES};
 pub use self::runtime::loaded::Loaded;
@@ -196,6 +197,20 @@ pub enum LoadError {
         source_text: String,
         /// The section's mistakes.
         errors: picored_core::config::ConfigErrors,
+    },
+    /// The section has arguments, which it cannot read.
+    #[error("{source_text} is not a plain program, so it cannot read `args`: put its settings into [handler.config]")]
+    Arguments {
+        /// The source, as the config writes it.
+        source_text: String,
+    },
+    /// The description of a plain program is malformed.
+    #[error("{source_text} has an invalid section `picored:description`: {why}")]
+    DescriptionSection {
+        /// The source, as the config writes it.
+        source_text: String,
+        /// The mistake.
+        why: String,
     },
     /// Its `describe` fails.
     #[error("{source_text} cannot describe itself ({reason}): {why}")]

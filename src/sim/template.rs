@@ -124,6 +124,7 @@ impl Template {
             files: Vec::new(),
             actions: Vec::new(),
             memory_limit: None,
+            args: Default::default(),
             publishes: None,
             dry_run: false,
             derived: Default::default(),

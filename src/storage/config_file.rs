@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use picored_core::config::{
-    Config, ConfigErrors, ConfigFile, DEFAULT_ADMIN_SOCKET, MAX_CONFIG_VALUE_LEN, MAX_TEXT_LEN, TEMPLATE_KEY,
+    Arguments, Config, ConfigErrors, ConfigFile, DEFAULT_ADMIN_SOCKET, MAX_CONFIG_VALUE_LEN, MAX_TEXT_LEN, TEMPLATE_KEY,
 };
 
 use crate::sys::small_file;
@@ -21,7 +21,7 @@ pub(crate) const USUAL: &str = "/etc/picored.toml";
 /// The maximum number of entries in the drop-in directory, including ignored ones.
 const MAX_ENTRIES: usize = 256;
 
-/// The config at the usual path, if there is one, without its templates.
+/// The config at the usual path, if there is one, without its templates and scripts.
 pub(crate) fn usual() -> anyhow::Result<Option<Config>> {
     let path = Path::new(USUAL);
     if path.exists() { Sources::read(path)?.config_without_templates().map(Some) } else { Ok(None) }
@@ -108,7 +108,7 @@ impl Sources {
         Config::from_files(&self.files, &rustix::system::uname().nodename().to_string_lossy())
     }
 
-    /// The config, with the text of each `template_file` in its handler's settings.
+    /// The config, with the text of each `template_file` in its handler's settings, and that of each argument's file.
     pub(crate) fn config(&self) -> anyhow::Result<Config> {
         let mut config = self.config_without_templates()?;
         let mut errors = Vec::new();
@@ -117,6 +117,9 @@ impl Sources {
                 Some(Ok(text)) => drop(handler.config.insert(TEMPLATE_KEY.to_owned(), text)),
                 Some(Err(error)) => errors.push(format!("`template_file` of handler {}: {error:#}", handler.name)),
                 None => {}
+            }
+            if let Err(error) = read_arguments(&mut handler.args) {
+                errors.push(format!("`args` of handler {}: {error}", handler.name));
             }
         }
         ensure!(errors.is_empty(), "the config {} cannot be used\n{}", self.files[0].name, errors.join("\n"));
@@ -200,13 +203,23 @@ fn is_drop_in(path: &Path) -> bool {
     name.ends_with(b".toml") && !name.starts_with(b".")
 }
 
-fn read_template(path: &Path) -> anyhow::Result<String> {
+/// Reads the files that `args` names.
+pub(crate) fn read_arguments(args: &mut Arguments) -> Result<(), String> {
+    args.read_files(|path| read_named("file", path).map_err(|error| format!("{error:#}")))
+}
+
+/// The text of a regular file, which is the same whichever editor has saved it. Messages call it the `what`.
+pub(crate) fn read_named(what: &str, path: &Path) -> anyhow::Result<String> {
     let shown = path.display();
     // Opening a FIFO would block.
-    let found = fs::metadata(path).with_context(|| format!("cannot read the template {shown}"))?;
+    let found = fs::metadata(path).with_context(|| format!("cannot read the {what} {shown}"))?;
     ensure!(found.is_file(), "{shown} is not a regular file: correct the path");
-    let text = small_file::text_without_bom(&read_text("template", path)?).replace("\r\n", "\n");
-    let size = text.len();
+    Ok(small_file::text_without_bom(&read_text(what, path)?).replace("\r\n", "\n"))
+}
+
+fn read_template(path: &Path) -> anyhow::Result<String> {
+    let text = read_named("template", path)?;
+    let (shown, size) = (path.display(), text.len());
     ensure!(size <= MAX_CONFIG_VALUE_LEN, "{shown} has {size} bytes, the limit is {MAX_CONFIG_VALUE_LEN}: shorten it");
     Ok(text)
 }

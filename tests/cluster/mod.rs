@@ -27,6 +27,7 @@ mod observe;
 mod operator;
 mod operator_key;
 mod problems;
+mod programs;
 mod reach;
 mod record;
 mod recording;

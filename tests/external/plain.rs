@@ -1,9 +1,11 @@
-//! The plain programs of `examples/`, built by Go and AssemblyScript, on three servers.
+//! The plain programs of `examples/`, built by Go and AssemblyScript, and the manual's scripts for interpreters, on
+//! three servers.
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use picored_testkit::components::version;
 use picored_testkit::handler_command::runs;
 use picored_testkit::http::{Recorder, response};
 use picored_testkit::laptop::Laptop;
@@ -11,6 +13,7 @@ use picored_testkit::node::Node;
 use picored_testkit::paths::repository;
 use picored_testkit::site::{Setup, Site, free_address};
 use picored_testkit::wait::found;
+use picored_testkit::warm_cache;
 
 use crate::registry::{Registry, file};
 
@@ -69,7 +72,8 @@ async fn alerted(site: &Site, chat: &Recorder, words: &str) {
 fn examples_are_short_and_the_page_shows_the_tested_one() {
     let sources = ["alert-go/main.go", "alert-assemblyscript/alert.ts"].map(example);
     assert!(sources.iter().all(|source| source.lines().count() <= 30));
-    assert!(example("../docs/languages/other.md").contains(&sources[0]));
+    let page = example("../docs/languages/other.md");
+    assert!(page.contains(&sources[0]) && page.contains(&example("alert-go/description.json")));
 }
 
 #[tokio::test]
@@ -124,4 +128,96 @@ async fn assemblyscript_program_is_published_rolled_out_broken_and_rolled_back()
     drop(nodes.pop());
     all_run(&nodes, &good).await;
     alerted(&site, &chat, "web3").await;
+}
+
+#[tokio::test]
+async fn described_program_is_installed_by_the_printed_command_and_gets_incidents() {
+    let (registry, site, chat) = (Registry::start(), Site::new().on_lan(), Recorder::start(|_| response(200, "", "")));
+    let (laptop, origin) = (Laptop::new(&site, "laptop"), chat.origin());
+    laptop.keygen("acme.key");
+    for name in ["cases.toml", "description.json"] {
+        fs::write(laptop.path(name), example(&format!("alert-go/{name}"))).unwrap();
+    }
+    assemblyscript(&laptop.path(""), &example("alert-assemblyscript/alert.ts"));
+    succeed(&mut laptop.command(&["handler", "describe", "alert.wasm", "description.json"]));
+    let (reference, ca_file) = (registry.reference("1.0"), file("ca2.pem").display().to_string());
+    let words = ["handler", "publish", &reference, "alert.wasm", "--key=acme.key", "--json", "--ca-file", &ca_file];
+    let published: serde_json::Value =
+        serde_json::from_slice(&laptop.command(&words).output().unwrap().stdout).unwrap();
+
+    let rules = format!(
+        "[[registry]]\nrequire = 'minisign'\nkeys = [{:?}]\n{}http = [{{ allow = '{origin}', allow_private = ['127.0.0.1/32'] }}]\n",
+        laptop.path("acme.key.pub"),
+        laptop.section()
+    );
+    let mut nodes = start(&site, |setup| setup.in_cluster(&rules)).await;
+    let printed = published["cluster_command"].as_str().unwrap().strip_prefix("picored handler ").unwrap();
+    let add = printed.replace(" --cluster", "").replace("FILE", &ca_file).replace("VALUE", &format!("{origin}/hook"));
+    roll_out(&laptop, &nodes[0], &add, &[]).await;
+    let name = add.split(' ').nth(1).unwrap();
+    for node in &nodes {
+        node.shows_handler(name, "a notifier", |shown| shown.state == "ready" && shown.notifier).await;
+    }
+    let (code, text, error) = nodes[1].told(&["notify", "test"]).await;
+    assert_eq!((code, chat.seen().len()), (Some(0), 1), "{text}{error}");
+    drop(nodes.pop());
+    alerted(&site, &chat, "web3").await;
+    assert!(chat.seen().iter().all(|request| request.starts_with("POST /hook ")), "{:?}", chat.seen());
+}
+
+/// Runs the manual's script for an interpreter that `.ci/install` has fetched, and rolls out a changed one.
+async fn script_alerts_and_is_replaced(interpreter: &str, options: &str, language: &str) {
+    let page = example("../docs/languages/interpreters.md");
+    let script = page.split_once(&format!("```{language}\n")).unwrap().1.split_once("```").unwrap().0;
+    let path = repository().join("target/tools/interpreters").join(interpreter);
+    let program = fs::read(&path).expect("`.ci/install` fetches the interpreters");
+    assert!(script.lines().count() <= 10 && page.contains(&version(&program)[..16]));
+
+    let (site, chat) = (Site::new().on_lan(), Recorder::start(|_| response(200, "", "")));
+    let (laptop, url) = (Laptop::new(&site, "laptop"), chat.origin());
+    // The three servers and the laptop share one compilation.
+    let states = NAMES.map(|name| site.setup(name, "127.0.0.1:0").state_dir);
+    states.iter().for_each(|state| warm_cache::create_empty_state_dir(state));
+    warm_cache::precompile(&states[0], &program).await;
+    let own = laptop.path(".cache/picored");
+    warm_cache::create_empty_state_dir(&own);
+    fs::rename(own.join("node.key"), own.join("key")).unwrap();
+    fs::rename(own.join("cache"), own.join("code")).unwrap();
+    for entry in fs::read_dir(states[0].join("cache")).unwrap().map(Result::unwrap) {
+        for cache in [states[1].join("cache"), states[2].join("cache"), own.join("code")] {
+            fs::copy(entry.path(), cache.join(entry.file_name())).unwrap();
+        }
+    }
+
+    let grant = format!("http = [{{ allow = '{url}', methods = ['POST'], allow_private = ['127.0.0.1/32'] }}]\n");
+    let mut nodes = start(&site, |setup| setup.in_cluster(&(laptop.section() + &grant))).await;
+    let section = format!(
+        "[[handler]]\nname = 'told'\nsource = 'file:{}'\nargs = [{options}, {{ file = 'alert' }}]\n\
+         on = ['member-down', 'reconcile']\nconfig.url = '{url}'\n{grant}",
+        path.display()
+    );
+    fs::write(laptop.path("told.toml"), section).unwrap();
+    fs::write(laptop.path("alert"), script).unwrap();
+    roll_out(&laptop, &nodes[0], "add told --section told.toml", &[]).await;
+    all_run(&nodes, &program).await;
+    alerted(&site, &chat, "reconcile").await;
+
+    fs::write(laptop.path("alert"), script.replace("application/json", "application/json; charset=utf-8")).unwrap();
+    roll_out(&laptop, &nodes[1], "upgrade told --section told.toml", &[]).await;
+    drop(nodes.pop());
+    alerted(&site, &chat, "web3").await;
+    for (words, is_changed) in [("reconcile", false), ("web3", true)] {
+        let request = chat.seen().into_iter().find(|request| request.contains(words)).unwrap();
+        assert_eq!(request.contains("charset=utf-8"), is_changed, "{request}");
+    }
+}
+
+#[tokio::test]
+async fn python_script_alerts_on_three_servers_and_is_replaced() {
+    script_alerts_and_is_replaced("python.wasm", "'-c'", "python").await;
+}
+
+#[tokio::test]
+async fn quickjs_script_alerts_on_three_servers_and_is_replaced() {
+    script_alerts_and_is_replaced("quickjs.wasm", "'--std', '-e'", "js").await;
 }

@@ -84,7 +84,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     }
     let component = Component::get(handler.source.clone(), config.as_ref(), None)?;
     if args.script || args.diff {
-        return print_script(&component, running.map(|(running, _)| running.source), args.diff);
+        return print_script(&component, &handler, running.map(|(running, _)| running), args.diff);
     }
     let (mut report, described) = look(&handler, &component, args.handler.is_some())?;
     report.basis = args.handler.is_some().then_some(basis);
@@ -99,11 +99,17 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     }
 }
 
-fn print_script(component: &Component, running: Option<Source>, as_diff: bool) -> anyhow::Result<ExitCode> {
-    let script = script_text::Script::read(component.source(), component.shown())?;
+fn print_script(
+    component: &Component,
+    handler: &Handler,
+    running: Option<Handler>,
+    as_diff: bool,
+) -> anyhow::Result<ExitCode> {
+    let script = script_text::Script::read(component.source(), &handler.args, component.shown())?;
     let text = if as_diff {
         let help = "no running version was found: run this as root on the server, or use --script for the whole text";
-        script.diff_from(&script_text::Script::read(&running.context(help)?, "the running version")?)
+        let running = running.context(help)?;
+        script.diff_from(&script_text::Script::read(&running.source, &running.args, "the running version")?)
     } else {
         script.text()
     };

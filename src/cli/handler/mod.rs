@@ -5,6 +5,7 @@ mod approve;
 mod build;
 mod cluster;
 mod component;
+mod describe;
 mod dev;
 mod host;
 mod inspect;
@@ -57,6 +58,7 @@ enum Verb {
     Run(run::Args),
     New(new::Args),
     Build(build::Args),
+    Describe(describe::Args),
     Test(test::Args),
     Dev(dev::Args),
     Publish(publish::Args),
@@ -76,6 +78,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         Verb::Run(args) => run::run(args),
         Verb::New(args) => new::run(args),
         Verb::Build(args) => build::run(args),
+        Verb::Describe(args) => describe::run(args),
         Verb::Test(args) => test::run(args),
         Verb::Dev(args) => dev::run(args),
         Verb::Publish(args) => publish::run(args),

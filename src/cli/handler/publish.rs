@@ -5,10 +5,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
+use picored_core::config::case::Case;
 use picored_core::config::{Reference, Registry, Source};
 use picored_core::types::name::HandlerName;
 use serde::Serialize;
 
+use super::cluster::Instructions;
 use super::component::{Component, Folder, unless_interrupted};
 use super::{build, inspect, section, test};
 use crate::cli::signing_key::SigningKey;
@@ -22,8 +24,9 @@ use crate::telemetry::log;
 /// A project is built first. Nothing is pushed unless all cases pass. A component is stored in the Wasm OCI layout, and
 /// its minisign signature beside it. The login is that of `docker login` or `podman login`, or PICORED_REGISTRY_AUTH.
 ///
-/// The output is what operators need: the pinned reference, and the sections for their config. With --json: an object with
-/// `reference`, `sha256`, `public_key` and `section`.
+/// The output is what operators need: the pinned reference, the sections for their config, and the command and the
+/// delegations for --cluster. With --json: an object with `reference`, `sha256`, `public_key`, `section`, `cluster_command`
+/// and `delegations`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored keygen --signing --out ~/acme.key\n  picored handler publish \
                         oci://ghcr.io/acme/dns:1.0 --key ~/acme.key\n  picored handler publish \
@@ -69,6 +72,8 @@ struct Published {
     sha256: String,
     public_key: Option<String>,
     section: String,
+    cluster_command: String,
+    delegations: String,
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
@@ -85,8 +90,10 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     fs::write(&copy, &bytes).with_context(|| format!("cannot write {}", copy.display()))?;
     let component = Component::get(Source::File(copy), None, None)?;
     let description = inspect::look(&inspect::nothing_granted(), &component, false)?.1.map_err(anyhow::Error::msg)?;
+    let mut keys = String::new();
     if !args.untested {
-        test::must_pass(component.source(), &case_files(args, &path)?).context("nothing was pushed")?;
+        keys =
+            tested_keys(&test::must_pass(component.source(), &case_files(args, &path)?).context("nothing was pushed")?);
     }
 
     let key = args.key.as_deref().map(SigningKey::open).transpose()?;
@@ -114,13 +121,23 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         unless_interrupted(async { Ok(registry::push(reference, &rules, artifact, args.force).await?) })?;
 
     let public_key = key.as_ref().map(SigningKey::public);
-    let section = sections(&pinned, &description, public_key.as_deref(), &access(&rules, redirect));
-    let published =
-        Published { reference: pinned.to_string(), sha256: component.digest()?.to_string(), public_key, section };
+    let name = handler_name(&pinned, &description);
+    let handler = section::granting(&name, &pinned.to_string(), &description, &inspect::empty_config());
+    let source_line = format!("source = \"{pinned}\"\n");
+    let section = registry_section(&name, &pinned, public_key.as_deref(), &access(&rules, redirect))
+        + &handler.replacen(&source_line, &format!("{source_line}{keys}"), 1);
+    let instructions =
+        Instructions::new(&name, &format!("{pinned}{}", fetch_flags(&rules)), &description, !keys.is_empty());
+    let comments = instructions.comments();
+    let Instructions { command: cluster_command, delegations } = instructions;
+    let (reference, sha256) = (pinned.to_string(), component.digest()?.to_string());
+    let published = Published { reference, sha256, public_key, section, cluster_command, delegations };
     if args.json {
         crate::cli::print_json(&published)?;
     } else {
-        crate::cli::print(&format!("# published {}\n\n{}", published.reference, published.section))?;
+        let Published { reference, section, .. } = published;
+        let then = format!("# Then run `picored reload` and `picored handler add {name}` on each server.");
+        crate::cli::print(&format!("# published {reference}\n\n{section}\n{then}\n\n{comments}"))?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -155,19 +172,42 @@ fn access(rules: &Registry, redirect: Option<String>) -> String {
     lines.into_iter().flatten().collect()
 }
 
-/// The sections that an operator's config needs for the handler.
-fn sections(pinned: &Reference, description: &Description, public_key: Option<&str>, access: &str) -> String {
+/// The flags without which a fetch for `--cluster` fails.
+const fn fetch_flags(rules: &Registry) -> &'static str {
+    match rules.ca_file {
+        _ if rules.plain_http => " --plain-http",
+        Some(_) => " --ca-file FILE",
+        None => "",
+    }
+}
+
+/// The lines of a section that no description has, but that the cases have needed.
+fn tested_keys(cases: &[Case]) -> String {
+    let memory = cases.iter().filter_map(|case| case.memory_limit).max();
+    // Arguments that differ between cases are part of the test.
+    let args = cases.first().map(|case| &case.args).filter(|args| cases.iter().all(|case| case.args == **args));
+    memory
+        .map(|limit| format!("memory_limit = \"{limit}\"\n"))
+        .into_iter()
+        .chain(args.map(|args| args.to_line()))
+        .collect()
+}
+
+fn handler_name(pinned: &Reference, description: &Description) -> HandlerName {
     let last_part = pinned.repository().rsplit('/').next().unwrap_or_default();
     let name = [last_part, &description.name, "handler"].into_iter().find_map(|name| HandlerName::new(name).ok());
-    let name = name.expect("`handler` is a valid name");
+    name.expect("`handler` is a valid name")
+}
+
+/// The `[[registry]]` that an operator's config needs for the handler, if any.
+fn registry_section(name: &HandlerName, pinned: &Reference, public_key: Option<&str>, access: &str) -> String {
     let prefix = format!("{}/{}", pinned.registry(), pinned.repository());
-    let registry = match public_key {
+    match public_key {
         Some(key) => format!(
             "# echo {key} >/etc/picored/{name}.pub\n[[registry]]\nprefix = \"{prefix}\"\nrequire = \"minisign\"\n\
              keys = [\"/etc/picored/{name}.pub\"]\n{access}\n"
         ),
         None if access.is_empty() => String::new(),
         None => format!("[[registry]]\nprefix = \"{prefix}\"\n{access}\n"),
-    };
-    registry + &section::granting(&name, &pinned.to_string(), description, &inspect::empty_config())
+    }
 }

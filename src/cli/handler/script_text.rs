@@ -4,36 +4,41 @@
 
 use std::time::Duration;
 
-use anyhow::Context;
-use picored_core::config::Source;
+use anyhow::bail;
+use picored_core::config::{Arguments, Source};
 use picored_core::types::digest::Digest;
 use similar::TextDiff;
 
-use crate::handler::{ScriptAnatomy, anatomy};
+use crate::handler::anatomy;
 
 /// After this time the diff is still correct, but may be longer than necessary.
 const DIFF_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A script, and the digest by which it is approved.
+/// A script, and the digest by which it or its interpreter is approved.
 pub(super) struct Script {
     digest: Digest,
-    anatomy: ScriptAnatomy,
+    /// Escaped.
+    text: String,
+    /// The engine that it brings with it, if any.
+    engine: Option<Digest>,
 }
 
 impl Script {
-    /// Reads the script in `source`, which messages call `shown`.
-    pub(super) fn read(source: &Source, shown: &str) -> anyhow::Result<Self> {
+    /// Reads the script in `source`, which messages call `shown`. The script of a plain program is in its `args`.
+    pub(super) fn read(source: &Source, args: &Arguments, shown: &str) -> anyhow::Result<Self> {
         let whole = anatomy(source)?;
-        let anatomy =
-            whole.script.with_context(|| format!("{shown} is a compiled component, which has no script to show"))?;
-        Ok(Self { digest: Digest::new(whole.digest), anatomy })
+        let (text, engine) = match whole.script {
+            Some(script) => (escaped(&script.text), (!script.uses_builtin_engine).then(|| Digest::new(script.engine))),
+            None if args.is_empty() => bail!("{shown} is a compiled component, which has no script to show"),
+            None => (arguments(args), None),
+        };
+        Ok(Self { digest: Digest::new(whole.digest), text, engine })
     }
 
     /// Its digest, and a warning if the text is not all of its code.
     pub(super) fn note(&self) -> String {
         let mut note = format!("sha256 {}\n", self.digest);
-        if !self.anatomy.uses_builtin_engine {
-            let engine = Digest::new(self.anatomy.engine).short();
+        if let Some(engine) = self.engine.map(|engine| engine.short()) {
             note += &format!(
                 "warning: it brings its own engine {engine}, which is not shown and could ignore this script\n"
             );
@@ -42,7 +47,7 @@ impl Script {
     }
 
     pub(super) fn text(&self) -> String {
-        escaped(&self.anatomy.text)
+        self.text.clone()
     }
 
     /// A unified diff, which is empty if the texts are equal.
@@ -51,6 +56,17 @@ impl Script {
         let diff = TextDiff::configure().timeout(DIFF_TIMEOUT).diff_lines(&before, &after);
         diff.unified_diff().header(&old.digest.to_string(), &self.digest.to_string()).to_string()
     }
+}
+
+/// The arguments of a plain program. Each line of a script is marked, so that it cannot pass for anything else.
+pub(super) fn arguments(args: &Arguments) -> String {
+    let argument = |(text, number): (&str, usize)| match escaped(text) {
+        text if text.contains('\n') => {
+            format!("argument {number}:\n{}", text.lines().map(|line| format!("| {line}\n")).collect::<String>())
+        }
+        text => format!("argument {number}: {text}\n"),
+    };
+    args.texts().zip(1..).map(argument).collect()
 }
 
 fn escaped(text: &str) -> String {

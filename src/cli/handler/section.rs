@@ -47,6 +47,7 @@ pub(super) fn granting(name: &HandlerName, source: &str, said: &Description, con
         let reason = printable(&want.reason);
         let _ = writeln!(text, "# for the [[handler.http]] of the server that it is for, and no other: {reason}");
         text.extend(lines.lines().map(|line| format!("#     {line}\n")));
+        text += "# and in [secrets]: NAME = { file = \"/PATH/TO/FILE\" }\n";
     }
     let settings: Vec<_> = of_kind("config").filter(|want| is_bare_key(&want.value)).collect();
     if !settings.is_empty() {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::bail;
-use picored_core::config::case::Cases;
+use picored_core::config::case::{Case, Cases};
 use picored_core::config::{Handler, Source};
 use serde::Serialize;
 
@@ -93,12 +93,13 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     Ok(if report.failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Runs the cases of `files`, and prints the report on standard error. A failed case is an error.
-pub(super) fn must_pass(source: &Source, files: &[PathBuf]) -> anyhow::Result<()> {
-    let report = try_cases(source, &read(files)?, false)?;
+/// Runs the cases of `files`, and prints the report on standard error. Returns the cases if all pass.
+pub(super) fn must_pass(source: &Source, files: &[PathBuf]) -> anyhow::Result<Vec<Case>> {
+    let files = read(files)?;
+    let report = try_cases(source, &files, false)?;
     crate::cli::note(&report.text());
     anyhow::ensure!(report.failed == 0, "a case has failed");
-    Ok(())
+    Ok(files.into_iter().flat_map(|(_, cases)| cases.cases).collect())
 }
 
 fn read(files: &[PathBuf]) -> anyhow::Result<Vec<(&PathBuf, Cases)>> {

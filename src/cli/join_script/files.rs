@@ -50,7 +50,7 @@ pub(super) fn named_by(config: &Config, warnings: &mut Vec<String>) -> BTreeSet<
     }
     for handler in handlers {
         paths.extend(handler.routes().filter_map(|grant| grant.ca_file.as_ref()));
-        paths.extend(&handler.derived.template_file);
+        paths.extend(handler.derived.template_file.iter().chain(handler.args.files()));
         match &handler.source {
             Source::File(path) => paths.push(path),
             Source::Oci(_) => warnings.push(format!(

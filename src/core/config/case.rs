@@ -54,6 +54,8 @@ pub struct Case {
     pub timeout: Option<Duration>,
     /// The memory that the run may use, if the case raises it.
     pub memory_limit: Option<super::MemoryLimit>,
+    /// The arguments of a plain program, with the texts of their files.
+    pub args: super::Arguments,
     /// The snapshot without its values, if the case has all of it instead of `wanted` and the like.
     pub cluster: Option<Snapshot>,
     /// The handler's config.

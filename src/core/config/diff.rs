@@ -423,6 +423,7 @@ fn handler_keys(old: &Handler, new: &Handler, has_other_bytes: bool) -> Vec<Stri
         reconcile_every,
         timeout,
         memory_limit,
+        args,
         config,
         http: _,
         dns: _,
@@ -439,6 +440,7 @@ fn handler_keys(old: &Handler, new: &Handler, has_other_bytes: bool) -> Vec<Stri
     let mut keys: Vec<String> = settings.map(|name| format!("config.{name}")).collect();
     keys.extend(differing([
         ("apps", *apps != new.apps),
+        ("args", *args != new.args),
         ("component", *source == new.source && has_other_bytes),
         ("http", derived.deferred != new.derived.deferred && old.http == new.http),
         ("dry_run", *dry_run != new.dry_run),

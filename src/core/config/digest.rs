@@ -1,8 +1,8 @@
 //! A digest of a handler's config, so that nodes can see whether their handlers would do the same.
 //!
-//! It covers the settings that decide what a run writes and when it runs: `[handler.config]`, `on`, `apps`, `run_on`,
-//! `tags`, `values`, `files`, `actions`, `publishes` and `dry_run`. It leaves out the component's source, because the
-//! component has its own digest.
+//! It covers the settings that decide what a run writes and when it runs: `[handler.config]`, `args`, `on`, `apps`,
+//! `run_on`, `tags`, `values`, `files`, `actions`, `publishes` and `dry_run`. It leaves out the component's source, because
+//! the component has its own digest.
 //!
 //! It also leaves out timings, the memory limit, HTTP and DNS grants and the sources of secrets, which may differ between
 //! machines: a handler without a grant fails, but writes nothing wrong.
@@ -16,7 +16,7 @@ use crate::types::digest::Digest;
 use crate::types::event::EventKind;
 
 impl Handler {
-    /// The SHA-256 of the settings that decide what a run writes. The order of lists in the file does not matter.
+    /// The SHA-256 of the settings that decide what a run writes. The order of lists matters only in `args`.
     pub fn digest(&self) -> Digest {
         let mut context = Context::new(&SHA256);
         // Each text has its length and each list its count, so two different configs never give the same bytes.
@@ -50,6 +50,10 @@ impl Handler {
         if self.dry_run {
             text(&mut context, "dry_run");
         }
+        if !self.args.is_empty() {
+            text(&mut context, "args");
+            self.args.texts().for_each(|argument| text(&mut context, argument));
+        }
         Digest::new(context.finish().as_ref().try_into().expect("SHA-256 has 32 bytes"))
     }
 
@@ -64,7 +68,8 @@ impl Handler {
         ];
         let lists = lists.into_iter().chain(self.shared_grants()).filter(|(_, entries)| !entries.is_empty());
         let lists = lists.map(|(key, entries)| (key.to_owned(), sorted(entries.into_iter()).join(" ")));
-        lists.chain(self.config.clone())
+        let args = (!self.args.is_empty()).then(|| ("args".to_owned(), self.args.to_line()));
+        lists.chain(args).chain(self.config.clone())
     }
 }
 
@@ -117,6 +122,14 @@ mod tests {
         digests.sort_unstable();
         digests.dedup();
         assert_eq!(digests.len(), all.len());
+    }
+
+    #[test]
+    fn arguments_change_the_digest_unless_there_are_none() {
+        let digest = |line: &str| handler(&format!("source = 'file:/a.wasm'\n{line}")).digest();
+        let all = ["[]", "['']", "['a', 'b']", "['b', 'a']", "['ab']", "['a', 'b', 'b']"];
+        let digests: std::collections::BTreeSet<_> = all.iter().map(|it| digest(&format!("args = {it}"))).collect();
+        assert_eq!((digests.len(), digest("args = []")), (all.len(), digest("")));
     }
 
     #[test]

@@ -7,6 +7,7 @@
 
 mod address_source;
 pub(crate) mod advice;
+mod arguments;
 pub mod case;
 mod check;
 mod described;
@@ -45,6 +46,7 @@ use crate::types::tag::Tags;
 
 pub use self::validate::{CASE_SECTIONS, DEFAULT_ADMIN_SOCKET, MAX_FLAP_HOLD, SECTIONS, Spoken, parse_duration};
 pub use address_source::{AddressSource, Reach};
+pub use arguments::Arguments;
 pub use check::{
     AuthFormat, Check, CheckAuth, CheckMethod, CheckProtocol, CheckTls, ClientCert, ExecCheck, HttpCheck, HttpOptions,
     ProxyProtocol, TcpCheck, Trust,
@@ -416,6 +418,8 @@ pub struct Handler {
     pub timeout: Duration,
     /// The memory that a run may use, if the section raises it.
     pub memory_limit: Option<MemoryLimit>,
+    /// The arguments of a plain program.
+    pub args: Arguments,
     /// The settings that the component reads through `wasi:config`.
     pub config: BTreeMap<String, String>,
     /// What it may reach over HTTP.

@@ -19,8 +19,21 @@ impl Handler {
     /// # Errors
     /// Every mistake in the text.
     pub fn parse_section(text: &str) -> Result<Self, ConfigErrors> {
+        Self::parse(text, false)
+    }
+
+    /// Like [`Self::parse_section`], for the text from which an operator makes a signed section. Its arguments may name
+    /// files of the operator's machine.
+    ///
+    /// # Errors
+    /// Every mistake in the text.
+    pub fn parse_draft(text: &str) -> Result<Self, ConfigErrors> {
+        Self::parse(text, true)
+    }
+
+    fn parse(text: &str, is_draft: bool) -> Result<Self, ConfigErrors> {
         let mut findings = Findings::default();
-        let handler = validate::handler_section(text, &mut findings);
+        let handler = validate::handler_section(text, is_draft, &mut findings);
         findings.finish(text, handler)
     }
 
@@ -41,6 +54,7 @@ impl Handler {
         if let Some(limit) = self.memory_limit {
             let _ = writeln!(text, "memory_limit = {}", string(limit));
         }
+        text += &self.args.to_line();
         if let Some(publishes) = self.publishes {
             let _ = writeln!(text, "publishes = {publishes}");
         }
@@ -125,6 +139,7 @@ mod tests {
             apps = ["www*"]
             timeout = "1500ms"
             memory_limit = "80MiB"
+            args = ["-c", "a\n\n[[handler.http]]", ""]
             tags = ["zone"]
             values = ["release"]
             files = ["list"]

@@ -50,10 +50,11 @@ fn own_files(path: &Path) -> Vec<(PathBuf, Option<Stamp>)> {
     [path.to_owned(), directory].iter().chain(&drop_ins).map(stamped).collect()
 }
 
-/// The templates and certificates that a start reads.
+/// The templates, scripts and certificates that a start reads.
 fn named_files(config: &Config) -> Vec<(PathBuf, Option<Stamp>)> {
     let of_handlers = config.handlers.iter().flat_map(|handler| {
-        handler.routes().filter_map(|route| route.ca_file.as_ref()).chain(&handler.derived.template_file)
+        let certificates = handler.routes().filter_map(|route| route.ca_file.as_ref());
+        certificates.chain(&handler.derived.template_file).chain(handler.args.files())
     });
     let of_checks = config.apps.iter().filter_map(|app| match &app.check {
         Check::Http(check) => match &check.tls.as_ref()?.trust {

@@ -100,7 +100,7 @@ pub(crate) async fn describe(
 ) -> Result<Description, LoadError> {
     let (limits, secrets) = (&host.limits, host.secrets());
     let fence = Fence::new(limits.describe, host.right.clone());
-    let egress = Egress::new(Mode::Describe, fence, secrets.clone(), Arc::new(Semaphore::new(0)));
+    let egress = Egress::new(Mode::Describe, fence, secrets, Arc::new(Semaphore::new(0)));
     let mut store = new_store(Run { host, handler: &handler.name, authority: None, egress }, handler, None);
     let bounds = Bounds { wall: limits.describe, cpu: limits.cpu };
     let ask = async |store: &mut wasmtime::Store<State>, instance: &crate::handler::runtime::bindings::Sandbox, _| {
@@ -114,35 +114,60 @@ pub(crate) async fn describe(
             (Some(_), _) => LoadError::Script { source_text, why: format!("its top-level code was stopped: {text}") },
         }
     })?;
-    // Each pin stores it, in one lock file for all handlers.
-    let wants = said.wants.iter().flat_map(|want| [&want.kind, &want.value, &want.reason]);
-    let needs = said.attributes.iter().filter(|(key, _)| key.starts_with("need:")).map(|(_, need)| need);
-    let texts = [&said.name, &said.version, &said.summary].into_iter().chain(wants).chain(needs).chain(&imports);
-    let size: usize = texts.map(String::len).sum();
-    if size > MAX_DESCRIPTION_BYTES {
-        let why =
-            format!("what it is, imports and asks for takes {size} bytes, at most {MAX_DESCRIPTION_BYTES} are kept");
-        return Err(LoadError::Describe { source_text: handler.source.to_string(), reason: StopReason::Limit, why });
-    }
-    let line = |text: &str| clean(&secrets.scrub(text), SHORT);
-    let want = |want: &guest::Want| Want::new(&line(&want.kind), &line(&want.value), &line(&want.reason));
-    let mut wants: Vec<Want> = said.wants.iter().take(MAX_WANTS).map(want).collect();
-    let attributes: Vec<_> =
-        said.attributes.iter().take(MAX_ATTRIBUTES).map(|(key, it)| (line(key), line(it))).collect();
-    let invalid = |why| LoadError::Describe { source_text: handler.source.to_string(), reason: StopReason::Load, why };
-    Want::declare_needs(&mut wants, &attributes).map_err(invalid)?;
-    let defaults = Defaults::read(&attributes).map_err(invalid)?;
-    let usual = said.attributes.iter().filter_map(|(name, value)| Usual::read(name, value));
-    Ok(Description {
-        name: line(&said.name),
-        version: line(&said.version),
-        summary: line(&said.summary),
-        wants,
-        defaults,
-        usual: usual.take(MAX_USUAL).collect(),
-        is_notifier: said.attributes.iter().any(|(name, value)| name == "incidents" && value == "true"),
-        imports,
+    accept(host, handler, &said, imports)
+}
+
+/// The description of a component or a plain program that has `said` this, or why it cannot be loaded.
+pub(crate) fn accept(
+    host: &Shared,
+    handler: &Handler,
+    said: &guest::Description,
+    imports: Vec<String>,
+) -> Result<Description, LoadError> {
+    let secrets = host.secrets();
+    Description::checked(said, imports, |text| secrets.scrub(text).to_string()).map_err(|Stop { reason, text }| {
+        LoadError::Describe { source_text: handler.source.to_string(), reason, why: text }
     })
+}
+
+impl Description {
+    /// Checks and bounds what a handler has `said`. `scrub` redacts the secrets in a text.
+    pub(crate) fn checked(
+        said: &guest::Description,
+        imports: Vec<String>,
+        scrub: impl Fn(&str) -> String,
+    ) -> Result<Self, Stop> {
+        // Each pin stores it, in one lock file for all handlers.
+        let wants = said.wants.iter().flat_map(|want| [&want.kind, &want.value, &want.reason]);
+        let needs = said.attributes.iter().filter(|(key, _)| key.starts_with("need:")).map(|(_, need)| need);
+        let texts = [&said.name, &said.version, &said.summary].into_iter().chain(wants).chain(needs).chain(&imports);
+        let size: usize = texts.map(String::len).sum();
+        if size > MAX_DESCRIPTION_BYTES {
+            let why = format!(
+                "what it is, imports and asks for takes {size} bytes, at most {MAX_DESCRIPTION_BYTES} are kept"
+            );
+            return Err(Stop::new(StopReason::Limit, why));
+        }
+        let line = |text: &str| clean(&scrub(text), SHORT);
+        let want = |want: &guest::Want| Want::new(&line(&want.kind), &line(&want.value), &line(&want.reason));
+        let mut wants: Vec<Want> = said.wants.iter().take(MAX_WANTS).map(want).collect();
+        let attributes: Vec<_> =
+            said.attributes.iter().take(MAX_ATTRIBUTES).map(|(key, it)| (line(key), line(it))).collect();
+        let invalid = |why: String| Stop::new(StopReason::Load, why);
+        Want::declare_needs(&mut wants, &attributes).map_err(invalid)?;
+        let defaults = Defaults::read(&attributes).map_err(invalid)?;
+        let usual = said.attributes.iter().filter_map(|(name, value)| Usual::read(name, value));
+        Ok(Self {
+            name: line(&said.name),
+            version: line(&said.version),
+            summary: line(&said.summary),
+            wants,
+            defaults,
+            usual: usual.take(MAX_USUAL).collect(),
+            is_notifier: said.attributes.iter().any(|(name, value)| name == "incidents" && value == "true"),
+            imports,
+        })
+    }
 }
 
 #[cfg(test)]

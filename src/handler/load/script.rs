@@ -16,6 +16,7 @@ use wasmtime::Store;
 use wasmtime::component::{Component, ComponentExportIndex, Instance};
 
 use crate::handler::load::cache::Cache;
+use crate::handler::load::source::custom_section;
 use crate::handler::runtime::store::State;
 use crate::handler::runtime::text::clean;
 
@@ -142,17 +143,7 @@ pub(crate) fn name(origin: &Source, handler: &HandlerName) -> String {
 /// If `script` is not a script.
 pub fn pack(name: &str, script: &[u8]) -> Result<Vec<u8>, NotAScript> {
     let content = [SECTION, clean(name, MAX_NAME_BYTES).as_bytes(), b"\0", decode(script)?.as_bytes()].concat();
-    let mut component = ENGINE.to_vec();
-    // The id of a custom section, and its size in LEB128.
-    component.push(0);
-    let mut size = content.len();
-    while size >= 0x80 {
-        component.push(size as u8 | 0x80);
-        size >>= 7;
-    }
-    component.push(size as u8);
-    component.extend(content);
-    Ok(component)
+    Ok([ENGINE, &custom_section(&content)].concat())
 }
 
 /// The size up to which the payload of a script section is read. A longer one fails in [`unpack`].

@@ -1,4 +1,4 @@
-//! Reads a handler's source in one pass: checks what it is, hashes it, and separates a script from its engine.
+//! Reads a handler's source in one pass: checks what it is, hashes it, and finds its script or its description.
 //!
 //! WebAssembly is streamed and never kept in memory: the daemon needs only its digest, and the compiler process reads
 //! the content.
@@ -15,6 +15,7 @@ use wasmparser::Encoding;
 use crate::handler::LoadError;
 use crate::handler::load::engine::as_array;
 use crate::handler::load::script::{self, MAX_PAYLOAD_BYTES, MAX_SCRIPT_BYTES};
+use crate::handler::plain::description;
 use crate::handler::runtime::limits::MAX_COMPONENT_BYTES;
 
 // `BUILTIN`: the name and the bytes of each built-in handler. The build script lists them.
@@ -24,8 +25,11 @@ include!(concat!(env!("OUT_DIR"), "/builtin.rs"));
 const MAGIC: &[u8] = b"\0asm";
 const MODULE: &[u8] = &[1, 0, 0, 0];
 const COMPONENT: &[u8] = &[0x0d, 0, 1, 0];
+pub(crate) const HEADER_BYTES: usize = MAGIC.len() + COMPONENT.len();
+/// The id of a custom section.
+pub(crate) const CUSTOM: u8 = 0;
 
-/// The search for a script gives up after this many top-level sections. Real components have a few hundred.
+/// The search for a script or a description gives up after this many top-level sections. Real components have a few hundred.
 const MAX_SECTIONS: usize = 1 << 16;
 
 /// What a source holds.
@@ -35,6 +39,8 @@ pub(crate) struct Contents {
     /// The component to compile: the whole file, or the engine of its script.
     pub(crate) wasm: Wasm,
     pub(crate) script: Option<ScriptText>,
+    /// The payloads of the sections that describe a plain program.
+    pub(crate) descriptions: Vec<Vec<u8>>,
 }
 
 /// A script as it was read.
@@ -68,33 +74,36 @@ impl Contents {
         let read_error = |error| LoadError::Read { source_text: source_text(), error };
         let location = Location::of(source)?;
         let mut reader = location.open(MAX_COMPONENT_BYTES + 1).map_err(read_error)?;
-        let mut head = read_up_to(&mut reader, MAGIC.len() + COMPONENT.len()).map_err(read_error)?;
+        let mut head = read_up_to(&mut reader, HEADER_BYTES).map_err(read_error)?;
         let Some(version) = head.strip_prefix(MAGIC) else {
             reader.by_ref().take(MAX_SCRIPT_BYTES as u64).read_to_end(&mut head).map_err(read_error)?;
             let text = script::check_extension(source).and_then(|()| script::decode(&head));
             let text = text.map_err(|why| LoadError::Unrecognized { source_text: source_text(), why })?.to_owned();
             let script = Some(ScriptText { name: None, text });
-            return Ok(Self { digest: reader.digest(), wasm: Wasm::builtin_engine(), script });
+            return Ok(Self {
+                digest: reader.digest(),
+                wasm: Wasm::builtin_engine(),
+                script,
+                descriptions: Vec::new(),
+            });
         };
         let encoding = encoding(version).map_err(|why| LoadError::NotAComponent { source_text: source_text(), why })?;
-        let section = match encoding {
-            Encoding::Component => find_script(&mut reader).map_err(read_error)?,
-            Encoding::Module => None,
-        };
+        let OwnSections { script, descriptions } = find_sections(&mut reader).map_err(read_error)?;
+        let section = script.filter(|_| encoding == Encoding::Component);
         io::copy(&mut reader, &mut io::sink()).map_err(read_error)?;
         if reader.seen.length > MAX_COMPONENT_BYTES {
             return Err(LoadError::TooLarge { source_text: source_text() });
         }
         let whole = Wasm::new(location.clone(), encoding, reader.seen);
         let Some((before, payload)) = section else {
-            return Ok(Self { digest: whole.digest, wasm: whole, script: None });
+            return Ok(Self { digest: whole.digest, wasm: whole, script: None, descriptions });
         };
         let (name, text) = script::unpack(&payload).map_err(|why| LoadError::Script {
             source_text: source_text(),
             why: format!("its script section is invalid: {why}"),
         })?;
         let script = Some(ScriptText { name: Some(name), text: text.to_owned() });
-        Ok(Self { digest: whole.digest, wasm: Wasm::new(location, encoding, before), script })
+        Ok(Self { digest: whole.digest, wasm: Wasm::new(location, encoding, before), script, descriptions })
     }
 }
 
@@ -168,22 +177,49 @@ fn encoding(version: &[u8]) -> Result<Encoding, &'static str> {
     }
 }
 
-/// Walks the top-level sections. If the last one holds a script, returns what came before it, and its payload.
-/// Malformed input ends the walk, and is left for the compiler to refuse.
-fn find_script(reader: &mut Reader) -> io::Result<Option<(Seen, Vec<u8>)>> {
-    const CUSTOM: u8 = 0;
+/// The payloads of picored's own sections at the top level.
+#[derive(Default)]
+struct OwnSections {
+    /// The last section if it holds a script, with what came before it.
+    script: Option<(Seen, Vec<u8>)>,
+    descriptions: Vec<Vec<u8>>,
+}
+
+/// Walks the top-level sections. Malformed input ends the walk, and is left for the compiler to refuse.
+fn find_sections(reader: &mut Reader) -> io::Result<OwnSections> {
+    let mut found = OwnSections::default();
     for _ in 0..MAX_SECTIONS {
         let before = reader.seen.clone();
         let Some((id, size)) = section_header(reader)? else { break };
         let mut content = reader.by_ref().take(size);
-        let is_script = id == CUSTOM && read_up_to(&mut content, script::SECTION.len())? == script::SECTION;
-        let payload = is_script.then(|| read_up_to(&mut content, MAX_PAYLOAD_BYTES)).transpose()?;
+        // The length of a custom section's name, and the name.
+        let mut name = read_up_to(&mut content, usize::from(id == CUSTOM))?;
+        name.extend(read_up_to(&mut content, name.first().map_or(0, |length| usize::from(*length)))?);
+        let payload = (name == script::SECTION).then(|| read_up_to(&mut content, MAX_PAYLOAD_BYTES)).transpose()?;
+        // A second one is enough to refuse the program.
+        if name == description::SECTION && found.descriptions.len() < 2 {
+            found.descriptions.push(read_up_to(&mut content, description::MAX_JSON_BYTES + 1)?);
+        }
         io::copy(&mut content, &mut io::sink())?;
         if content.limit() == 0 && reader.bytes.fill_buf()?.is_empty() {
-            return Ok(payload.map(|payload| (before, payload)));
+            found.script = payload.map(|payload| (before, payload));
+            break;
         }
     }
-    Ok(None)
+    Ok(found)
+}
+
+/// A custom section with this content, which starts with its name.
+pub(crate) fn custom_section(content: &[u8]) -> Vec<u8> {
+    let (mut section, mut size) = (vec![CUSTOM], content.len());
+    // The size is in LEB128.
+    while size >= 0x80 {
+        section.push(size as u8 | 0x80);
+        size >>= 7;
+    }
+    section.push(size as u8);
+    section.extend(content);
+    section
 }
 
 /// The id of the next section, and its size, which is a 32-bit number in LEB128.

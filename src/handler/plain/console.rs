@@ -3,6 +3,7 @@
 //! The program is suspended meanwhile, like a component in a host call. So calls are made in the order in which they were
 //! printed, whether or not their answers are read.
 
+use picored_core::config::Arguments;
 use wasmtime::format_err;
 use wasmtime_wasi::WasiCtxBuilder;
 
@@ -31,9 +32,10 @@ pub(crate) struct Console {
 }
 
 impl Console {
-    /// Gives `wasi` the streams, the environment and the name of a program that handles `event`.
+    /// Gives `wasi` the streams, the environment, the name and the arguments of a program that handles `event`.
     pub(crate) fn open(
         run: &Run<'_>,
+        args: &Arguments,
         event: &Event,
         capabilities: &mut Capabilities,
         wasi: &mut WasiCtxBuilder,
@@ -42,7 +44,7 @@ impl Console {
         let tails = [None, None, Some(capabilities.logging.stderr.clone())];
         let [stdin, stdout, stderr] = tails.map(|tail| Pipe::new(run.host.limits.hostcall_bytes, tail));
         stdin.push_line(&input.line);
-        wasi.arg(run.handler.as_str()).envs(&input.environment);
+        wasi.arg(run.handler.as_str()).args(&args.texts().collect::<Vec<_>>()).envs(&input.environment);
         wasi.stdin(stdin.clone()).stdout(stdout.clone()).stderr(stderr.clone());
         Self {
             stdin,

@@ -3,8 +3,10 @@
 //! This module only translates. `input` turns the run's capabilities into a line of JSON and an environment, `console`
 //! turns printed lines into calls of the same functions that a component imports, and the exit code becomes the result
 //! of `handle`. So it checks no grant and sees no secret. `link` suspends a program at each write until its calls are made.
+//! `description` reads what a program says of itself.
 
 mod console;
+pub(crate) mod description;
 mod input;
 mod link;
 mod pipe;
@@ -17,38 +19,15 @@ use wasmtime_wasi::I32Exit;
 pub(crate) use self::console::Console;
 pub(crate) use self::link::{Command, is_command};
 use self::protocol::Details;
-use crate::handler::Description;
 use crate::handler::load::engine::Ticker;
 use crate::handler::runtime::bindings::exports::picored::handler::guest::{Delay, Failure, Outcome};
 use crate::handler::runtime::run::{Bounds, Stop, bounded, stop};
 use crate::handler::runtime::store::State;
 
-/// The interfaces that the protocol stands for. They count as imports, so replacing a component with a program gains
-/// nothing without approval.
-const INTERFACES: [&str; 5] = [
-    "picored:handler/cluster",
-    "picored:handler/http",
-    "picored:handler/local",
-    "picored:handler/values",
-    "wasi:config/store",
-];
-
 const EXIT_SUCCESS: i32 = 0;
 const EXIT_FAILURE: i32 = 1;
 /// `EX_CONFIG` in `sysexits.h`.
 const EXIT_PERMANENT: i32 = 78;
-
-/// The description of any program. It wants nothing, and gets what its section grants.
-pub(crate) fn description(mut imports: Vec<String>) -> Description {
-    imports.extend(INTERFACES.map(String::from));
-    Description {
-        name: "program".into(),
-        version: "0.0.0".into(),
-        summary: "A plain WASI program".into(),
-        imports,
-        ..Description::default()
-    }
-}
 
 /// Runs the program to its end, in a store that has a [`Console`].
 pub(crate) async fn run(

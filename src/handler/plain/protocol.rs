@@ -120,7 +120,7 @@ fn error(kind: &str, reason: &str) -> Value {
 pub(super) struct List<T>(pub(super) Vec<T>);
 
 /// Names with values: an object, or an array of pairs where order or repetition matters.
-type Pairs = List<(String, String)>;
+pub(super) type Pairs = List<(String, String)>;
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for List<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

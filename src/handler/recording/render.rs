@@ -114,6 +114,9 @@ impl Writer<'_> {
         if let Some(limit) = section.memory_limit {
             self.set("memory_limit", string(&limit.to_string()));
         }
+        if !section.args.is_empty() {
+            self.set("args", self.strings(section.args.texts()));
+        }
         for (key, names) in [
             ("grants", self.grants()),
             ("files", section.files.iter().map(|name| self.string(name)).collect()),
@@ -173,7 +176,10 @@ impl Writer<'_> {
             self.comment(
                 "The case fails until the handler gets past this. To require a certain end, add [case.expect].",
             );
-            self.set("component", string(&self.recording.component.to_string()));
+            // The fix of a script leaves its interpreter unchanged.
+            if self.recording.section.args.is_empty() {
+                self.set("component", string(&self.recording.component.to_string()));
+            }
         }
         match end {
             RunEnd::Retry(_) | RunEnd::Permanent(_) => return self.set(end.word(), text),

@@ -23,11 +23,12 @@ use crate::handler::egress::fence::{Fence, Right};
 use crate::handler::egress::stub::Mode;
 use crate::handler::egress::{Egress, MAX_LOOKUPS};
 use crate::handler::load::code::{self, Code, Compiled, Pre, blocking};
-use crate::handler::load::description::{Description, describe};
+use crate::handler::load::description::{Description, accept, describe};
 use crate::handler::load::link;
 use crate::handler::load::queue::Priority;
 use crate::handler::load::script::{self, Script};
 use crate::handler::load::source::{Contents, ScriptText, Wasm};
+use crate::handler::runtime::bindings::exports::picored::handler::guest;
 use crate::handler::runtime::invoke::invoke;
 use crate::handler::runtime::run::{Guest, Stop, contained};
 use crate::handler::runtime::text::{SHORT, clean};
@@ -58,8 +59,11 @@ struct Program {
 
 impl Program {
     /// Reads the handler's source, which is `origin` or a copy of it. Blocks on disk I/O.
-    fn read(host: &Shared, handler: &Handler, origin: &Source) -> Result<Self, LoadError> {
-        let Contents { digest, wasm, script } = Contents::read(&handler.source)?;
+    /// Also returns the description that counts if it is a plain program.
+    fn read(host: &Shared, handler: &Handler, origin: &Source) -> Result<(Self, guest::Description), LoadError> {
+        let Contents { digest, wasm, script, descriptions } = Contents::read(&handler.source)?;
+        let said = plain::description::parse(&descriptions)
+            .map_err(|why| LoadError::DescriptionSection { source_text: handler.source.to_string(), why })?;
         let keep = |ScriptText { name, text }| {
             let name = match name {
                 Some(name) => name,
@@ -69,7 +73,7 @@ impl Program {
             };
             Ok(Script::keep(&host.cache, name, text))
         };
-        Ok(Self { digest: Digest::new(digest), wasm, script: script.map(keep).transpose()? })
+        Ok((Self { digest: Digest::new(digest), wasm, script: script.map(keep).transpose()? }, said))
     }
 }
 
@@ -83,9 +87,10 @@ impl Loaded {
     ) -> Result<Arc<Self>, LoadError> {
         let handler = Arc::new(handler.clone());
         let (shared, section, origin) = (host.clone(), handler.clone(), origin.clone());
-        let program = blocking(move || Program::read(&shared, &section, &origin)).await.unwrap_or_else(|fault| {
-            Err(LoadError::Read { source_text: handler.source.to_string(), error: std::io::Error::other(fault) })
-        })?;
+        let (program, said) =
+            blocking(move || Program::read(&shared, &section, &origin)).await.unwrap_or_else(|fault| {
+                Err(LoadError::Read { source_text: handler.source.to_string(), error: std::io::Error::other(fault) })
+            })?;
         let code = Code::of(&host, &handler, &program.wasm, priority).await?;
         let compiled = code.map(&handler, &program.wasm, priority).await?;
         let imports = match &compiled {
@@ -104,10 +109,16 @@ impl Loaded {
             );
         }
         let description = match &pre {
+            Pre::Contract(_) if !handler.args.is_empty() => {
+                return Err(LoadError::Arguments { source_text: handler.source.to_string() });
+            }
             Pre::Contract(pre) => {
                 describe(&host, &handler, Guest { pre, script: program.script.as_ref() }, imports).await?
             }
-            Pre::Plain(_) => plain::description(imports),
+            Pre::Plain(_) => {
+                let imports = imports.into_iter().chain(plain::description::INTERFACES.map(String::from));
+                accept(&host, &handler, &said, imports.collect())?
+            }
         };
         let is_plain = matches!(pre, Pre::Plain(_));
         drop((pre, compiled));

@@ -67,7 +67,8 @@ impl HostMonotonicClock for GuestClock<MonotonicClock> {
     }
 }
 
-/// `section` only selects the run's share of memory. Its grants are in `run`. A plain program gets its event as `input`.
+/// `section` only selects the run's share of memory and a plain program's arguments. Its grants are in `run`. A plain
+/// program gets its event as `input`.
 pub(crate) fn new_store(run: Run<'_>, section: &Handler, input: Option<&Event>) -> Store<State> {
     let (limits, mut capabilities) = (&run.host.limits, Capabilities::start(&run));
     let mut wasi = WasiCtx::builder();
@@ -79,7 +80,7 @@ pub(crate) fn new_store(run: Run<'_>, section: &Handler, input: Option<&Event>) 
         .allow_tcp(false)
         .allow_udp(false)
         .allow_ip_name_lookup(false);
-    let console = input.map(|event| Box::new(Console::open(&run, event, &mut capabilities, &mut wasi)));
+    let console = input.map(|event| Box::new(Console::open(&run, &section.args, event, &mut capabilities, &mut wasi)));
     let mut wasi = wasi.build_p1();
     wasi.ctx().table.set_max_capacity(limits.resources);
     let mut table = ResourceTable::new();

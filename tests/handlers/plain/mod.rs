@@ -1,5 +1,6 @@
 //! Plain WASI programs. Most are modules that consist of a few steps, in WebAssembly's text format.
 
+mod description;
 mod hostile;
 mod protocol;
 

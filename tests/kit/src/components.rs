@@ -40,3 +40,18 @@ pub fn exporting_another() -> Vec<u8> {
 pub fn version(component: &[u8]) -> String {
     digest(&SHA256, component).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }
+
+/// The fields of a plain program that prints its last argument, in WebAssembly's text format. It is an interpreter whose
+/// scripts consist of calls.
+pub const ECHO_ARGUMENT: &str = r#"
+    (import "wasi_snapshot_preview1" "args_sizes_get" (func $sizes (param i32 i32) (result i32)))
+    (import "wasi_snapshot_preview1" "args_get" (func $args (param i32 i32) (result i32)))
+    (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
+    (memory (export "memory") 1)
+    (func (export "_start")
+        (drop (call $sizes (i32.const 0) (i32.const 4)))
+        (drop (call $args (i32.const 100) (i32.const 1000)))
+        (i32.store (i32.const 8) (i32.load offset=96 (i32.shl (i32.load (i32.const 0)) (i32.const 2))))
+        (i32.store (i32.const 12) (i32.sub (i32.add (i32.const 999) (i32.load (i32.const 4))) (i32.load (i32.const 8))))
+        (drop (call $write (i32.const 1) (i32.const 8) (i32.const 1) (i32.const 16))))
+"#;

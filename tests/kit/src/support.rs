@@ -101,6 +101,7 @@ pub fn handler(source: PathBuf) -> Handler {
         files: Vec::new(),
         actions: Vec::new(),
         memory_limit: None,
+        args: Default::default(),
         publishes: None,
         dry_run: false,
         derived: Default::default(),

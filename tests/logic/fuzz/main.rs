@@ -111,6 +111,7 @@ fn settings(text: &str, port: u16) -> Settings {
         files: Vec::new(),
         actions: Vec::new(),
         memory_limit: None,
+        args: Default::default(),
         publishes: None,
         dry_run: false,
         derived: Default::default(),

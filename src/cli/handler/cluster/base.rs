@@ -83,8 +83,9 @@ impl Base {
             }
         }
         // Only a server knows the grants that a short section has derived from a file or an artifact.
-        let config =
-            config.filter(|it| !it.handlers.iter().any(|own| own.name == *name && own.derived.deferred.is_some()));
+        // The config at the usual path is also read without its scripts.
+        let is_partial = |own: &Handler| own.derived.deferred.is_some() || !own.args.is_complete();
+        let config = config.filter(|it| !it.handlers.iter().any(|own| own.name == *name && is_partial(own)));
         let section = match (&current, config) {
             (Goal::Run(target), _) => Some(parse(&target.section)?),
             (Goal::Removed, _) => None,

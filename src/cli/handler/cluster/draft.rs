@@ -17,6 +17,7 @@ use picored_core::types::name::{ActionName, FileName, HandlerName, SecretName, V
 use super::artifact::{Artifact, RegistryArgs};
 use super::review::gains;
 use crate::handler::{Want, want_status};
+use crate::storage::config_file;
 
 /// The flags that make a handler's section.
 #[derive(Debug, Default, clap::Args)]
@@ -82,15 +83,16 @@ fn event(text: &str) -> Result<String, String> {
 }
 
 impl SectionArgs {
-    /// The handler of `--section`.
+    /// The handler of `--section`, with the text of each file that its arguments name.
     pub(super) fn read_section(&self, name: &HandlerName) -> anyhow::Result<Option<Handler>> {
         let Some(path) = &self.section else { return Ok(None) };
         let (shown, mut text) = (path.display(), String::new());
         let read = File::open(path).and_then(|file| file.take(MAX_TEXT_LEN as u64 + 1).read_to_string(&mut text));
         read.with_context(|| format!("cannot read the section {shown}"))?;
         ensure!(text.len() <= MAX_TEXT_LEN, "{shown} is larger than {} KiB: is it the right file?", MAX_TEXT_LEN >> 10);
-        let handler =
-            Handler::parse_section(&text).map_err(|it| anyhow!("the section {shown} cannot be used\n{it}"))?;
+        let mut handler =
+            Handler::parse_draft(&text).map_err(|it| anyhow!("the section {shown} cannot be used\n{it}"))?;
+        config_file::read_arguments(&mut handler.args).map_err(|error| anyhow!("`args` in {shown}: {error}"))?;
         ensure!(handler.name == *name, "{shown} has the section of {}, not of {name}", handler.name);
         ensure!(
             !handler.watch && handler.http.iter().all(|grant| grant.proxy.is_none() && grant.ca_file.is_none()),

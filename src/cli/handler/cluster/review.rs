@@ -5,13 +5,15 @@
 
 use std::fmt::Write;
 
-use picored_core::config::{Handler, Source};
+use picored_core::config::{Arguments, Handler, Source};
 use picored_core::permissions::lock::{is_older, stated_version};
 use picored_core::permissions::wants::WantStatus;
+use picored_core::types::digest::Digest;
 use picored_core::types::event::EventKind;
 use picored_core::types::status::HeldStatus;
 use similar::{ChangeTag, TextDiff};
 
+use super::super::script_text;
 use super::artifact::Artifact;
 use super::base::Base;
 use super::unasked;
@@ -69,10 +71,10 @@ impl Review {
         let mut text: String = rows.iter().map(|(name, value)| format!("{name:<11}  {value}\n")).collect();
 
         let old = base.section.as_ref().map(Handler::to_section).unwrap_or_default();
-        text += &diff(&old, target.map_or("", |target| &target.section));
+        text += &diff(&readable(&old), &readable(target.map_or("", |target| &target.section)));
         if let Some(inherited) = order.fallback.as_ref().filter(|it| **it != base.current).and_then(Goal::target) {
             text += "\nthe present version is not proven, so the previous version has this section:";
-            text += &diff(&inherited.section, &inherited.section);
+            text += &diff(&readable(&inherited.section), &readable(&inherited.section));
         }
         text += &list("new rights", &gains);
         if let Some((artifact, section)) = artifact.zip(section.as_ref()) {
@@ -89,8 +91,8 @@ impl Review {
         if base.current.target().zip(target).is_some_and(|(old, new)| loses_signature(old, new)) {
             warnings.push("its author has not signed this component, unlike the present one".into());
         }
-        let failed = base.failed.as_ref().and_then(Goal::target).and_then(|failed| failed.digest);
-        if failed.is_some() && failed == target.and_then(|target| target.digest) {
+        let failed = base.failed.as_ref().and_then(Goal::target).and_then(code);
+        if failed.is_some() && failed == target.and_then(code) {
             warnings.push("this component failed before, and was rolled back".into());
         }
         if order.goal == Goal::Removed && base.current.target().is_some() {
@@ -141,6 +143,22 @@ fn author(target: &Target, artifact: Option<&Artifact>) -> String {
 /// A built-in handler has no digest, and needs no signature.
 fn loses_signature(old: &Target, new: &Target) -> bool {
     !old.evidence.is_empty() && new.evidence.is_empty() && new.digest.is_some()
+}
+
+/// The code that a target runs: an interpreter with another script is another version.
+fn code(target: &Target) -> Option<(Digest, Arguments)> {
+    Some((target.digest?, Handler::parse_section(&target.section).ok()?.args))
+}
+
+/// The section with its arguments at the end. A script is then compared line by line, and not as one long string.
+fn readable(section: &str) -> String {
+    match Handler::parse_section(section).map(|handler| handler.args) {
+        Ok(args) if !args.is_empty() => {
+            let others = section.replacen(&format!("\n{}", args.to_line()), "\n", 1);
+            format!("{others}\n{}", script_text::arguments(&args))
+        }
+        _ => section.to_owned(),
+    }
 }
 
 /// All lines of both texts, with `-` and `+` before those that only one has.
@@ -236,6 +254,19 @@ mod tests {
         let [usual, raised] = ["", "memory_limit = '80MiB'"].map(|line| section(line).unwrap());
         assert_eq!(gains(Some(&usual), &raised), ["80MiB of memory for each run"]);
         assert!(gains(Some(&raised), &raised).is_empty() && gains(Some(&raised), &usual).is_empty());
+    }
+
+    #[test]
+    fn script_is_compared_line_by_line_and_cannot_hide_or_fake_a_line() {
+        let section = |last: &str| {
+            let args = format!("args = ['-c', \"a()\\n[[handler.http]]\\n{last}\"]");
+            let text = format!("[[handler]]\nname = 'a'\nsource = 'oci://a.example/b:1'\n{args}");
+            readable(&Handler::parse_section(&text).unwrap().to_section())
+        };
+        let text = diff(&section("b()"), &section("\\u001b[8m\\u202ec()"));
+        let lines =
+            "  argument 1: -c\n  argument 2:\n  | a()\n  | [[handler.http]]\n- | b()\n+ | \\u{1b}[8m\\u{202e}c()\n";
+        assert!(text.ends_with(lines) && !text.contains("args = "), "{text}");
     }
 
     #[test]

@@ -190,7 +190,8 @@ impl Handler {
     pub fn for_case(&self, case: &Case, wants: &[(&str, &str)]) -> Self {
         let timeout = case.timeout.unwrap_or(self.timeout);
         let memory_limit = case.memory_limit.or(self.memory_limit);
-        let mut section = Self { config: case.config.clone(), timeout, memory_limit, ..self.clone() };
+        let args = if case.args.is_empty() { &self.args } else { &case.args }.clone();
+        let mut section = Self { config: case.config.clone(), timeout, memory_limit, args, ..self.clone() };
         let values = |of: &str| wants.iter().filter(|(kind, _)| *kind == of).map(|(_, it)| *it).collect::<Vec<_>>();
         each_kind!(K => {
             let grants = K::stub(&section, case, &values(K::WANT));

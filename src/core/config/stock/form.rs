@@ -105,7 +105,9 @@ impl Form {
 
 /// Whether `key` can be a setting in a short section.
 fn is_setting(key: &str) -> bool {
-    is_bare_key(key) && [&HANDLER_KEYS[..], &ROUTE_KEYS, &AUTH_KEYS, &PASTED_KEYS].iter().all(|own| !own.contains(&key))
+    let is_own = [&HANDLER_KEYS[..], &ROUTE_KEYS, &AUTH_KEYS, &PASTED_KEYS].iter().any(|own| own.contains(&key));
+    // Released short sections can have a setting `args`, so only the long form has that key.
+    is_bare_key(key) && (!is_own || key == "args")
 }
 
 /// The remedy for an unknown `provider`.

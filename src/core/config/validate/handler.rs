@@ -13,8 +13,8 @@ use super::super::described::DEFAULT_TIMEOUT;
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, as_scalar, wrong_type};
 use super::super::{
-    Access, Defaults, Derived, Handler, MAX_CONFIG_KEYS, MAX_CONFIG_VALUE_LEN, MemoryLimit, Pattern, ReferenceError,
-    RunOn, Source, TEMPLATE_KEY,
+    Access, Arguments, Defaults, Derived, Handler, MAX_CONFIG_KEYS, MAX_CONFIG_VALUE_LEN, MemoryLimit, Pattern,
+    ReferenceError, RunOn, Source, TEMPLATE_KEY,
 };
 use super::secret::Secrets;
 use super::value::{duration, name, parse_path, path};
@@ -23,7 +23,7 @@ use crate::permissions::policy::{GrantError, quoted};
 use crate::types::event::EventKind;
 use crate::types::name::{AppName, HandlerName};
 
-pub(in crate::config) const KEYS: [&str; 23] = [
+pub(in crate::config) const KEYS: [&str; 24] = [
     "name",
     "source",
     "provider",
@@ -37,6 +37,7 @@ pub(in crate::config) const KEYS: [&str; 23] = [
     "reconcile_every",
     "timeout",
     "memory_limit",
+    "args",
     "config",
     "template_file",
     "http",
@@ -93,6 +94,7 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
     let stock_timeout = source.as_ref().ok().and_then(Defaults::of_stock).and_then(|defaults| defaults.timeout);
     let timeout = duration(table, "timeout", stock_timeout.unwrap_or(DEFAULT_TIMEOUT), limits, findings);
     let memory_limit = MemoryLimit::read(table, findings);
+    let args = args(table, source.as_ref().ok(), findings);
     // No stock handler reads a list, so one is a mistake there.
     let lists = if matches!(source, Ok(Source::Builtin(_))) { Lists::Refused } else { Lists::AsJson };
     let config = pairs(table, "config", "[handler.config]", lists, findings);
@@ -108,6 +110,7 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
         reconcile_every: reconcile_every?,
         timeout: timeout?,
         memory_limit: memory_limit?,
+        args: args?,
         config: config?,
         publishes: publishes?,
         dry_run: dry_run?.unwrap_or(false),
@@ -118,6 +121,16 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
         },
         ..granted?
     })
+}
+
+/// Reads the arguments. Whether a file or an artifact is a plain program is only known when it is loaded.
+fn args(table: &Table<'_>, source: Option<&Source>, findings: &mut Findings) -> Result<Arguments, Reported> {
+    let args = Arguments::parse(table, findings)?;
+    if !args.is_empty() && matches!(source, Some(Source::Builtin(_))) {
+        let message = "`args` is only for a plain program, and a stock handler is none";
+        return Err(findings.report(table.place_of("args"), message, "put its settings into [handler.config]"));
+    }
+    Ok(args)
 }
 
 /// The file that has the setting `template`.
@@ -146,6 +159,7 @@ fn blank() -> Handler {
         reconcile_every: Duration::ZERO,
         timeout: Duration::ZERO,
         memory_limit: None,
+        args: Arguments::default(),
         config: BTreeMap::new(),
         http: Vec::new(),
         dns: Vec::new(),

@@ -164,8 +164,8 @@ pub(super) fn config(
     })
 }
 
-/// Reads a text that has one `[[handler]]` and nothing else.
-pub(super) fn handler_section(text: &str, findings: &mut Findings) -> Result<Handler, Reported> {
+/// Reads a text that has one `[[handler]]` and nothing else. Only in a draft can an argument name a file.
+pub(super) fn handler_section(text: &str, is_draft: bool, findings: &mut Findings) -> Result<Handler, Reported> {
     let document = document(text, findings)?;
     let root = Table::root("a handler's section", &document, &["handler"], findings);
     match &root.tables("handler", "[[handler]]", &handler::KEYS, findings)?[..] {
@@ -173,7 +173,14 @@ pub(super) fn handler_section(text: &str, findings: &mut Findings) -> Result<Han
             let message = "a signed section cannot name a file of the server";
             Err(findings.report(table.place_of("template_file"), message, "put the text into `config.template`"))
         }
-        [table] => handler::handler(table, &handler::Defined::anything(&secret::Secrets::any()), findings),
+        [table] => {
+            let handler = handler::handler(table, &handler::Defined::anything(&secret::Secrets::any()), findings)?;
+            if !is_draft && !handler.args.is_complete() {
+                let message = "a signed section cannot name a file of the server";
+                return Err(findings.report(table.place_of("args"), message, "put the file's text into `args`"));
+            }
+            Ok(handler)
+        }
         tables => {
             let message = format!("there are {} [[handler]], and there must be one", tables.len());
             Err(findings.report(tables.get(1).map_or(0..0, Table::place), message, "write one handler's section"))

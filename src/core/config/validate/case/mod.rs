@@ -11,12 +11,12 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::super::MemoryLimit;
 use super::super::case::{
     Answer, Case, Cases, DEFAULT_PORT, Exchange, NOON, NetworkError, ReadFile, Reply, default_app, server_name,
 };
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, as_text, document};
+use super::super::{Arguments, MemoryLimit};
 use super::app_check::headers;
 use super::handler::{Lists, pairs};
 use super::{one_of, unique, value};
@@ -47,8 +47,8 @@ pub const CASE_SECTIONS: [(&str, &[&str]); 16] = [
     ("case.cluster.app.endpoints", &cluster::ENDPOINT_KEYS),
 ];
 
-const ROOT_KEYS: [&str; 3] = ["config", "unread", "case"];
-const CASE_KEYS: [&str; 22] = [
+const ROOT_KEYS: [&str; 4] = ["args", "config", "unread", "case"];
+const CASE_KEYS: [&str; 23] = [
     "name",
     "event",
     "config",
@@ -69,6 +69,7 @@ const CASE_KEYS: [&str; 22] = [
     "action",
     "timeout",
     "memory_limit",
+    "args",
     "cluster",
     "recorded_failure",
 ];
@@ -123,15 +124,31 @@ pub(in crate::config) fn cases(
     }
     unique("cases", &tables, findings);
     let shared = config.as_ref().cloned().unwrap_or_default();
-    let cases = all(tables.iter().map(|table| case(table, &shared, read, findings)));
+    let args = arguments(&root, read, findings);
+    let shared_args = args.as_ref().cloned().unwrap_or_default();
+    let cases = all(tables.iter().map(|table| case(table, (&shared, &shared_args), read, findings)));
     config?;
+    args?;
     let unread = unread?.iter().map(|text| (*text.get_ref()).to_owned()).collect();
     Ok(Cases { unread, cases: cases? })
 }
 
+/// The `args` of `table`, with the texts of their files.
+fn arguments(table: &Table<'_>, read: &mut ReadFile<'_>, findings: &mut Findings) -> Result<Arguments, Reported> {
+    let mut args = Arguments::parse(table, findings)?;
+    let filled = args.read_files(|path| {
+        let text = String::from_utf8(read(&path.to_string_lossy())?);
+        let text = text.map_err(|_| format!("{} is not text in UTF-8", path.display()))?;
+        // As the reader of a config does.
+        Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n"))
+    });
+    let help = "an argument's `file` is a text of up to 16 KiB, and its path starts at the folder of the case file";
+    filled.map(|()| args).map_err(|message| findings.report(table.place_of("args"), message, help))
+}
+
 fn case(
     table: &Table<'_>,
-    shared: &BTreeMap<String, String>,
+    (shared, shared_args): (&BTreeMap<String, String>, &Arguments),
     read: &mut ReadFile<'_>,
     findings: &mut Findings,
 ) -> Result<Case, Reported> {
@@ -172,6 +189,7 @@ fn case(
     let timeout =
         table.get("timeout").map(|_| value::required_duration(table, "timeout", *TIMEOUTS.end(), TIMEOUTS, findings));
     let memory_limit = MemoryLimit::read(table, findings);
+    let args = table.get("args").map_or_else(|| Ok(shared_args.clone()), |_| arguments(table, read, findings));
     own?;
     let (event, attempt) = event?;
     let (wanted, mut claimed) = (wanted?, claimed?);
@@ -189,6 +207,7 @@ fn case(
         attempt,
         timeout: timeout.transpose()?,
         memory_limit: memory_limit?,
+        args: args?,
         cluster: cluster?,
         config,
         wanted,

@@ -1,0 +1,104 @@
+//! The description of a plain program: JSON in a custom section of its file, so that its digest and signature cover it.
+//!
+//! The JSON has the fields that a component returns from `describe`, and passes the same checks. Nothing is run to read
+//! it. `load::source` finds the section, and `picored handler describe` writes it.
+
+use serde::Deserialize;
+use wasmparser::BinaryReader;
+
+use super::protocol::Pairs;
+use crate::handler::Description;
+use crate::handler::load::source::{CUSTOM, HEADER_BYTES, custom_section};
+use crate::handler::runtime::bindings::exports::picored::handler::guest;
+use crate::handler::runtime::text::{SHORT, clean};
+
+/// The start of the custom section: the length of its name, and the name. The JSON follows.
+pub(crate) const SECTION: &[u8] = b"\x13picored:description";
+/// The maximum size of the JSON.
+pub(crate) const MAX_JSON_BYTES: usize = 64 << 10;
+
+/// The interfaces that the protocol stands for. They count as imports, so replacing a component with a program gains
+/// nothing without approval.
+pub(crate) const INTERFACES: [&str; 5] = [
+    "picored:handler/cluster",
+    "picored:handler/http",
+    "picored:handler/local",
+    "picored:handler/values",
+    "wasi:config/store",
+];
+
+/// Unknown keys are errors, because a misspelt `wants` must not describe a program that needs nothing.
+#[derive(Deserialize)]
+#[serde(default, deny_unknown_fields, expecting = "an object")]
+struct Fields {
+    name: String,
+    version: String,
+    summary: String,
+    wants: Vec<WantFields>,
+    attributes: Pairs,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with `kind` and `value`")]
+struct WantFields {
+    kind: String,
+    value: String,
+    #[serde(default)]
+    reason: String,
+}
+
+/// A program without a description wants nothing, and gets what its section grants.
+impl Default for Fields {
+    fn default() -> Self {
+        Self {
+            name: "program".into(),
+            version: "0.0.0".into(),
+            summary: "A plain WASI program".into(),
+            wants: Vec::new(),
+            attributes: Pairs::default(),
+        }
+    }
+}
+
+/// What a program says of itself in `sections`, the payloads of its sections with this name.
+pub(crate) fn parse(sections: &[impl AsRef<[u8]>]) -> Result<guest::Description, String> {
+    let Fields { name, version, summary, wants, attributes } = match sections {
+        [] => Fields::default(),
+        [json] if json.as_ref().len() > MAX_JSON_BYTES => {
+            return Err(format!("it is larger than {} KiB: shorten it", MAX_JSON_BYTES >> 10));
+        }
+        [json] => serde_json::from_slice(json.as_ref()).map_err(|error| clean(&error.to_string(), SHORT / 2))?,
+        _ => return Err("there are several: `picored handler describe` replaces them with one".into()),
+    };
+    let wants = wants.into_iter().map(|WantFields { kind, value, reason }| guest::Want { kind, value, reason });
+    Ok(guest::Description { name, version, summary, wants: wants.collect(), attributes: attributes.0 })
+}
+
+/// Returns `program` with `json` as its only description.
+///
+/// # Errors
+/// If the daemon would refuse the description, or the program's sections are malformed.
+pub fn with_description(program: &[u8], json: &str) -> Result<Vec<u8>, String> {
+    let checked = parse(&[json]).and_then(|said| {
+        Description::checked(&said, INTERFACES.map(String::from).into(), str::to_owned).map_err(|stop| stop.text)
+    });
+    checked.map_err(|why| format!("the description is invalid: {why}"))?;
+    let mut described =
+        without_description(program).map_err(|error| format!("the program is not valid WebAssembly: {error}"))?;
+    described.extend(custom_section(&[SECTION, json.as_bytes()].concat()));
+    Ok(described)
+}
+
+fn without_description(program: &[u8]) -> wasmparser::Result<Vec<u8>> {
+    let mut reader = BinaryReader::new(program, 0);
+    let mut kept = reader.read_bytes(HEADER_BYTES)?.to_vec();
+    while !reader.eof() {
+        let start = reader.current_position();
+        let (id, size) = (reader.read_u8()?, reader.read_var_u32()?);
+        let content = reader.read_bytes(size as usize)?;
+        if id != CUSTOM || !content.starts_with(SECTION) {
+            kept.extend(&program[start..reader.current_position()]);
+        }
+    }
+    Ok(kept)
+}
