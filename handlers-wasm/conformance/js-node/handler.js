@@ -1,6 +1,8 @@
 // Tests the bundler's polyfills. The config key `probe` names the function to run.
 
+import { event } from "@pagerduty/pdjs";
 import axios from "axios";
+import crossFetch from "cross-fetch";
 import nodeFetch from "node-fetch";
 import { createHash, createHmac, randomBytes } from "node:crypto";
 import { once } from "node:events";
@@ -36,6 +38,11 @@ const probes = {
   async nodeFetch() {
     const response = await nodeFetch(config.url, { method: "POST", body: Readable.from(["a", "b"]) });
     return response.body.toArray();
+  },
+  crossFetch: async () => [await (await crossFetch(config.url, { method: "POST", body: "ab" })).text(), typeof fetch],
+  async pagerDuty() {
+    const { data } = await event({ server: new URL(config.url).host, data: { event_action: "trigger" } });
+    return [data.status];
   },
   axios: () => axios.post(config.url),
   xml() {

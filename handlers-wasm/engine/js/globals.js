@@ -46,7 +46,9 @@ for (const [module, names] of Object.entries(MODULES)) {
         return value;
       },
       set(value) {
-        define(name, value);
+        // An object that inherits from the global one gets its own property, as it would if this were no accessor.
+        if (this === globalThis) define(name, value);
+        else Object.defineProperty(this, name, { value, writable: true, enumerable: true, configurable: true });
       },
       configurable: true,
     });
