@@ -50,6 +50,7 @@ pub use self::plain::description::with_description;
 pub use self::recording::Recording;
 pub use self::runtime::limits::{Limits, MAX_COMPONENT_BYTES};
 pub use self::runtime::loaded::Loaded;
+pub use self::runtime::memory::MemoryWait;
 pub use self::testing::case::{Difference, Verdict};
 pub use self::testing::preflight::Defect;
 pub use picored_core::permissions::wants::Want;
@@ -243,7 +244,7 @@ pub(crate) struct Shared {
     compiler: PathBuf,
     compilations: Queue,
     limits: Limits,
-    memory: MemoryBudget,
+    memory: Arc<MemoryBudget>,
     log_rates: Arc<LogRates>,
     metrics: Metrics,
     /// The secrets of the current config. A run keeps the ones that it started with.
@@ -323,6 +324,11 @@ impl Host {
     /// The handler whose component is being compiled. Other compilations wait for it.
     pub fn compiling(&self) -> Option<HandlerName> {
         self.shared.compilations.running()
+    }
+
+    /// The handlers that have a run which waits for memory.
+    pub fn memory_waits(&self) -> Vec<MemoryWait> {
+        self.shared.memory.waiting()
     }
 
     /// Persists the handlers' key-value data in `journal`, which held `values` when it was opened. Call it in a tokio

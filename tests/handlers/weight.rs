@@ -1,4 +1,5 @@
-//! Small files that would be large once instantiated. They are refused before anything is compiled, and named.
+//! Small files that would be large once instantiated. They count towards a run's memory, or are refused before anything
+//! is compiled.
 //!
 //! Written byte by byte onto a good handler, since no toolchain makes such things.
 
@@ -15,6 +16,7 @@ const CORE_MODULE: u8 = 1;
 const CORE_INSTANCE: u8 = 2;
 const NESTED: u8 = 4;
 const INSTANCE: u8 = 5;
+const ALIAS: u8 = 6;
 const TYPE: u8 = 7;
 const IMPORT: u8 = 10;
 const CORE_TYPE: u8 = 1;
@@ -88,6 +90,34 @@ async fn an_instance_of_a_module_is_bounded() {
     for module in [globals, section(ELEMENT, &elements)] {
         let said = refusal(&with_module(&module)).await;
         assert!(said.contains("an instance takes 1") && said.ends_with("the limit is 1048576"), "{said}");
+    }
+}
+
+#[tokio::test]
+async fn instances_count_towards_the_memory_of_a_run() {
+    let globals = |count| section(GLOBAL, &items(count, &[0x7e, 1, 0x42, 1, 0x0b]));
+    // The same 60 instances, from two instances of a component that takes the module from the outer one.
+    let nested = |module: &[u8]| {
+        let good = fs::read(fixture("ok")).unwrap();
+        let alias = [&[1, 0, 0x11, 2, 1], number(sections(&good, CORE_MODULE)).as_slice()].concat();
+        let inner = [COMPONENT, &section(ALIAS, &alias), &section(CORE_INSTANCE, &items(30, &[0, 0, 0]))].concat();
+        let instance = [&[0], number(sections(&good, NESTED)).as_slice(), &[0]].concat();
+        let module = section(CORE_MODULE, &[MODULE, module].concat());
+        [good, module, section(NESTED, &inner), section(INSTANCE, &items(2, &instance))].concat()
+    };
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("given.wasm");
+    // A run may have 10 MiB in all, and the instances take 1 MiB for 1100 globals.
+    let limits = Limits { memory_bytes: 2 << 20, ..Limits::default() };
+    let (small, large) = (globals(6_000), globals(12_000));
+    for (component, fits) in [(with_module(&small), true), (with_module(&large), false), (nested(&large), false)] {
+        fs::write(&path, component).unwrap();
+        for code in ["compiled", "cached"] {
+            let host = host_in(&directory.path().join("cache"), limits.clone());
+            let error = host.load(&handler(path.clone())).await.err().map(|error| error.to_string());
+            assert_eq!(error.is_none(), fits, "{code}: {error:?}");
+            assert!(error.as_ref().is_none_or(|error| error.contains("bytes of memory, instances")), "{error:?}");
+        }
     }
 }
 

@@ -13,7 +13,7 @@ pub struct MemoryLimit(u8);
 impl MemoryLimit {
     /// The limit of a section that sets none.
     pub const MIN: Self = Self(64);
-    /// The part of the daemon's budget that is not reserved for publishers, less some room for small runs.
+    /// The part of the daemon's budget that is not reserved for publishers, less a run's room for instances and bodies.
     pub const MAX: Self = Self(88);
 
     /// The limit in bytes.

@@ -30,6 +30,7 @@ use wasmtime::component::{Linker, LinkerInstance};
 
 use crate::handler::egress::Egress;
 use crate::handler::recording::Trace;
+use crate::handler::runtime::memory::Share;
 use crate::handler::runtime::store::State;
 use crate::handler::testing::case::replay::Replayed;
 use crate::handler::{Difference, Shared};
@@ -116,6 +117,8 @@ pub(crate) struct Run<'a> {
     /// `None` while a component only describes itself, so that it is granted nothing.
     pub(crate) authority: Option<Authority<'a>>,
     pub(crate) egress: Arc<Egress>,
+    /// Its part of the memory budget.
+    pub(crate) share: Arc<Share>,
 }
 
 /// All that a run which handles an event may see.

@@ -1,8 +1,8 @@
 //! The on-disk cache of compiled code: one file per component and engine configuration, authenticated with the node's
 //! key.
 //!
-//! The code comes first so that it can be mapped directly, followed by a fixed-size trailer. When an entry is first
-//! opened, it is read in full and its MAC is verified. After that the daemon maps the same open file and verifies it
+//! The compiler's output comes first so that it can be mapped directly, followed by a fixed-size trailer. When an entry
+//! is first opened, it is read in full and its MAC is verified. After that the daemon maps the same open file and verifies it
 //! again only if its metadata changed. This protects against corruption, truncation and files copied from elsewhere,
 //! but not against an attacker who can write as the daemon's user. Entries are written to a temporary file and renamed.
 //!
@@ -91,7 +91,7 @@ impl Cache {
             }
         };
         match self.verify(&file, component) {
-            Ok(stamp) => Some(Entry { file, component: *component, stamp }),
+            Ok(stamp) => Some(Entry::new(file, *component, stamp)),
             Err(invalid) => {
                 self.discard(&path, &invalid);
                 None
@@ -124,7 +124,7 @@ impl Cache {
             code
         });
         let stamp = Stamp::of(&file.metadata()?);
-        Ok(Entry { file, component: *component, stamp })
+        Ok(Entry::new(file, *component, stamp))
     }
 
     /// Writes `bytes` to a file without a name, which nothing else can change and which vanishes when it is closed.
@@ -246,9 +246,22 @@ pub(crate) struct Entry {
     file: File,
     component: [u8; 32],
     stamp: Stamp,
+    /// The number at the end of the compiler's output.
+    pub(crate) instance_bytes: usize,
 }
 
 impl Entry {
+    fn new(file: File, component: [u8; 32], stamp: Stamp) -> Self {
+        let read = || {
+            let mut number = [0; size_of::<u64>()];
+            let at = file.metadata().ok()?.len().checked_sub((TRAILER_BYTES + number.len()) as u64)?;
+            file.read_exact_at(&mut number, at).ok()?;
+            usize::try_from(u64::from_le_bytes(number)).ok()
+        };
+        // A file that is too short or unreadable cannot be mapped either.
+        Self { instance_bytes: read().unwrap_or_default(), file, component, stamp }
+    }
+
     /// Whether the file may have changed since its last verification.
     pub(crate) fn has_changed(&self) -> bool {
         !self.file.metadata().is_ok_and(|found| Stamp::of(&found) == self.stamp)

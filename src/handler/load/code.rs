@@ -14,7 +14,7 @@ use wasmtime::Module;
 use wasmtime::component::Component;
 
 use crate::handler::load::cache::{Cache, Entry};
-use crate::handler::load::compile::compile;
+use crate::handler::load::compile::{CompileError, compile};
 use crate::handler::load::engine::Layout;
 use crate::handler::load::link::{self, Linked};
 use crate::handler::load::queue::{Permit, Priority};
@@ -139,6 +139,11 @@ impl Code {
         Ok(Using { pre: usage.mapped.get_or_insert(pre).clone(), code: self.clone() })
     }
 
+    /// What the instances of one run take of the host, besides their memories and tables.
+    pub(crate) fn instance_bytes(&self) -> usize {
+        self.usage().entry.instance_bytes
+    }
+
     pub(crate) fn is_mapped(&self) -> bool {
         self.usage().mapped.is_some()
     }
@@ -222,7 +227,7 @@ async fn compiled(
         let started = Instant::now();
         tokio::select! {
             result = compile(&host.compiler, Layout::of(&host.engine), wasm, output, permit.is_background()) => {
-                result.map_err(|error| LoadError::Compile { source_text: handler.source.to_string(), error })?;
+                result.map_err(|error| compile_error(handler, error))?;
                 break (code, started);
             }
             () = permit.preempted() => {}
@@ -234,6 +239,14 @@ async fn compiled(
     let in_use: Vec<_> = host.codes.live().keys().copied().collect();
     let kept = blocking(move || shared.cache.keep(&digest, code, &in_use)).await.map_err(failed)?;
     kept.map_err(|error| failed(error.to_string()))
+}
+
+fn compile_error(handler: &Handler, error: CompileError) -> LoadError {
+    let source_text = handler.source.to_string();
+    match error {
+        CompileError::Unfit(why) => LoadError::Misfit { source_text, why: clean(&why, SHORT) },
+        error => LoadError::Compile { source_text, error },
+    }
 }
 
 fn code_error(handler: &Handler, why: String) -> LoadError {

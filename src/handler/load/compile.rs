@@ -1,5 +1,5 @@
 //! Compiles components in a separate process: `picored compile-component` reads a component on stdin and writes machine
-//! code to stdout.
+//! code to stdout, followed by eight bytes that say how much memory its instances take.
 //!
 //! Cranelift never runs in the daemon, because it needs hundreds of megabytes for large guests and a malicious
 //! component can make it use more. [`child_main`] restricts itself before it reads any input; `compile` is the daemon's
@@ -18,6 +18,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{ChildStderr, ChildStdin, Command};
 
 use crate::handler::load::engine::{self, Layout};
+use crate::handler::load::module_check;
 use crate::handler::load::proposals;
 use crate::handler::load::size_check;
 use crate::handler::load::source::Wasm;
@@ -34,6 +35,8 @@ const MAX_MESSAGE_BYTES: usize = 4 << 10;
 const BACKGROUND_NICE: i32 = 19;
 /// The environment variable that asks for [`Layout::Compact`]. The compiler's own limits say nothing about the daemon's.
 const COMPACT_LAYOUT: &str = "COMPACT_LAYOUT";
+/// The compiler's exit code for a module that could not run here.
+const EXIT_UNFIT: u8 = 4;
 
 /// Why compilation failed.
 #[derive(Debug, thiserror::Error)]
@@ -55,6 +58,9 @@ pub enum CompileError {
     /// The compiler rejected the component with this message.
     #[error("the compiler refused it: {0}")]
     Refused(String),
+    /// It is a module that could not run here, so it was not compiled.
+    #[error("{0}")]
+    Unfit(String),
     /// The compiler exceeded its memory limit, or was killed because the machine or the service ran out of memory.
     #[error(
         "out of memory: compiling this takes more than {} MB; a compiler may use {} MB, if the machine and the \
@@ -147,6 +153,7 @@ fn classify_exit(status: ExitStatus, message: &str, peak_bytes: u64) -> Result<(
         ["memory allocation of", "annot allocate memory", "out of memory"].iter().any(|words| message.contains(words));
     match status.signal().and_then(Signal::from_named_raw) {
         None if status.success() => Ok(()),
+        None if status.code() == Some(EXIT_UNFIT.into()) => Err(CompileError::Unfit(message.to_owned())),
         _ if out_of_memory => Err(CompileError::Memory { peak_bytes }),
         // Assume the OOM killer: the daemon's own limits were handled before this point.
         Some(Signal::KILL) => Err(CompileError::Memory { peak_bytes }),
@@ -160,12 +167,22 @@ fn classify_exit(status: ExitStatus, message: &str, peak_bytes: u64) -> Result<(
 
 /// The compiler: `picored compile-component`. Errors go to stderr as one line.
 pub fn child_main() -> ExitCode {
-    match confine().map_err(|error| format!("cannot set resource limits: {error}")).and_then(|()| precompile()) {
+    let confined = confine().map_err(|error| format!("cannot set resource limits: {error}").into());
+    match confined.and_then(|()| precompile()) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(message) => {
+        Err(Refusal(code, message)) => {
             eprintln!("{}", message.replace('\n', "; "));
-            ExitCode::FAILURE
+            code
         }
+    }
+}
+
+/// The exit code and the message of a compiler that fails.
+struct Refusal(ExitCode, String);
+
+impl From<String> for Refusal {
+    fn from(message: String) -> Self {
+        Self(ExitCode::FAILURE, message)
     }
 }
 
@@ -187,7 +204,7 @@ fn confine() -> rustix::io::Result<()> {
     Ok(())
 }
 
-fn precompile() -> Result<(), String> {
+fn precompile() -> Result<(), Refusal> {
     let mut component = Vec::new();
     std::io::stdin()
         .lock()
@@ -195,14 +212,17 @@ fn precompile() -> Result<(), String> {
         .read_to_end(&mut component)
         .map_err(|error| format!("cannot read the component: {error}"))?;
     if component.len() as u64 > MAX_COMPONENT_BYTES {
-        return Err(format!("the component is larger than {} MiB", MAX_COMPONENT_BYTES >> 20));
+        return Err(format!("the component is larger than {} MiB", MAX_COMPONENT_BYTES >> 20).into());
     }
-    size_check::check(&component)?;
+    let instance_bytes = size_check::check(&component)?;
     let layout = if std::env::var_os(COMPACT_LAYOUT).is_some() { Layout::Compact } else { Layout::Reserved };
-    let code = engine::with_layout(layout).and_then(|engine| match wasmparser::Parser::is_core_wasm(&component) {
-        true => engine.precompile_module(&component),
-        false => engine.precompile_component(&component),
-    });
+    let engine = engine::with_layout(layout).map_err(|error| format!("{error:#}"))?;
+    let code = if wasmparser::Parser::is_core_wasm(&component) {
+        module_check::check(&engine, &component).map_err(|why| Refusal(EXIT_UNFIT.into(), why))?;
+        engine.precompile_module(&component)
+    } else {
+        engine.precompile_component(&component)
+    };
     let code = code.map_err(|error| proposals::explain(&component).unwrap_or_else(|| format!("{error:#}")))?;
     // A small component can produce huge metadata, for example with instances that export each other's instances.
     let info = object::File::parse(&*code).ok().and_then(|file| Some(file.section_by_name(INFO)?.size()));
@@ -210,11 +230,13 @@ fn precompile() -> Result<(), String> {
         Some(size) if size <= compiler::INFO_BYTES => {}
         Some(size) => {
             let limit = compiler::INFO_BYTES;
-            return Err(format!("the metadata of its compiled code takes {size} bytes; the limit is {limit}"));
+            return Err(format!("the metadata of its compiled code takes {size} bytes; the limit is {limit}").into());
         }
-        None => return Err(format!("its code has no section {INFO}")),
+        None => return Err(format!("its code has no section {INFO}").into()),
     }
-    std::io::stdout().lock().write_all(&code).map_err(|error| format!("cannot write the code: {error}"))
+    let mut output = std::io::stdout().lock();
+    let written = [&code[..], &instance_bytes.to_le_bytes()].into_iter().try_for_each(|part| output.write_all(part));
+    written.and_then(|()| output.flush()).map_err(|error| format!("cannot write the code: {error}").into())
 }
 
 #[cfg(test)]

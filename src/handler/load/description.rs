@@ -96,12 +96,14 @@ pub(crate) async fn describe(
     host: &Shared,
     handler: &Handler,
     guest: Guest<'_>,
+    instance_bytes: usize,
     imports: Vec<String>,
 ) -> Result<Description, LoadError> {
     let (limits, secrets) = (&host.limits, host.secrets());
     let fence = Fence::new(limits.describe, host.right.clone());
     let egress = Egress::new(Mode::Describe, fence, secrets, Arc::new(Semaphore::new(0)));
-    let mut store = new_store(Run { host, handler: &handler.name, authority: None, egress }, handler, None);
+    let share = host.memory.share(handler, instance_bytes, egress.clone());
+    let mut store = new_store(Run { host, handler: &handler.name, authority: None, egress, share }, handler, None);
     let bounds = Bounds { wall: limits.describe, cpu: limits.cpu };
     let ask = async |store: &mut wasmtime::Store<State>, instance: &crate::handler::runtime::bindings::Sandbox, _| {
         instance.picored_handler_guest().call_describe(store).await

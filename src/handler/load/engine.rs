@@ -28,6 +28,9 @@ const GUEST_STACK_BYTES: usize = 512 << 10;
 const COMPACT_GROWTH_BYTES: u64 = 8 << 20;
 const COMPACT_GUARD_BYTES: u64 = 64 << 10;
 
+/// The version of what the compiler writes after the code.
+const OUTPUT_FORMAT: u8 = 1;
+
 /// How a guest's memories and GC heap use the address space. Code is compiled for one layout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Layout {
@@ -85,6 +88,7 @@ pub(crate) fn settings_digest(engine: &Engine) -> [u8; 32] {
         }
     }
     let mut digester = Digester(digest::Context::new(&digest::SHA256));
+    OUTPUT_FORMAT.hash(&mut digester);
     engine.precompile_compatibility_hash().hash(&mut digester);
     as_array(digester.0.finish())
 }

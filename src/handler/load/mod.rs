@@ -16,6 +16,7 @@ pub(crate) mod description;
 pub(crate) mod engine;
 pub(crate) mod inspect;
 pub(crate) mod link;
+mod module_check;
 pub(crate) mod proposals;
 pub(crate) mod queue;
 pub(crate) mod script;

@@ -1,12 +1,13 @@
 //! Estimates from the bytes of a component or module how much host memory instantiating it takes.
 //!
-//! The limits of a run count a guest's memories, tables and core instances, but not the contents of those instances. A
-//! module may have a million globals and components may be deeply nested, so a small file could use gigabytes of host
-//! memory before the guest runs. The compiler process calls this before validation, so malformed input passes here.
+//! wasmtime reports a guest's memories and tables, but not the contents of its instances. A module may have a million
+//! globals and components may be deeply nested, so a small file could use gigabytes of host memory before the guest runs.
+//! The estimate is bounded here, and each run charges it to the memory budget. The compiler process calls this before
+//! validation, so malformed input passes here.
 
 use wasmparser::{
     ComponentAlias, ComponentExternalKind, ComponentInstance, ComponentOuterAliasKind, ComponentTypeRef, ElementItems,
-    Encoding, Parser, Payload,
+    Encoding, Instance, Parser, Payload,
 };
 
 use crate::handler::runtime::limits::compiler::{COMPONENT_PARTS, INSTANCE_BYTES, TYPE_BYTES};
@@ -19,26 +20,38 @@ const TAG: u64 = 16;
 const EXPORT: u64 = 32;
 /// The pointer plus the record of the referenced function.
 const ELEMENT: u64 = 8 + EXPORT;
+/// An instance, function or type of a component.
+const PART: u64 = 100;
+
+/// The size of a component, including the components that it instantiates.
+#[derive(Clone, Copy, Default)]
+struct Size {
+    parts: u64,
+    /// The bytes of its core instances.
+    bytes: u64,
+}
 
 /// One level in the stack of nested components being parsed.
 #[derive(Default)]
 struct Scope {
-    /// The number of its parts, including those of the components it instantiates.
-    parts: u64,
-    /// The number of parts of each component in its index space; `None` for a component supplied from outside.
-    components: Vec<Option<u64>>,
+    size: Size,
+    /// The size of each component in its index space; `None` for a component supplied from outside.
+    components: Vec<Option<Size>>,
+    /// The bytes of an instance of each module in its index space. One from outside counts as the largest possible.
+    modules: Vec<u64>,
 }
 
-/// Checks that instances of `component` stay within the [`compiler`](crate::handler::runtime::limits::compiler) limits.
+/// Checks that instances of `component` stay within the [`compiler`](crate::handler::runtime::limits::compiler) limits,
+/// and returns the bytes that they take in one run.
 ///
 /// # Errors
 /// A one-line message that names the exceeded limit.
-pub(crate) fn check(component: &[u8]) -> Result<(), String> {
+pub(crate) fn check(component: &[u8]) -> Result<u64, String> {
     let mut scopes: Vec<Scope> = Vec::new();
     let mut encoding = vec![];
-    let (mut module, mut types) = (0_u64, 0);
+    let (mut module, mut types, mut total) = (0_u64, 0, 0);
     for payload in Parser::new(0).parse_all(component) {
-        let Ok(payload) = payload else { return Ok(()) };
+        let Ok(payload) = payload else { break };
         types += match &payload {
             Payload::TypeSection(section) => section.range().len(),
             Payload::CoreTypeSection(section) => section.range().len(),
@@ -70,11 +83,16 @@ pub(crate) fn check(component: &[u8]) -> Result<(), String> {
                 }
             }
             Payload::End(_) if encoding.pop() == Some(Encoding::Component) => {
-                let done = scopes.pop().map_or(0, |scope| scope.parts);
-                if let Some(outer) = scopes.last_mut() {
-                    outer.components.push(Some(done.saturating_add(1)));
+                let Size { parts, bytes } = scopes.pop().unwrap_or_default().size;
+                match scopes.last_mut() {
+                    Some(outer) => outer.components.push(Some(Size { parts: parts.saturating_add(1), bytes })),
+                    None => total = bytes.saturating_add(parts.saturating_mul(PART)),
                 }
             }
+            Payload::End(_) => match scopes.last_mut() {
+                Some(outer) => outer.modules.push(module),
+                None => total = module,
+            },
             other => component_section(other, &mut scopes)?,
         }
         if module > INSTANCE_BYTES {
@@ -83,14 +101,14 @@ pub(crate) fn check(component: &[u8]) -> Result<(), String> {
                  host, and the limit is {INSTANCE_BYTES}"
             ));
         }
-        if let Some(scope) = scopes.last().filter(|scope| scope.parts > COMPONENT_PARTS) {
+        if let Some(scope) = scopes.last().filter(|scope| scope.size.parts > COMPONENT_PARTS) {
             return Err(format!(
                 "it is made of {} or more instances, functions and types; the limit is {COMPONENT_PARTS}",
-                scope.parts
+                scope.size.parts
             ));
         }
     }
-    Ok(())
+    Ok(total)
 }
 
 fn add(sum: &mut u64, count: usize, each: u64) {
@@ -101,19 +119,37 @@ fn add(sum: &mut u64, count: usize, each: u64) {
 fn component_section(section: Payload<'_>, scopes: &mut [Scope]) -> Result<(), String> {
     let Some((scope, outer)) = scopes.split_last_mut() else { return Ok(()) };
     match section {
-        Payload::InstanceSection(section) => add(&mut scope.parts, section.count() as usize, 1),
-        Payload::ComponentCanonicalSection(section) => add(&mut scope.parts, section.count() as usize, 1),
-        Payload::ComponentTypeSection(section) => add(&mut scope.parts, section.count() as usize, 1),
+        Payload::InstanceSection(section) => {
+            add(&mut scope.size.parts, section.count() as usize, 1);
+            for instance in section.into_iter().flatten() {
+                let Instance::Instantiate { module_index, .. } = instance else { continue };
+                add(&mut scope.size.bytes, 1, scope.modules.get(module_index as usize).copied().unwrap_or_default());
+            }
+        }
+        Payload::ComponentCanonicalSection(section) => add(&mut scope.size.parts, section.count() as usize, 1),
+        Payload::ComponentTypeSection(section) => add(&mut scope.size.parts, section.count() as usize, 1),
         Payload::ComponentImportSection(section) => {
-            let components =
-                section.into_iter().flatten().filter(|one| matches!(one.ty, ComponentTypeRef::Component(_)));
-            scope.components.extend(components.map(|_| None));
+            for import in section.into_iter().flatten() {
+                match import.ty {
+                    ComponentTypeRef::Component(_) => scope.components.push(None),
+                    ComponentTypeRef::Module(_) => scope.modules.push(INSTANCE_BYTES),
+                    _ => {}
+                }
+            }
         }
         Payload::ComponentAliasSection(section) => {
             for alias in section.into_iter().flatten() {
                 match alias {
                     ComponentAlias::InstanceExport { kind: ComponentExternalKind::Component, .. } => {
                         scope.components.push(None);
+                    }
+                    ComponentAlias::InstanceExport { kind: ComponentExternalKind::Module, .. } => {
+                        scope.modules.push(INSTANCE_BYTES);
+                    }
+                    ComponentAlias::Outer { kind: ComponentOuterAliasKind::CoreModule, count, index } => {
+                        let from = (count as usize).checked_sub(1).and_then(|up| outer.iter().rev().nth(up));
+                        let found = from.unwrap_or(scope).modules.get(index as usize).copied();
+                        scope.modules.push(found.unwrap_or_default());
                     }
                     ComponentAlias::Outer { kind: ComponentOuterAliasKind::Component, count, index } => {
                         let from = (count as usize).checked_sub(1).and_then(|up| outer.iter().rev().nth(up));
@@ -125,16 +161,27 @@ fn component_section(section: Payload<'_>, scopes: &mut [Scope]) -> Result<(), S
             }
         }
         Payload::ComponentExportSection(section) => {
-            for export in section.into_iter().flatten().filter(|one| one.kind == ComponentExternalKind::Component) {
-                let found = scope.components.get(export.index as usize).copied().flatten();
-                scope.components.push(found);
+            for export in section.into_iter().flatten() {
+                let index = export.index as usize;
+                match export.kind {
+                    ComponentExternalKind::Component => {
+                        scope.components.push(scope.components.get(index).copied().flatten());
+                    }
+                    ComponentExternalKind::Module => {
+                        scope.modules.push(scope.modules.get(index).copied().unwrap_or_default());
+                    }
+                    _ => {}
+                }
             }
         }
         Payload::ComponentInstanceSection(section) => {
             for instance in section.into_iter().flatten() {
                 let ComponentInstance::Instantiate { component_index, .. } = instance else { continue };
                 match scope.components.get(component_index as usize) {
-                    Some(Some(parts)) => scope.parts = scope.parts.saturating_add(*parts),
+                    Some(Some(size)) => {
+                        add(&mut scope.size.parts, 1, size.parts);
+                        add(&mut scope.size.bytes, 1, size.bytes);
+                    }
                     Some(None) => return Err("it instantiates a component that it is handed, of unknown size".into()),
                     None => {}
                 }

@@ -8,13 +8,15 @@ use wasmtime::format_err;
 use wasmtime_wasi::WasiCtxBuilder;
 
 use super::input::Input;
+use super::misplaced::Misplaced;
 use super::pipe::Pipe;
 use super::protocol::{self, Details, Message};
-use super::{EXIT_FAILURE, EXIT_SUCCESS};
+use super::{EXIT_FAILURE, EXIT_PERMANENT, EXIT_SUCCESS};
 use crate::handler::capabilities::{Capabilities, Run};
 use crate::handler::runtime::bindings::exports::picored::handler::guest::Event;
 use crate::handler::runtime::bindings::picored::handler::http::Host as _;
 use crate::handler::runtime::bindings::picored::handler::local::Host as _;
+use crate::handler::runtime::memory::Buffer;
 use crate::handler::runtime::store::State;
 
 /// The streams of one run of a program, and what it has said about its result.
@@ -22,8 +24,11 @@ pub(crate) struct Console {
     stdin: Pipe,
     stdout: Pipe,
     stderr: Pipe,
+    /// Counts what waits in the pipes towards the memory budget.
+    buffer: Buffer,
     /// The number of lines on stdout so far.
     lines: usize,
+    misplaced: Misplaced,
     details: Details,
     last_output: Option<String>,
     last_error: Option<String>,
@@ -50,7 +55,9 @@ impl Console {
             stdin,
             stdout,
             stderr,
+            buffer: run.share.buffer(),
             lines: 0,
+            misplaced: Misplaced::default(),
             details: Details::default(),
             last_output: None,
             last_error: None,
@@ -70,16 +77,23 @@ impl Console {
                 let message = Message::parse(&line).map_err(|why| {
                     format_err!("line {} of its standard output is not a valid call: {why}", self.lines)
                 })?;
+                self.misplaced.record_made(&message);
                 self.handle(message, capabilities).await?;
+                self.count_pipes().await?;
                 // One write can hold thousands of calls that end at once, and CPU time is only checked at a yield.
                 tokio::task::yield_now().await;
             } else {
                 let text = String::from_utf8_lossy(line.trim_ascii_end()).into_owned();
                 capabilities.logging.log_stdout(&text)?;
+                self.misplaced.search(self.lines, &text);
                 self.last_output = Some(text).filter(|text| !text.is_empty()).or(self.last_output.take());
             }
         }
-        Ok(())
+        self.count_pipes().await
+    }
+
+    async fn count_pipes(&mut self) -> wasmtime::Result<()> {
+        self.buffer.resize(self.stdin.unread() + self.stdout.unread() + self.stderr.unread()).await
     }
 
     async fn handle(
@@ -123,6 +137,11 @@ pub(super) async fn close(state: &mut State, code: i32) -> wasmtime::Result<(i32
     console.stdout.push_line("");
     console.stderr.push_line("");
     console.serve(&mut state.capabilities).await?;
+    if let Some(reason) = console.misplaced.failure() {
+        // Another try would lose the call again, and repeat the others.
+        let code = if code == EXIT_SUCCESS { EXIT_PERMANENT } else { code };
+        return Ok((code, Details { text: Some(reason), ..console.details }));
+    }
     let Console { stdin, details, last_output, last_error, failed_call, .. } = *console;
     let last_line = match failed_call.filter(|(_, bytes)| stdin.unread() >= *bytes) {
         // Some runtimes print their errors on standard output.

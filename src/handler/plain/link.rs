@@ -23,8 +23,8 @@ use crate::handler::runtime::store::{Overrun, State};
 /// What a command exports. Any other 0.2.x does as well.
 const RUN: &str = "wasi:cli/run@0.2.0";
 const STREAMS: &str = "wasi:io/streams@0.2.12";
-const PREVIEW1: &str = "wasi_snapshot_preview1";
-const START: &str = "_start";
+pub(crate) const PREVIEW1: &str = "wasi_snapshot_preview1";
+pub(crate) const START: &str = "_start";
 
 /// A program whose imports are all resolved.
 #[derive(Clone)]
@@ -53,20 +53,6 @@ impl Command {
     }
 
     pub(crate) fn of_module(module: &Module) -> wasmtime::Result<Self> {
-        if module.get_export(START).is_none() {
-            return Err(format_err!(
-                "it is a core module without `{START}`: build a WASI program (AssemblyScript: with the config of \
-                 @assemblyscript/wasi-shim), or wrap a library for wit/handler.wit with `wasm-tools component new`"
-            ));
-        }
-        if let Some(import) = module.imports().find(|import| import.module() != PREVIEW1) {
-            return Err(format_err!(
-                "it imports {} from `{}`, but a module gets only {PREVIEW1}: build it for WASI (Go: GOOS=wasip1; \
-                 Emscripten: -sSTANDALONE_WASM)",
-                import.name(),
-                import.module()
-            ));
-        }
         let mut linker = Linker::new(module.engine());
         wasmtime_wasi::p1::add_to_linker_async(&mut linker, |state: &mut State| &mut state.wasi)?;
         linker.allow_shadowing(true);

@@ -9,6 +9,7 @@ mod console;
 pub(crate) mod description;
 mod input;
 mod link;
+mod misplaced;
 mod pipe;
 mod protocol;
 
@@ -17,7 +18,7 @@ use wasmtime::Store;
 use wasmtime_wasi::I32Exit;
 
 pub(crate) use self::console::Console;
-pub(crate) use self::link::{Command, is_command};
+pub(crate) use self::link::{Command, PREVIEW1, START, is_command};
 use self::protocol::Details;
 use crate::handler::load::engine::Ticker;
 use crate::handler::runtime::bindings::exports::picored::handler::guest::{Delay, Failure, Outcome};
@@ -37,7 +38,9 @@ pub(crate) async fn run(
     bounds: Bounds,
 ) -> Result<Result<Outcome, Failure>, Stop> {
     let egress = store.data().egress.clone();
+    let share = store.data().limiter.share().clone();
     let work = async {
+        share.start().await?;
         let code = command.run(store).await.or_else(|error| error.downcast().map(|I32Exit(code)| code))?;
         // Runtimes exit with other codes after a panic, and with any code after they were refused memory.
         let is_failure = matches!(code, EXIT_FAILURE | EXIT_PERMANENT) && store.data().limiter.refusal().is_none();

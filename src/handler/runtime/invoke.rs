@@ -18,6 +18,7 @@ use crate::handler::load::script::Script;
 use crate::handler::plain;
 use crate::handler::runtime::bindings::Sandbox;
 use crate::handler::runtime::bindings::exports::picored::handler::guest;
+use crate::handler::runtime::memory::NoRoom;
 use crate::handler::runtime::run::{Bounds, Guest, Stop, call};
 use crate::handler::runtime::script_error::ScriptError;
 use crate::handler::runtime::store::{State, new_store};
@@ -45,7 +46,7 @@ pub(super) async fn invoke(
         payload: Vec::new(),
         attributes: event.attributes.clone(),
     };
-    let mut store = new_store(run, section, matches!(pre, Pre::Plain(_)).then_some(&event));
+    let mut store = new_store(run, matches!(pre, Pre::Plain(_)).then_some(&event));
     let mut script_error = ScriptError::None;
     let handle = async |store: &mut Store<State>, instance: &Sandbox, engine: Option<Instance>| {
         let result = instance.picored_handler_guest().call_handle(&mut *store, &event).await?;
@@ -60,12 +61,17 @@ pub(super) async fn invoke(
         Pre::Plain(command) => Box::pin(plain::run(command, &mut store, &host.ticker, bounds)).await,
     };
     let state = store.into_data();
+    let is_starved = state.limiter.share().is_starved();
     // The memory is free now, and a commit may wait for the disk.
     drop(state.limiter);
     if let Some(reason) = state.egress.denied().filter(|_| !state.egress.mode().is_preflight()) {
         tracing::warn!(target: "picored::handler", %handler, reason, "a call was refused");
     }
     let mut end = run_end(result, &state.egress).unwrap_or_else(RunEnd::from);
+    // A request that has waited for memory until its deadline is not the handler's failure.
+    if is_starved && matches!(end, RunEnd::Retry(_) | RunEnd::Stopped(StopReason::Timeout, _)) {
+        end = RunEnd::Stopped(StopReason::Fenced, NoRoom.to_string());
+    }
     if let Some(retry) = retry_if_throttled(&end, &state.capabilities) {
         end = retry;
     } else if let Some(write) = state.capabilities.http.refused_write() {

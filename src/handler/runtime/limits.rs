@@ -3,6 +3,7 @@
 //! wasmtime asks [`Limiter`] before a memory or a table grows. It sums their sizes and remembers a refusal, so that the
 //! trap that follows is reported with its real cause. Memory within the limit must also fit the budget of all runs.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::handler::HttpLimits;
@@ -19,10 +20,11 @@ pub struct Limits {
     /// All linear memories and the GC heap together, in bytes, unless the section has a `memory_limit`. Default 64 MiB;
     /// 2 MiB to 1 GiB.
     pub memory_bytes: usize,
-    /// The same for all runs together. A run that would exceed it waits. Default 176 MiB.
+    /// What all runs share for memories, instances and buffers, besides each handler's allowance. A run that would exceed
+    /// it waits. Default 184 MiB.
     pub total_memory_bytes: usize,
-    /// The part of that total which only publishers may use. Default 80 MiB. This part and the rest should each exceed
-    /// `memory_bytes`, because parallel runs share the difference.
+    /// The part of that total which only publishers may use. Default 88 MiB. This part and the rest should each exceed
+    /// `memory_bytes` by more than 8 MiB, because parallel runs share the difference.
     pub publisher_memory_bytes: usize,
     /// Elements of all tables together. Default 20 000 (Python's guest has 5 800); 1 000 to 1 000 000.
     pub table_elements: usize,
@@ -48,8 +50,8 @@ impl Default for Limits {
             cpu: Duration::from_secs(2),
             describe: Duration::from_secs(10),
             memory_bytes: 64 << 20,
-            total_memory_bytes: 176 << 20,
-            publisher_memory_bytes: 80 << 20,
+            total_memory_bytes: 184 << 20,
+            publisher_memory_bytes: 88 << 20,
             table_elements: 20_000,
             instances: 64,
             component_handles: 1024,
@@ -94,7 +96,7 @@ pub(crate) mod compiler {
 /// Limits memory and table growth for one store. Allowed growth counts even if it then fails: wasmtime also reports
 /// failures that it never asked about, and a guest could use those to reset its total.
 pub(crate) struct Limiter {
-    share: Share,
+    share: Arc<Share>,
     memory: Sum,
     tables: Sum,
     instances: usize,
@@ -136,18 +138,30 @@ impl Sum {
 }
 
 impl Limiter {
-    pub(crate) fn new(limits: &Limits, share: Share) -> Self {
+    pub(crate) fn new(limits: &Limits, share: Arc<Share>) -> Self {
         Self {
-            memory: Sum::new("bytes of memory", share.limit()),
+            memory: Sum::new("bytes of memory", share.memory_limit()),
             share,
             tables: Sum::new("table elements", limits.table_elements),
             instances: limits.instances,
         }
     }
 
+    /// The run's part of the budget.
+    pub(crate) fn share(&self) -> &Arc<Share> {
+        &self.share
+    }
+
     /// What was refused, if anything was.
     pub(crate) fn refusal(&self) -> Option<String> {
         self.memory.refusal().map(|text| text + " (see `memory_limit`)").or_else(|| self.tables.refusal())
+    }
+}
+
+impl Drop for Limiter {
+    /// The guest's memory is free now, although other parts of the run may still have the share.
+    fn drop(&mut self) {
+        self.share.release();
     }
 }
 
@@ -161,7 +175,7 @@ impl wasmtime::ResourceLimiterAsync for Limiter {
     ) -> wasmtime::Result<bool> {
         let fits = self.memory.grow(current, desired, maximum);
         if fits {
-            self.share.grow_to(self.memory.used).await?;
+            self.share.grow_memories_to(self.memory.used).await?;
         }
         Ok(fits)
     }
@@ -206,10 +220,11 @@ mod tests {
     #[test]
     fn range_of_memory_limit_matches_the_budget() {
         use picored_core::config::MemoryLimit;
+
+        use crate::handler::runtime::memory::HOST_BYTES;
         let Limits { memory_bytes, total_memory_bytes, publisher_memory_bytes, .. } = Limits::default();
         assert_eq!(MemoryLimit::MIN.bytes(), memory_bytes);
-        let room_for_small_runs = 8 << 20;
-        assert_eq!(MemoryLimit::MAX.bytes() + room_for_small_runs, total_memory_bytes - publisher_memory_bytes);
+        assert_eq!(MemoryLimit::MAX.bytes() + HOST_BYTES, total_memory_bytes - publisher_memory_bytes);
     }
 
     #[test]

@@ -113,7 +113,14 @@ impl Loaded {
                 return Err(LoadError::Arguments { source_text: handler.source.to_string() });
             }
             Pre::Contract(pre) => {
-                describe(&host, &handler, Guest { pre, script: program.script.as_ref() }, imports).await?
+                describe(
+                    &host,
+                    &handler,
+                    Guest { pre, script: program.script.as_ref() },
+                    code.instance_bytes(),
+                    imports,
+                )
+                .await?
             }
             Pre::Plain(_) => {
                 let imports = imports.into_iter().chain(plain::description::INTERFACES.map(String::from));
@@ -246,6 +253,7 @@ impl Loaded {
             let run = Run {
                 host,
                 handler: &handler.name,
+                share: host.memory.share(&section, code.instance_bytes(), egress.clone()),
                 authority: Some(Authority { section: section.clone(), snapshot, stored: keyvalue }),
                 egress: egress.clone(),
             };

@@ -75,7 +75,9 @@ pub(crate) async fn call<T>(
     call: impl AsyncFnOnce(&mut Store<State>, &Sandbox, Option<Instance>) -> wasmtime::Result<T>,
 ) -> Result<T, Stop> {
     let egress = store.data().egress.clone();
+    let share = store.data().limiter.share().clone();
     let work = async {
+        share.start().await.map_err(|error| (StopReason::Load, error))?;
         let (instance, engine) = guest.instantiate(&mut *store).await.map_err(|error| (StopReason::Load, error))?;
         call(&mut *store, &instance, engine).await.map_err(|error| (StopReason::Trap, error))
     };

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use picored_core::config::{Handler, MemoryLimit};
 use wasmtime::component::{Linker, ResourceTable};
 use wasmtime::{Engine, Store, UpdateDeadline};
 use wasmtime_wasi::clocks::{MonotonicClock, WallClock};
@@ -67,8 +66,7 @@ impl HostMonotonicClock for GuestClock<MonotonicClock> {
     }
 }
 
-/// `section` only selects the run's share of memory and a plain program's arguments. Its grants are in `run`. A plain
-/// program gets its event as `input`.
+/// A plain program gets the arguments of `section`, and its event as `input`. The grants are in `run`.
 pub(crate) fn new_store(run: Run<'_>, section: &Handler, input: Option<&Event>) -> Store<State> {
     let (limits, mut capabilities) = (&run.host.limits, Capabilities::start(&run));
     let mut wasi = WasiCtx::builder();
@@ -85,9 +83,8 @@ pub(crate) fn new_store(run: Run<'_>, section: &Handler, input: Option<&Event>) 
     wasi.ctx().table.set_max_capacity(limits.resources);
     let mut table = ResourceTable::new();
     table.set_max_capacity(limits.resources);
-    let memory_bytes = section.memory_limit.map_or(limits.memory_bytes, MemoryLimit::bytes);
-    let share = run.host.memory.share(section, memory_bytes, run.egress.clone());
-    let state = State { capabilities, egress: run.egress, limiter: Limiter::new(limits, share), table, wasi, console };
+    let state =
+        State { capabilities, egress: run.egress, limiter: Limiter::new(limits, run.share), table, wasi, console };
     let mut store = Store::new(&run.host.engine, state);
     store.limiter_async(|state| &mut state.limiter);
     // A busy guest yields at every tick instead of trapping, and `run` meters its CPU time. wasmtime's own yield wakes

@@ -100,6 +100,17 @@ async fn foreign_imports_and_oversized_instances_are_refused_at_load() {
 }
 
 #[tokio::test]
+async fn unfit_module_is_refused_before_its_code_is_compiled() {
+    // The compiler would refuse this function, which returns nothing.
+    let program = Program::of(r#"(import "gojs" "debug" (func)) (func (export "run") (result i32))"#);
+    let error = program.host(Limits::default()).load(&program.section()).await.err().unwrap().to_string();
+    assert!(
+        error.contains("does not fit this host: it imports debug from `gojs`") && error.contains("GOOS"),
+        "{error}"
+    );
+}
+
+#[tokio::test]
 async fn memory_limit_is_raised_only_within_the_budget() {
     let parse = |limit| {
         Handler::parse_section(&format!("[[handler]]\nname = 'a'\nsource = 'builtin:a'\nmemory_limit = '{limit}'"))

@@ -78,6 +78,33 @@ async fn failed_call_fails_the_run_unless_its_answer_was_read() {
 }
 
 #[tokio::test]
+async fn call_behind_text_fails_the_run_unless_it_is_also_made() {
+    let server = Recorder::start(|_| response(200, "", ""));
+    let [call, other] =
+        ["a", "b"].map(|body| json!({ "http": { "method": "POST", "url": server.origin(), "body": body } }));
+    let end_of = async |output: &str| {
+        let program = Program::new(output, "PRINT");
+        run(&program.load(granting(&server, &program)).await).await
+    };
+    for output in
+        [format!("sending... {call}\n"), format!("\u{feff}{call} ok"), format!("to {{chat}}: {call}\n{other}\n")]
+    {
+        let end = end_of(&output).await;
+        assert!(
+            matches!(&end, RunEnd::Permanent(text) if text.contains("line 1 of its output was not made")),
+            "{end:?}"
+        );
+    }
+    assert_eq!(server.seen().len(), 1, "text is never executed");
+    let spaced = call.to_string().replace("\":", "\": ");
+    for output in
+        [format!("sending {spaced}\n{call}\n"), format!("{call}\nsent {call}\n"), "got {\"http\": 200}\n".into()]
+    {
+        done(end_of(&output).await);
+    }
+}
+
+#[tokio::test]
 async fn success_without_the_write_of_a_file_is_marked_as_stale() {
     // The config has no such file, so the write fails.
     for (output, stale) in [("{\"file\": {\"name\": \"list\", \"text\": \"\"}}\n", Some("true")), ("\n", None)] {

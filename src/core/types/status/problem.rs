@@ -153,6 +153,8 @@ open_enum! {
         AbsentHandler = "absent-handler",
         /// A handler cannot run on this node.
         HandlerNotReady = "handler-not-ready",
+        /// A handler has waited long for memory on this node.
+        HandlerMemory = "handler-memory",
         /// A node's handler differs from that of most nodes.
         HandlerMismatch = "handler-mismatch",
         /// A handler has reported a warning, or cannot publish a server.
@@ -270,6 +272,7 @@ impl ProblemKind {
             | Self::OneHandler
             | Self::AbsentHandler
             | Self::HandlerNotReady
+            | Self::HandlerMemory
             | Self::HandlerMismatch
             | Self::HandlerWarning
             | Self::FailedRun
@@ -331,6 +334,7 @@ impl ProblemKind {
             | Self::Secret
             | Self::Key
             | Self::HandlerCertificate
+            | Self::HandlerMemory
             | Self::HandlerNotReady => Chat::Silent("only this server knows of it"),
             Self::KeyRotation
             | Self::Selection

@@ -35,6 +35,7 @@ use super::writes::Writes;
 use crate::handler::capabilities::Run;
 use crate::handler::egress::secrets::{Known, auth, compressed};
 use crate::handler::egress::{Egress, EgressError, Kind};
+use crate::handler::runtime::memory::{Buffer, Share};
 use crate::net::dial;
 use crate::net::http::{Metered, metered};
 use crate::net::tls::{self, Tls};
@@ -78,9 +79,15 @@ pub(super) struct Response {
     pub(super) status: StatusCode,
     pub(super) headers: HeaderMap,
     pub(super) body: Bytes,
+    /// Counts the body towards the memory budget. It moves into the body once that is redacted.
+    pub(super) buffer: Buffer,
 }
 
 impl Response {
+    fn with_counted_body(self) -> Self {
+        Self { body: self.buffer.attach_to(self.body), buffer: Buffer::default(), ..self }
+    }
+
     fn replace_body(&mut self, body: Vec<u8>) {
         if self.headers.contains_key(CONTENT_LENGTH) {
             self.headers.insert(CONTENT_LENGTH, body.len().into());
@@ -103,6 +110,7 @@ pub(super) struct Ended {
 
 pub(super) struct Client {
     egress: Arc<Egress>,
+    pub(super) share: Arc<Share>,
     grants: Vec<Grant>,
     limits: HttpLimits,
     metrics: HandlerMetrics,
@@ -125,6 +133,7 @@ impl Client {
         let headers = limits.requests as usize * limits.response_header_bytes;
         Arc::new(Self {
             egress: run.egress.clone(),
+            share: run.share.clone(),
             grants,
             metrics: run.host.metrics.of_handler(run.handler.as_str()),
             tls: run.host.tls(),
@@ -150,6 +159,17 @@ impl Client {
     /// Whether any grant lets the guest set `Host`.
     pub(super) fn allows_host_header(&self) -> bool {
         self.grants.iter().any(|grant| !grant.host_headers.is_empty())
+    }
+
+    /// Counts `request` towards the memory budget, and suspends the guest until there is room for it.
+    pub(super) async fn counted(&self, request: Request) -> wasmtime::Result<Request> {
+        // A test case keeps all requests for its comparison, which a live run does not.
+        if self.egress.mode().is_simulated() {
+            return Ok(request);
+        }
+        let mut buffer = self.share.buffer();
+        buffer.resize(request.size()).await?;
+        Ok(Request { body: buffer.attach_to(request.body), ..request })
     }
 
     /// Counts a request before it is validated.
@@ -188,7 +208,7 @@ impl Client {
             Ok(response) if is_disclosed => self.count_error(self.redact_compressed(&known, response).await),
             result => result,
         };
-        let result = self.redacted(&known, result).await;
+        let result = self.redacted(&known, result).await.map(Response::with_counted_body);
         self.stub.record_result(index, &result, self.egress.secrets());
         self.tracer.end(traced, &result, delay.is_none());
         Ended { outcome: result, at: self.queue.leave(slot, delay.unwrap_or_default()), index: Some(index) }
@@ -283,6 +303,9 @@ impl Client {
             // After a stall the response may be waiting although the timer fired first.
             if self.egress.fence().stood_still().is_some() {
                 self.egress.check_fence()?;
+            }
+            if self.share.is_starved() {
+                return Err(Kind::Timeout.because(format!("other runs held the memory for the answer of {host}")));
             }
             let error = if deadline < limit { out_of_time() } else { self.late(target) };
             return Err(error.with_dropped(dropped.as_deref()));
@@ -436,7 +459,7 @@ impl Client {
         B: Body<Data = Bytes, Error = EgressError> + Unpin,
     {
         let (parts, mut body) = response.into_parts();
-        let mut whole = BytesMut::new();
+        let (mut whole, mut buffer) = (BytesMut::new(), self.share.buffer());
         while let Some(frame) = body.frame().await {
             let Ok(data) = frame?.into_data() else { continue };
             let limit = self.limits.response_body_bytes;
@@ -447,9 +470,11 @@ impl Client {
             if self.received.fetch_add(data.len(), Ordering::Relaxed) + data.len() > limit {
                 return Err(Kind::Limit.because(format!("responses of more than {limit} bytes in one run")));
             }
+            let room = buffer.resize_in_background(whole.len() + data.len()).await;
+            room.map_err(|overrun| Kind::Limit.because(format!("the run {overrun}")))?;
             whole.extend_from_slice(&data);
         }
-        Ok(Response { status: parts.status, headers: parts.headers, body: whole.freeze() })
+        Ok(Response { status: parts.status, headers: parts.headers, body: whole.freeze(), buffer })
     }
 
     /// Redacts the content of a compressed body, which counts against the limit for all bodies of the run.

@@ -87,11 +87,12 @@ fn grants(section: &Handler) -> Vec<Grant> {
 impl http::Host for Http {
     async fn fetch(&mut self, request: http::Request) -> wasmtime::Result<Result<http::Response, http::Error>> {
         self.started.send_simulated().await;
+        let request = self.client.counted(request.into()).await?;
         let slot = match self.client.enqueue() {
             Ok(slot) => slot.await,
             Err(error) => return Ok(for_guest(Err(error))),
         };
-        let ended = self.client.clone().send_in_task(slot, request.into()).await;
+        let ended = self.client.clone().send_in_task(slot, request).await;
         self.client.egress().clock().advance_to(ended.at).await;
         Ok(for_guest(ended.outcome))
     }

@@ -1,7 +1,7 @@
 //! The requests that a guest began with `http.start` and has not yet received from `http.wait`.
 //!
 //! Each request is a task, and dropping [`Started`] cancels them all. The memory that they hold is bounded: requests
-//! by a budget for which `start` waits, and responses by the run's limit for bodies.
+//! by a budget for which `start` waits, and responses by the run's limit for bodies. Both count towards the memory of all runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -65,6 +65,7 @@ impl Started {
         let slot = client.queue.enter(ticket);
         let bytes = u32::try_from(request.size()).unwrap_or(u32::MAX).min(self.capacity);
         let reserved = self.budget.clone().acquire_many_owned(bytes).await?;
+        let request = client.counted(request).await?;
         let task = self.tasks.spawn(async move {
             let _reserved = reserved;
             (id, client.send(slot.await, request).await)

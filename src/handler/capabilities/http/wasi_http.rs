@@ -182,14 +182,18 @@ async fn send(
     let (parts, body) = request.into_parts();
     let limit = client.limits().request_body_bytes;
     let (mut frames, mut body) = (Limited::new(body, limit), BytesMut::new());
+    let mut buffer = client.share.buffer();
     while let Some(frame) = frames.frame().await {
         let frame = frame.map_err(|error| {
             if error.is::<LengthLimitError>() { Error::HttpRequestBodySize(None) } else { Error::HttpProtocolError }
         })?;
         // Concatenated immediately, because a guest may write single bytes and each frame costs far more than that.
         body.extend_from_slice(frame.data_ref().map_or(&[], |data| data));
+        buffer.resize_in_background(body.len()).await.map_err(|_| Error::HttpRequestBodySize(None))?;
     }
-    let body = body.freeze();
+    // As in `Client::counted`, the requests that a test case keeps do not count.
+    let buffer = if client.egress().mode().is_simulated() { client.share.buffer() } else { buffer };
+    let body = buffer.attach_to(body.freeze());
     let mut headers = parts.headers;
     strip_content_length(&mut headers, &body).map_err(error_code)?;
     // Libraries repeat the URL's host in the header, which needs no grant.

@@ -139,7 +139,8 @@ mod tests {
         let (writes, target) = (Writes::default(), Target::canonical("http://api.example/a?b=1").unwrap());
         for (status, location) in answers {
             let headers = [(LOCATION, location.parse().unwrap())].into_iter().collect();
-            let response = Response { status: StatusCode::from_u16(*status).unwrap(), headers, body: Bytes::new() };
+            let status = StatusCode::from_u16(*status).unwrap();
+            let response = Response { status, headers, body: Bytes::new(), buffer: Default::default() };
             writes.begin();
             writes.record(method.clone(), &target, &response);
         }

@@ -1,13 +1,13 @@
 //! Decides which run may grow its memory, by the banker's algorithm.
 //!
 //! Growth is granted only if all runs could still reach their limits one after another, so waiting runs cannot deadlock.
-//! Publishers can always do so without the memory of other handlers. A large run must also leave some headroom, so that
-//! small runs need not wait for it. There is no clock or task here.
+//! Publishers can always do so without the memory of other handlers. Each handler also has an allowance outside of the
+//! shared memory, which its oldest run uses first, so no handler can hold up a small one. There is no clock or task here.
 
 use picored_core::types::name::HandlerName;
 
-/// A handler whose runs together stay within this size may use the headroom. A simple script's run takes under 2 MiB.
-const MAX_MODEST_BYTES: usize = 4 << 20;
+/// The memory that each owner has for itself. A simple script's run takes under 2 MiB.
+const ALLOWANCE_BYTES: usize = 4 << 20;
 
 pub(super) type RunId = u64;
 
@@ -28,11 +28,20 @@ struct Run {
     held: usize,
     /// More than `held` while the run waits.
     wanted: usize,
+    /// The owner's allowance if this is its oldest run, and otherwise zero. If parallel runs shared it, they could all
+    /// stop halfway.
+    allowance: usize,
 }
 
 impl Run {
+    /// What it holds of the shared memory.
+    fn shared(&self) -> usize {
+        self.held.saturating_sub(self.allowance)
+    }
+
+    /// What it may still need of the shared memory.
     fn remaining(&self) -> usize {
-        self.limit - self.held
+        self.limit.saturating_sub(self.allowance) - self.shared()
     }
 }
 
@@ -59,11 +68,12 @@ impl Ledger {
     /// Adds a run whose `limit` is at most [`Self::max_limit`].
     pub(super) fn enter(&mut self, owner: Owner, limit: usize) -> RunId {
         self.last_id += 1;
-        self.runs.push(Run { id: self.last_id, owner, limit, held: 0, wanted: 0 });
+        let allowance = if self.runs.iter().any(|run| run.owner == owner) { 0 } else { ALLOWANCE_BYTES };
+        self.runs.push(Run { id: self.last_id, owner, limit, held: 0, wanted: 0, allowance });
         self.last_id
     }
 
-    /// Grants the run `bytes` in all, or lets it wait for them.
+    /// Grants the run `bytes` in all, or lets it wait for them. It keeps what it holds already.
     pub(super) fn request(&mut self, id: RunId, bytes: usize) {
         if let Some(index) = self.runs.iter().position(|run| run.id == id) {
             self.runs[index].wanted = bytes;
@@ -75,17 +85,29 @@ impl Ledger {
         self.runs.iter().any(|run| run.id == id && run.wanted > run.held)
     }
 
+    /// The handler whose runs hold the most.
+    pub(super) fn largest_holder(&self) -> Option<&HandlerName> {
+        let held = |handler: &&HandlerName| -> usize {
+            self.runs.iter().filter(|run| run.owner.handler == **handler).map(|run| run.held).sum()
+        };
+        self.runs.iter().map(|run| &run.owner.handler).max_by_key(held)
+    }
+
     /// Removes a run, and offers its memory to the waiting ones, oldest first.
     pub(super) fn leave(&mut self, id: RunId) {
-        self.runs.retain(|run| run.id != id);
+        let Some(index) = self.runs.iter().position(|run| run.id == id) else { return };
+        let Run { owner, allowance, .. } = self.runs.remove(index);
+        if let Some(oldest) = self.runs.iter_mut().find(|run| run.owner == owner) {
+            oldest.allowance += allowance;
+        }
         self.runs.shrink_to_fit();
         (0..self.runs.len()).for_each(|index| self.try_grant(index));
     }
 
     fn try_grant(&mut self, index: usize) {
-        let Run { held, wanted, .. } = self.runs[index];
-        self.runs[index].held = wanted;
-        if wanted > held && !self.admits(&self.runs[index]) {
+        let Run { held, wanted, allowance, .. } = self.runs[index];
+        self.runs[index].held = wanted.max(held);
+        if wanted > held.max(allowance) && !self.admits(&self.runs[index]) {
             self.runs[index].held = held;
         }
     }
@@ -101,7 +123,7 @@ impl Ledger {
     }
 
     fn held(&self, publishes: bool) -> usize {
-        self.class(publishes).map(|run| run.held).sum()
+        self.class(publishes).map(Run::shared).sum()
     }
 
     fn capacity(&self, publishes: bool) -> usize {
@@ -115,25 +137,22 @@ impl Ledger {
         runs.sort_by_key(|run| run.remaining());
         runs.into_iter().all(|run| {
             let fits = run.remaining() + std::mem::take(&mut headroom) <= free;
-            free += run.held;
+            free += run.shared();
             fits
         })
     }
 
-    /// What `run` must leave to others, out of the room that remains beside one run at its limit.
+    /// What `run` must leave to others, out of the room that remains beside one run at its limit. A handler's parallel
+    /// runs matter less than another handler's only one. The run that is closest to its limit is never held back,
+    /// because all others may be waiting for it.
     fn headroom(&self, run: &Run) -> usize {
-        let publishes = run.owner.publishes;
-        let own = || self.runs.iter().filter(|other| other.owner == run.owner);
-        let is_ahead_of = |other: &Run| (run.remaining(), run.id) <= (other.remaining(), other.id);
-        let quarter = self.capacity(publishes).saturating_sub(run.limit) / 4;
-        // The run that is closest to its limit is never held back, because all others may be waiting for it.
-        if self.class(publishes).all(is_ahead_of) || own().map(|run| run.held).sum::<usize>() <= MAX_MODEST_BYTES {
-            0
-        } else if publishes || own().all(is_ahead_of) {
-            quarter
-        } else {
-            // A handler's parallel runs matter less than another handler's only one.
-            3 * quarter
+        let is_behind = |other: &Run| (run.remaining(), run.id) > (other.remaining(), other.id);
+        let is_parallel = self.runs.iter().any(|other| other.owner == run.owner && is_behind(other));
+        let room = self.capacity(run.owner.publishes).saturating_sub(run.limit);
+        match (is_parallel, run.owner.publishes) {
+            (false, _) => 0,
+            (true, true) => room / 4,
+            (true, false) => room / 2,
         }
     }
 }
@@ -147,6 +166,8 @@ mod tests {
     use crate::handler::Limits;
 
     const MIB: usize = 1 << 20;
+    /// The default, with instances and buffers.
+    const LIMIT: usize = 72 * MIB;
 
     fn ledger() -> Ledger {
         let limits = Limits::default();
@@ -160,7 +181,7 @@ mod tests {
 
     /// Starts a run that grows in steps until it has `mib` or must wait. Returns whether it got all.
     fn fits(ledger: &mut Ledger, name: &str, mib: usize) -> bool {
-        let id = ledger.enter(owner(name), 64 * MIB);
+        let id = ledger.enter(owner(name), LIMIT);
         (1..=mib).all(|step| {
             ledger.request(id, step * MIB);
             !ledger.is_waiting(id)
@@ -180,7 +201,7 @@ mod tests {
     fn publishers_do_not_wait_for_other_handlers() {
         let mut ledger = ledger();
         for number in 0..30 {
-            fits(&mut ledger, &format!("greedy{number}"), 64);
+            fits(&mut ledger, &format!("greedy{number}"), 72);
         }
         assert_eq!(ledger.held(false), 96 * MIB);
         assert_eq!([4, 4, 4, 64].map(|mib| fits(&mut ledger, "dns", mib)), [true; 4]);
@@ -191,6 +212,26 @@ mod tests {
         let mut ledger = ledger();
         assert_eq!([(); 4].map(|()| fits(&mut ledger, "dns-greedy", 64)), [true, true, false, false]);
         assert!(fits(&mut ledger, "dns", 2) && fits(&mut ledger, "modest", 2));
+    }
+
+    #[test]
+    fn small_handlers_run_when_all_shared_memory_is_taken() {
+        let mut ledger = ledger();
+        for name in ["dns-greedy", "dns-greedy", "dns-greedy", "dns-also-greedy", "greedy", "also-greedy"] {
+            fits(&mut ledger, name, 72);
+        }
+        assert!(!fits(&mut ledger, "medium", 5) && !fits(&mut ledger, "dns-medium", 5));
+        assert!((0..12).all(|number| fits(&mut ledger, &format!("hook{number}"), 4)));
+
+        // Parallel runs take turns.
+        let ids = [(); 4].map(|()| ledger.enter(owner("dns"), LIMIT));
+        for id in ids.into_iter().rev() {
+            ledger.request(id, 3 * MIB);
+        }
+        for (turn, id) in ids.into_iter().enumerate() {
+            assert_eq!(ids.map(|id| ledger.is_waiting(id)), [0, 1, 2, 3].map(|number| number > turn));
+            ledger.leave(id);
+        }
     }
 
     #[test]
@@ -206,7 +247,7 @@ mod tests {
     fn later_runs_do_not_starve_a_large_one() {
         let mut ledger = ledger();
         assert!(fits(&mut ledger, "greedy", 64));
-        let (first, large) = (ledger.last_id, ledger.enter(owner("large"), 64 * MIB));
+        let (first, large) = (ledger.last_id, ledger.enter(owner("large"), LIMIT));
         ledger.request(large, 40 * MIB);
         assert!(ledger.is_waiting(large) && !fits(&mut ledger, "greedy", 64));
         ledger.leave(first);
@@ -228,13 +269,19 @@ mod tests {
                 let has_publishers = ledger.class(true).next().is_some();
                 assert!(running.iter().any(|run| run.owner.publishes == has_publishers), "seed {seed}: {ledger:?}");
                 let &Run { id, held, limit, .. } = running[rng.random_range(0..running.len())];
+                let step = if rng.random_bool(0.3) { 2 * MIB } else { 20 * MIB };
                 if held == limit || rng.random_bool(0.05) {
                     ledger.leave(id);
                 } else {
-                    ledger.request(id, limit.min(held + rng.random_range(1..20 * MIB)));
+                    ledger.request(id, limit.min(held + rng.random_range(1..step)));
                 }
                 let (others, publishers) = (ledger.held(false), ledger.held(true));
-                assert!(others <= 96 * MIB && others + publishers <= 176 * MIB, "seed {seed}: {ledger:?}");
+                assert!(others <= 96 * MIB && others + publishers <= 184 * MIB, "seed {seed}: {ledger:?}");
+                for run in &ledger.runs {
+                    let is_oldest = ledger.runs.iter().all(|other| other.owner != run.owner || other.id >= run.id);
+                    assert_eq!(run.allowance, if is_oldest { 4 * MIB } else { 0 }, "seed {seed}");
+                    assert!(run.wanted == run.held || run.wanted > run.allowance, "seed {seed}: {ledger:?}");
+                }
             }
             assert_eq!(ledger.runs.capacity(), 0, "an idle node keeps nothing");
         }

@@ -1,88 +1,77 @@
 //! The memory budget that all runs of a daemon share.
 //!
-//! A run's `Limiter` asks its [`Share`] before a memory grows. If there is no room, the run is suspended until another
-//! one ends, so it repeats no work and loses no try. `ledger` decides which run may grow.
+//! A run asks its [`Share`] before its instances are made, a memory grows, or the host buffers data for it. If there is no
+//! room, the run is suspended until another one ends, so it repeats no work and loses no try. `ledger` decides which run
+//! may grow, and `waits` keeps track of how long handlers wait.
 
 mod ledger;
+mod share;
+mod waits;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use picored_core::config::{Handler, RunOn};
-use picored_core::types::name::HandlerName;
+use picored_core::config::{Handler, MemoryLimit, RunOn};
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use self::ledger::{Ledger, Owner, RunId};
+pub(crate) use self::share::{Buffer, NoRoom, Share};
+pub use self::waits::MemoryWait;
+use self::waits::Waits;
 use crate::handler::Limits;
 use crate::handler::egress::Egress;
 use crate::handler::egress::stub::Mode;
 
+/// What a run may use beyond the limit of its memories. Its instances and buffers can also use what its memories leave.
+pub(crate) const HOST_BYTES: usize = 8 << 20;
+
 /// The memory of all runs.
-pub(crate) struct MemoryBudget(watch::Sender<Ledger>);
-
-/// One run's part of the budget. Dropping it releases the memory.
-pub(crate) struct Share {
+pub(crate) struct MemoryBudget {
     ledger: watch::Sender<Ledger>,
-    id: RunId,
-    limit: usize,
-    handler: HandlerName,
-    egress: Arc<Egress>,
-    /// Set if the run publishes for the cluster. The next leader relies on the deadline of such a run, so it cannot be
-    /// postponed, and the run waits only while it has enough time left for its work.
-    wait_until: Option<Instant>,
+    waits: Mutex<Waits>,
+    /// The limit of a section without `memory_limit`.
+    default_limit: usize,
 }
-
-/// A run has waited for memory as long as it may.
-#[derive(Debug, thiserror::Error)]
-#[error("other runs that publish held the memory that it needs for half of its `timeout`")]
-pub(crate) struct NoRoom;
 
 impl MemoryBudget {
-    pub(crate) fn new(limits: &Limits) -> Self {
-        Self(watch::Sender::new(Ledger::new(limits.total_memory_bytes, limits.publisher_memory_bytes)))
+    pub(crate) fn new(limits: &Limits) -> Arc<Self> {
+        let ledger = watch::Sender::new(Ledger::new(limits.total_memory_bytes, limits.publisher_memory_bytes));
+        Arc::new(Self { ledger, waits: Mutex::default(), default_limit: limits.memory_bytes })
     }
 
-    /// Registers a run that starts now and may grow to `limit` bytes.
-    pub(crate) fn share(&self, section: &Handler, limit: usize, egress: Arc<Egress>) -> Share {
+    /// Registers a run that starts now, and whose instances will take `instance_bytes`.
+    pub(crate) fn share(self: &Arc<Self>, section: &Handler, instance_bytes: usize, egress: Arc<Egress>) -> Arc<Share> {
         let (handler, is_live) = (section.name.clone(), matches!(egress.mode(), Mode::Live { .. }));
         let publishes = section.is_publisher();
-        let limit = limit.min(self.0.borrow().max_limit(publishes));
+        let limit = section.memory_limit.map_or(self.default_limit, MemoryLimit::bytes) + HOST_BYTES;
+        let limit = limit.min(self.ledger.borrow().max_limit(publishes));
         let mut id = RunId::default();
-        self.0.send_modify(|ledger| id = ledger.enter(Owner { handler: handler.clone(), is_live, publishes }, limit));
+        let owner = Owner { handler: handler.clone(), is_live, publishes };
+        self.ledger.send_modify(|ledger| id = ledger.enter(owner, limit));
         let has_fixed_deadline = publishes && is_live && section.run_on == RunOn::One;
         let wait_until = has_fixed_deadline.then(|| Instant::now() + section.timeout / 2);
-        Share { ledger: self.0.clone(), id, limit, handler, egress, wait_until }
+        let (usage, is_starved) = Default::default();
+        Arc::new(Share {
+            budget: self.clone(),
+            id,
+            limit,
+            instance_bytes,
+            handler,
+            egress,
+            wait_until,
+            usage,
+            is_starved,
+        })
     }
-}
 
-impl Share {
-    /// The run's limit, as far as the budget can guarantee it.
-    pub(crate) fn limit(&self) -> usize {
-        self.limit
+    /// The handlers that wait for memory now.
+    pub(crate) fn waiting(&self) -> Vec<MemoryWait> {
+        let Some(holder) = self.ledger.borrow().largest_holder().cloned() else { return Vec::new() };
+        let wait = |(handler, waited)| MemoryWait { handler, waited, holder: holder.clone() };
+        self.waits().current(Instant::now()).into_iter().map(wait).collect()
     }
 
-    /// Waits until the run may hold `bytes` in all, which must be within its limit.
-    pub(crate) async fn grow_to(&self, bytes: usize) -> Result<(), NoRoom> {
-        // Only a release can help a waiting run, so a request wakes nobody.
-        self.ledger.send_if_modified(|ledger| {
-            ledger.request(self.id, bytes);
-            false
-        });
-        if !self.ledger.borrow().is_waiting(self.id) {
-            return Ok(());
-        }
-        tracing::info!(target: "picored::handler", handler = %self.handler, bytes, "a run waits for memory");
-        let granted = async { drop(self.ledger.subscribe().wait_for(|ledger| !ledger.is_waiting(self.id)).await) };
-        match self.wait_until {
-            Some(until) => timeout_at(until, granted).await.map_err(|_| NoRoom)?,
-            None => self.egress.postponing(granted).await,
-        }
-        Ok(())
-    }
-}
-
-impl Drop for Share {
-    fn drop(&mut self) {
-        self.ledger.send_modify(|ledger| ledger.leave(self.id));
+    fn waits(&self) -> MutexGuard<'_, Waits> {
+        self.waits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
