@@ -7,7 +7,7 @@ use std::time::Duration;
 use picored_core::dispatcher::stored_delivery::StoredDelivery;
 use picored_core::node::{Held, Maintained, OwnedAddresses};
 use picored_core::permissions::lock::Locked;
-use picored_core::protocol::feed::Feed;
+use picored_core::protocol::feed::StoredFeed;
 use picored_core::protocol::identity::Place;
 use picored_core::protocol::receipt::Receipt;
 use picored_core::protocol::reports::Notified;
@@ -55,7 +55,7 @@ pub struct Disk {
     /// The incidents that notifiers have reported.
     pub notified: Vec<Notified>,
     /// What handlers have been told, and are owed.
-    pub feeds: Vec<Feed>,
+    pub feeds: Vec<StoredFeed>,
     /// The applications in maintenance.
     pub maintained: Vec<Maintained>,
     /// The holds of operators.

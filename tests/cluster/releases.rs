@@ -1,12 +1,16 @@
 //! Servers are upgraded one after the other while the others run, and go back in the same way.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::process::Command;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
+use picored::admin::Deliveries;
 use picored::demo::zone::absolute;
 use picored::demo::{client, dns};
 use picored_core::types::status::Status;
+use picored_testkit::http::{Recorder, response};
 use picored_testkit::node::{alive, program};
 use picored_testkit::site::{Site, free_address};
 use picored_testkit::wait::found;
@@ -123,4 +127,69 @@ async fn replacing_each_process_in_turn_removes_no_address() {
             has(wanted).await;
         }
     }
+}
+
+/// A real upgrade under the same condition as the previous test.
+#[tokio::test]
+async fn replacing_each_process_delivers_the_events_that_wait() {
+    const NAMES: [&str; 3] = ["n1", "n2", "n3"];
+    let (old, site) = (std::env::var_os("PICORED_OLD").unwrap_or_else(program), Site::new().on_lan());
+    let (accepts, accepted) = (Arc::new(AtomicBool::new(true)), Arc::new(Mutex::new(Vec::new())));
+    let shared = (accepts.clone(), accepted.clone());
+    let receiver = Recorder::start(move |request| {
+        let is_accepted = shared.0.load(Ordering::SeqCst);
+        let event: serde_json::Value = serde_json::from_str(request.split_once("\r\n\r\n").unwrap().1).unwrap();
+        shared.1.lock().unwrap().extend((is_accepted && event["member"] == "n3").then_some(event));
+        response(if is_accepted { 204 } else { 500 }, "", "")
+    });
+    let section = format!(
+        "on = [\"app-*\"]\nconfig = {{ url = \"{0}/hook\" }}\n\
+         [[handler.http]]\nallow = \"{0}\"\nmethods = [\"POST\"]\nallow_private = [\"127.0.0.1/32\"]\n",
+        receiver.origin()
+    );
+    let ((website, _is_up), (last_website, is_last_up)) = (Website::switched().await, Website::switched().await);
+    let addresses = NAMES.map(|_| free_address("127.0.0.1"));
+    let setups = [0, 1, 2].map(|index| {
+        let setup = site.setup(NAMES[index], addresses[index]).seed(addresses[0]).seed(addresses[1]);
+        let setup = setup.app(if index < 2 { &website } else { &last_website }, &format!("192.0.2.{}", index + 1), APP);
+        setup.handler_from("hook", "builtin:webhook", &section)
+    });
+    let mut nodes: Vec<_> = setups.iter().map(|setup| site.start_by(Command::new(&old), setup)).collect();
+    for node in &nodes {
+        node.sees(&NAMES).await;
+        node.shows_handler("hook", "that it is ready", |shown| shown.state == "ready").await;
+    }
+    let waiting = async || {
+        let mut ids = BTreeSet::new();
+        for node in &nodes {
+            let (_, text, _) = node.told(&["deliveries", "--json"]).await;
+            ids.extend(serde_json::from_str::<Deliveries>(&text).unwrap().pending.into_iter().map(|it| it.event_id));
+        }
+        ids
+    };
+    site.until("no event waits", found(async || waiting().await.is_empty().then_some(()))).await;
+
+    accepts.store(false, Ordering::SeqCst);
+    let mut owed = BTreeSet::new();
+    for (count, is_up) in [(1, false), (2, true), (3, false)] {
+        is_last_up.store(is_up, Ordering::SeqCst);
+        owed = site
+            .until("another event waits", found(async || Some(waiting().await).filter(|it| it.len() >= count)))
+            .await;
+    }
+    for (index, setup) in setups.iter().enumerate() {
+        nodes[index].signal(Signal::USR1);
+        assert_eq!(nodes.remove(index).end().await.status.code(), Some(0));
+        nodes.insert(index, site.start(setup));
+        nodes[index].sees(&NAMES).await;
+        nodes[index].shows_handler("hook", "that it is ready", |shown| shown.state == "ready").await;
+    }
+    accepts.store(true, Ordering::SeqCst);
+    is_last_up.store(true, Ordering::SeqCst);
+    let is_complete = async || {
+        let events = accepted.lock().unwrap();
+        let has_all = owed.iter().all(|id| events.iter().any(|event| event["id"] == **id));
+        (has_all && events.last()?["kind"] == "app-up").then_some(())
+    };
+    site.until("the receiver has all events, and the last one is true", found(is_complete)).await;
 }

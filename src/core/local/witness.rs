@@ -4,7 +4,7 @@
 //! network works, and it decides alone. The witness says nothing about the other node, which may be alive and reach the
 //! witness too.
 //!
-//! So each node may remove the other one, unless its site answers (`visits`). `dispatcher::survivor` decides who has the last
+//! So each node may remove the other one, unless its site answers (`visits`). `dispatcher::guards::survivor` decides who has the last
 //! word. The quorum disk of cluster managers is similar, but it arbitrates, and an operator has to run it.
 
 use std::net::IpAddr;

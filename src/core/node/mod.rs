@@ -221,7 +221,7 @@ impl Node {
             }),
             Input::Closed { connection } => self.peers(now, |it, known| it.on_closed(known, now.at, connection)),
             Input::RecordLookedUp(name, result) => {
-                self.dispatcher(now, |it, _, _| it.records.on_lookup(now, &name, result, &mut it.scheduler.out))
+                self.dispatcher(now, |it, _, _| it.records.on_lookup(now, &name, result, &mut it.scheduler.out));
             }
             Input::Resolved { name, port, addresses } => {
                 self.peers(now, |it, known| it.on_resolved(known, now.at, name, port, addresses));
@@ -240,34 +240,34 @@ impl Node {
                 self.turns.on_run_done(&self.known, &id.handler);
             }
             Input::LoadHandlers => {
-                self.dispatcher(now, |it, known, _| it.scheduler.versions.load_next(known, now, &mut it.scheduler.out))
+                self.dispatcher(now, |it, known, _| it.scheduler.versions.load_next(known, now, &mut it.scheduler.out));
             }
             Input::Version(handler, event) => {
                 self.dispatcher(now, |it, known, _| {
-                    it.scheduler.versions.on_version(known, now, &handler, *event, &mut it.scheduler.out)
+                    it.scheduler.versions.on_version(known, now, &handler, *event, &mut it.scheduler.out);
                 });
             }
             Input::HandlerAsks { handler, missing } => {
                 self.dispatcher(now, |it, _, _| it.scheduler.versions.on_handler_asks(&handler, missing));
             }
             Input::Access(handler, access) => {
-                self.dispatcher.verifiers.on_access(&self.known, now.at, &handler, access)
+                self.dispatcher.verifiers.on_access(&self.known, now.at, &handler, access);
             }
             Input::Verified(handler, result) => {
                 self.dispatcher(now, |it, known, _| {
-                    it.verifiers.on_verified(known, now, &handler, result, &mut it.scheduler.out)
+                    it.verifiers.on_verified(known, now, &handler, result, &mut it.scheduler.out);
                 });
             }
             Input::HandlerLock { handler, pinned, held, lock } => {
                 self.dispatcher(now, |it, _, _| {
-                    it.scheduler.versions.on_lock(&handler, pinned, held, *lock, &mut it.scheduler.out)
+                    it.scheduler.versions.on_lock(&handler, pinned, held, *lock, &mut it.scheduler.out);
                 });
             }
             Input::RollingCallsDone { handler, calls } => self.turns.on_calls(&self.known, handler, calls),
             Input::HandlerTargetsChanged { handler } => {
                 self.turns.on_order(&self.known, &handler);
                 self.dispatcher(now, |it, known, facts| {
-                    it.single.on_targets_changed(known, facts, &mut it.scheduler, now, &handler)
+                    it.single.on_targets_changed(known, facts, &mut it.scheduler, now, &handler);
                 });
             }
             Input::ValuesPersisted { digest, is_saved } => self.values.on_persisted(digest, is_saved),
@@ -337,7 +337,7 @@ impl Node {
         self.peers(now, |it, known| it.ask_silent(known, now.at));
         self.dispatcher(now, |it, known, _| it.scheduler.runners.retry_after_all_failed(known, now.at));
         self.dispatcher(now, |it, known, facts| {
-            it.verifiers.verify_due(known, facts, &it.records, &mut it.scheduler, now)
+            it.verifiers.verify_due(known, facts, &it.records, &mut it.scheduler, now);
         });
         self.review_protection(now);
         self.dispatcher(now, |it, known, facts| it.incidents.tick(known, facts, &mut it.scheduler));

@@ -140,7 +140,7 @@ impl Node {
         self.local.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
         let has_had_leader = self.election.has_had_leader();
         self.dispatcher(now, |it, known, _| {
-            it.scheduler.runners.record_releases(known, has_had_leader, &mut it.scheduler.out)
+            it.scheduler.runners.record_releases(known, has_had_leader, &mut it.scheduler.out);
         });
         events
     }

@@ -185,7 +185,7 @@ impl Node {
             Effect::Heard(member) => self.publisher.record_heard(&member),
             Effect::Met(member) => {
                 self.dispatcher(now, |it, known, _| {
-                    it.records.send_reports(known, &member.name, &mut it.scheduler.out)
+                    it.records.send_reports(known, &member.name, &mut it.scheduler.out);
                 });
                 if let Some(message) = self.turns.absent_turns(&self.known) {
                     self.carry_out(now, Effect::Tell(member.name, message));
@@ -303,12 +303,12 @@ impl Node {
             }
             Message::FilesRequest { id, member } => {
                 self.dispatcher(now, |it, known, facts| {
-                    it.single.on_files_request(known, facts, from, id, &member, &mut it.scheduler.out)
+                    it.single.on_files_request(known, facts, from, id, &member, &mut it.scheduler.out);
                 });
             }
             Message::FilesResponse { id, listed } => {
                 self.dispatcher(now, |it, _, _| {
-                    it.single.on_files_response((from, sender), id, listed, &mut it.scheduler.out)
+                    it.single.on_files_response((from, sender), id, listed, &mut it.scheduler.out);
                 });
             }
             Message::TurnRequest { round, turn } => {
@@ -336,7 +336,7 @@ impl Node {
             }
             Message::WrittenWith { handler, token } => {
                 self.dispatcher(now, |it, known, _| {
-                    it.verifiers.on_written_with(known, handler, token, &mut it.scheduler.out)
+                    it.verifiers.on_written_with(known, handler, token, &mut it.scheduler.out);
                 });
             }
             Message::QueueReport(report) => {
@@ -344,19 +344,19 @@ impl Node {
             }
             Message::Feed(message) => {
                 self.dispatcher(now, |it, known, _| {
-                    it.feeds.on_message(known, &mut it.scheduler, (from, sender), *message)
+                    it.feeds.on_message(known, &mut it.scheduler, (from, sender), *message);
                 });
             }
             Message::DescribeHandlers(tags) => self.local(now, |it, known| it.describe_handlers(known, from, &tags)),
             Message::Handlers(infos) => self.local(now, |it, known| it.on_handlers(known, &sender, infos)),
             Message::Notified(notified) => {
                 self.dispatcher(now, |it, known, _| {
-                    it.incidents.on_notified(known, (from, &sender), &notified, &mut it.scheduler.out)
+                    it.incidents.on_notified(known, (from, &sender), &notified, &mut it.scheduler.out);
                 });
             }
             Message::ExchangeNotified(notified) => {
                 self.dispatcher(now, |it, known, _| {
-                    it.incidents.on_exchange_notified(known, from, notified, &mut it.scheduler.out)
+                    it.incidents.on_exchange_notified(known, from, notified, &mut it.scheduler.out);
                 });
             }
             // `peers` keeps all others.

@@ -132,7 +132,7 @@ pub struct FeedCopy {
 }
 
 /// A death that a node has seen, and that is not in its feed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Death {
     /// The member.
     pub member: NodeName,
@@ -140,6 +140,15 @@ pub struct Death {
     pub generation: u64,
     /// When the node saw it.
     pub time: Wall,
+}
+
+/// What a node keeps on its disk for one scope.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredFeed {
+    /// Its copy of the feed.
+    pub feed: Feed,
+    /// The deaths that the feed lacks.
+    pub deaths: Vec<Death>,
 }
 
 /// A message about a feed.

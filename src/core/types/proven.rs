@@ -1,6 +1,6 @@
 //! The inputs from which a handler has written its files successfully: servers, tags and values.
 //!
-//! `dispatcher::recovery` records them after each successful run, and restricts a snapshot to them after a failed one.
+//! `dispatcher::single::recovery` records them after each successful run, and restricts a snapshot to them after a failed one.
 //! They are persisted, because the rejection of a text outlasts a restart too.
 
 use std::collections::BTreeMap;

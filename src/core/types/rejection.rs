@@ -2,7 +2,7 @@
 //!
 //! A second try would prove nothing, because many reload commands succeed once the service is dead. It could also stop
 //! a service that somebody has just started again. So `picored apply` stores the text beside the managed file, and refuses
-//! it. Only a recovery run (`dispatcher::recovery`) is exempt.
+//! it. Only a recovery run (`dispatcher::single::recovery`) is exempt.
 
 use std::collections::BTreeSet;
 

@@ -210,10 +210,10 @@ pub(crate) fn failures(status: &Status, deliveries: &Deliveries, all: bool, now:
     });
     // Each run writes the whole published set, so only the newest one for a handler and an application counts.
     let is_same = |a: &DeliveryStatus, b: &DeliveryStatus| (&a.handler, &a.scope) == (&b.handler, &b.scope);
-    // But nothing makes up for a queued event, unless its receiver has refused it for good.
+    // But nothing makes up for a queued event.
     let is_owed = |letter: &DeliveryStatus| {
         let is_queued = status.handlers.iter().any(|it| it.name == letter.handler && it.role.queues_events);
-        is_queued && letter.state == state::Delivery::Dead && letter.event != "reconcile"
+        is_queued && letter.event != "reconcile"
     };
     let is_open = |index: usize, letter: &DeliveryStatus| {
         if is_owed(letter) {
@@ -383,7 +383,7 @@ mod tests {
 
     #[test]
     fn later_run_does_not_make_up_for_a_queued_event() {
-        let letter = DeliveryStatus { event: "app-down".into(), ..delivery("dead", "2026-01-31T11:51:00.000Z") };
+        let letter = DeliveryStatus { event: "app-down".into(), ..delivery("permanent", "2026-01-31T11:51:00.000Z") };
         let (dead, mut status) = (Deliveries { pending: Vec::new(), dead: vec![letter; 2] }, site());
         status.handlers[0].succeeded.insert("www".into(), "2026-01-31T11:59:00.000Z".into());
         assert_eq!(of(&status, &dead, noon()), []);

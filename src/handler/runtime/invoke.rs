@@ -46,7 +46,7 @@ pub(super) async fn invoke(
         payload: Vec::new(),
         attributes: event.attributes.clone(),
     };
-    let mut store = new_store(run, matches!(pre, Pre::Plain(_)).then_some(&event));
+    let mut store = new_store(run, section, matches!(pre, Pre::Plain(_)).then_some(&event));
     let mut script_error = ScriptError::None;
     let handle = async |store: &mut Store<State>, instance: &Sandbox, engine: Option<Instance>| {
         let result = instance.picored_handler_guest().call_handle(&mut *store, &event).await?;

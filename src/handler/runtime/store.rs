@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use picored_core::config::Handler;
 use wasmtime::component::{Linker, ResourceTable};
 use wasmtime::{Engine, Store, UpdateDeadline};
 use wasmtime_wasi::clocks::{MonotonicClock, WallClock};

@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 
 use picored_core::node::OwnedAddresses;
-use picored_core::protocol::feed::Feed;
+use picored_core::protocol::feed::StoredFeed;
 use picored_core::protocol::identity::Place;
 use picored_core::protocol::receipt::Receipt;
 use picored_core::protocol::reports::Notified;
@@ -88,13 +88,13 @@ impl StateDir {
     }
 
     /// Reads the feeds persisted by [`Self::persist_feeds`]. The file exists only if a handler gets each event.
-    pub fn feeds(&self) -> Vec<Feed> {
+    pub fn feeds(&self) -> Vec<StoredFeed> {
         let parse = |text: &str| serde_json::from_str(text).ok();
         self.read_kept("feeds", RECEIPTS_LIMIT, parse).map(|(feeds, _)| feeds).unwrap_or_default()
     }
 
     /// Persists what handlers have been told, and the events that they are owed.
-    pub fn persist_feeds(&self, feeds: &[Feed]) {
+    pub fn persist_feeds(&self, feeds: &[StoredFeed]) {
         self.writer.write("feeds", serde_json::to_string(feeds).expect("plain data has a JSON form"));
     }
 

@@ -140,7 +140,8 @@ const KEPT: [(&str, &str); 8] = [
 
 /// Files that an older release does not create, or that only their first use creates. They count as lost only if the
 /// inventory has them.
-const OPTIONAL: [&str; 6] = [values::FILE, orders::NOTES, turns::FILE, rollouts::FILE, "file-inputs", "incidents"];
+const OPTIONAL: [&str; 7] =
+    [values::FILE, orders::NOTES, turns::FILE, rollouts::FILE, "file-inputs", "incidents", "feeds"];
 
 impl StateDir {
     /// Opens and locks the directory, creating it (0700) if it is missing.

@@ -39,7 +39,7 @@ fn storm_and_pause(simulation: &mut Simulation, troubles: &mut Troubles) {
 
 /// A site with the handler `hook`. Only a handler with `reconcile` has stand-ins.
 fn site(seed: u64) -> Template {
-    let on: &[_] = if seed % 2 == 0 { &EventKind::ALL } else { &[EventKind::AppDown, EventKind::AppUp] };
+    let on: &[_] = if seed.is_multiple_of(2) { &EventKind::ALL } else { &[EventKind::AppDown, EventKind::AppUp] };
     without_holds().with_hook(on)
 }
 

@@ -120,3 +120,21 @@ fn draining_the_last_node_reports_that_it_stays_published() {
     let kept = net.begin_drain(0);
     assert_eq!(kept, [AppName::new("www").unwrap()]);
 }
+
+#[test]
+fn drain_after_a_change_of_runner_waits_until_a_late_write_is_undone() {
+    for seed in seeds(3) {
+        let mut net = Net::settled(seed, 5);
+        let first = net.writer().unwrap();
+        let slot = (first + 1) % 5;
+        net.run_ends.insert(first, RunEnd::Retry("timed out".into()));
+        net.begin_drain(slot);
+        net.run_until("it is out", 5000, |net| !net.record().contains(&node_name(slot).to_string()));
+        net.run(14_000);
+        net.overwrite_record(&AppName::new("www").unwrap(), 0..5);
+        net.run_until("it is out again", 5000, |net| net.record().len() == 4);
+        net.run(19_000);
+        assert!(!net.has_left(slot), "clients may still remember the late write");
+        net.run_until("it leaves", 15_000, |net| net.has_left(slot));
+    }
+}

@@ -1,13 +1,15 @@
 //! A notifier sends one message for each failure and one all-clear, and every node knows what DNS really has.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use picored_core::config::{App, Drain, Handler};
-use picored_core::node::Settings;
+use picored_core::dispatcher::ledger::Delivery;
+use picored_core::node::{Notice, Settings};
 use picored_core::types::event::{EventKind, RunEnd};
 use picored_core::types::name::{AppName, HandlerName};
 use picored_core::types::status::all;
-use picored_sim::Component;
+use picored_sim::{Component, What};
 
 use crate::net::{Net, chat, names, node_name, seeds, www};
 
@@ -374,5 +376,35 @@ fn different_builds_of_a_stock_handler_agree() {
         let handlers = net.node(0).status().handlers;
         let mismatches: Vec<_> = handlers.iter().map(|handler| handler.mismatches.len()).collect();
         assert_eq!(mismatches, [0, 1], "{}", handlers[0].source);
+    }
+}
+
+#[test]
+fn slow_and_failing_receiver_never_has_runs_of_two_servers_at_once() {
+    for seed in seeds(3) {
+        let mut net = Net::with_chat(seed, |_, settings| {
+            settings.handlers.push(picored_sim::Template::website().with_hook(&EventKind::ALL).handlers.remove(1));
+        });
+        net.trace.lines.clear();
+        net.handlers.slow.extend(0..3);
+        net.handlers.chat_end = Some(RunEnd::Retry("status 503".into()));
+        net.run_ends.extend((0..3).map(|slot| (slot, RunEnd::Retry("status 503".into()))));
+        net.set_apps(1, false);
+        net.run(300_000);
+        for handler in ["chat", "hook"] {
+            let is_it = |it: &Delivery| it.key.handler.as_str() == handler && it.event.member.is_some();
+            let (mut running, mut runners) = (None, BTreeSet::new());
+            for line in net.lines() {
+                match &line.what {
+                    What::Run(run) if is_it(&run.delivery) => {
+                        assert_eq!(running.replace(line.machine), None, "{line}");
+                        runners.insert(line.machine);
+                    }
+                    What::Notice(Notice::Ended { delivery, end: Some(_), .. }) if is_it(delivery) => running = None,
+                    _ => {}
+                }
+            }
+            assert_eq!(runners.len(), 3, "each server has tried {handler}");
+        }
     }
 }

@@ -8,6 +8,7 @@ use super::state::belief_after;
 use super::{Pass, Scope};
 use crate::cluster::known::Known;
 use crate::cluster::view;
+use crate::dispatcher::facts::Quorum;
 use crate::dispatcher::ledger::MAX_ATTEMPTS;
 use crate::protocol::feed::{Belief, Death, Fate, Feed, Owed};
 use crate::protocol::node_state::{RENEWALS, ShortDigest};
@@ -25,7 +26,7 @@ const MAX_UNKNOWN_SUBJECTS: usize = 128;
 pub(super) struct SlowRetry(Instant, Duration);
 
 /// Whether `death.member` runs as another process now.
-pub(super) fn has_restarted(known: &Known, death: &Death) -> bool {
+fn has_restarted(known: &Known, death: &Death) -> bool {
     let member = known.view.members().get(&death.member);
     member.is_some_and(|it| it.generation.saturating_sub(death.generation) > RENEWALS)
 }
@@ -40,6 +41,16 @@ fn add(pass: &Pass<'_>, feed: &mut Feed, mut event: Event, is_death: bool, tries
 }
 
 impl Scope {
+    /// A member that answers without having restarted was only out of reach.
+    pub(super) fn forget_false_deaths(&mut self, known: &Known, quorum: &Quorum<'_>) {
+        let is_false = |(death, at): &mut (Death, Instant)| {
+            let is_heard = quorum.heard.get(&death.member).is_some_and(|heard| heard > at);
+            is_heard && known.is_active(&death.member) && !has_restarted(known, death)
+                || !known.awaits_returns && !known.view.members().contains_key(&death.member)
+        };
+        self.is_dirty |= self.deaths.extract_if(.., is_false).count() > 0;
+    }
+
     /// Queues the differences between the site and what the handler will have been told. Returns whether the feed has
     /// changed. `is_settled` is false during the first seconds of a new runner, whose view may be behind.
     pub(super) fn compare(
@@ -69,8 +80,11 @@ impl Scope {
                 (Belief::Untold, _) if finding.app.is_none() && *finding.member == pass.known.settings.name => {
                     feed.told_mut(finding.subject).belief = Belief::Up;
                 }
-                // The failure of something that was never up is none either.
-                (Belief::Up, Belief::Up) | (Belief::Untold | Belief::Down, Belief::Down) => {
+                // Nor is the failure of something that was never up.
+                _ if belief == present
+                    || (belief, present) == (Belief::Untold, Belief::Down)
+                        && !(finding.belongs && site.has_seen(finding, kind)) =>
+                {
                     if is_given_up {
                         feed.told_mut(finding.subject).fate = Fate::Settled;
                     }

@@ -30,7 +30,7 @@ use crate::dispatcher::mode::Mode;
 use crate::dispatcher::scheduler::Scheduler;
 use crate::dispatcher::scope;
 use crate::node::boundary::Output;
-use crate::protocol::feed::{Belief, Death, Fate, Feed, MAX_FEED, Stamp, Term};
+use crate::protocol::feed::{Belief, Death, Fate, Feed, MAX_FEED, Stamp, StoredFeed, Term};
 use crate::protocol::node_state::ShortDigest;
 use crate::types::event::{Event, EventKind, Outcome};
 use crate::types::name::{AppName, HandlerName, NodeName};
@@ -50,6 +50,13 @@ struct Pass<'a> {
     handler: &'a Handler,
     mode: Mode,
     key: &'a ScopeKey,
+}
+
+impl Pass<'_> {
+    /// Whether the handler may run for `app`. A publisher has nothing to publish for one that was never up.
+    fn has_set(&self, app: &AppName) -> bool {
+        !self.mode.has_role || self.facts.governor.wanted(app).is_some()
+    }
 }
 
 /// One feed, and this node's part in it.
@@ -131,8 +138,8 @@ impl Scope {
         if self.feed.is_none() {
             let mut feed = self.empty_feed(pass);
             for finding in site.findings(pass, &feed, &mut scheduler.out) {
-                if finding.kind.is_some_and(|kind| state::belief_after(kind) == Belief::Up) {
-                    feed.told_mut(finding.subject).belief = Belief::Up;
+                if let Some(kind) = finding.kind.filter(|_| finding.belongs) {
+                    feed.told_mut(finding.subject).belief = state::belief_after(kind);
                 }
             }
             self.feed = Some(feed);
@@ -182,7 +189,7 @@ impl Scope {
     }
 
     fn make_events(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) {
-        let Pass { known, facts, quorum, key, mode, now, .. } = *pass;
+        let Pass { known, quorum, key, now, .. } = *pass;
         let (Some(feed), Some(lead)) = (&mut self.feed, &self.lead) else { return };
         debug_assert!(feed.stamp.term == lead.term && lead.term == self.promised, "only the runner changes a feed");
         let head = queue::queued(scheduler, key).next().filter(|it| feed.owes(&it.event.id)).map(|it| it.id.clone());
@@ -195,8 +202,7 @@ impl Scope {
             }
             self.has_changed = true;
         }
-        // A publisher's run would find no set to publish.
-        if !mode.has_role || key.app.as_ref().is_none_or(|app| facts.governor.wanted(app).is_some()) {
+        if key.app.as_ref().is_none_or(|app| pass.has_set(app)) {
             let is_settled = now.at.since(lead.since) >= known.failover_time();
             let findings = site.findings(pass, feed, &mut scheduler.out);
             self.has_changed |= self.compare(pass, site, &findings, is_settled);
@@ -223,11 +229,12 @@ impl Scope {
 }
 
 impl Feeds {
-    pub(super) fn new(stored: Vec<Feed>) -> Self {
+    pub(super) fn new(stored: Vec<StoredFeed>) -> Self {
         let mut feeds = Self::default();
-        feeds.scopes.extend(stored.into_iter().filter(Feed::is_valid).map(|feed| {
-            (feed.scope, Scope { promised: feed.stamp.term, feed: Some(feed.clone()), ..Scope::new(feed.scope) })
-        }));
+        for StoredFeed { feed, deaths } in stored.into_iter().filter(|it| it.feed.is_valid()) {
+            let (tag, deaths) = (feed.scope, deaths.into_iter().map(|it| (it, Instant::default())).collect());
+            feeds.scopes.insert(tag, Scope { promised: feed.stamp.term, feed: Some(feed), deaths, ..Scope::new(tag) });
+        }
         feeds
     }
 
@@ -273,11 +280,12 @@ impl Feeds {
                 continue;
             };
             let death = Death { member: name.clone(), generation: member.generation, time: event.time };
-            for Scope { feed, deaths, .. } in self.scopes.values_mut() {
+            for Scope { feed, deaths, is_dirty, .. } in self.scopes.values_mut() {
                 let is_up =
                     feed.as_ref().is_some_and(|it| it.expected(ShortDigest::of_node(name)).belief == Belief::Up);
                 if is_up && deaths.iter().all(|(it, _)| it.member != *name) {
                     deaths.push((death.clone(), known.seen.at));
+                    *is_dirty = true;
                 }
             }
         }
@@ -295,14 +303,7 @@ impl Feeds {
         let (added, has_joined) = (std::mem::take(&mut self.added), std::mem::replace(&mut self.has_joined, true));
         (self.is_timed, self.site.is_waiting) = (false, false);
         scheduler.end_unused_queues(known, now.at);
-        for scope in self.scopes.values_mut() {
-            // A member that answers without having restarted was only out of reach.
-            scope.deaths.retain(|(death, at)| {
-                let is_heard = quorum.heard.get(&death.member).is_some_and(|heard| heard > at);
-                known.view.members().contains_key(&death.member)
-                    && (!is_heard || !known.is_active(&death.member) || compare::has_restarted(known, death))
-            });
-        }
+        self.scopes.values_mut().for_each(|scope| scope.forget_false_deaths(known, quorum));
         let mut used = BTreeSet::new();
         for handler in handlers(known) {
             let mode = known.mode(handler);
@@ -356,9 +357,14 @@ impl Feeds {
             stays
         });
         if is_dirty {
-            let feeds =
-                self.scopes.values().filter(|it| is_stored(it)).filter_map(|it| it.feed.as_ref()?.cut(MAX_FEED));
-            scheduler.out.output(Output::PersistFeeds(feeds.collect()));
+            let stored =
+                self.scopes.values().filter(|it| is_stored(it)).filter_map(|Scope { feed, deaths, .. }| {
+                    Some(StoredFeed {
+                        feed: feed.as_ref()?.cut(MAX_FEED)?,
+                        deaths: deaths.iter().map(|it| it.0.clone()).collect(),
+                    })
+                });
+            scheduler.out.output(Output::PersistFeeds(stored.collect()));
         }
     }
 

@@ -71,7 +71,9 @@ impl Site {
             };
             let is_for_all = key.app.is_none() && handler.apps.is_empty();
             let belongs = apps.iter().any(|app| has(app))
-                || is_for_all && (mode.has_single_scope() || !super::apps(known).into_iter().any(has));
+                || is_for_all
+                    && (mode.has_single_scope()
+                        || !super::apps(known).into_iter().any(|app| has(app) && pass.has_set(app)));
             let subject = ShortDigest::of_node(member);
             let belief = feed.expected(subject).belief;
             if !belongs && belief == Belief::Untold {
@@ -128,6 +130,11 @@ impl Site {
             out.push(Effect::Challenge(name.clone()));
         }
         is_heard || now.since(*since) >= period * HEARSAY_PROBES
+    }
+
+    /// Whether this node has seen the change that gave `finding` this `kind`.
+    pub(super) fn has_seen(&self, finding: &Finding<'_>, kind: EventKind) -> bool {
+        self.latest.get(&finding.subject).is_some_and(|it| it.kind == kind)
     }
 
     /// The event that gives `finding` this `kind`. It has the id of the view's event, if this node has seen one.

@@ -17,7 +17,7 @@ use crate::dispatcher::ledger::Delivery;
 use crate::dispatcher::stored_delivery::StoredDelivery;
 use crate::lifecycle;
 use crate::protocol::envelope::Refusal;
-use crate::protocol::feed::Feed;
+use crate::protocol::feed::StoredFeed;
 use crate::protocol::identity::Place;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Receipt;
@@ -276,7 +276,7 @@ pub enum Output {
     /// Keep exactly these lists of reported incidents for the next start.
     KeepNotified(Vec<Notified>),
     /// Persist all feeds of this node. Nothing waits for the disk.
-    PersistFeeds(Vec<Feed>),
+    PersistFeeds(Vec<StoredFeed>),
     /// Persist exactly these inputs of managed files for the next start.
     PersistProven(ProvenByHandler),
     /// Keep exactly these applications as in maintenance for the next start.

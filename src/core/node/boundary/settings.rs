@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use super::OwnedAddresses;
 use crate::config::{AddressSource, App, GovernorRules, Handler, Profile, Seed, TcpCheck, TurnRules, TwoNode};
 use crate::dispatcher::stored_delivery::StoredDelivery;
-use crate::protocol::feed::Feed;
+use crate::protocol::feed::StoredFeed;
 use crate::protocol::identity::Place;
 use crate::protocol::keys::Keyring;
 use crate::protocol::node_state::MAX_NODE_STATE;
@@ -49,7 +49,7 @@ pub struct Settings {
     /// The incidents that notifiers have reported, as [`Output::KeepNotified`](super::Output::KeepNotified) gave them.
     pub notified: Vec<Notified>,
     /// The feeds, as [`Output::PersistFeeds`](super::Output::PersistFeeds) gave them.
-    pub feeds: Vec<Feed>,
+    pub feeds: Vec<StoredFeed>,
     /// The inputs of managed files, as [`Output::PersistProven`](super::Output::PersistProven) gave them.
     pub proven: ProvenByHandler,
     /// How fast the gossip is.
