@@ -68,6 +68,8 @@ impl Local {
     pub(crate) fn drain_due(&mut self, known: &Known, now: Instant, listing: &Listing) {
         let Some(draining) = self.draining.as_ref().filter(|_| !known.is_leaving) else { return };
         let is_published = if draining.is_brief { !listing.writable.is_empty() } else { listing.is_listed };
+        let safe_at = draining.rules.wait.map_or(listing.cached_until, |wait| listing.final_at.map(|at| at + wait));
+        let safe_at = safe_at.filter(|_| now < draining.deadline && !draining.is_brief && listing.is_handled);
         match draining.leaves_at {
             _ if draining.is_brief && is_published && !Self::is_removable(known, listing) => {
                 self.out.push(Effect::Leave);
@@ -75,6 +77,11 @@ impl Local {
             // A receipt of a run that published it came late.
             Some(_) if now < draining.deadline && is_published => {
                 self.draining = Some(Draining { leaves_at: None, ..*draining });
+            }
+            // A report has said that an older write may still arrive.
+            Some(at) if safe_at > Some(at.max(now) + SHOWN) => {
+                self.draining = Some(Draining { leaves_at: safe_at, ..*draining });
+                self.out.notice(Notice::Drained { is_out: true, wait: safe_at.unwrap_or(at).since(now) });
             }
             Some(at) if at <= now => self.out.push(Effect::Leave),
             Some(_) => {}

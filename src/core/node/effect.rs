@@ -56,6 +56,8 @@ pub(crate) struct Listing {
     pub(crate) ttl: Option<Duration>,
     /// The same by the TTL that the records have now.
     pub(crate) current_ttl: Option<Duration>,
+    /// From when no late write can publish it again. `None` while it may be published.
+    pub(crate) final_at: Option<Instant>,
     /// Until when resolvers may have its addresses. `None` while it may be published.
     pub(crate) cached_until: Option<Instant>,
 }

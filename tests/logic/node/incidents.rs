@@ -392,7 +392,7 @@ fn slow_and_failing_receiver_never_has_runs_of_two_servers_at_once() {
         net.set_apps(1, false);
         net.run(300_000);
         for handler in ["chat", "hook"] {
-            let is_it = |it: &Delivery| it.key.handler.as_str() == handler && it.event.member.is_some();
+            let is_it = |it: &Delivery| it.key.handler.as_str() == handler && (handler == "chat" || it.is_queued);
             let (mut running, mut runners) = (None, BTreeSet::new());
             for line in net.lines() {
                 match &line.what {

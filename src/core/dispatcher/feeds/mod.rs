@@ -88,6 +88,7 @@ pub(crate) struct Feeds {
     /// The handlers that a new config has added or changed since the last pass.
     added: BTreeSet<HandlerName>,
     has_joined: bool,
+    has_had_majority: bool,
     /// Whether a pass is needed now, or at the next tick.
     is_due: bool,
     is_timed: bool,
@@ -133,7 +134,7 @@ impl Scope {
         Feed { scope: self.tag, handler, ..Feed::default() }
     }
 
-    /// Starts from the present state, because the handler is new. Any feed of another node outranks this one.
+    /// Starts from the present state, because the handler or the cluster is new. Any feed of another node outranks this one.
     fn start_from_view(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) {
         if self.feed.is_none() {
             let mut feed = self.empty_feed(pass);
@@ -301,6 +302,12 @@ impl Feeds {
         describe: Describe<'_>,
     ) {
         let (added, has_joined) = (std::mem::take(&mut self.added), std::mem::replace(&mut self.has_joined, true));
+        let has_majority = known.is_ready() && facts.has_quorum;
+        // The state in which several servers found a cluster is no event.
+        let is_founding = has_majority
+            && !std::mem::replace(&mut self.has_had_majority, true)
+            && known.settings.remembered.is_empty()
+            && known.view.members().len() > 1;
         (self.is_timed, self.site.is_waiting) = (false, false);
         scheduler.end_unused_queues(known, now.at);
         self.scopes.values_mut().for_each(|scope| scope.forget_false_deaths(known, quorum));
@@ -315,11 +322,11 @@ impl Feeds {
                 used.insert(tag);
                 if !has_joined && !is_shared(known, mode) {
                     scope.start_own(&pass, &mut self.site, scheduler);
-                } else if added.contains(&handler.name) && known.is_ready() {
+                } else if is_founding && is_shared(known, mode) || added.contains(&handler.name) && known.is_ready() {
                     scope.start_from_view(&pass, &mut self.site, scheduler);
                 }
                 // A component may turn out to be a notifier.
-                let may_lead = known.is_ready() && facts.has_quorum && !scheduler.versions.is_loading(&handler.name);
+                let may_lead = has_majority && !scheduler.versions.is_loading(&handler.name);
                 let runner = scheduler.runner(known, facts, &key).filter(|_| may_lead);
                 if runner == Some(&known.settings.name) {
                     self.is_timed |= scope.lead(&pass, &mut self.site, scheduler);

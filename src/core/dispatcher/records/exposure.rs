@@ -61,6 +61,7 @@ impl RecordStore {
             let is_out = !listing.is_possible && !is_published(app) && known.sees_majority();
             let cache_time = listing.cache_time(Drain { wait: None, ..rules });
             let removal = is_out.then(|| self.follow_removal(known, app, before.and_then(|it| it.removal), cache_time));
+            listing.final_at = removal.map(|it| it.final_at);
             // A reload may set or remove `drain_wait` during the wait.
             listing.cached_until = removal
                 .map(|it| if rules.wait.is_some() { it.final_at + listing.cache_time(rules) } else { it.expires });

@@ -68,6 +68,7 @@ impl RecordStore {
             all.writable.extend(listing.writable);
             all.awaited.extend(listing.awaited);
             all.ttl = all.ttl.max(listing.ttl.or(listing.is_handled.then_some(Drain::DEFAULT_TTL)));
+            all.final_at = all.final_at.max(self.exposure(app).and_then(|it| it.final_at));
             let cached_until = self.exposure(app).and_then(|it| it.cached_until);
             all.cached_until = all.cached_until.zip(cached_until).map(|(latest, until)| latest.max(until));
         }
