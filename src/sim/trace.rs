@@ -56,6 +56,9 @@ impl fmt::Display for Line {
         write!(f, "{:>11.3} s  {machine:<8} ", self.at.since_origin().as_secs_f64())?;
         match &self.what {
             What::Fault(text) => write!(f, "-- {text}"),
+            What::Run(run) if run.delivery.is_queued => {
+                write!(f, "runs {}: {}", run.delivery.id, run.delivery.event.id)
+            }
             What::Run(run) => write!(f, "runs {}: {}", run.delivery.id, listed(&Asked::new(run).members())),
             What::Persisted(id) => write!(f, "persists {id}"),
             What::Said(text) => write!(f, "=> the chat has: {text}"),

@@ -115,7 +115,7 @@ impl Mode {
 
     /// Whether another node takes over when its runs fail.
     pub(crate) fn has_stand_in(self) -> bool {
-        self.has_one_runner() && self.follows_state()
+        self.has_one_runner() && (self.follows_state() || !self.changes_machine)
     }
 
     /// Whether a delivery must be dropped if this node is no longer its runner when try `attempt` starts. The new runner

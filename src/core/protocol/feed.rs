@@ -1,6 +1,8 @@
 //! A feed as it travels and is stored: what a handler has been told, and the events that it has yet to get.
 //! `dispatcher::feeds` has the rules.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::envelope::MAX_FRAME;
@@ -13,7 +15,7 @@ use crate::types::time::Wall;
 /// The maximum size of a feed in a frame or on the disk, in bytes. That is about 100 events.
 pub const MAX_FEED: usize = MAX_FRAME - 1024;
 /// The maximum number of subjects in such a feed. A subject that is cut off may be told again.
-const MAX_TOLD: usize = 1200;
+const MAX_TOLD: usize = 1000;
 /// A longer attribute is dropped, so that any event fits into a datagram.
 const MAX_TEXT: usize = 300;
 /// The maximum number of deaths in one message.
@@ -78,6 +80,8 @@ pub struct Told {
     pub down_id: u16,
     /// The same for the latest up.
     pub up_id: u16,
+    /// The number that was appended to the latest id, because that had been used before. 0 if there was none.
+    pub again: u64,
 }
 
 /// An event without an outcome.
@@ -99,6 +103,8 @@ pub struct Owed {
     pub is_silent: bool,
     /// How many tries have failed, on any node.
     pub tries: u32,
+    /// When the last of them ended.
+    pub tried: Wall,
 }
 
 /// The state of one scope of a handler.
@@ -114,6 +120,8 @@ pub struct Feed {
     pub delivered: Vec<Told>,
     /// The other events, oldest first.
     pub owed: Vec<Owed>,
+    /// While an event is given up: when the present state was last offered, and the pause after that.
+    pub retry: Option<(Wall, Duration)>,
     /// Whether a node of an earlier release may have sent events too.
     pub is_mixed: bool,
     /// Whether its author has changed it as a majority of one, and no other node has a copy of that.
@@ -183,7 +191,7 @@ impl Owed {
         let Event { id, kind, app, member, time, mut attributes, .. } = event.clone();
         attributes
             .retain(|(key, value)| ["cause", "reason", "message"].contains(&key.as_str()) && value.len() <= MAX_TEXT);
-        Some(Self { id, kind, app, member: member?, time, attributes, is_silent: false, tries })
+        Some(Self { id, kind, app, member: member?, time, attributes, is_silent: false, tries, tried: time })
     }
 
     pub(crate) fn to_event(&self) -> Event {

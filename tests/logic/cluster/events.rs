@@ -37,7 +37,7 @@ fn storm_and_pause(simulation: &mut Simulation, troubles: &mut Troubles) {
     simulation.run(Duration::from_millis(pause));
 }
 
-/// A site with the handler `hook`. Only a handler with `reconcile` has stand-ins.
+/// A site with the handler `hook`.
 fn site(seed: u64) -> Template {
     let on: &[_] = if seed.is_multiple_of(2) { &EventKind::ALL } else { &[EventKind::AppDown, EventKind::AppUp] };
     without_holds().with_hook(on)

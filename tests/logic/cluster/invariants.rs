@@ -405,12 +405,13 @@ fn a_queue_that_is_not_shared_dies_with_its_node() {
         simulation.run_ends.insert(leader, picored_core::types::event::RunEnd::RetryAfter(secs(300), "429".into()));
         simulation.set_apps((leader + 1) % 3, false);
         simulation.run(secs(60));
+        simulation.set_apps((leader + 1) % 3, true);
+        simulation.run(secs(30));
         simulation.kill(leader);
         simulation.lose_disk(leader);
         simulation.run_ends.clear();
         simulation.run(secs(30));
         simulation.start(leader);
-        simulation.set_apps((leader + 1) % 3, true);
         simulation.run(secs(60));
     });
 }

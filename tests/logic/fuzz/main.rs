@@ -382,7 +382,11 @@ impl Fuzz {
         let (kind, is_silent, tries) =
             (*EventKind::ALL.choose(&mut self.rng).unwrap(), self.rng.random(), self.rng.random());
         let (id, attributes, time) = ("member-down/a/1".into(), Vec::new(), Wall(time));
-        let owed = vec![Owed { id, kind, app: None, member: member.clone(), time, attributes, is_silent, tries }; 2];
+        let owed =
+            vec![
+                Owed { id, kind, app: None, member: member.clone(), time, attributes, is_silent, tries, tried: time };
+                2
+            ];
         let (stamp, delivered) = (Stamp { term, step }, vec![Told::default(); self.rng.random_range(0..3)]);
         let feed = Feed {
             scope,

@@ -1,5 +1,6 @@
 //! A handler that is not known to write the whole state gets each event, in order.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use picored_core::config::{RunOn, TwoNode};
@@ -68,7 +69,8 @@ fn next_leader_continues_the_queue_and_the_old_one_repeats_nothing() {
     let (mut net, leader) = site(APP_EVENTS, 3);
     let other = (leader + 1) % 3;
     let mut caused = net.toggle(other, 2);
-    net.run_ends.insert(leader, RunEnd::Retry("status 503".into()));
+    // A pause that the receiver asks for leaves the queue with the leader.
+    net.run_ends.insert(leader, RunEnd::RetryAfter(Duration::from_secs(600), "status 429".into()));
     caused.extend(net.toggle(other, 100));
     net.kill(leader);
     net.run(30_000);
@@ -102,12 +104,14 @@ fn followers_that_have_restarted_continue_the_queue() {
 
 #[test]
 fn stand_in_delivers_what_the_leader_cannot() {
-    let (mut net, leader) = site(&EventKind::ALL, 3);
-    net.run_ends.insert(leader, RunEnd::Retry("no route".into()));
-    let caused = net.toggle(1, 6);
-    net.run(10_000);
-    assert_eq!(net.received_about(1), caused);
-    assert!(net.disk(leader).deliveries.is_empty());
+    for on in [APP_EVENTS, &EventKind::ALL] {
+        let (mut net, leader) = site(on, 3);
+        net.run_ends.insert(leader, RunEnd::Retry("no route".into()));
+        let caused = net.toggle(1, 6);
+        net.run(10_000);
+        assert_eq!(net.received_about(1), caused);
+        assert!(net.disk(leader).deliveries.is_empty());
+    }
 }
 
 #[test]
@@ -259,18 +263,18 @@ fn server_that_is_lost_in_a_power_cut_is_reported_once() {
 
 #[test]
 fn receiver_that_was_away_for_hours_ends_up_right_without_more_dead_letters() {
-    let (mut net, leader) = site(APP_EVENTS, 3);
+    let (mut net, _) = site(APP_EVENTS, 3);
     net.toggle(1, 1);
     net.handlers.receiver_failures = 1.0;
     net.maintain(1, false, None).unwrap();
     net.run(3_600_000);
-    assert_eq!(net.disk(leader).deliveries.values().filter(|it| it.outcome == Outcome::Dead).count(), 1);
+    assert_eq!(net.outcomes().iter().filter(|it| **it == Outcome::Dead).count(), 1);
     let slow_tries = net.outcomes().iter().filter(|it| **it == Outcome::Superseded).count();
     assert!((10..20).contains(&slow_tries), "{slow_tries}");
     net.handlers.receiver_failures = 0.0;
     net.run(310_000);
     assert_eq!(net.received_about(1), APP_EVENTS);
-    assert!(net.disk(leader).deliveries.is_empty(), "the dead letter was delivered");
+    assert!((0..3).all(|machine| net.disk(machine).deliveries.is_empty()), "the dead letter was delivered");
 }
 
 #[test]
@@ -295,7 +299,7 @@ fn refused_event_is_not_offered_again_and_its_redelivery_is_corrected() {
         net.redeliver(leader, &id).unwrap();
         net.run(10_000);
         assert_eq!(net.received_about(other), [EventKind::AppUp, EventKind::AppDown, EventKind::AppUp]);
-        let ids: std::collections::BTreeSet<_> = net.handlers.received.iter().map(|it| &it.id).collect();
+        let ids: BTreeSet<_> = net.handlers.received.iter().map(|it| &it.id).collect();
         assert_eq!(ids.len(), net.handlers.received.len(), "a receiver may ignore the ids that it knows");
     }
 }
@@ -309,6 +313,33 @@ fn two_servers_correct_what_each_has_said_during_a_split() {
     net.mend_all();
     net.run(60_000);
     assert_eq!([0, 1].map(|machine| net.received_about(machine)), [[EventKind::MemberDown, EventKind::MemberUp]; 2]);
+}
+
+#[test]
+fn repeated_splits_repeat_no_id() {
+    let (mut net, _) = site_with(APP_EVENTS, 2, |it| it.two_node = TwoNode::TrustSurvivor);
+    net.close_site_paths(true);
+    for _ in 0..3 {
+        net.cut([(0, 1)]);
+        net.run(30_000);
+        net.mend_all();
+        net.run(60_000);
+        (0..2).for_each(|machine| drop(net.toggle(machine, 2)));
+    }
+    let ids: BTreeSet<_> = net.handlers.received.iter().map(|it| &it.id).collect();
+    assert_eq!((ids.len(), net.handlers.received.len()), (24, 24));
+}
+
+#[test]
+fn one_of_two_that_starts_alone_reports_itself_and_a_running_survivor_does_not() {
+    let (mut net, _) = site_with(APP_EVENTS, 2, |it| it.two_node = TwoNode::TrustSurvivor);
+    net.kill(1);
+    net.run(30_000);
+    assert_eq!(net.received_about(0), []);
+    net.kill(0);
+    net.start(1);
+    net.run(90_000);
+    assert_eq!([0, 1].map(|machine| net.received_about(machine)), [&APP_EVENTS[..1], APP_EVENTS]);
 }
 
 #[test]

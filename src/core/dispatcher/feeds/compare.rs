@@ -13,17 +13,13 @@ use crate::dispatcher::ledger::MAX_ATTEMPTS;
 use crate::protocol::feed::{Belief, Death, Fate, Feed, Owed};
 use crate::protocol::node_state::{RENEWALS, ShortDigest};
 use crate::types::event::{Event, EventKind};
-use crate::types::time::Instant;
+use crate::types::time::{Instant, Wall};
 
 /// The pause before the present state is offered again, after an event was given up. It doubles with each failure.
 const FIRST_RETRY: Duration = Duration::from_secs(15);
 const MAX_RETRY: Duration = Duration::from_secs(300);
 /// A feed keeps this many subjects that are no longer known, in case they return.
 const MAX_UNKNOWN_SUBJECTS: usize = 128;
-
-/// When the present state is offered next, and the pause before that.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct SlowRetry(Instant, Duration);
 
 /// Whether `death.member` runs as another process now.
 fn has_restarted(known: &Known, death: &Death) -> bool {
@@ -61,16 +57,9 @@ impl Scope {
         is_settled: bool,
     ) -> bool {
         let Some(feed) = &mut self.feed else { return false };
-        let before = (feed.delivered.clone(), feed.owed.len());
+        let before = (feed.delivered.clone(), feed.owed.len(), feed.retry);
         self.deaths.retain(|(death, _)| !report_missed(pass, feed, findings, death));
-        let (now, pending) = (pass.now.at, feed.pending());
-        let has_given_up = feed.delivered.iter().any(|it| it.fate == Fate::GivenUp);
-        self.retry = self.retry.or(Some(SlowRetry(now + FIRST_RETRY, FIRST_RETRY))).filter(|_| has_given_up);
-        let is_retry_due = self.retry.is_some_and(|SlowRetry(at, _)| at <= now);
-        if let Some(SlowRetry(at, pause)) = self.retry.as_mut().filter(|_| is_retry_due) {
-            *pause = MAX_RETRY.min(*pause * 2);
-            *at = now + *pause;
-        }
+        let (is_retry_due, pending) = (advance_retry(feed, pass.now.wall), feed.pending());
         for (finding, kind) in findings.iter().filter_map(|it| Some((it, it.kind?))) {
             let (told, queued) = (feed.told(finding.subject), pending.get(&finding.subject).copied());
             let (belief, present) = (queued.unwrap_or(told.belief), belief_after(kind));
@@ -92,15 +81,16 @@ impl Scope {
                 _ if is_given_up && !is_retry_due => {}
                 _ => {
                     let mut event = site.event(pass, finding, kind, feed.stamp.step);
-                    let is_repeated = told.had_id(kind, &event.id) && !is_given_up;
+                    let is_repeated = !is_given_up && is_repeated(feed, finding, &event);
                     if is_repeated && !is_settled {
                         site.is_waiting = true;
                         continue;
                     }
-                    feed.told_mut(finding.subject).record_id(kind, &event.id);
-                    if is_repeated {
+                    let again = if is_given_up { told.again } else { feed.stamp.step * u64::from(is_repeated) };
+                    feed.told_mut(finding.subject).record_id(kind, &event.id, again);
+                    if again > 0 {
                         // A receiver may ignore the ids that it knows.
-                        event.id = format!("{}/again/{}", event.id, feed.stamp.step);
+                        event.id = format!("{}/again/{again}", event.id);
                     }
                     add(pass, feed, event, false, if is_given_up { MAX_ATTEMPTS } else { 0 });
                 }
@@ -108,26 +98,46 @@ impl Scope {
         }
         feed.apply_silent();
         forget_subjects(feed, findings);
-        before.0 != feed.delivered || before.1 != feed.owed.len()
+        before.0 != feed.delivered || (before.1, before.2) != (feed.owed.len(), feed.retry)
     }
+}
+
+/// Whether the present state is to be offered again now. The time is in the feed, because the runner may change with each try.
+fn advance_retry(feed: &mut Feed, now: Wall) -> bool {
+    let has_given_up = feed.delivered.iter().any(|it| it.fate == Fate::GivenUp);
+    feed.retry = feed.retry.or(Some((now, FIRST_RETRY))).filter(|_| has_given_up);
+    // Clocks differ, and may be set back.
+    let due = feed.retry.as_mut().filter(|(last, pause)| now.since(*last).max(last.since(now)) >= *pause);
+    due.map(|(last, pause)| (*last, *pause) = (now, MAX_RETRY.min(pause.saturating_mul(2)))).is_some()
+}
+
+/// Whether the receiver may know the id of `event` already. An application that comes or goes with its member has that one's id.
+fn is_repeated(feed: &Feed, finding: &Finding<'_>, event: &Event) -> bool {
+    let member = feed.told(ShortDigest::of_node(finding.member));
+    let of_member = finding.app.and_then(|app| event.id.strip_suffix(app.as_str())?.strip_suffix('/'));
+    feed.told(finding.subject).had_id(event.kind, &event.id)
+        || member.again > 0 && of_member.is_some_and(|id| member.had_id(event.kind, id))
 }
 
 /// Reports a death that no majority saw, once the member is back with a new boot. Returns whether the death is dealt with.
 fn report_missed(pass: &Pass<'_>, feed: &mut Feed, findings: &[Finding<'_>], death: &Death) -> bool {
     let Death { member, generation, time } = death;
-    if feed.expected(ShortDigest::of_node(member)).belief != Belief::Up {
+    let (id, told) = (
+        view::member_event_id(EventKind::MemberDown, member, *generation),
+        feed.expected(ShortDigest::of_node(member)),
+    );
+    if told.belief != Belief::Up || told.had_id(EventKind::MemberDown, &id) {
         return true;
     }
     let subjects = || findings.iter().filter(|it| it.member == member);
     if !(has_restarted(pass.known, death) && subjects().any(|it| it.kind == Some(EventKind::MemberUp))) {
         return false;
     }
-    let id = view::member_event_id(EventKind::MemberDown, member, *generation);
     for Finding { subject, app, .. } in subjects() {
         if feed.expected(*subject).belief == Belief::Up {
             let (id, kind) =
                 app.map_or((id.clone(), EventKind::MemberDown), |app| (format!("{id}/{app}"), EventKind::AppDown));
-            feed.told_mut(*subject).record_id(kind, &id);
+            feed.told_mut(*subject).record_id(kind, &id, 0);
             let app = app.or(pass.key.app.as_ref()).cloned();
             add(pass, feed, Event::new(id, kind, app, Some(member.clone()), *time), true, 0);
         }

@@ -19,7 +19,6 @@ mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use self::compare::SlowRetry;
 use self::replicate::Lead;
 use self::site::Site;
 use crate::cluster::known::Known;
@@ -77,7 +76,8 @@ struct Scope {
     offer_at: Instant,
     /// The deaths that the feed lacks, each with the time at which this node learned of it.
     deaths: Vec<(Death, Instant)>,
-    retry: Option<SlowRetry>,
+    /// Whether this node has reported itself since it last heard any member.
+    has_reported_itself: bool,
 }
 
 #[derive(Debug, Default)]
@@ -134,13 +134,16 @@ impl Scope {
         Feed { scope: self.tag, handler, ..Feed::default() }
     }
 
-    /// Starts from the present state, because the handler or the cluster is new. Any feed of another node outranks this one.
-    fn start_from_view(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) {
+    /// Starts from the present state. The failures that this node has seen remain to be told, unless the handler `is_new`.
+    /// Any feed of another node outranks this one.
+    fn start_from_view(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler, is_new: bool) {
         if self.feed.is_none() {
             let mut feed = self.empty_feed(pass);
             for finding in site.findings(pass, &feed, &mut scheduler.out) {
-                if let Some(kind) = finding.kind.filter(|_| finding.belongs) {
-                    feed.told_mut(finding.subject).belief = state::belief_after(kind);
+                if let Some(belief) =
+                    finding.kind.map(state::belief_after).filter(|it| *it == Belief::Up || is_new && finding.belongs)
+                {
+                    feed.told_mut(finding.subject).belief = belief;
                 }
             }
             self.feed = Some(feed);
@@ -150,7 +153,7 @@ impl Scope {
     /// Prepares a feed that is not shared when this node has joined. The node's own applications are news after each start.
     fn start_own(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) {
         let belief = if self.feed.is_some() { Belief::Unknown } else { Belief::Untold };
-        self.start_from_view(pass, site, scheduler);
+        self.start_from_view(pass, site, scheduler, false);
         let settings = &pass.known.settings;
         let is_own =
             |subject| settings.apps.iter().any(|app| ShortDigest::of_sight(&app.name, &settings.name) == subject);
@@ -186,13 +189,18 @@ impl Scope {
             self.make_events(pass, site, scheduler);
         }
         let may_resend = is_shared && self.replicate(pass, &mut scheduler.out);
-        may_resend || self.lead.is_none() || self.retry.is_some()
+        may_resend || self.lead.is_none() || self.feed.as_ref().is_some_and(|feed| feed.retry.is_some())
     }
 
     fn make_events(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) {
         let Pass { known, quorum, key, now, .. } = *pass;
-        let (Some(feed), Some(lead)) = (&mut self.feed, &self.lead) else { return };
+        let (Some(feed), Some(lead)) = (&mut self.feed, &mut self.lead) else { return };
         debug_assert!(feed.stamp.term == lead.term && lead.term == self.promised, "only the runner changes a feed");
+        if let Some(fork) = lead.fork.take() {
+            feed.join_fork(&fork);
+            queue::hand_over(scheduler, now.at, key, |it| !it.is_redelivery());
+            self.has_changed = true;
+        }
         let head = queue::queued(scheduler, key).next().filter(|it| feed.owes(&it.event.id)).map(|it| it.id.clone());
         self.has_changed |= queue::adopt_strays(scheduler, key, feed);
         let is_mixed = feed.handler.is_some() && earlier::is_mixed(known);
@@ -206,6 +214,12 @@ impl Scope {
         if key.app.as_ref().is_none_or(|app| pass.has_set(app)) {
             let is_settled = now.at.since(lead.since) >= known.failover_time();
             let findings = site.findings(pass, feed, &mut scheduler.out);
+            // The other one of two servers may have acted alone too, and have called this one down.
+            let is_alone = feed.handler.is_some() && quorum.heard.is_empty() && pass.known.is_survivor;
+            if !std::mem::replace(&mut self.has_reported_itself, is_alone) && is_alone {
+                let own = findings.iter().filter(|it| it.belongs && *it.member == known.settings.name);
+                own.for_each(|it| feed.told_mut(it.subject).belief = Belief::Unknown);
+            }
             self.has_changed |= self.compare(pass, site, &findings, is_settled);
         }
         let Some(feed) = &mut self.feed else { return };
@@ -323,7 +337,7 @@ impl Feeds {
                 if !has_joined && !is_shared(known, mode) {
                     scope.start_own(&pass, &mut self.site, scheduler);
                 } else if is_founding && is_shared(known, mode) || added.contains(&handler.name) && known.is_ready() {
-                    scope.start_from_view(&pass, &mut self.site, scheduler);
+                    scope.start_from_view(&pass, &mut self.site, scheduler, !is_founding);
                 }
                 // A component may turn out to be a notifier.
                 let may_lead = has_majority && !scheduler.versions.is_loading(&handler.name);
@@ -408,7 +422,9 @@ impl Feeds {
                 let tries =
                     queue::queued(scheduler, &delivery.key).find(|it| it.id == delivery.id).map(|it| it.attempt - 1);
                 let owed = feed.owed.iter_mut().find(|it| it.id == event.id);
-                owed.zip(tries).into_iter().for_each(|(owed, tries)| owed.tries = tries);
+                owed.zip(tries)
+                    .into_iter()
+                    .for_each(|(owed, tries)| (owed.tries, owed.tried) = (tries, known.seen.wall));
             }
             Outcome::Done if delivery.attempt > MAX_ATTEMPTS => feed.end(&event, Fate::MadeUp),
             // Another try would run the action again.

@@ -64,7 +64,7 @@ pub(super) fn enqueue(pass: &Pass<'_>, scheduler: &mut Scheduler, feed: &mut Fee
         let overflow = scheduler.append(known, now, key, event.to_event(), event.tries.saturating_add(1));
         if (QUEUE_MOVES_AFTER + 1..MAX_ATTEMPTS).contains(&event.tries) {
             // Several nodes have failed, so a change of runner must not use up the tries.
-            scheduler.ledger.back_off(now.at, key, event.tries);
+            scheduler.ledger.back_off(now.at, key, event.tries, now.wall.since(event.tried));
         }
         overflow.iter().filter_map(to_owed).for_each(|oldest| feed.end(&oldest, Fate::GivenUp));
     }

@@ -48,6 +48,8 @@ pub(super) struct Lead {
     /// The step since which the first event is the first, and whether a majority has that step.
     pub(super) head_step: u64,
     pub(super) is_committed: bool,
+    /// A feed that was changed alone, and that the newest one does not continue.
+    pub(super) fork: Option<Feed>,
     /// An answer to the first question counts as step 0.
     replicas: Replicas,
 }
@@ -59,7 +61,7 @@ fn datagram_room(known: &Known) -> usize {
 impl Lead {
     pub(super) fn new(term: Term, since: Instant) -> Self {
         let (newest, replicas) = Default::default();
-        Self { term, since, is_active: false, newest, head_step: 0, is_committed: false, replicas }
+        Self { term, since, is_active: false, newest, head_step: 0, is_committed: false, fork: None, replicas }
     }
 
     /// Whether a majority has this step. A node of an earlier release cannot answer, and is not awaited.
@@ -191,21 +193,19 @@ impl Scope {
         lead.newest = lead.newest.max((copy.stamp, copy.length));
         let Some(theirs) = &copy.feed else { return };
         let older = self.feed.iter().flat_map(|own| [own, theirs]).min_by_key(|it| it.stamp);
-        let fork = older.filter(|it| is_first && it.is_alone && copy.stamp != self.version().0).cloned();
+        let own_stamp = self.feed.as_ref().map(|it| it.stamp);
+        if let Some(older) = older.filter(|it| is_first && it.is_alone && Some(copy.stamp) != own_stamp) {
+            lead.fork = Some(older.clone());
+        }
         if !is_active {
             self.adopt(known, scheduler, key, theirs);
         }
-        let Some(own) = &mut self.feed else { return };
+        let Some(own) = &self.feed else { return };
         let is_new = |death: &Death| {
             is_unchanged(own, theirs, death) && self.deaths.iter().all(|it| it.0.member != death.member)
         };
         let deaths: Vec<_> = deaths.into_iter().filter(is_new).map(|death| (death, known.seen.at)).collect();
         self.deaths.extend(deaths);
-        if let Some(fork) = fork {
-            own.join_fork(&fork);
-            key.into_iter().for_each(|key| queue::hand_over(scheduler, known.seen.at, key, |it| !it.is_redelivery()));
-            self.has_changed = true;
-        }
     }
 
     fn on_ack(&mut self, sender: &NodeName, stamp: Stamp) {

@@ -37,7 +37,8 @@ impl Told {
         id_hash(id) == if belief_after(kind) == Belief::Up { self.up_id } else { self.down_id }
     }
 
-    pub(super) fn record_id(&mut self, kind: EventKind, id: &str) {
+    pub(super) fn record_id(&mut self, kind: EventKind, id: &str, again: u64) {
+        self.again = again;
         *if belief_after(kind) == Belief::Up { &mut self.up_id } else { &mut self.down_id } = id_hash(id);
     }
 }

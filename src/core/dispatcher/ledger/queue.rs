@@ -3,6 +3,8 @@
 //! They run in the order of their numbers, so one that fails holds back the rest of its scope until it is given up. Only a
 //! run that an operator waits for goes first. A `reconcile` is never queued, and gives way to them.
 
+use std::time::Duration;
+
 use super::{Delivery, Ledger, Line, ScopeKey, delivery, pause_after, to_stored};
 use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
 use crate::types::event::{DeliveryId, Event, Origin, Outcome};
@@ -43,9 +45,9 @@ impl Ledger {
         self.lines.get(key).and_then(|line| line.running.as_ref()).is_some_and(Delivery::is_of_feed)
     }
 
-    /// Lets a scope wait as after this many failed tries.
-    pub fn back_off(&mut self, now: Instant, key: &ScopeKey, tries: u32) {
-        self.pause(key, now + pause_after(tries));
+    /// Lets a scope wait for the rest of the pause after this many failed tries, the last of which has this `age`.
+    pub fn back_off(&mut self, now: Instant, key: &ScopeKey, tries: u32, age: Duration) {
+        self.pause(key, now + pause_after(tries).saturating_sub(age));
     }
 
     /// Queues an event for this try. Returns its id, and the `reconcile` that it replaces.

@@ -479,14 +479,14 @@ fn feed_keeps_its_bytes_and_is_cut_to_its_room() {
     let feed = Feed { scope: digest, stamp: Stamp { term, step: 6 }, delivered, owed, ..Feed::default() };
     let message = Message::Feed(Box::new(FeedMessage { scope: digest, term, body: Body::Update(feed.copy(100)) }));
     let expected =
-        b"\x31\x37\x09\x09\x09\x09\x05\x09\x09\x09\x09\x02\x05\x09\x09\x09\x09\x06\x01\x01\x23\x09\x09\x09\x09\x00\
-        \x05\x09\x09\x09\x09\x06\x01\x09\x09\x09\x09\x01\x00\x00\x03\x01\x0a\x01x\x01\x00\x01a\x07\x00\x00\x02\x00\x00";
+        b"\x31\x3a\x09\x09\x09\x09\x05\x09\x09\x09\x09\x02\x05\x09\x09\x09\x09\x06\x01\x01\x26\x09\x09\x09\x09\x00\
+        \x05\x09\x09\x09\x09\x06\x01\x09\x09\x09\x09\x01\x00\x00\x03\x00\x01\x0b\x01x\x01\x00\x01a\x07\x00\x00\x02\x07\x00\x00\x00";
     assert_eq!(Message::decode(&message.encode()).as_ref(), Some(&message));
     assert_eq!(message.encode(), expected);
     let long = Feed { owed: vec![feed.owed[0].clone(); 5000], ..feed };
-    for room in [40, 1000, MAX_FEED] {
+    for room in [45, 1000, MAX_FEED] {
         let cut = long.copy(room).feed.unwrap();
-        assert!((room - 16..=room).contains(&size(&cut)), "{room}");
+        assert!((room - 17..=room).contains(&size(&cut)), "{room}");
     }
     assert_eq!(long.copy(30).feed, None);
 }
