@@ -130,6 +130,7 @@ async fn a_key_is_redacted_without_its_prefix() {
     for (secret, scheme, shown) in [
         ("GenieKey 0123456789", "header = 'Authorization'", "[secret]"),
         ("Token token=\"0123456789\"", "header = 'Authorization'", "[secret]"),
+        ("GenieKey token=\"0123456789\", email=\"ops@example.org\"", "header = 'Authorization'", "[secret]"),
         ("PVEAPIToken=root@pam!dns=0123456789", "header = 'Authorization'", "[secret]"),
         ("a phrase that ends in 0123456789", "scheme = 'basic', user = 'a'", "0123456789"),
     ] {

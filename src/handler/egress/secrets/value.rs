@@ -3,6 +3,7 @@
 //! Surrounding whitespace is trimmed, so a file may end with a newline. The value is zeroed on drop. Errors name the
 //! secret and its source, but never its content.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::os::unix::fs::PermissionsExt;
@@ -23,6 +24,8 @@ pub const MIN_SECRET_BYTES: usize = 8;
 /// The maximum length of a secret in bytes, since it must fit in a header.
 pub const MAX_SECRET_BYTES: usize = 4096;
 
+/// The longest word that counts as the name of a scheme or a parameter, such as `SharedAccessSignature`.
+const MAX_NAME_BYTES: usize = 24;
 /// A file modified less than this long before it was read could change again without a change in its timestamps.
 const MIN_STAMP_AGE: Duration = Duration::from_secs(2);
 
@@ -169,12 +172,30 @@ impl Value {
     }
 }
 
-/// What a server may quote of a value with a prefix: all that follows the first word, and the last word.
+/// What a server may quote of a value with a prefix: all that follows the first word, the last word, and each part that
+/// is not a name.
 fn keys(value: &[u8]) -> impl Iterator<Item = &[u8]> {
     let after_scheme = value.splitn(2, |byte| *byte == b' ').nth(1).map(<[u8]>::trim_ascii);
     let last = value.rsplit(|byte| b" =:\"".contains(byte)).find(|word| !word.is_empty());
-    let last = last.filter(|word| Some(*word) != after_scheme);
-    after_scheme.into_iter().chain(last).filter(move |key| (MIN_SECRET_BYTES..value.len()).contains(&key.len()))
+    let mut start = 0;
+    let parts = value.split(|byte| b" =:\"',;&".contains(byte)).filter(move |part| {
+        let (is_first, rest) = (start == 0, &value[start + part.len()..]);
+        start += part.len() + 1;
+        !is_name(part, is_first, rest)
+    });
+    let keys = after_scheme.into_iter().chain(last).chain(parts);
+    keys.filter(|key| (MIN_SECRET_BYTES..value.len()).contains(&key.len())).collect::<BTreeSet<_>>().into_iter()
+}
+
+/// Whether `part`, which `rest` follows, names a scheme or a parameter. The `=` that pads Base64 has no value after it.
+fn is_name(part: &[u8], is_first: bool, rest: &[u8]) -> bool {
+    let is_word = part.len() <= MAX_NAME_BYTES && part.iter().all(|it| it.is_ascii_alphabetic() || b"-_".contains(it));
+    is_word
+        && match rest {
+            [b' ', ..] => is_first,
+            [b'=', b'"' | b'\'', next, ..] | [b'=', next, ..] => next.is_ascii_alphanumeric(),
+            _ => false,
+        }
 }
 
 /// Reads the value from a file. Also returns the file's stamp if it is reliable.
@@ -206,4 +227,24 @@ pub(super) fn from_environment(name: &SecretName, variable: &str, format: Format
 pub(super) fn open_to_others(path: &Path) -> Option<u32> {
     let mode = fs::metadata(path).ok()?.permissions().mode() & 0o7777;
     (mode & 0o006 != 0).then_some(mode)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_long_part_is_a_key_unless_it_is_a_name() {
+        for (value, hidden, shown) in [
+            ("Token token=\"abcKEY123456\", email=\"ops@example.org\"", "abcKEY123456", "Token"),
+            ("Zoho-oauthtoken key=onlyletters,account_name=a", "onlyletters", "Zoho-oauthtoken"),
+            ("OAuth signature=\"paddedletters=\", account_name=\"a\"", "paddedletters", "account_name"),
+            ("sso-key abcKEYID1234:abcKEYSEC123456", "abcKEYID1234", "sso-key"),
+            ("abcKEY123456 account_name=a", "abcKEY123456", "account_name"),
+            ("GenieKey token=abc,12345", "abc,12345", "GenieKey"),
+        ] {
+            let has = |part: &str| keys(value.as_bytes()).any(|key| key == part.as_bytes());
+            assert!(has(hidden) && !has(shown), "{value}");
+        }
+    }
 }
