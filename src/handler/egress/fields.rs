@@ -15,7 +15,9 @@ pub(crate) const FORM_TYPE: &str = "application/x-www-form-urlencoded";
 /// PHP and Node.js ignore all parameters after the thousandth. This leaves room for the secrets.
 const MAX_POSITION: usize = 990;
 /// Fields that replace the method of a request: in Rack, Symfony, Express and WordPress, at Salesforce, and at Google.
-const METHOD_FIELDS: [&str; 3] = ["_method", "_httpmethod", "$httpmethod"];
+/// Some gateways also read the names of the headers for that purpose from the query.
+const METHOD_FIELDS: [&str; 6] =
+    ["_method", "_httpmethod", "$httpmethod", "x_http_method_override", "x_http_method", "x_method_override"];
 
 /// The query of `target`, without the `?`.
 pub(crate) fn query(target: &Target) -> &str {
@@ -58,7 +60,7 @@ fn part_names(body: &[u8]) -> impl Iterator<Item = Cow<'_, str>> {
 /// an ordinary field. PHP reads `.` as `_`, and Rack drops brackets.
 fn is_method_field(name: &str) -> bool {
     let stem = name.trim_start_matches([' ', '+', '[', ']']).split(['[', ']', '\0']).next().unwrap_or_default();
-    let folded = || stem.bytes().map(|byte| if byte == b'.' { b'_' } else { byte.to_ascii_lowercase() });
+    let folded = || stem.bytes().map(|byte| if b".-".contains(&byte) { b'_' } else { byte.to_ascii_lowercase() });
     METHOD_FIELDS.iter().any(|field| folded().eq(field.bytes()))
 }
 
@@ -279,6 +281,10 @@ mod tests {
             ("a=1;%5FMethod=DELETE", "", "", true),
             ("+.method=DELETE", "", "", true),
             ("_method[]=DELETE", "", "", true),
+            ("x-http-method-override=DELETE", "", "", true),
+            ("X-HTTP-Method=DELETE", "", "", true),
+            ("x_method_override=DELETE", "", "", true),
+            ("http-method=GET&x-method=a", "", "", false),
             ("%24httpMethod=DELETE", "", "", true),
             ("", FORM_TYPE, "a=1&_method=delete", true),
             ("", "", "_method=delete", true),
