@@ -56,8 +56,7 @@ impl Driver {
             let remedy = "`picored handler sync` fetches and verifies what the config names.";
             ProblemStatus { subject: name.clone(), ..problem(ProblemKind::Component, text, remedy) }
         });
-        let waits = self.handlers.host().memory_waits().into_iter().filter_map(|wait| wait.problem(&status.node));
-        let waits = waits.map(|it| ProblemStatus { subject: it.subject, ..problem(it.kind, it.text, &it.remedy) });
+        let waits = self.handlers.host().memory_waits().into_iter().filter_map(|wait| wait.problem(&status.node, now));
         self.machine_problems =
             disk.into_iter().chain(secrets).chain(key).chain(config).chain(unsigned).chain(waits).collect();
         status.problems.extend(self.machine_problems.iter().cloned());

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use picored_core::types::name::HandlerName;
 use picored_core::types::status::{ProblemKind, ProblemStatus};
+use picored_core::types::time::Wall;
 use tokio::time::Instant;
 
 /// A shorter wait is ordinary queueing: three runs that each take the default `timeout`.
@@ -27,12 +28,13 @@ pub struct MemoryWait {
 }
 
 impl MemoryWait {
-    /// The problem that `node` reports, if the wait is long.
-    pub fn problem(&self, node: &str) -> Option<ProblemStatus> {
+    /// The problem that `node` reports, if the wait is long. It dates from the start of the wait.
+    pub fn problem(&self, node: &str, now: Wall) -> Option<ProblemStatus> {
         let Self { handler, waited, holder } = self;
         let text = format!("{handler} has waited for memory on {node} for more than {} s", LONG_WAIT.as_secs());
         let remedy = format!("The runs of {holder} hold the most. Make them smaller or shorter, or remove {holder}.");
-        (*waited > LONG_WAIT).then(|| ProblemKind::HandlerMemory.about(handler, text, remedy))
+        (*waited > LONG_WAIT)
+            .then(|| ProblemKind::HandlerMemory.about(handler, text, remedy).since(now.before(*waited)))
     }
 }
 
@@ -97,7 +99,8 @@ mod tests {
 
     /// The subjects of the problems.
     fn problems(waits: &Waits, now: Instant) -> Vec<String> {
-        let problem = |(handler, waited)| MemoryWait { handler, waited, holder: name("greedy") }.problem("web1");
+        let problem =
+            |(handler, waited)| MemoryWait { handler, waited, holder: name("greedy") }.problem("web1", Wall(0));
         waits.current(now).into_iter().filter_map(problem).map(|problem| problem.subject).collect()
     }
 
@@ -139,5 +142,11 @@ mod tests {
             waits.abandon(id, now);
         }));
         assert!(!series_is_a_problem(60 * SECOND, Waits::abandon));
+    }
+
+    #[test]
+    fn problem_dates_from_the_start_of_the_wait() {
+        let wait = MemoryWait { handler: name("large"), waited: 45 * SECOND, holder: name("greedy") };
+        assert_eq!(wait.problem("web1", Wall(60_000)).unwrap().since, "1970-01-01T00:00:15.000Z");
     }
 }
