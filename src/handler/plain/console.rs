@@ -69,7 +69,11 @@ impl Console {
         while let Some(line) = self.stderr.pop_line() {
             let text = String::from_utf8_lossy(line.trim_ascii_end()).into_owned();
             capabilities.logging.log_stderr(&text)?;
-            self.last_error = Some(text).filter(|text| !text.is_empty()).or(self.last_error.take());
+            // An indented line is usually a frame of the stack trace that follows the message.
+            let is_indented = |text: &str| text.starts_with([' ', '\t']);
+            if !text.is_empty() && (!is_indented(&text) || self.last_error.as_deref().is_none_or(is_indented)) {
+                self.last_error = Some(text);
+            }
         }
         while let Some(line) = self.stdout.pop_line() {
             self.lines += 1;

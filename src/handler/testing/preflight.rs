@@ -69,7 +69,8 @@ impl Loaded {
             let ended = self.run_until_first_call(event.clone(), snapshot.clone(), &Arc::default()).await;
             let Some((end, error)) = ended else { continue };
             let defect = |is_certain| Defect { event: event.kind, reason: end.text().to_owned(), is_certain };
-            let has_crashed = self.is_plain() && matches!(end, RunEnd::Stopped(StopReason::Trap, _));
+            // An interpreter exits with code 1 if its script cannot start.
+            let has_crashed = self.is_plain() && matches!(end, RunEnd::Stopped(StopReason::Trap, _) | RunEnd::Retry(_));
             if error == ScriptError::Code {
                 self.health.record_defect(defect(true));
             } else if error == ScriptError::Input || has_crashed {

@@ -107,13 +107,16 @@ fn assert_stopped(end: &RunEnd, expected: StopReason, words: &str) {
 async fn crash_is_a_defect_only_if_it_happens_on_every_event_and_no_real_run_has_succeeded() {
     // The id is in the first line, so a long one makes that line longer than any other.
     let crash_if_long = "(if (i32.gt_u (call $read) (i32.const 5000)) (then unreachable))";
+    let fail_if_long = "(call $exit (i32.gt_u (call $read) (i32.const 5000)))";
     let scene = |length| (Event { id: "x".repeat(length), ..event() }, snapshot());
     for (steps, lengths, is_defect) in [
         (crash_if_long, [5000, 5000], true),
         (crash_if_long, [5000, 1], false),
-        ("(call $exit (i32.const 1))", [1, 1], false),
+        (fail_if_long, [5000, 5000], true),
+        (fail_if_long, [5000, 1], false),
+        ("PRINT (call $exit (i32.const 1))", [1, 1], false),
     ] {
-        let program = Program::new("", steps);
+        let program = Program::new(r#"{"http": {"method": "POST", "url": "https://chat.example/"}}"#, steps);
         let (loaded, scenes) = (program.load(program.section()).await, lengths.map(scene));
         loaded.find_defect(&scenes).await;
         assert_eq!(loaded.defect().is_some(), is_defect, "{steps} {lengths:?}");
@@ -122,5 +125,18 @@ async fn crash_is_a_defect_only_if_it_happens_on_every_event_and_no_real_run_has
         assert_eq!(loaded.defect(), None);
         loaded.find_defect(&scenes).await;
         assert_eq!(loaded.defect(), None);
+    }
+}
+
+#[tokio::test]
+async fn reason_is_the_last_error_that_is_not_indented() {
+    for (printed, reason) in [
+        ("first\nSyntaxError: no\n    at <cmdline>:3:17\n\n", "SyntaxError: no"),
+        ("Traceback:\n\tline 1\nNameError: c\n", "NameError: c"),
+        (" first\n second\n", "second"),
+    ] {
+        let fail =
+            format!("PRINT (call $write (i32.const 2) (i32.const {})) (call $exit (i32.const 1))", printed.len());
+        assert_eq!(Program::new(printed, &fail).run().await.text().trim(), reason);
     }
 }
