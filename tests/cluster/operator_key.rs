@@ -135,6 +135,34 @@ async fn new_right_to_incidents_is_shown_and_needs_consent() {
 }
 
 #[tokio::test]
+async fn order_fixes_the_role_and_the_incidents_that_were_reviewed() {
+    let site = Site::new();
+    let laptop = Laptop::new(&site, "laptop");
+    let [web1, _web2] = cluster(&site, &laptop, ["", ""]).await;
+    // Each load draws anew, so a server that asks the script agrees with all six reviews only rarely.
+    let script = "const draw = (it) => (Math.random() < 0.5 ? it : {});
+        export const describe = () => ({ attributes: { ...draw({ writes: 'dns' }), ...draw({ incidents: 'true' }) } });
+        export default () => {};";
+    fs::write(laptop.path("fickle.js"), script).unwrap();
+    for name in ["a", "b", "c", "d", "e", "f"] {
+        let http = "http = [{ allow = 'https://api.example', methods = ['POST'] }]";
+        let section = format!("[[handler]]\nname = '{name}'\nsource = 'file:fickle.js'\non = ['member-left']\n{http}");
+        fs::write(laptop.path("fickle.toml"), section).unwrap();
+        let added = laptop.handler(&web1, &format!("add {name} fickle.js --section fickle.toml"));
+        assert!(added.status.success(), "{added:?}");
+        let review = String::from_utf8_lossy(&added.stderr);
+        let reviewed = (review.contains("publisher: it can"), review.contains("also gets    cluster incidents"));
+        // A change of the settings loads it again.
+        laptop.changes(&site, &web1, &format!("upgrade {name} --set a=1"));
+        let handlers = web1.status().await.handlers;
+        let shown = handlers.iter().find(|it| it.name == name).unwrap();
+        assert_eq!((shown.role.publishes, shown.notifier), reviewed, "{review}");
+        let (_, list, _) = web1.told(&["handler", "list"]).await;
+        assert_eq!(list.contains(&format!("\n{name}: publishes\n")), reviewed.0, "{list}");
+    }
+}
+
+#[tokio::test]
 async fn server_acts_only_on_signed_values() {
     let site = Site::new();
     let laptop = Laptop::new(&site, "laptop");

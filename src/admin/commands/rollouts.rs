@@ -1,5 +1,6 @@
 //! Commands for signed orders, each with its parameters and route. `GET /v1/rollouts` shows their progress.
 
+use picored_core::config::Reviewed;
 use picored_core::types::name::HandlerName;
 use picored_core::types::status::RolloutStatus;
 use serde::{Deserialize, Serialize};
@@ -78,6 +79,9 @@ pub struct RolloutBase {
     pub held_size: Option<u64>,
     /// Where that component came from.
     pub held_reference: Option<String>,
+    /// What it says about its role.
+    #[serde(default)]
+    pub held_attributes: Option<Reviewed>,
 }
 
 /// Starts a rollout. The body is the signed order, followed by its component unless a node has that already. The

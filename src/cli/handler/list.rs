@@ -18,8 +18,8 @@ const MAX_SEMVER_CHARS: usize = 32;
 /// `builtin` if it is part of picored, or `unpinned` if the handler's file is watched. MISSING counts the rights that a
 /// handler asks for and the config does not grant.
 ///
-/// Below the table: where a component came from if not from SOURCE, and who signed it; new components that wait for
-/// `picored handler approve`; the lines that grant missing rights; and signed sections and their rollouts. With --json: an
+/// Below the table: the publishers; where a component came from if not from SOURCE, and who signed it; new components that
+/// wait for `picored handler approve`; the lines that grant missing rights; and signed sections and their rollouts. With --json: an
 /// array of objects as in `handlers` of `picored status --json`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored handler list\n  picored handler list --json | jq -r '.[] | \
@@ -42,6 +42,9 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
 fn text(handlers: &[HandlerStatus]) -> String {
     let mut text =
         crate::cli::table(["HANDLER", "SOURCE", "VERSION", "STATE", "MISSING", "LAST RUN"], handlers.iter().map(row));
+    for handler in handlers.iter().filter(|handler| handler.role.publishes) {
+        text += &format!("\n{}: publishes\n", printable(&handler.name));
+    }
     for handler in handlers {
         let Some(PinStatus { reference, signer }) = &handler.pinned else { continue };
         let signer = signer.as_ref().map(|signer| format!("signed by {signer}"));

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::error::Findings;
-use super::{ConfigErrors, ConfigFile, Handler, Source, parse_duration, stock, validate};
+use super::{ConfigErrors, ConfigFile, Handler, Reviewed, Source, parse_duration, stock, validate};
 use crate::permissions::policy::{Grant, quoted};
 use crate::permissions::wants::Want;
 
@@ -59,6 +59,8 @@ pub struct Derived {
     pub has_default_timeout: bool,
     /// Whether an earlier load has shown that the component is a failover handler.
     pub is_failover: bool,
+    /// What a signed section says in place of the description.
+    pub reviewed: Option<Reviewed>,
     /// Whether the section has `provider`.
     pub is_short: bool,
     /// The section, if its grants are derived from each component that is loaded for it.
@@ -70,7 +72,8 @@ pub struct Derived {
 /// Compares what can change a run. So a short section of a stock handler equals its long form.
 impl PartialEq for Derived {
     fn eq(&self, other: &Self) -> bool {
-        (self.has_default_timeout, &self.deferred) == (other.has_default_timeout, &other.deferred)
+        (self.has_default_timeout, &self.deferred, self.reviewed)
+            == (other.has_default_timeout, &other.deferred, other.reviewed)
     }
 }
 
@@ -110,6 +113,13 @@ impl Handler {
             Self { http: handler.http, dns: handler.dns, .. } = findings.finish_files(&deferred.files, long)?;
         }
         Ok(handler)
+    }
+
+    /// The same section with this record of a review, or with none.
+    #[must_use]
+    pub const fn with_reviewed(mut self, reviewed: Option<Reviewed>) -> Self {
+        self.derived.reviewed = reviewed;
+        self
     }
 
     /// The section's own `timeout`, or else the one in `defaults`.

@@ -1,15 +1,15 @@
 //! Single sections as TOML text, for signed changes: the `[[handler]]` that an operator signs, and the delegations of
 //! `[operator]` that help to write it.
 //!
-//! The text has no comments and no character that could hide something on a terminal. It leaves out the keys that only
-//! make sense on one machine: `watch`, `ca_file`, `proxy` and `proxy_auth`.
+//! The text has no comment but that of [`Reviewed`], and no character that could hide something on a terminal. It leaves
+//! out the keys that only make sense on one machine: `watch`, `ca_file`, `proxy` and `proxy_auth`.
 
 use std::fmt::{Display, Write};
 use std::time::Duration;
 
 use super::error::Findings;
 use super::grants::Syntax;
-use super::{ConfigErrors, Handler, Operator, Source, validate};
+use super::{ConfigErrors, Handler, Operator, Reviewed, Source, validate};
 use crate::permissions::wants::is_bare_key;
 use crate::types::event::EventKind;
 
@@ -19,7 +19,7 @@ impl Handler {
     /// # Errors
     /// Every mistake in the text.
     pub fn parse_section(text: &str) -> Result<Self, ConfigErrors> {
-        Self::parse(text, false)
+        Ok(Self::parse(text, false)?.with_reviewed(Reviewed::of_section(text)))
     }
 
     /// Like [`Self::parse_section`], for the text from which an operator makes a signed section. Its arguments may name
@@ -40,7 +40,8 @@ impl Handler {
     /// The handler's section.
     pub fn to_section(&self) -> String {
         let Self { name, source, watch: _, on, apps, run_on, reconcile_every, timeout, config, .. } = self;
-        let mut text = format!("[[handler]]\nname = {}\nsource = {}\n", string(name), string(source));
+        let reviewed = self.derived.reviewed.map(Reviewed::to_line).unwrap_or_default();
+        let mut text = format!("{reviewed}[[handler]]\nname = {}\nsource = {}\n", string(name), string(source));
         if on[..] != EventKind::ALL {
             text += &list("on", on);
         }

@@ -19,12 +19,17 @@ fn ask() -> String {
 }
 
 impl Pin {
+    /// Whether it lists the right.
+    pub fn has_incidents(&self) -> bool {
+        self.asks.contains(&ask())
+    }
+
     /// Checks that this pin allows what the same component has `described` now. A description can depend on the clock.
     ///
     /// # Errors
     /// If the component would get incidents without approval.
     pub fn check_incidents(&self, described: &Self) -> Result<(), UnapprovedIncidents> {
-        let is_new = described.asks.contains(&ask()) && !self.asks.contains(&ask());
+        let is_new = described.has_incidents() && !self.has_incidents();
         if is_new && self.records_incidents { Err(UnapprovedIncidents) } else { Ok(()) }
     }
 }

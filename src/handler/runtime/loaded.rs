@@ -108,7 +108,7 @@ impl Loaded {
                 "built for a newer picored: runs that call {newer} fail until this one is updated"
             );
         }
-        let description = match &pre {
+        let mut description = match &pre {
             Pre::Contract(_) if !handler.args.is_empty() => {
                 return Err(LoadError::Arguments { source_text: handler.source.to_string() });
             }
@@ -127,6 +127,9 @@ impl Loaded {
                 accept(&host, &handler, &said, imports.collect())?
             }
         };
+        if let Some(reviewed) = handler.derived.reviewed {
+            (description.defaults.is_failover, description.is_notifier) = (reviewed.writes, reviewed.incidents);
+        }
         let is_plain = matches!(pre, Pre::Plain(_));
         drop((pre, compiled));
         code::trim(&host);

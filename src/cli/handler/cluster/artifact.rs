@@ -5,7 +5,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use picored_core::config::{Config, Derived, Handler, Reference, Registry, Source};
+use picored_core::config::{Config, Derived, Handler, Reference, Registry, Reviewed, Source};
 use picored_core::types::digest::Digest;
 
 use super::super::component::{Component, Folder, unless_interrupted};
@@ -82,8 +82,13 @@ impl Artifact {
     pub(super) fn target(&self, section: &Handler) -> Target {
         // The operator signs the timeout too, so servers of every release use the same one.
         let timeout = section.timeout_with(self.description.defaults);
+        let Description { defaults, is_notifier, .. } = self.description;
+        // A built-in handler is the one of each server's release.
+        let reviewed =
+            self.bytes.is_some().then_some(Reviewed { writes: defaults.is_failover, incidents: is_notifier });
         Target {
-            section: Handler { timeout, derived: Derived::default(), ..section.clone() }.to_section(),
+            section: Handler { timeout, derived: Derived { reviewed, ..Derived::default() }, ..section.clone() }
+                .to_section(),
             digest: self.bytes.as_deref().map(Digest::of),
             size: self.bytes.as_ref().map_or(0, |bytes| bytes.len() as u64),
             version: self.description.version.clone(),

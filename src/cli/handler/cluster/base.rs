@@ -1,7 +1,7 @@
 //! What a server reports about a handler, checked as far as the operator's own key and config allow.
 
 use anyhow::{Context, bail, ensure};
-use picored_core::config::{Config, Handler, Operator};
+use picored_core::config::{Config, Handler, Operator, Reviewed};
 use picored_core::permissions::signature::OperatorKey;
 use picored_core::types::name::{ClusterName, HandlerName};
 
@@ -39,9 +39,10 @@ pub(super) struct Base {
     pub(super) has_other_signer: bool,
     /// What the server's config delegates. Each node enforces its own config, so a false report grants nothing.
     pub(super) delegated: Operator,
-    /// The size and origin of a component that waits for approval.
+    /// The size, origin and attributes of a component that waits for approval.
     pub(super) held_size: Option<u64>,
     pub(super) held_reference: Option<String>,
+    pub(super) held_attributes: Option<Reviewed>,
     sequence: u64,
 }
 
@@ -52,7 +53,8 @@ impl Base {
         own_key: &OperatorKey,
         config: Option<&Config>,
     ) -> anyhow::Result<Self> {
-        let RolloutBase { cluster, sequence, is_rolled_back, held_size, held_reference, .. } = reported;
+        let RolloutBase { cluster, sequence, is_rolled_back, held_size, held_reference, held_attributes, .. } =
+            reported;
         ensure!(
             cluster.splitn(2, '/').all(|part| ClusterName::new(part).is_ok()),
             "the server reports no valid cluster"
@@ -115,6 +117,7 @@ impl Base {
             delegated,
             held_size,
             held_reference,
+            held_attributes,
             sequence,
         })
     }

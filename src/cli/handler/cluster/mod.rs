@@ -115,7 +115,11 @@ impl Session<'_> {
             Some(written) => flags.adjust(written, &artifact.source, &self.base.delegated)?,
             None => flags.derive(name, &artifact, &self.base.delegated)?,
         };
-        let goal = Goal::Run(artifact.target(&section));
+        let target = artifact.target(&section);
+        // An earlier release has signed the same without a record of its review.
+        let unrecorded = Handler::parse_section(&target.section)?.with_reviewed(None).to_section();
+        let earlier = Goal::Run(Target { section: unrecorded, ..target.clone() });
+        let goal = if earlier == self.base.current { earlier } else { Goal::Run(target) };
         if self.base.section.is_some() && goal != self.base.current {
             bail!("there is a handler {name} already: change it with `picored handler upgrade {name} --cluster`");
         }
@@ -133,7 +137,9 @@ impl Session<'_> {
             (Some(source), _) => parse(source)?,
             (None, Goal::Run(present)) if keeps_source => {
                 self.require_trusted_base()?;
-                let section = flags.adjust(start.clone(), &start.source, &self.base.delegated)?.to_section();
+                let reviewed = self.base.section.as_ref().and_then(|present| present.derived.reviewed);
+                let section = flags.adjust(start.clone(), &start.source, &self.base.delegated)?;
+                let section = section.with_reviewed(reviewed).to_section();
                 return self.carry_out(Goal::Run(Target { section, ..present.clone() }), fallback, None);
             }
             (None, _) if is_written || matches!(start.source, Source::Builtin(_)) => start.source.clone(),
@@ -160,7 +166,8 @@ impl Session<'_> {
                 format!("this component of {name} does not wait for approval on the server: see `picored handler list`")
             })?;
         let origin = self.base.held_reference.as_deref();
-        let target = artifact::held(self.present_section()?, digest, size, &held.says, origin, self.config.as_ref())?;
+        let section = self.present_section()?.with_reviewed(self.base.held_attributes);
+        let target = artifact::held(section, digest, size, &held.says, origin, self.config.as_ref())?;
         review::show_gains(&held);
         self.carry_out(Goal::Run(target), self.fallback(), None)
     }

@@ -60,8 +60,12 @@ impl Review {
         if let Some(target) = target.filter(|target| target.digest.is_some()) {
             rows.push(("author", author(target, artifact)));
         }
-        let declares_writes = artifact.is_some_and(|it| it.description.defaults.is_failover);
-        if section.as_ref().is_some_and(|section| section.is_publisher_if(declares_writes)) {
+        let (writes, is_notifier) = match (section.as_ref().and_then(|section| section.derived.reviewed), artifact) {
+            (Some(reviewed), _) => (reviewed.writes, reviewed.incidents),
+            (None, Some(Artifact { description: it, .. })) => (it.defaults.is_failover, it.is_notifier),
+            (None, None) => (false, false),
+        };
+        if !is_notifier && section.as_ref().is_some_and(|section| section.is_publisher_if(writes)) {
             rows.push(("role", "publisher: it can delay a drain, and pass a server over".into()));
         }
         // The servers never go back to having no handler.

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use hyper::StatusCode;
-use picored_core::config::{Config, Handler};
+use picored_core::config::{Config, Handler, Reviewed};
 use picored_core::types::digest::Digest;
 use picored_core::types::dry_run::RecordedRequest;
 use picored_core::types::event::{Event, RunEnd, StopReason};
@@ -189,6 +189,7 @@ impl Context {
         Ok(RolloutBase {
             order: order.map(|(_, bytes)| String::from_utf8_lossy(&bytes).into_owned()),
             held_size: held.as_ref().and_then(|held| components.path(&held.sha256).metadata().ok()).map(|it| it.len()),
+            held_attributes: held.as_ref().map(|it| Reviewed { writes: it.is_failover, incidents: it.has_incidents() }),
             held_reference: held.and_then(|held| held.reference),
             ..base
         })
