@@ -105,7 +105,7 @@ async fn a_hanging_handler_only_delays_itself() {
     node.joined().await;
     node.logs("that it is up", 1, |line| is(line, "picored::health", "checked") && line["state"] == "up").await;
     for round in 1..=4 {
-        switch.store(round % 2 == 0, Ordering::SeqCst);
+        switch.store(round % 2 == 1, Ordering::SeqCst);
         node.logs("the end of a run", round, |line| has_ended(line, "told")).await;
         // The first delivery runs, and all later ones wait.
         node.shows_handler("a-stuck", "waiting", |shown| shown.pending == round).await;

@@ -6,10 +6,9 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use picored::admin::Deliveries;
 use picored::demo::zone::absolute;
 use picored::demo::{client, dns};
-use picored_core::types::status::Status;
+use picored_core::types::status::{DeliveryStatus, Status};
 use picored_testkit::http::{Recorder, response};
 use picored_testkit::node::{alive, program};
 use picored_testkit::site::{Site, free_address};
@@ -163,7 +162,7 @@ async fn replacing_each_process_delivers_the_events_that_wait() {
         let mut ids = BTreeSet::new();
         for node in &nodes {
             let (_, text, _) = node.told(&["deliveries", "--json"]).await;
-            ids.extend(serde_json::from_str::<Deliveries>(&text).unwrap().pending.into_iter().map(|it| it.event_id));
+            ids.extend(serde_json::from_str::<Vec<DeliveryStatus>>(&text).unwrap().into_iter().map(|it| it.event_id));
         }
         ids
     };

@@ -207,7 +207,7 @@ async fn a_config_that_needs_a_restart_is_not_applied() {
     assert!(code == Some(1) && json["applied"] == false && json["restart"][0] == "node.bind", "{said}");
     assert_eq!(published(&node.status().await), ["192.0.2.1"]);
     assert_eq!(
-        node.logged(|line| has_ended(line, "tell") && line["text"].as_str().unwrap().contains("word=two")),
+        node.logged(|line| has_ended(line, "tell") && line["text"].to_string().contains("word=two")),
         [Value::Null; 0]
     );
 }

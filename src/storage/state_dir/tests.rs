@@ -122,6 +122,7 @@ async fn filled(path: &Path) -> [u8; 32] {
     state.persist_orders(&Default::default());
     state.persist_proven(&Default::default());
     state.keep_notified(&[]);
+    state.persist_feeds(&[]);
     state.written().await;
     let (journal, _) = state.journal().unwrap();
     journal.write("a".into(), Some(b"owed".to_vec())).wait().await;

@@ -321,7 +321,8 @@ impl Feeds {
         let is_founding = has_majority
             && !std::mem::replace(&mut self.has_had_majority, true)
             && known.settings.remembered.is_empty()
-            && known.view.members().len() > 1;
+            && known.view.members().len() > 1
+            && !earlier::is_mixed(known);
         (self.is_timed, self.site.is_waiting) = (false, false);
         scheduler.end_unused_queues(known, now.at);
         self.scopes.values_mut().for_each(|scope| scope.forget_false_deaths(known, quorum));
