@@ -11,8 +11,9 @@ use crate::admin::client::{self, ClientError};
 /// Remove servers that are gone for good
 ///
 /// A server that is down or stopped still counts when the cluster decides whether a majority is alive, and without a
-/// majority nothing is removed from DNS. While there is a majority, it is forgotten by itself after 72 hours, or one hour
-/// after a stop. This command forgets it now, and its addresses leave DNS at once. If the server comes back, it joins again.
+/// majority nothing is removed from DNS. While there is a majority, it is forgotten by itself after 72 hours. A
+/// stopped one loses its vote after one hour. This command forgets it now, and its addresses leave DNS at once. If the
+/// server comes back, it joins again.
 ///
 /// Also remove it from `seeds` and lower `expect` in the configs. Otherwise it counts again after a power cut.
 #[derive(Debug, clap::Args)]

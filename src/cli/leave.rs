@@ -22,7 +22,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// Its addresses leave DNS first. The daemon then waits until resolvers have forgotten them (the TTL of the
 /// record plus the provider's lag, up to an hour, or `drain_wait` in [node]), and stops. When this command has ended,
 /// you can stop the website too.
-/// It fails if DNS or a managed file may still have the addresses.
+/// Without --now, it fails if DNS or a managed file may still have the addresses.
 ///
 /// The server no longer counts for the majority. One that is only stopped, as for a reboot, keeps its vote.
 #[derive(Debug, clap::Args)]

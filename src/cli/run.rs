@@ -8,9 +8,9 @@ use crate::telemetry::log;
 
 /// Run the daemon in the foreground
 ///
-/// It logs to standard output. On SIGTERM or Ctrl-C it leaves the cluster and stops. On SIGUSR1 it stops without leaving,
-/// for a restart within seconds. Paths in the config are relative to the current
-/// directory.
+/// It logs to standard output. On SIGTERM or Ctrl-C it takes its addresses out of DNS and stops; the server keeps its
+/// vote. On SIGUSR1 it stops without changing DNS, for a restart within seconds. Paths in the config are relative to the
+/// current directory.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored run\n  picored run --config picored.toml --log-format json")]
 pub(super) struct Args {

@@ -49,7 +49,7 @@ use crate::telemetry::log::{add_line, printable};
 pub(super) struct Args {
     #[command(flatten)]
     daemon: Daemon,
-    /// Print one line for a monitoring system, and exit with 0 (OK), 1 (warning) or 2 (critical)
+    /// Print one line per problem for a monitoring system, and exit with 0 (OK), 1 (warning) or 2 (critical)
     #[arg(long, conflicts_with = "json")]
     check: bool,
 }
