@@ -262,8 +262,8 @@ fn check_counts_what_the_daemons_user_can_read() {
         assert!(error.contains("run it as that user, `sudo -u '#0' picored ...`"), "{error}");
         return;
     }
-    // A program and a config that the user can reach.
-    fs::copy(env!("CARGO_BIN_EXE_picored"), site.at("picored")).unwrap();
+    // A program and a config that the user can reach. A copy by this process could fail to run with `ETXTBSY`.
+    assert!(Command::new("cp").arg(env!("CARGO_BIN_EXE_picored")).arg(site.at("picored")).status().unwrap().success());
     fs::set_permissions(site.dir.path(), PermissionsExt::from_mode(0o755)).unwrap();
     let config = site.config(&site.good());
     let check = || Command::new(site.at("picored")).args(["check", "--config", &config]).output().unwrap();

@@ -237,7 +237,7 @@ fn a_message_that_is_cut_off_is_refused_and_bytes_of_a_later_release_are_skipped
     }
     bytes.extend(b"a later field");
     assert_eq!(Message::decode(&bytes), Some(message));
-    assert!(!Message::is_later(&bytes) && Message::is_later(&[49]) && !Message::is_later(&[]));
+    assert!(!Message::is_later(&bytes) && Message::is_later(&[50]) && !Message::is_later(&[]));
 }
 
 #[test]
@@ -479,7 +479,7 @@ fn feed_keeps_its_bytes_and_is_cut_to_its_room() {
     let feed = Feed { scope: digest, stamp: Stamp { term, step: 6 }, delivered, owed, ..Feed::default() };
     let message = Message::Feed(Box::new(FeedMessage { scope: digest, term, body: Body::Update(feed.copy(100)) }));
     let expected =
-        b"\x31\x3a\x09\x09\x09\x09\x05\x09\x09\x09\x09\x02\x05\x09\x09\x09\x09\x06\x01\x01\x26\x09\x09\x09\x09\x00\
+        b"\x31\x38\x09\x09\x09\x09\x05\x09\x09\x09\x09\x02\x05\x09\x09\x09\x09\x06\x01\x01\x25\x09\x09\x09\x09\x00\
         \x05\x09\x09\x09\x09\x06\x01\x09\x09\x09\x09\x01\x00\x00\x03\x00\x01\x0b\x01x\x01\x00\x01a\x07\x00\x00\x02\x07\x00\x00\x00";
     assert_eq!(Message::decode(&message.encode()).as_ref(), Some(&message));
     assert_eq!(message.encode(), expected);
