@@ -13,6 +13,7 @@ use crate::dispatcher::ledger::MAX_ATTEMPTS;
 use crate::protocol::feed::{Belief, Death, Fate, Feed, Owed};
 use crate::protocol::node_state::{RENEWALS, ShortDigest};
 use crate::types::event::{Event, EventKind};
+use crate::types::name::AppName;
 use crate::types::time::{Instant, Wall};
 
 /// The pause before the present state is offered again, after an event was given up. It doubles with each failure.
@@ -122,21 +123,21 @@ fn is_repeated(feed: &Feed, finding: &Finding<'_>, event: &Event) -> bool {
 /// Reports a death that no majority saw, once the member is back with a new boot. Returns whether the death is dealt with.
 fn report_missed(pass: &Pass<'_>, feed: &mut Feed, findings: &[Finding<'_>], death: &Death) -> bool {
     let Death { member, generation, time } = death;
-    let (id, told) = (
-        view::member_event_id(EventKind::MemberDown, member, *generation),
-        feed.expected(ShortDigest::of_node(member)),
-    );
-    if told.belief != Belief::Up || told.had_id(EventKind::MemberDown, &id) {
+    let id = view::member_event_id(EventKind::MemberDown, member, *generation);
+    let event_of = |app: Option<&AppName>| {
+        app.map_or((id.clone(), EventKind::MemberDown), |app| (format!("{id}/{app}"), EventKind::AppDown))
+    };
+    let subjects = || findings.iter().filter(|it| it.member == member);
+    let is_told = |it: &Finding<'_>| feed.told(it.subject).had_id(EventKind::MemberDown, &event_of(it.app).0);
+    if feed.expected(ShortDigest::of_node(member)).belief != Belief::Up || subjects().any(is_told) {
         return true;
     }
-    let subjects = || findings.iter().filter(|it| it.member == member);
     if !(has_restarted(pass.known, death) && subjects().any(|it| it.kind == Some(EventKind::MemberUp))) {
         return false;
     }
     for Finding { subject, app, .. } in subjects() {
         if feed.expected(*subject).belief == Belief::Up {
-            let (id, kind) =
-                app.map_or((id.clone(), EventKind::MemberDown), |app| (format!("{id}/{app}"), EventKind::AppDown));
+            let (id, kind) = event_of(*app);
             feed.told_mut(*subject).record_id(kind, &id, 0);
             let app = app.or(pass.key.app.as_ref()).cloned();
             add(pass, feed, Event::new(id, kind, app, Some(member.clone()), *time), true, 0);
