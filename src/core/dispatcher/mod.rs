@@ -5,7 +5,7 @@
 //! | part | what it decides |
 //! |---|---|
 //! | `versions` | which component of a handler runs |
-//! | `runners` | which node runs each [`scope`] |
+//! | `runners` | which node runs each `scope` |
 //! | `scheduler` | what waits and runs on this node. It owns those two, the [`ledger`] and the outbox |
 //! | `records` | what the runs have published, and until when a late write may change that |
 //! | `feeds` | the events of handlers that must get each one |
@@ -14,7 +14,7 @@
 //! | `verify` | whether this node could take a publisher over |
 //! | `incidents` | the notices of notifiers |
 //!
-//! The [`Dispatcher`] only connects them: `deliver` for a change of the cluster, `dispatch` for the start and the end of a
+//! The `Dispatcher` only connects them: `deliver` for a change of the cluster, `dispatch` for the start and the end of a
 //! run, `replace` for a new config or version, `manual` for an operator's order, and `status`.
 
 pub mod agreement;

@@ -73,6 +73,8 @@ struct Scope {
     claim_at: Instant,
     /// The new runner that waits for the end of this node's run.
     claimant: Option<NodeName>,
+    /// The version of the feed that this node has last sent to a runner.
+    shown: Stamp,
     offer_at: Instant,
     /// The deaths that the feed lacks, each with the time at which this node learned of it.
     deaths: Vec<(Death, Instant)>,

@@ -97,6 +97,14 @@ impl Scope {
         self.message(Body::State(self.feed.as_ref().map(|it| it.copy(room)).unwrap_or_default(), deaths))
     }
 
+    /// Sends this node's feed to the runner of `term`, which ignores it if a later term has begun.
+    fn show(&mut self, known: &Known, term: Term, to: Route, out: &mut Outbox) {
+        if term == self.promised {
+            self.shown = self.version().0;
+        }
+        out.send(to, self.state(known, matches!(to.connection(), Some(Connection::Accepted(_)))));
+    }
+
     /// Begins a new term, unless this node has one or was just refused.
     pub(super) fn claim(&mut self, Pass { known, now, .. }: &Pass<'_>) {
         if self.lead.is_none() && self.claim_at <= now.at {
@@ -189,12 +197,13 @@ impl Scope {
         (copy, deaths): (&FeedCopy, Vec<Death>),
     ) {
         let Some(lead) = &mut self.lead else { return };
-        let (is_first, is_active) = (lead.replicas.record(sender, 0), lead.is_active);
+        let is_active = lead.is_active;
+        lead.replicas.record(sender, 0);
         lead.newest = lead.newest.max((copy.stamp, copy.length));
         let Some(theirs) = &copy.feed else { return };
         let older = self.feed.iter().flat_map(|own| [own, theirs]).min_by_key(|it| it.stamp);
         let own_stamp = self.feed.as_ref().map(|it| it.stamp);
-        if let Some(older) = older.filter(|it| is_first && it.is_alone && Some(copy.stamp) != own_stamp) {
+        if let Some(older) = older.filter(|it| it.is_alone && Some(copy.stamp) != own_stamp) {
             lead.fork = Some(older.clone());
         }
         if !is_active {
@@ -261,13 +270,15 @@ impl Feeds {
         }
         let is_current = term == scope.promised;
         let is_busy = scope.lead.is_none() && key.is_some_and(|key| scheduler.ledger.is_running_feed(key));
+        // A feed that was changed alone is replaced only by a runner that has seen it.
+        let is_unseen = scope.feed.as_ref().is_some_and(|it| it.is_alone) && scope.shown != scope.version().0;
+        // An answer on a connection that this node has opened had all the room there is.
+        let is_fetched = matches!(from.connection(), Some(Connection::Dialed(_)));
         let mut offered = (Stamp::default(), 0);
         match body {
             Body::Ask | Body::Update(_) if is_busy => scope.claimant = Some(sender.clone()),
-            Body::Ask => {
-                let is_frame = matches!(from.connection(), Some(Connection::Accepted(_)));
-                scheduler.out.send(from, scope.state(known, is_frame));
-            }
+            Body::Update(_) if is_unseen && is_current => scope.show(known, term, from, &mut scheduler.out),
+            Body::Ask => scope.show(known, term, from, &mut scheduler.out),
             Body::Update(copy) => {
                 if is_current && scope.lead.is_none() {
                     copy.feed.iter().for_each(|theirs| scope.adopt(known, scheduler, key, theirs));
@@ -280,7 +291,9 @@ impl Feeds {
                 offered = (copy.stamp, copy.length);
             }
             // The runner's answer over TCP.
-            Body::State(FeedCopy { feed: Some(theirs), .. }, _) if theirs.stamp.term == scope.promised && !is_busy => {
+            Body::State(FeedCopy { feed: Some(theirs), .. }, _)
+                if is_fetched && theirs.stamp.term == scope.promised && !is_busy =>
+            {
                 scope.adopt(known, scheduler, key, &theirs);
                 scheduler.out.push(Effect::Tell(sender.clone(), scope.message(Body::Ack(scope.version().0))));
             }
@@ -288,8 +301,6 @@ impl Feeds {
             Body::Ack(stamp) => scope.on_ack(&sender, stamp),
             Body::Offer(events) => scope.on_offer(known, &sender, events),
         }
-        // An answer on a connection that this node has opened had all the room there is.
-        let is_fetched = matches!(from.connection(), Some(Connection::Dialed(_)));
         scheduler.out.push(Effect::Close(from));
         if let Some(member) = known.view.members().get(&sender).filter(|_| offered > scope.version() && !is_fetched) {
             scheduler.out.push(Effect::Fetch(member.address, scope.message(Body::Ask)));
