@@ -139,7 +139,7 @@ async fn order_fixes_the_role_and_the_incidents_that_were_reviewed() {
     let site = Site::new();
     let laptop = Laptop::new(&site, "laptop");
     let [web1, _web2] = cluster(&site, &laptop, ["", ""]).await;
-    // Each load draws anew, so a server that asks the script agrees with all six reviews only rarely.
+    // The description is random at each load, so a server that relied on it would rarely match all six reviews.
     let script = "const draw = (it) => (Math.random() < 0.5 ? it : {});
         export const describe = () => ({ attributes: { ...draw({ writes: 'dns' }), ...draw({ incidents: 'true' }) } });
         export default () => {};";

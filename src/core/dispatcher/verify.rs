@@ -232,7 +232,7 @@ impl Verifiers {
         }
         if let Some(token) = self.token(name).filter(|_| *changed) {
             out.push(Effect::WrittenWith(name.clone(), token));
-            out.tell_all(known, &Message::WrittenWith { handler: ShortDigest::of_name(name), token });
+            out.broadcast(known, &Message::WrittenWith { handler: ShortDigest::of_name(name), token });
         }
     }
 

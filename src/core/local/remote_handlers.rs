@@ -30,7 +30,7 @@ pub(super) struct State {
     seen: Vec<HandlerTag>,
     /// The handlers that have changed since they were described.
     changed: Vec<ShortDigest>,
-    /// The members that were told of an earned role, each with the handler.
+    /// The pairs of member and handler for which this node has announced an earned publisher role.
     told: BTreeSet<(NodeName, HandlerName)>,
 }
 

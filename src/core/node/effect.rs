@@ -258,7 +258,7 @@ impl Outbox {
     }
 
     /// Sends a message to all active members.
-    pub(crate) fn tell_all(&mut self, known: &Known, message: &Message) {
+    pub(crate) fn broadcast(&mut self, known: &Known, message: &Message) {
         self.0.extend(known.membership.active().map(|member| Effect::Tell(member.name.clone(), message.clone())));
     }
 

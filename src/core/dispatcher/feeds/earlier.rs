@@ -1,4 +1,4 @@
-//! Feeds beside nodes of 0.5.0 and earlier, each of which makes events from its own view.
+//! Compatibility with nodes of 0.5.0 and earlier, which have no feeds and make events from their own view.
 //!
 //! Such a node may tell the receiver anything. So a feed is *mixed* while one is a member, and tells the present state of every
 //! subject once afterwards. Until then, the two kinds of nodes report their outcomes to each other, which avoids most repeats.

@@ -153,7 +153,7 @@ impl Scope {
         match self.claimant.take() {
             Some(claimant) => out.push(Effect::Tell(claimant, self.state(known, false))),
             None if self.lead.is_none() && self.promised == self.version().0.term => {
-                out.tell_all(known, &self.update(known));
+                out.broadcast(known, &self.update(known));
             }
             None => {}
         }

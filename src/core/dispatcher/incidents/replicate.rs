@@ -88,7 +88,7 @@ impl Incidents {
         if self.notifiers.get(&handler.name).is_some_and(|it| it.replication.is_some()) {
             self.replicate(known, handler, out);
         } else if known.mode(handler).has_one_runner() {
-            out.tell_all(known, &Message::Notified(self.list(ShortDigest::of_name(&handler.name))));
+            out.broadcast(known, &Message::Notified(self.list(ShortDigest::of_name(&handler.name))));
         }
     }
 

@@ -45,7 +45,7 @@ impl Ledger {
         self.lines.get(key).and_then(|line| line.running.as_ref()).is_some_and(Delivery::is_of_feed)
     }
 
-    /// Lets a scope wait for the rest of the pause after this many failed tries, the last of which has this `age`.
+    /// Pauses a scope for the remaining backoff after `tries` failures. `age` is the time since the last failure.
     pub fn back_off(&mut self, now: Instant, key: &ScopeKey, tries: u32, age: Duration) {
         self.pause(key, now + pause_after(tries).saturating_sub(age));
     }

@@ -195,7 +195,7 @@ impl RecordStore {
         if let Some(runs) = self.reports.get(&scope).filter(|_| known.mode(handler).has_one_runner()) {
             let cleared = Message::Foreign { handler: scope.0, app: app.clone(), addresses: Vec::new() };
             for message in clears_foreign.then_some(cleared).into_iter().chain(runs.messages(known, &scope)) {
-                out.tell_all(known, &message);
+                out.broadcast(known, &message);
             }
         }
     }
@@ -341,7 +341,7 @@ impl RecordStore {
     pub(crate) fn repeat_failures(&self, known: &Known, out: &mut Outbox) {
         let failed = self.own_reports(known).filter(|(scope, runs)| runs.failure(known, scope).is_some());
         let messages: Vec<_> = failed.flat_map(|(scope, runs)| runs.messages(known, scope)).collect();
-        messages.iter().for_each(|message| out.tell_all(known, message));
+        messages.iter().for_each(|message| out.broadcast(known, message));
     }
 }
 

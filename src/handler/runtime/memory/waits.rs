@@ -104,7 +104,7 @@ mod tests {
         waits.current(now).into_iter().filter_map(problem).map(|problem| problem.subject).collect()
     }
 
-    /// Whether there is a problem at the end of any of ten waits of 20 s, each of which begins `pause` after the last.
+    /// Runs ten waits of 20 s with `pause` between them, and returns whether a problem is reported.
     fn series_is_a_problem(pause: Duration, end: fn(&mut Waits, WaitId, Instant)) -> bool {
         let (mut waits, mut now) = (Waits::default(), Instant::now());
         (0..10).any(|_| {
