@@ -75,6 +75,8 @@ pub(crate) struct Machine {
     pub(crate) name: NodeName,
     pub(crate) address: SocketAddr,
     pub(crate) moves: u8,
+    /// The old address with which a NAT still sends this machine's datagrams, and whether answers to it arrive.
+    pub(crate) kept_address: Option<(SocketAddr, bool)>,
     /// `None` while the machine is down.
     pub(crate) program: Option<Program>,
     /// Grows with each start and each end, so that an answer never reaches a later program than the one that asked.
@@ -157,6 +159,7 @@ impl Machine {
             name: node_name(number),
             address: address(number, 0),
             moves: 0,
+            kept_address: None,
             program: None,
             life: 0,
             disk: Disk::default(),
@@ -244,6 +247,11 @@ impl Machine {
     /// Whether a program runs on it, even if it stands still.
     pub(crate) fn runs(&self) -> bool {
         self.program.is_some()
+    }
+
+    /// Whether a datagram to this address reaches it.
+    pub(crate) fn receives_at(&self, to: SocketAddr) -> bool {
+        self.address == to || self.kept_address == Some((to, true))
     }
 
     /// Whether a program runs on it and does not stand still.

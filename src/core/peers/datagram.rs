@@ -216,7 +216,7 @@ impl Peers {
             Message::Unreached { address } => self.record_unreached(known, now.at, sender, address),
             Message::AddressRequest { nonce } => self.on_address_request(from, nonce),
             Message::AddressResponse { nonce, address } => {
-                self.on_address_response(known, now.at, sender, nonce, address);
+                self.on_address_response(known, now.at, from, sender, nonce, address);
             }
             Message::Summary(parts) => self.on_summary(known, from, &parts),
             Message::Differing(ranges) => self.on_differing(known, now.at, from, ranges),

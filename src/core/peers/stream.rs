@@ -53,6 +53,8 @@ pub(crate) enum About {
     Decisions,
     /// Asking the holder of a name whether it is alive, because another node claims the name.
     Name,
+    /// Asking a member which address a new connection comes from.
+    Address,
 }
 
 /// How a conversation ended without an answer.

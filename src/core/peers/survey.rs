@@ -3,6 +3,9 @@
 //! A NAT changes its address without notice, so one member is asked every two seconds. Several are asked only if that
 //! answer is a surprise, an interface has changed, or there is no address. Answers go back to the question's source, so
 //! they arrive even while the members still gossip to an old address. `cluster::dynamic_addresses` counts them.
+//!
+//! A NAT may keep the old address for a UDP flow as long as gossip uses that flow. A new TCP connection always gets the
+//! present one. So some rounds use TCP, and when that has shown a change, only TCP decides until datagrams agree again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -12,6 +15,7 @@ use rand::RngExt;
 use rand::seq::IteratorRandom;
 
 use super::Peers;
+use super::stream::About;
 use crate::cluster::dynamic_addresses::Survey;
 use crate::cluster::known::Known;
 use crate::node::boundary::Notice;
@@ -27,6 +31,8 @@ use crate::types::time::Instant;
 const INTERVAL: Duration = Duration::from_secs(2);
 /// How long a round waits for answers. A node that has just started begins the next one then.
 const TIMEOUT: Duration = Duration::from_millis(700);
+/// The longest time between two rounds over TCP.
+const TCP_INTERVAL: Duration = Duration::from_secs(30);
 /// How many members a full round asks.
 const MAX_ASKED: usize = 5;
 
@@ -34,6 +40,8 @@ const MAX_ASKED: usize = 5;
 struct Round {
     nonce: u64,
     started: Instant,
+    deadline: Instant,
+    uses_tcp: bool,
     asked: usize,
     is_full: bool,
     seen: BTreeMap<NodeName, IpAddr>,
@@ -45,6 +53,10 @@ pub(crate) struct State {
     next: Instant,
     /// Whether the next round must be a full one.
     is_in_doubt: bool,
+    /// From when on the next round uses TCP. `None` before the first round.
+    next_tcp: Option<Instant>,
+    /// Whether TCP has shown another address, which no datagram has confirmed yet.
+    distrusts_udp: bool,
     /// The last node that greeted this one. It may be unable to join before this node knows its address.
     greeter: Option<SocketAddr>,
     /// The generation that this node took when its advertised address last changed.
@@ -79,13 +91,20 @@ impl Peers {
         &mut self,
         known: &mut Known,
         now: Instant,
+        from: Route,
         sender: &NodeName,
         nonce: u64,
         address: IpAddr,
     ) {
+        self.close(from);
         let round = self.survey.round.as_mut().filter(|round| round.nonce == nonce && *sender != known.settings.name);
         let Some(round) = round else { return };
         round.seen.insert(sender.clone(), address);
+        match (round.uses_tcp, known.addresses.is_surprising(address)) {
+            (true, true) => self.survey.distrusts_udp = true,
+            (false, false) => self.survey.distrusts_udp = false,
+            _ => {}
+        }
         if round.seen.len() >= round.asked {
             self.end_round(known, now);
             self.apply_addresses(known, now);
@@ -93,13 +112,13 @@ impl Peers {
     }
 
     pub(crate) fn survey_timeout(&self, known: &Known) -> Option<Instant> {
-        let round = self.survey.round.as_ref().map_or(self.survey.next, |round| round.started + TIMEOUT);
+        let round = self.survey.round.as_ref().map_or(self.survey.next, |round| round.deadline);
         let round = Some(round).filter(|_| known.addresses.needs_surveys());
         round.into_iter().chain(known.addresses.poll_timeout(known.joined_at)).min()
     }
 
     pub(super) fn survey_due(&mut self, known: &mut Known, now: Instant) {
-        if self.survey.round.as_ref().is_some_and(|round| round.started + TIMEOUT <= now) {
+        if self.survey.round.as_ref().is_some_and(|round| round.deadline <= now) {
             self.end_round(known, now);
         }
         if self.survey.round.is_none() && self.survey.next <= now && known.addresses.needs_surveys() {
@@ -124,8 +143,19 @@ impl Peers {
             asked.extend(others.into_iter().sample(&mut self.rng, count - asked.len()));
         }
         let nonce = self.rng.random();
-        asked.iter().for_each(|to| self.send(*to, &Message::AddressRequest { nonce }));
-        self.survey.round = Some(Round { nonce, started: now, asked: asked.len(), is_full, seen: BTreeMap::new() });
+        let is_tcp_due = *self.survey.next_tcp.get_or_insert(now + TCP_INTERVAL) <= now;
+        let uses_tcp = is_tcp_due || (is_full && self.survey.distrusts_udp);
+        if uses_tcp {
+            self.survey.next_tcp = Some(now + TCP_INTERVAL);
+        }
+        for to in asked.iter().copied() {
+            let route = if uses_tcp { self.dial(known, now, to, About::Address) } else { Some(to.into()) };
+            route.into_iter().for_each(|route| self.send(route, &Message::AddressRequest { nonce }));
+        }
+        // A connection needs a round trip of its own.
+        let deadline = now + if uses_tcp { 2 * TIMEOUT } else { TIMEOUT };
+        let (asked, seen) = (asked.len(), BTreeMap::new());
+        self.survey.round = Some(Round { nonce, started: now, deadline, uses_tcp, asked, is_full, seen });
     }
 
     /// The other members, dead or alive.
@@ -141,7 +171,11 @@ impl Peers {
     }
 
     fn end_round(&mut self, known: &mut Known, now: Instant) {
-        let Some(Round { started, is_full, seen, .. }) = self.survey.round.take() else { return };
+        let Some(Round { started, uses_tcp, is_full, seen, .. }) = self.survey.round.take() else { return };
+        if seen.is_empty() && !uses_tcp && known.is_joined() {
+            // The answers may have gone to an old address.
+            self.survey.next_tcp = Some(now);
+        }
         if !is_full {
             self.survey.is_in_doubt = seen.values().any(|address| known.addresses.is_surprising(*address));
             self.survey.next = if self.survey.is_in_doubt { now } else { started + INTERVAL };

@@ -23,7 +23,9 @@ impl Simulation {
     pub(super) fn effect(&mut self, machine: usize, output: Output) {
         match output {
             Output::Send { to, data } => {
-                self.send(machine, Datagram { from: self.machines[machine].address, to, data });
+                let state = &self.machines[machine];
+                let from = state.kept_address.map_or(state.address, |(kept, _)| kept);
+                self.send(machine, Datagram { from, to, data });
             }
             Output::Dial { .. } | Output::Frame { .. } | Output::Listen { .. } | Output::Close { .. } => {
                 self.on_stream(machine, output);

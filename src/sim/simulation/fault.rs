@@ -186,6 +186,12 @@ impl Simulation {
         self.addresses.insert(self.machines[machine].address, machine);
     }
 
+    /// Makes a machine's NAT keep its UDP flows from now on, so that datagrams leave with the present address even after
+    /// a change. `is_routed` says whether answers to that address still arrive then.
+    pub fn keep_udp_flows(&mut self, machine: usize, is_routed: bool) {
+        self.machines[machine].kept_address = Some((self.machines[machine].address, is_routed));
+    }
+
     /// Gives the published interfaces of a machine their next addresses.
     pub fn renumber(&mut self, machine: usize) {
         let state = &mut self.machines[machine];

@@ -354,7 +354,7 @@ impl Simulation {
     fn arrive(&mut self, arrival: Arrival) {
         let (machine, life) = match &arrival {
             Arrival::Datagram(Datagram { to, .. }) => match self.addresses.get(to) {
-                Some(machine) if self.machines[*machine].runs() && self.machines[*machine].address == *to => {
+                Some(machine) if self.machines[*machine].runs() && self.machines[*machine].receives_at(*to) => {
                     (*machine, self.machines[*machine].life)
                 }
                 _ => return self.network.packets.unclaimed += 1,

@@ -239,6 +239,27 @@ fn one_of_two_publishes_the_new_address_that_it_advertises() {
 }
 
 #[test]
+fn a_nat_that_keeps_its_udp_flows_is_followed_too() {
+    for seed in seeds(3) {
+        for (is_routed, within) in [(false, 10_000), (true, 40_000)] {
+            for (mut net, slot, expected) in [
+                (two_with_nat(seed, |_| {}), 1, &["203.0.113.1", "203.0.113.77"][..]),
+                (with_nat(seed), 2, &["203.0.113.1", "203.0.113.2", "203.0.113.77"]),
+            ] {
+                net.keep_udp_flows(slot, is_routed);
+                net.translate_address(slot, ip("203.0.113.77"));
+                net.run_until("it is published", within, |net| net.has_only(expected));
+                net.trace.lines.clear();
+                net.run(180_000);
+                let moves = net.notices().filter(|(_, notice)| matches!(notice, Notice::Address(_))).count();
+                assert!(moves == 0 && net.has_only(expected), "seed {seed}: {:?}", net.addresses(&www()));
+                assert_eq!(net.events(EventKind::MemberDown), [], "seed {seed}");
+            }
+        }
+    }
+}
+
+#[test]
 fn one_of_two_follows_to_a_private_address_only_if_it_may() {
     let mut net = two_with_nat(1, |it| it.apps[0].publish_from[0].allows_private = true);
     net.translate_address(1, ip("100.64.0.2"));
