@@ -8,6 +8,8 @@ mod pager;
 
 use std::process::ExitCode;
 
+use picored_core::config::nearest;
+
 use self::format::{BOLD, CODE, CODE_BLOCK, DIM, GAP, HEADING, PAGE, PARAGRAPH, PLAIN, ROW};
 use super::help::MAX_WIDTH;
 use super::usage::UsageError;
@@ -52,7 +54,7 @@ fn view(topic: &str) -> Result<View, UsageError> {
     found.ok_or_else(|| UsageError(format!("the page {name} has no key or section {part}. Run `picored help {name}`")))
 }
 
-/// The error for a word that is no topic, with the pages that have a section or a row of that name.
+/// The error for a word that is no topic, with similar verbs and pages, and the pages that have a section or a row of that name.
 fn unknown(word: &str) -> UsageError {
     let has_part = |page: &str| {
         let lines = Vec::from_iter(page.lines());
@@ -62,7 +64,11 @@ fn unknown(word: &str) -> UsageError {
         _ if name.starts_with(word) => Some(format!("\n  picored help {name}")),
         _ => has_part(page).then(|| format!("\n  picored help {name}.{word}")),
     });
-    let guesses: String = guesses.collect();
+    let program = super::command();
+    let verbs = program.get_subcommands().filter(|verb| !verb.is_hide_set()).map(clap::Command::get_name);
+    let names = Vec::from_iter(verbs.chain(pages().map(|(name, _)| name).filter(|name| !name.starts_with(word))));
+    let similar = nearest(word, &names).into_iter().map(|name| format!("\n  picored help {name}"));
+    let guesses: String = similar.chain(guesses).collect();
     let guesses = if guesses.is_empty() { guesses } else { format!(" You may mean:{guesses}") };
     UsageError(format!("there is no verb or page {word}. `picored help manual` lists the pages.{guesses}"))
 }
@@ -153,6 +159,14 @@ mod tests {
             assert!(command.find_subcommand(topic).is_none() && seen.insert(topic), "{topic}");
         }
         assert!(seen.len() > 30, "{seen:?}");
+    }
+
+    #[test]
+    fn a_typing_error_gets_a_suggestion() {
+        for (typed, meant) in [("stauts", "status"), ("porviders", "providers")] {
+            assert!(unknown(typed).0.ends_with(&format!("You may mean:\n  picored help {meant}")), "{typed}");
+        }
+        assert!(!unknown("zebra").0.contains("You may mean"));
     }
 
     #[test]

@@ -149,7 +149,7 @@ pub(super) fn did_you_mean(word: &str, known: &[&str]) -> String {
 }
 
 /// The words of `known` that are nearest to `word`, if at most a third of their letters differ.
-pub(crate) fn nearest<'k>(word: &str, known: &[&'k str]) -> Vec<&'k str> {
+pub fn nearest<'k>(word: &str, known: &[&'k str]) -> Vec<&'k str> {
     let distances: Vec<(usize, &str)> = known
         .iter()
         // Much longer words are not compared, to save time.

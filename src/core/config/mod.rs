@@ -47,6 +47,7 @@ use crate::types::tag::Tags;
 
 pub use self::validate::{CASE_SECTIONS, DEFAULT_ADMIN_SOCKET, MAX_FLAP_HOLD, SECTIONS, Spoken, parse_duration};
 pub use address_source::{AddressSource, Reach};
+pub use advice::nearest;
 pub use arguments::Arguments;
 pub use check::{
     AuthFormat, Check, CheckAuth, CheckMethod, CheckProtocol, CheckTls, ClientCert, ExecCheck, HttpCheck, HttpOptions,
