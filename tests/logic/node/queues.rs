@@ -250,6 +250,23 @@ fn outage_of_the_whole_network_is_no_event() {
 }
 
 #[test]
+fn large_cluster_persists_newcomers_in_batches_and_omits_none() {
+    let (mut net, _) = site_with(&[EventKind::MemberDown], 44, |it| it.handlers[0].run_on = RunOn::Every);
+    let subjects = |net: &Net| net.disk(0).feeds.iter().map(|it| it.feed.delivered.len()).sum::<usize>();
+    let mut versions = BTreeSet::from([subjects(&net)]);
+    for step in 0..100 {
+        if step < 8 {
+            net.start(44 + step);
+        }
+        net.run(50);
+        versions.insert(subjects(&net));
+    }
+    // Each member is a subject, and so is its application.
+    assert_eq!((versions.first(), versions.last()), (Some(&88), Some(&104)));
+    assert!(versions.len() <= 4, "{versions:?}");
+}
+
+#[test]
 fn server_that_is_lost_in_a_power_cut_is_reported_once() {
     let (mut net, _) = site(&EventKind::ALL[..5], 3);
     for _ in 0..2 {

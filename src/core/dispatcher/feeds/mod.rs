@@ -18,6 +18,7 @@ mod site;
 mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use self::replicate::Lead;
 use self::site::Site;
@@ -31,6 +32,7 @@ use crate::dispatcher::scope;
 use crate::node::boundary::Output;
 use crate::protocol::feed::{Belief, Death, Fate, Feed, MAX_FEED, Stamp, StoredFeed, Term};
 use crate::protocol::node_state::ShortDigest;
+use crate::protocol::vote::MAX_VOTERS;
 use crate::types::event::{Event, EventKind, Outcome};
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::time::{Instant, Now};
@@ -94,6 +96,18 @@ pub(crate) struct Feeds {
     /// Whether a pass is needed now, or at the next tick.
     is_due: bool,
     is_timed: bool,
+    /// Whether the feeds have changed since they were persisted.
+    is_dirty: bool,
+    /// Until when changes without an event may wait for their write. `None` if the last write had events or deaths.
+    batch_until: Option<Instant>,
+}
+
+/// How long changes that involve no event are collected for one write, such as the members that join while no handler cares.
+///
+/// A write costs time in proportion to the number of members. Nothing waits in a cluster in which all members vote.
+fn batch_time(known: &Known) -> Duration {
+    const PER_MEMBER: Duration = Duration::from_millis(25);
+    PER_MEMBER * known.view.members().len().saturating_sub(MAX_VOTERS) as u32
 }
 
 fn is_shared(known: &Known, mode: Mode) -> bool {
@@ -368,7 +382,6 @@ impl Feeds {
             members.any(|it| it.handlers.iter().flatten().any(|tag| tag.name == handler))
         };
         let is_stored = |scope: &Scope| scope.feed.as_ref().is_some_and(|feed| feed.stamp != Stamp::default());
-        let mut is_dirty = false;
         self.scopes.retain(|tag, scope| {
             scope.lead.take_if(|_| !used.contains(tag));
             let stays = used.contains(tag)
@@ -377,10 +390,15 @@ impl Feeds {
                     None => known.seen.at.since(scope.claim_at) < known.failover_time(),
                     Some(feed) => is_stored(scope) && (known.awaits_returns || feed.handler.is_some_and(is_anywhere)),
                 };
-            is_dirty |= std::mem::take(&mut scope.is_dirty) || !stays && is_stored(scope);
+            self.is_dirty |= std::mem::take(&mut scope.is_dirty) || !stays && is_stored(scope);
             stays
         });
-        if is_dirty {
+        let has_work = |it: &Scope| !it.deaths.is_empty() || it.feed.as_ref().is_some_and(|feed| !feed.owed.is_empty());
+        let (now, may_batch) = (known.seen.at, !known.is_leaving && !self.scopes.values().any(has_work));
+        if may_batch && self.batch_until.is_some_and(|until| now < until) {
+            self.is_timed |= self.is_dirty;
+        } else if std::mem::take(&mut self.is_dirty) {
+            self.batch_until = may_batch.then(|| now + batch_time(known));
             let stored =
                 self.scopes.values().filter(|it| is_stored(it)).filter_map(|Scope { feed, deaths, .. }| {
                     Some(StoredFeed {

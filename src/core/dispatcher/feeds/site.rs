@@ -62,7 +62,10 @@ impl Site {
         all.retain(|name, _| !mode.is_for_subject || **name == known.settings.name);
         let is_in_scope =
             |app: &&AppName| key.app.as_ref() == Some(app) || mode.has_single_scope() && handler.sees(app);
-        let apps: Vec<_> = super::apps(known).into_iter().filter(is_in_scope).collect();
+        let mut apps_with_set = super::apps(known);
+        let apps: Vec<_> = apps_with_set.iter().copied().filter(is_in_scope).collect();
+        apps_with_set.retain(|app| pass.has_set(app));
+        let is_empty = feed.delivered.is_empty() && feed.owed.is_empty();
         let mut findings = Vec::new();
         for (member, seen) in all {
             let described = seen.filter(|it| it.handlers.is_some());
@@ -71,9 +74,11 @@ impl Site {
             };
             let is_for_all = key.app.is_none() && handler.apps.is_empty();
             let belongs = apps.iter().any(|app| has(app))
-                || is_for_all
-                    && (mode.has_single_scope()
-                        || !super::apps(known).into_iter().any(|app| has(app) && pass.has_set(app)));
+                || is_for_all && (mode.has_single_scope() || !apps_with_set.iter().any(|app| has(app)));
+            // This saves the digest, which is most of the work.
+            if !belongs && is_empty {
+                continue;
+            }
             let subject = ShortDigest::of_node(member);
             let belief = feed.expected(subject).belief;
             if !belongs && belief == Belief::Untold {
