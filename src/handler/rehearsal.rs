@@ -3,13 +3,13 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::PoisonError;
 
 use picored_core::config::Handler;
 use picored_core::permissions::policy::Grant;
 use picored_core::types::dry_run::RecordedRequest;
 use picored_core::types::event::{Event, RunEnd, StopReason};
-use picored_core::types::role::{ProviderAccess, Verification};
+use picored_core::types::role::{ProviderAccess, ProviderLocation, Verification};
 use picored_core::types::snapshot::Snapshot;
 use picored_core::types::text::{list, shorten};
 use ring::digest::{Context, SHA256};
@@ -112,12 +112,15 @@ impl Host {
         let mut context = Context::new(&SHA256);
         names.iter().filter_map(|name| secrets.expose(name)).for_each(|value| context.update(&value));
         let token = context.finish().as_ref().first_chunk().map(|start| u32::from_be_bytes(*start));
-        // A proxy on this machine says nothing about the provider behind it.
-        let is_here = loaded.stays_here.load(Ordering::Relaxed) && http.iter().all(|grant| grant.proxy.is_none());
+        // A proxy's address says nothing about the provider behind it.
+        let location = match http.iter().all(|grant| grant.proxy.is_none()) {
+            true => *loaded.location.lock().unwrap_or_else(PoisonError::into_inner),
+            false => ProviderLocation::Unknown,
+        };
         ProviderAccess {
             token: token.filter(|_| !names.is_empty()),
             has_declared_reads: loaded.has_declared_reads(),
-            is_here,
+            location,
         }
     }
 }

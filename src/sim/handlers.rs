@@ -1,6 +1,7 @@
 //! The handlers of a simulation. No component runs: a handler's config decides which stock handler it behaves like.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use picored_core::config::{Defaults, Handler, Source};
@@ -102,8 +103,9 @@ pub struct Handlers {
     pub slow: BTreeSet<usize>,
     /// The token of each machine's DNS handlers. A machine without one makes no dry runs.
     pub tokens: BTreeMap<usize, u32>,
-    /// The machine that the provider runs on, if it is one of the cluster. It needs a token to find that out.
-    pub provider_machine: Option<usize>,
+    /// The machine that the provider runs on, if it is one of the cluster, and its address there. Only a node with a token
+    /// connects to it.
+    pub provider_at: Option<(usize, IpAddr)>,
     /// The tokens with which dry runs fail.
     pub revoked: BTreeSet<u32>,
     /// The machine of each dry run so far.

@@ -31,7 +31,7 @@ use crate::protocol::message::Message;
 use crate::protocol::node_state::ShortDigest;
 use crate::types::event::RunEnd;
 use crate::types::name::HandlerName;
-use crate::types::role::{ProviderAccess, StoredRole, Verification};
+use crate::types::role::{ProviderAccess, ProviderLocation, StoredRole, Verification};
 use crate::types::status::{ProblemKind, ProblemStatus};
 use crate::types::text::list;
 use crate::types::time::{Instant, Now, Wall};
@@ -247,9 +247,9 @@ impl Verifiers {
         }
     }
 
-    /// Whether the provider of `handler` has turned out to run on this node's machine.
-    pub(crate) fn is_provider_here(&self, handler: &HandlerName) -> bool {
-        self.access(handler).is_some_and(|it| it.is_here)
+    /// Where the provider of `handler` has turned out to run.
+    pub(crate) fn provider_location(&self, handler: &HandlerName) -> ProviderLocation {
+        self.access(handler).map_or(ProviderLocation::Unknown, |it| it.location)
     }
 
     fn access(&self, handler: &HandlerName) -> Option<ProviderAccess> {

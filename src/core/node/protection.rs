@@ -22,7 +22,7 @@ impl Node {
             is_majority: &|running| election.is_majority(known, running),
             is_voter: &|name| election.can_vote(known, name),
             publishers: &|app| dispatcher.records.publishers(known, app),
-            is_provider_here: &|handler| dispatcher.verifiers.is_provider_here(handler),
+            provider_location: &|handler| dispatcher.verifiers.provider_location(handler),
             doubt: &|app| self.visits.doubt(known, app),
             can_run: &|handler, running| crate::dispatcher::can_run(known, handler, running),
         };

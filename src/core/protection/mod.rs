@@ -21,6 +21,7 @@ use crate::permissions::policy::{Host, HostPattern};
 use crate::protocol::node_state::{AppState, ShortDigest, SurvivorRule};
 use crate::publisher::governor::{Gate, Governor};
 use crate::types::name::{AppName, HandlerName, NodeName};
+use crate::types::role::ProviderLocation;
 use crate::types::snapshot::Departure;
 use crate::types::status::{ProblemStatus, Protection, ProtectionStatus, TurnPhase, TurnWork};
 use crate::types::text::list;
@@ -48,8 +49,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) publishers: &'a dyn Fn(&AppName) -> Vec<AppPublisher>,
     /// Whether one of these members could run the handler with this name, if that is known.
     pub(crate) can_run: &'a dyn Fn(ShortDigest, &Running<'_>) -> Option<bool>,
-    /// Whether the connections of this handler lead to this node's machine.
-    pub(crate) is_provider_here: &'a dyn Fn(&HandlerName) -> bool,
+    /// Where this node's connections for this handler lead.
+    pub(crate) provider_location: &'a dyn Fn(&HandlerName) -> ProviderLocation,
     pub(crate) doubt: &'a dyn Fn(&AppName) -> Option<Doubt>,
 }
 
@@ -226,8 +227,8 @@ impl<'a> Question<'_, 'a> {
         gaps.min()
     }
 
-    /// Would the provider of each publisher outlive each published server? An address in the config shows every node where it
-    /// runs. With a name or a private address, only the node that it runs on finds out.
+    /// Would the provider of each publisher outlive each published server? If it runs at an address that a server
+    /// neither gossips at nor publishes, only that server finds out.
     fn provider_gap(&self) -> Option<Gap<'a>> {
         let Self { known, facts, app, publishers, .. } = *self;
         // A trial on one machine has its provider there too.
@@ -241,7 +242,11 @@ impl<'a> Question<'_, 'a> {
                 let member = &known.view.members()[*server];
                 let has = |it: &IpAddr| *it == member.address.ip() || member.apps[app].publish.contains(it);
                 all_are(&|host| matches!(host, HostPattern::Exact(Host::Address(address)) if has(address)))
-                    || **server == known.settings.name && (facts.is_provider_here)(&handler.name)
+                    || match (facts.provider_location)(&handler.name) {
+                        ProviderLocation::Here => **server == known.settings.name,
+                        ProviderLocation::At(address) => has(&address),
+                        ProviderLocation::Unknown => false,
+                    }
             };
             let name = Some(handler.name.clone());
             if all_are(&HostPattern::is_loopback) {

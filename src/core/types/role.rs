@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
@@ -49,8 +50,20 @@ pub struct ProviderAccess {
     pub token: Option<u32>,
     /// Whether a strict dry run can send anything.
     pub has_declared_reads: bool,
-    /// Whether its connections have led only to this machine.
-    pub is_here: bool,
+    /// Where its connections have led.
+    pub location: ProviderLocation,
+}
+
+/// Where all connections of a run have led.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ProviderLocation {
+    /// There was none, or they have led to a proxy or to different places.
+    #[default]
+    Unknown,
+    /// To this machine.
+    Here,
+    /// To this address of another machine.
+    At(IpAddr),
 }
 
 /// Whether a run has reached another host. The greatest of several attempts counts.

@@ -14,11 +14,11 @@ pub(crate) mod stub;
 use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use picored_core::permissions::policy::Host;
-use picored_core::types::role::Contact;
+use picored_core::types::role::{Contact, ProviderLocation};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -45,17 +45,16 @@ pub(crate) struct Egress {
     denied: OnceLock<String>,
     busy: OnceLock<String>,
     has_tried: AtomicBool,
-    has_connected: AtomicBool,
-    /// Whether a connection has led to another machine.
-    has_left: AtomicBool,
+    /// `None` until the first connection.
+    location: Mutex<Option<ProviderLocation>>,
 }
 
 impl Egress {
     /// All runs of a handler share `lookups`, which bounds its concurrent name lookups.
     pub(crate) fn new(mode: Mode, fence: Fence, secrets: Arc<Secrets>, lookups: Arc<Semaphore>) -> Arc<Self> {
         let clock = RunClock::new(fence.until());
-        let (denied, busy, has_tried, has_connected, has_left) = Default::default();
-        Arc::new(Self { mode, fence, secrets, lookups, clock, denied, busy, has_tried, has_connected, has_left })
+        let (denied, busy, has_tried, location) = Default::default();
+        Arc::new(Self { mode, fence, secrets, lookups, clock, denied, busy, has_tried, location })
     }
 
     pub(crate) fn mode(&self) -> &Mode {
@@ -132,16 +131,22 @@ impl Egress {
 
     /// Whether the run has reached another host so far.
     pub(crate) fn contact(&self) -> Contact {
-        match [&self.has_tried, &self.has_connected].map(|it| it.load(Ordering::Relaxed)) {
+        match [self.has_tried.load(Ordering::Relaxed), self.location().is_some()] {
             [_, true] => Contact::Connected,
             [true, false] => Contact::Failed,
             [false, false] => Contact::Untried,
         }
     }
 
-    /// Whether all connections so far have led to this machine. `None` without a connection.
-    pub(crate) fn has_stayed_here(&self) -> Option<bool> {
-        self.has_connected.load(Ordering::Relaxed).then(|| !self.has_left.load(Ordering::Relaxed))
+    /// Where the connections so far have led. `None` without a connection.
+    pub(crate) fn location(&self) -> Option<ProviderLocation> {
+        *self.location.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn record_connection(&self, local: IpAddr, peer: IpAddr) {
+        let new = if local == peer || peer.is_loopback() { ProviderLocation::Here } else { ProviderLocation::At(peer) };
+        let mut location = self.location.lock().unwrap_or_else(PoisonError::into_inner);
+        *location = Some(if location.is_none_or(|old| old == new) { new } else { ProviderLocation::Unknown });
     }
 
     /// All addresses of `host`, from one lookup.
@@ -175,10 +180,9 @@ impl Egress {
         self.pass_fence().await?;
         self.has_tried.store(true, Ordering::Relaxed);
         let stream = dial::connect(addresses, port, limit).await.map_err(|reasons| Kind::Connect.because(reasons))?;
-        self.has_connected.store(true, Ordering::Relaxed);
-        let ends = stream.local_addr().ok().zip(stream.peer_addr().ok());
-        let is_own = ends.is_some_and(|(local, peer)| local.ip() == peer.ip() || peer.ip().is_loopback());
-        self.has_left.fetch_or(!is_own, Ordering::Relaxed);
+        let ends = stream.local_addr().and_then(|local| Ok((local.ip(), stream.peer_addr()?.ip())));
+        let (local, peer) = ends.map_err(|error| Kind::Connect.because(error.to_string()))?;
+        self.record_connection(local, peer);
         Ok(stream)
     }
 }
@@ -219,15 +223,32 @@ mod tests {
         drop(returned.expect("its permit comes back").unwrap());
     }
 
+    fn egress_without_lookups() -> Arc<Egress> {
+        let fence = Fence::new(Duration::from_secs(3600), Arc::new(Right::forever()));
+        let mode = Mode::Live { rolling: Default::default(), is_recovery: false };
+        Egress::new(mode, fence, Secrets::none(), Arc::new(Semaphore::new(0)))
+    }
+
+    #[tokio::test]
+    async fn a_location_is_known_only_while_all_connections_agree() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let (address, local) = (listener.local_addr().unwrap(), egress_without_lookups());
+        assert_eq!(local.location(), None);
+        local.dial(&[address.ip()], address.port(), Duration::from_secs(60)).await.unwrap();
+        assert_eq!(local.location(), Some(ProviderLocation::Here));
+
+        let [own, other] = ["192.0.2.1", "192.0.2.2"].map(|it| it.parse().unwrap());
+        let remote = egress_without_lookups();
+        let (at, unknown) = (ProviderLocation::At(other), ProviderLocation::Unknown);
+        for (peer, expected) in [(other, at), (other, at), (own, unknown), (other, unknown)] {
+            remote.record_connection(own, peer);
+            assert_eq!(remote.location(), Some(expected));
+        }
+    }
+
     #[tokio::test]
     async fn names_wait_for_a_permit_and_addresses_need_none() {
-        let fence = Fence::new(Duration::from_secs(3600), Arc::new(Right::forever()));
-        let egress = Egress::new(
-            Mode::Live { rolling: Default::default(), is_recovery: false },
-            fence,
-            Secrets::none(),
-            Arc::new(Semaphore::new(0)),
-        );
+        let egress = egress_without_lookups();
         let resolve = async |url: &str| {
             let target = Target::canonical(url).unwrap();
             egress.resolve(target.host(), target.port(), Duration::from_millis(20)).await

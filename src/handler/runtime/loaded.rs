@@ -3,7 +3,6 @@
 //! An idle handler costs only its config, its open files and its `wasi:keyvalue` data.
 
 use std::borrow::Cow;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use picored_core::config::case::{Case, Exchange};
@@ -12,6 +11,7 @@ use picored_core::permissions::lock;
 use picored_core::permissions::wants::{self, Named, WantStatus};
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{Event, RunEnd, StopReason};
+use picored_core::types::role::ProviderLocation;
 use picored_core::types::snapshot::Snapshot;
 use picored_core::types::status::MissingAsk;
 use tokio::sync::Semaphore;
@@ -48,8 +48,8 @@ pub struct Loaded {
     is_plain: bool,
     /// Whether the node counts it as a publisher, once it has taken over.
     role: Mutex<Option<bool>>,
-    /// Whether its last run with a connection has reached only this machine.
-    pub(crate) stays_here: AtomicBool,
+    /// Where the connections of its last run with any have led.
+    pub(crate) location: Mutex<ProviderLocation>,
     pub(crate) health: Health,
 }
 
@@ -151,7 +151,7 @@ impl Loaded {
             program,
             code,
             lookups,
-            stays_here: AtomicBool::new(false),
+            location: Mutex::default(),
             keyvalue,
             description,
             is_plain,
@@ -265,8 +265,8 @@ impl Loaded {
                 egress: egress.clone(),
             };
             let (end, report) = invoke(&using.pre, program.script.as_ref(), run, &section, &event, attempt).await;
-            if let Some(has_stayed) = egress.has_stayed_here() {
-                this.stays_here.store(has_stayed, Ordering::Relaxed);
+            if let Some(location) = egress.location() {
+                *this.location.lock().unwrap_or_else(PoisonError::into_inner) = location;
             }
             Ok((end, Report { contact: egress.contact(), ..report }))
         });

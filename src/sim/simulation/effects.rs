@@ -7,7 +7,7 @@ use picored_core::node::{Input, Notice, Output};
 use picored_core::protocol::envelope::MAX_DATAGRAM;
 use picored_core::protocol::node_state::AppState;
 use picored_core::types::event::{DeliveryId, Outcome};
-use picored_core::types::role::{ProviderAccess, Verification};
+use picored_core::types::role::{ProviderAccess, ProviderLocation, Verification};
 
 use super::Simulation;
 use crate::disk::{Disk, DiskState};
@@ -42,8 +42,12 @@ impl Simulation {
             Output::Invoke(run) => self.start_run(machine, run),
             Output::ReadAccess(handler) => {
                 if let Some(token) = self.handlers.tokens.get(&machine) {
-                    let is_here = self.handlers.provider_machine == Some(machine);
-                    let access = ProviderAccess { token: Some(*token), has_declared_reads: true, is_here };
+                    let location = match self.handlers.provider_at {
+                        Some((host, _)) if host == machine => ProviderLocation::Here,
+                        Some((_, address)) => ProviderLocation::At(address),
+                        None => ProviderLocation::Unknown,
+                    };
+                    let access = ProviderAccess { token: Some(*token), has_declared_reads: true, location };
                     self.schedule_input(machine, Duration::ZERO, Input::Access(handler, access));
                 }
             }

@@ -256,12 +256,19 @@ fn a_provider_on_one_of_the_servers_is_no_protection() {
 }
 
 #[test]
-fn the_server_whose_connections_stay_on_its_machine_reports_the_provider_there() {
-    let mut net = site(3, |_| {});
-    (net.handlers.tokens, net.handlers.provider_machine) = ((0..3).map(|machine| (machine, 7)).collect(), Some(1));
-    net.run(2 * MINUTE);
-    assert!(text(&net, 1).ends_with("because the handler dns sends its updates to web2"), "{}", text(&net, 1));
-    assert_eq!(answer(&net, 0).0, Protection::Protected);
+fn connections_show_a_provider_on_one_of_the_servers() {
+    let unknown_to_others = "10.9.9.9".parse().unwrap();
+    for (address, reporters) in [(picored_sim::published(1, 0)[0], &[0, 1, 2][..]), (unknown_to_others, &[1])] {
+        let mut net = site(3, |_| {});
+        net.handlers.tokens = (0..3).map(|machine| (machine, 7)).collect();
+        net.handlers.provider_at = Some((1, address));
+        net.run(2 * MINUTE);
+        for machine in 0..3 {
+            let expected =
+                if reporters.contains(&machine) { "dns sends its updates to web2" } else { "any one server" };
+            assert!(text(&net, machine).ends_with(expected), "{address}: {}", text(&net, machine));
+        }
+    }
 }
 
 #[test]
