@@ -25,8 +25,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// ended, you can stop the website too.
 ///
 /// The command fails if DNS or a managed file may still have the addresses, or if only failing servers are left. With
-/// --now, it does not fail, but warns if DNS cannot follow. If no other server runs, the addresses stay in DNS, and the
-/// command says so and succeeds.
+/// --now, it does not fail, but warns if DNS cannot follow or if only failing servers are left. If no other server
+/// runs, the addresses stay in DNS, and the command says so and succeeds.
 ///
 /// After this, the server no longer counts for the majority. A server that you only stop, as for a reboot, keeps its vote,
 /// except that one of two servers hands its vote to the other.

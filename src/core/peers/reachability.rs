@@ -275,7 +275,8 @@ impl Peers {
                 format!("the others hear this server, but what they send to {own} over UDP does not arrive"),
                 format!(
                     "Check that node.advertise is the address of this server as the others see it, and that UDP port {} \
-                     is open and forwarded to node.bind.",
+                     is open and forwarded to node.bind. If another server's router has just got a new address, restart that \
+                     router.",
                     own.port()
                 ),
             )

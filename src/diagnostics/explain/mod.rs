@@ -351,7 +351,8 @@ fn no_majority(status: &Status) -> Option<String> {
             ))
         }
         _ if *size == 2 && status.witness.is_some() => Some(format!(
-            "{counts}; changes nothing while its witness does not answer. If the other server is gone for good, run {}.",
+            "{counts}; changes nothing while its witness does not answer. Check the network of this server. If the other \
+             server is gone for good, run {}.",
             forget(status)
         )),
         _ if *size == 2 => Some(format!(
