@@ -113,16 +113,17 @@ async fn plain_program_that_crashes_or_lacks_a_grant_needs_attention_before_any_
 #[tokio::test]
 async fn log_flood_over_several_runs_is_dropped_without_failing_them() {
     let site = Site::cold();
-    let script = b"export default () => { for (let i = 0; i < 900; i++) console.log(`#${i}`); };";
+    // One run's lines fit into the log's pipe, so a slow reader loses none.
+    let script = b"export default () => { for (let i = 0; i < 400; i++) console.log(`#${i}`); };";
     let node = site.start(&setup(&site, script, "on = [\"member-down\"]"));
     runs(&node, script).await;
     node.shows("a leader", |status| status.quorum.then_some(())).await;
-    for _ in 0..4 {
+    for run in 1..=9 {
         let (code, stdout, stderr) = node.told(&["handler", "run", "told", "--event", "member-down"]).await;
-        assert!(code == Some(0) && format!("{stdout}{stderr}").contains("#899"), "{stdout}{stderr}");
+        assert!(code == Some(0) && format!("{stdout}{stderr}").contains("#399"), "{stdout}{stderr}");
+        node.logs("the run's end", run, |line| has_ended(line, "told")).await;
     }
     node.logs("the warning", 1, |line| is(line, "picored::handler", "logs too much: lines are dropped")).await;
-    node.logs("all runs", 4, |line| has_ended(line, "told")).await;
-    assert!((900..4 * 900).contains(&node.logged(|line| line["target"] == "picored::guest").len()));
+    assert!((900..9 * 400).contains(&node.logged(|line| line["target"] == "picored::guest").len()));
     stop(node).await;
 }
