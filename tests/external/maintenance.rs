@@ -21,11 +21,13 @@ async fn maintenance_is_ordered_shown_and_ended_on_different_servers() {
     let (code, said, error) =
         web1.told(&["maintenance", "on", "--server", "web3", "--for", "2h", "--note", NOTE]).await;
     assert_eq!(code, Some(0), "{error}");
-    assert!(said.starts_with("www on web3 is in maintenance until 2") && said.contains(NOTE), "{said}");
     trio.until_record(&["192.0.2.1", "192.0.2.2"]).await;
 
     let term = web2.shows("the note", |status| status.members.get(2)?.apps.first()?.maintenance.clone()).await;
-    let words = format!("it is in maintenance until {} UTC ({NOTE})", term.until.unwrap()[..19].replace('T', " "));
+    let until = term.until.unwrap()[..19].replace('T', " ");
+    let (time, rest) = said.strip_prefix("www on web3 is in maintenance until ").expect(&said).split_at(8);
+    assert!(time.split(':').map(str::len).eq([2, 2, 2]) && rest == format!(" UTC ({NOTE})\n"), "{said}");
+    let words = format!("it is in maintenance until {until} UTC ({NOTE})");
     let (_, said, _) = web2.told(&["status"]).await;
     assert!(said.contains(&words), "{words} in {said}");
     let mut stream = TcpStream::connect(page).await.unwrap();
