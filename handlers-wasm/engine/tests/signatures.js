@@ -1,5 +1,5 @@
 // Compares `crypto.subtle` with Node's. In Node, `cases` makes fresh keys and signatures, and records what each probe
-// says about them. As a script, this file must say the same.
+// says about them. As a script, this file must say the same, whichever keys were drawn.
 
 const { subtle } = crypto;
 const MESSAGE = new TextEncoder().encode("web2 is down ✓");
@@ -26,6 +26,7 @@ const ALGORITHMS = [
  * @property {[KeyFormat, any][]} signing
  * @property {[KeyFormat, any][]} verifying
  * @property {string} signature
+ * @property {[string, string]} [padded] for RSA, a message and its signature, which starts with a zero
  */
 
 /** @type {(buffer: ArrayBuffer) => string} */
@@ -57,6 +58,14 @@ async function generated(algorithm) {
   return /** @type {CryptoKeyPair} */ (key.privateKey ? key : { privateKey: key, publicKey: key });
 }
 
+/** @type {(algorithm: SignatureAlgorithm, key: CryptoKey) => Promise<[string, string]>} */
+async function signedWithLeadingZero(algorithm, key) {
+  for (let count = 0; ; count++) {
+    const signature = await subtle.sign(algorithm, key, new TextEncoder().encode(`${count}`));
+    if (new Uint8Array(signature)[0] === 0) return [btoa(`${count}`), toText(signature)];
+  }
+}
+
 /** @type {Record<string, (algorithm: SignatureAlgorithm, input: Input) => Promise<unknown[]>>} */
 const PROBES = {
   async "converts keys"(algorithm, input) {
@@ -81,9 +90,14 @@ const PROBES = {
 
   async verifies(algorithm, input) {
     const [key, signature] = [await imported(algorithm, input.verifying[0], "verify"), toBytes(input.signature)];
-    const wrong = [signature.with(5, signature[5] ^ 1), signature.subarray(1), signature.map(() => 0), new Uint8Array()];
+    const wrong = [signature.with(5, signature[5] ^ 1), signature.slice(0, -1), signature.map(() => 0), new Uint8Array()];
     const results = [signature, ...wrong].map((it) => subtle.verify(algorithm, key, it, MESSAGE));
     return Promise.all([...results, subtle.verify(algorithm, key, signature, MESSAGE.subarray(1))]);
+  },
+
+  async "needs a signature's leading zero"(algorithm, { verifying, padded = ["", ""] }) {
+    const [key, [message, signature]] = [await imported(algorithm, verifying[0], "verify"), padded.map(toBytes)];
+    return Promise.all([signature, signature.subarray(1)].map((it) => subtle.verify(algorithm, key, it, message)));
   },
 
   async signs(algorithm, input) {
@@ -147,13 +161,18 @@ export async function cases() {
       signing: await encodings(privateKey, [isHmac ? "raw" : "pkcs8", "jwk"]),
       verifying: await encodings(publicKey, isHmac ? ["raw", "jwk"] : isRsa ? ["spki", "jwk"] : ["spki", "jwk", "raw"]),
       signature: toText(await subtle.sign(algorithm, privateKey, MESSAGE)),
+      padded: isRsa ? await signedWithLeadingZero(algorithm, privateKey) : undefined,
     };
     for (const probe of Object.keys(PROBES)) {
       if ((probe === "generates keys" && isRsa) || (probe === "hashes the largest body" && !isHmac)) continue;
+      const isPadded = probe === "needs a signature's leading zero";
+      if (isPadded && !isRsa) continue;
+      // RFC 8017, section 8.1.2, refuses a signature that is shorter than the modulus. Node accepts it with PSS.
+      const text = isPadded ? "[true,false]" : await run(probe, input);
       sections.push(`[[case]]
 name = "${[name, namedCurve, hash, probe].filter(Boolean).join(" ")}"
 config = { probe = "${probe}", input = '${JSON.stringify(input)}' }
-expect = { done = "unchanged", text = '${await run(probe, input)}' }`);
+expect = { done = "unchanged", text = '${text}' }`);
     }
   }
   return sections.join("\n\n");
