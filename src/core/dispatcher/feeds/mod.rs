@@ -177,11 +177,19 @@ impl Scope {
         own.for_each(|told| told.belief = belief);
     }
 
-    /// The feed of a scope that has none on any node. If the cluster is older, an earlier release may have sent events.
-    fn first_feed(&self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) -> Feed {
-        let (known, mut feed) = (pass.known, self.empty_feed(pass));
-        if feed.handler.is_some() && (earlier::is_mixed(known) || !known.settings.remembered.is_empty()) {
-            feed.is_mixed = true;
+    /// Starts a mixed feed if this node was a member before its start but has no feed: an earlier release may have sent
+    /// events. It outranks a feed from the view, so a runner that has lost its disk does not take the cluster for new.
+    fn inherit(&mut self, pass: &Pass<'_>) {
+        if self.feed.is_none() && !pass.known.settings.remembered.is_empty() {
+            self.feed = Some(Feed { is_mixed: true, ..self.empty_feed(pass) });
+        }
+    }
+
+    /// The feed that a new runner continues.
+    fn take_feed(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) -> Feed {
+        let is_mixed = is_shared(pass.known, pass.mode) && earlier::is_mixed(pass.known);
+        let mut feed = self.feed.take().unwrap_or_else(|| Feed { is_mixed, ..self.empty_feed(pass) });
+        if feed.is_mixed && feed.stamp == Stamp::default() {
             for finding in site.findings(pass, &feed, &mut scheduler.out).iter().filter(|it| it.belongs) {
                 feed.told_mut(finding.subject).belief = Belief::Up;
             }
@@ -195,7 +203,7 @@ impl Scope {
         self.claim(pass);
         let may_begin = self.lead.as_ref().is_some_and(|it| !it.is_active) && (!is_shared || self.has_caught_up(pass));
         if may_begin {
-            let mut feed = self.feed.take().unwrap_or_else(|| self.first_feed(pass, site, scheduler));
+            let mut feed = self.take_feed(pass, site, scheduler);
             queue::drop_expired(&mut feed, pass.now);
             feed.stamp.term = self.promised;
             self.lead.iter_mut().for_each(|lead| (lead.is_active, lead.head_step) = (true, feed.stamp.step + 1));
@@ -355,6 +363,8 @@ impl Feeds {
                     scope.start_own(&pass, &mut self.site, scheduler);
                 } else if is_founding && is_shared(known, mode) || added.contains(&handler.name) && known.is_ready() {
                     scope.start_from_view(&pass, &mut self.site, scheduler, !is_founding);
+                } else if is_shared(known, mode) {
+                    scope.inherit(&pass);
                 }
                 // A component may turn out to be a notifier.
                 let may_lead = has_majority && !scheduler.versions.is_loading(&handler.name);
