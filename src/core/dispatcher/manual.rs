@@ -8,6 +8,7 @@ use super::{Dispatcher, Facts, snapshot};
 use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::ledger::ScopeKey;
+use crate::dispatcher::stored_delivery::StoredDelivery;
 use crate::node::boundary::Output;
 use crate::types::event::{DeliveryId, Event, EventKind, Origin};
 use crate::types::name::{AppName, HandlerName, NodeName};
@@ -58,6 +59,9 @@ pub enum ManualError {
     /// Another node runs the scope, and two runs that write one DNS record would race.
     #[error("{1} runs {0}: run this command there")]
     Elsewhere(String, NodeName),
+    /// Another node runs the scope, and only this node has the dead letter.
+    #[error("{0} runs this handler now, and has no copy of the delivery: run `{1}` there instead")]
+    HandedOver(NodeName, String),
     /// No node can run the scope now.
     #[error("no server can run {0} now")]
     Nowhere(String),
@@ -67,6 +71,14 @@ pub enum ManualError {
     /// A newer delivery of the same scope goes first.
     #[error("{0} has a newer delivery waiting, {1}, which will write everything: wait until it has ended")]
     Newer(String, DeliveryId),
+}
+
+/// The command that runs a handler with the event of `letter`.
+fn run_command(letter: &StoredDelivery) -> String {
+    let mut command = format!("picored handler run {}", letter.handler);
+    command.extend(letter.app.iter().map(|app| format!(" --app {app}")));
+    command.extend(letter.member.iter().map(|member| format!(" --event {} --member {member}", letter.event)));
+    command
 }
 
 impl Dispatcher {
@@ -113,7 +125,10 @@ impl Dispatcher {
             self.feeds.mark_due();
             return Ok(key);
         }
-        self.may_run_now(known, facts, &key, letter.member.as_ref())?;
+        self.may_run_now(known, facts, &key, letter.member.as_ref()).map_err(|error| match error {
+            ManualError::Elsewhere(_, runner) => ManualError::HandedOver(runner, run_command(&letter)),
+            other => other,
+        })?;
         if let Some(newer) = self.scheduler.ledger.waiting(&key) {
             return Err(ManualError::Newer(key.scope().to_owned(), newer.id.clone()));
         }

@@ -108,6 +108,24 @@ fn a_dead_letter_survives_a_crash_and_can_be_redelivered() {
 }
 
 #[test]
+fn redelivery_on_a_former_runner_names_a_command_that_works() {
+    let mut net = alone(1);
+    let id = fail(&mut net);
+    net.run_until("it is given up", 900_000, |net| kept(net).iter().any(|(_, outcome, _)| *outcome == Outcome::Dead));
+    (1..3).for_each(|slot| net.start(slot));
+    net.run(30_000);
+    net.kill(0);
+    net.run(30_000);
+    net.run_ends.clear();
+    net.start(0);
+    net.run(30_000);
+    let runner = net.leader();
+    let command = "picored handler run dns --app www".to_owned();
+    assert_eq!(net.redeliver(0, &id), Err(ManualError::HandedOver(node_name(runner), command)));
+    net.run_now(runner, &dns(), EventKind::Reconcile).unwrap();
+}
+
+#[test]
 fn a_retry_without_a_handler_is_cancelled() {
     let mut net = alone(1);
     let id = fail(&mut net);
