@@ -11,6 +11,7 @@ use super::cluster::{ClusterArgs, SectionArgs};
 use super::component::{Component, parse};
 use super::{inspect, section, upgrade};
 use crate::cli::client::Daemon;
+use crate::terminal::Screen;
 
 /// Fetch a handler's component from a registry, and run it on this server
 ///
@@ -92,7 +93,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         if daemon.json {
             crate::cli::print_json(&serde_json::json!({ "handler": name.as_str(), "section": section }))?;
         } else {
-            crate::cli::note(&format!("{}\n", report.text()));
+            crate::cli::note(&(report.view().render(Screen::stderr().layout()) + "\n"));
             crate::cli::print(&section)?;
         }
         let then = if matches!(parse(component.shown())?, Source::Oci(_)) {
@@ -104,7 +105,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     };
     if !daemon.json {
         let (report, described) = inspect::look(handler, &component, true)?;
-        crate::cli::print(&report.text())?;
+        crate::cli::show(&report.view())?;
         described.map_err(anyhow::Error::msg)?;
     }
     upgrade::send(name, &component, daemon)

@@ -19,7 +19,7 @@ use super::running::{self, Basis};
 use super::script_text;
 use super::with_host;
 use crate::handler::{Anatomy, Description, LoadError, anatomy};
-use crate::telemetry::log::printable;
+use crate::terminal::View;
 
 const MINIMAL_CONFIG: &str = "node = { name = \"a\", bind = \"127.0.0.1:0\" }\ncluster = { name = \"a\" }\n";
 
@@ -99,7 +99,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     if args.json {
         crate::cli::print_json(&report)?;
     } else {
-        crate::cli::print(&report.text())?;
+        crate::cli::show(&report.view())?;
     }
     match described {
         Ok(_) => Ok(ExitCode::SUCCESS),
@@ -285,7 +285,7 @@ impl Report {
         }
     }
 
-    pub(super) fn text(&self) -> String {
+    pub(super) fn view(&self) -> View {
         let maker = |maker: &Producer| format!("{} {}", maker.name, maker.version).trim_end().to_owned();
         let mut rows = vec![
             ("source", self.source.clone()),
@@ -309,26 +309,30 @@ impl Report {
             rows.push(("says it is", format!("{name}{version}{colon}{summary}")));
         }
         rows.extend(self.basis.map(|basis| ("in force", basis.explanation().to_owned())));
-        let mut text: String = rows.iter().map(|(name, value)| format!("{name:<10}  {}\n", printable(value))).collect();
+        let mut view = View::default();
+        let label = |name: &str| format!("{name:<10}  ");
+        for (name, value) in rows {
+            view.item(label(name), value);
+        }
         if is_component {
-            text += "imports\n";
-            text.extend(self.imports.iter().map(|import| format!("  {}\n", printable(import))));
+            view.paragraph("imports");
+            self.imports.iter().for_each(|import| view.statement(import));
         }
         if !self.asks.is_empty() {
-            text += "asks\n";
+            view.paragraph("asks");
         } else if self.description.is_some() {
-            text += "asks        nothing; it gets what its section of the config grants\n";
+            view.item(label("asks"), "nothing; it gets what its section of the config grants");
         }
         for ask in &self.asks {
             let standing = ask.standing.map(|standing| format!("{standing:<8}")).unwrap_or_default();
-            let line = format!("{standing}{} {} ({})", ask.kind, ask.value, ask.reason);
-            text += &format!("  {}\n{}", printable(&line), super::indented(&ask.remedy));
+            view.statement(format!("{standing}{} {} ({})", ask.kind, ask.value, ask.reason));
+            view.code(super::REMEDY_INDENT, &ask.remedy);
         }
         if let Some(grants) = self.grants.as_ref().filter(|grants| !grants.is_empty()) {
-            text += "grants\n";
-            text.extend(grants.iter().flat_map(|grant| grant.lines()).map(|line| format!("  {line}\n")));
+            view.paragraph("grants");
+            grants.iter().for_each(|grant| view.code(2, grant));
         }
-        text
+        view
     }
 }
 

@@ -35,7 +35,6 @@ use clap::Subcommand;
 use picored_core::types::status::{GainStatus, HeldStatus};
 
 use crate::admin::HandlerChange;
-use crate::telemetry::log::printable;
 use crate::terminal::View;
 
 /// The column of the config's lines that a message proposes.
@@ -95,27 +94,30 @@ fn show(change: &HandlerChange, json: bool) -> anyhow::Result<ExitCode> {
     if json {
         crate::cli::print_json(change)?;
     } else {
-        crate::cli::print(&changed(change))?;
+        crate::cli::show(&changed(change))?;
     }
     Ok(if change.held.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Describes the running version, and any that waits for approval.
-fn changed(change: &HandlerChange) -> String {
+fn changed(change: &HandlerChange) -> View {
     let HandlerChange { handler, version, before, downgrade, held } = change;
+    let mut view = View::default();
     if let Some(status) = held {
         let runs = if before.is_none() { "does not run yet".to_owned() } else { format!("still runs {version}") };
-        return format!("{handler} {runs}\n{}", self::held("", handler, status));
+        view.paragraph(format!("{handler} {runs}"));
+        view.append(self::held("", handler, status));
+        return view;
     }
-    let mut text = match before {
-        Some(before) if before == version => format!("{handler} already runs {version}\n"),
-        Some(before) => format!("{handler} now runs {version}; before, it ran {before}\n"),
-        None => format!("{handler} now runs {version}\n"),
-    };
+    view.paragraph(match before {
+        Some(before) if before == version => format!("{handler} already runs {version}"),
+        Some(before) => format!("{handler} now runs {version}; before, it ran {before}"),
+        None => format!("{handler} now runs {version}"),
+    });
     if let Some([old, new]) = downgrade {
-        text += &format!("this is a downgrade, from {} to {}\n", printable(old), printable(new));
+        view.paragraph(format!("this is a downgrade, from {old} to {new}"));
     }
-    text
+    view
 }
 
 /// The component that waits for approval after `label`, what it would gain, and how to approve it.
@@ -141,7 +143,18 @@ fn held(label: &str, handler: &str, status: &HeldStatus) -> View {
     view
 }
 
-/// Indents lines of a config, to be printed below a message.
-fn indented(lines: &str) -> String {
-    lines.lines().map(|line| format!("{:REMEDY_INDENT$}{line}\n", "")).collect()
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::terminal::Layout;
+
+    #[test]
+    fn result_of_an_upgrade_fits_the_terminal_with_whole_digests() {
+        let (old, new) = ("a".repeat(64), "b".repeat(64));
+        let (handler, version, before) = ("dns".into(), new.clone(), Some(old.clone()));
+        let view = changed(&HandlerChange { handler, version, before, downgrade: None, held: None });
+        let narrow = view.render(Layout { width: 80, has_colours: false });
+        assert_eq!(narrow, format!("dns now runs {new};\nbefore, it ran {old}\n"));
+        assert_eq!(view.to_string(), format!("dns now runs {new}; before, it ran {old}\n"));
+    }
 }
