@@ -68,6 +68,13 @@ fn script_sets_up_a_server_and_shows_no_secret() {
          [[app]]\nname = \"www\"\npublish = [\"127.0.0.4\"]\n"
     );
 
+    fs::remove_file(there("ok.wasm")).unwrap();
+    let again = run(&script, &site, new.path());
+    let said = String::from_utf8_lossy(&again.stderr);
+    assert!(!again.status.success() && said.starts_with("nothing was copied") && said.lines().count() == 1, "{said}");
+    assert!(said.contains("picored.toml") && !there("ok.wasm").exists(), "{said}");
+
+    fs::remove_file(there("picored.toml")).unwrap();
     fs::write(there("key"), "another").unwrap();
     assert!(!run(&script, &site, new.path()).status.success());
     assert_eq!(fs::read_to_string(there("key")).unwrap(), "another", "nothing is overwritten");

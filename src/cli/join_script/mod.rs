@@ -126,12 +126,14 @@ impl Script {
             }
         }];
         lines.push(format!("from={} to={}", login.at(*from), login.at(*to)));
+        let refusal = "echo \"nothing was copied, because the new server already has a config:\"";
+        let guard = format!("if {}test -e {1}; then {refusal} {1} >&2; exit 1; fi", login.sudo(), word(main));
+        lines.push(format!("ssh -n \"$to\" {} &&", word(guard)));
         if is_by_hand {
             let add = "sh -c \"id picored > /dev/null 2>&1 || useradd --system --user-group --no-create-home picored\"";
-            // Nothing is overwritten, except the program on a server that has no config yet.
+            // Nothing is overwritten, except the program.
             let program = service.iter().filter_map(|service| service.program.as_ref());
-            let make_room =
-                program.map(|it| format!("sh -c 'test -e \"$0\" || rm -f \"$1\"' {} {}", word(main), word(it)));
+            let make_room = program.map(|it| format!("rm -f {}", word(it)));
             let commands = Vec::from_iter([add.to_owned()].into_iter().chain(make_room));
             lines.push(format!("ssh -n \"$to\" {} &&", login.as_root(&commands)));
         }
