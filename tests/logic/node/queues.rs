@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use picored_core::config::{RunOn, TwoNode};
 use picored_core::dispatcher::ledger::MAX_QUEUED;
+use picored_core::membership::ablation::{Safeguard, Safeguards};
 use picored_core::types::event::{Event, EventKind, Outcome, RunEnd};
 use picored_sim::{Template, version};
 
@@ -276,6 +277,24 @@ fn server_that_is_lost_in_a_power_cut_is_reported_once() {
     }
     assert_eq!(net.handlers.received.len(), 2);
     assert_eq!(net.received_about(2), [EventKind::MemberDown, EventKind::AppDown]);
+}
+
+#[test]
+fn upgrade_tells_each_state_once_although_one_server_is_gone_and_another_has_lost_its_disk() {
+    for wiped in 0..2 {
+        let mut net = Net::new(1);
+        net.configure(|it| *it = it.clone().with_hook(APP_EVENTS));
+        net.safeguards = Safeguards::without(Safeguard::SharedFeed);
+        net.settle(3);
+        (0..3).for_each(|machine| net.kill(machine));
+        net.lose_disk(wiped);
+        net.safeguards = Safeguards::default();
+        net.handlers.received.clear();
+        (0..2).for_each(|machine| net.start(machine));
+        net.run(60_000);
+        let told = [0, 1, 2].map(|machine| net.received_about(machine));
+        assert_eq!(told, [[EventKind::AppUp], [EventKind::AppUp], [EventKind::AppDown]], "wiped: {wiped}");
+    }
 }
 
 #[test]

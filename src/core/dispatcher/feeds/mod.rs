@@ -140,6 +140,13 @@ fn handlers(known: &Known) -> impl Iterator<Item = &Handler> {
     known.settings.handlers.iter().filter(move |it| known.mode(it).queues_events && gets_events(it))
 }
 
+/// Assumes that an earlier release has reported all subjects of the scope as up.
+fn include_site(pass: &Pass<'_>, feed: &mut Feed, site: &mut Site, scheduler: &mut Scheduler) {
+    for finding in site.findings(pass, feed, &mut scheduler.out).iter().filter(|it| it.belongs) {
+        feed.told_mut(finding.subject).belief = Belief::Up;
+    }
+}
+
 impl Scope {
     fn new(tag: ShortDigest) -> Self {
         Self { tag, ..Self::default() }
@@ -177,11 +184,14 @@ impl Scope {
         own.for_each(|told| told.belief = belief);
     }
 
-    /// Starts a mixed feed if this node was a member before its start but has no feed: an earlier release may have sent
-    /// events. It outranks a feed from the view, so a runner that has lost its disk does not take the cluster for new.
-    fn inherit(&mut self, pass: &Pass<'_>) {
+    /// Starts a mixed feed if this node was a member before its start but has none: an earlier release may have sent events.
+    /// It outranks only a feed from the view, so a runner that has lost its disk learns what the site was like.
+    fn inherit(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) {
         if self.feed.is_none() && !pass.known.settings.remembered.is_empty() {
-            self.feed = Some(Feed { is_mixed: true, ..self.empty_feed(pass) });
+            let mut feed =
+                Feed { is_mixed: true, stamp: Stamp { step: 1, ..Stamp::default() }, ..self.empty_feed(pass) };
+            include_site(pass, &mut feed, site, scheduler);
+            self.feed = Some(feed);
         }
     }
 
@@ -189,10 +199,8 @@ impl Scope {
     fn take_feed(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) -> Feed {
         let is_mixed = is_shared(pass.known, pass.mode) && earlier::is_mixed(pass.known);
         let mut feed = self.feed.take().unwrap_or_else(|| Feed { is_mixed, ..self.empty_feed(pass) });
-        if feed.is_mixed && feed.stamp == Stamp::default() {
-            for finding in site.findings(pass, &feed, &mut scheduler.out).iter().filter(|it| it.belongs) {
-                feed.told_mut(finding.subject).belief = Belief::Up;
-            }
+        if feed.is_mixed && feed.stamp.term == Term::default() {
+            include_site(pass, &mut feed, site, scheduler);
         }
         feed
     }
@@ -364,7 +372,7 @@ impl Feeds {
                 } else if is_founding && is_shared(known, mode) || added.contains(&handler.name) && known.is_ready() {
                     scope.start_from_view(&pass, &mut self.site, scheduler, !is_founding);
                 } else if is_shared(known, mode) {
-                    scope.inherit(&pass);
+                    scope.inherit(&pass, &mut self.site, scheduler);
                 }
                 // A component may turn out to be a notifier.
                 let may_lead = has_majority && !scheduler.versions.is_loading(&handler.name);

@@ -173,8 +173,7 @@ impl Scope {
 
     /// Stores another node's feed, if it is newer. `key` is set if this node has a queue in that scope.
     fn adopt(&mut self, known: &Known, scheduler: &mut Scheduler, key: Option<&ScopeKey>, theirs: &Feed) {
-        let rank = |feed: &Feed| (feed.stamp, feed.owed.len(), feed.is_mixed);
-        if rank(theirs) <= self.feed.as_ref().map(rank).unwrap_or_default() {
+        if (theirs.stamp, theirs.owed.len() as u64) <= self.version() {
             return;
         }
         if let Some(key) = key {
