@@ -78,15 +78,17 @@ impl Layout {
     }
 }
 
-/// Splits a line after each run of spaces, except at its start and within a short command.
+/// Splits a line after each run of spaces, except at its start and within a short command. Any other white space counts too.
+/// Foreign text could otherwise pad one long word so that the terminal wraps it into a line that seems to be ours.
 fn words(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
     let is_in_short_command = move |at: usize| {
         let (before, after) = line.split_at(at);
         let length = before.rfind('`').zip(after.find('`')).map(|(open, close)| at - open + close);
         before.matches('`').count() % 2 == 1 && length.is_some_and(|length| length <= MAX_UNBROKEN_COMMAND)
     };
-    let first = line.len() - line.trim_start().len();
-    let after_spaces = line.match_indices(' ').map(|(at, _)| at + 1).filter(move |at| *at > first);
+    let first = line.len() - line.trim_start_matches(' ').len();
+    let after_spaces =
+        line.match_indices(char::is_whitespace).map(|(at, blank)| at + blank.len()).filter(move |at| *at > first);
     let ends = after_spaces.filter(move |at| line[*at..].starts_with(|it| it != ' ') && !is_in_short_command(*at));
     Box::new(ends.chain([line.len()]).scan(0, |start, end| Some(Word::from(&line[std::mem::replace(start, end)..end]))))
 }
@@ -94,6 +96,7 @@ fn words(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::terminal::Text;
 
     const fn plain(width: usize) -> Layout {
         Layout { width, has_colours: false }
@@ -107,6 +110,16 @@ mod tests {
         assert_eq!(plain(6).wrap(Style::Plain, 0, "交換 交換"), "交換\n交換");
         let coloured = Layout { width: 3, has_colours: true };
         assert_eq!(coloured.wrap(Style::Dim, 0, "a b c"), "\x1b[2ma b\x1b[0m\n\x1b[2mc\x1b[0m");
+    }
+
+    #[test]
+    fn other_blanks_than_spaces_cannot_push_text_to_the_start_of_a_line() {
+        for blank in ["\u{a0}", "\u{2003}", "\u{2800}", "\u{3164}"] {
+            let text = Text::from(format!("{0}a{0}signed{blank}by{blank}us", blank.repeat(30))).paint(Layout::PIPE);
+            let wrapped = plain(20).wrap(Style::Plain, 2, &text);
+            assert!(wrapped.lines().all(|line| line.chars().count() <= 20 || !line.contains(blank)), "{wrapped:?}");
+            assert_eq!(wrapped.replace("\n  ", ""), text);
+        }
     }
 
     #[test]

@@ -170,19 +170,22 @@ pub fn printable(text: &str) -> Cow<'_, str> {
     for c in text.chars() {
         if is_printable(c) {
             safe.push(c);
-        } else {
+        } else if c.is_control() {
             safe.extend(c.escape_debug());
+        } else {
+            safe.extend(c.escape_unicode());
         }
     }
     Cow::Owned(safe)
 }
 
 /// Combining marks, joiners and special spaces are ordinary text in many scripts. Line separators and bidirectional
-/// controls are not, nor are invisible format characters that no script needs.
+/// controls are not, nor are invisible format characters that no script needs, or letters that look like a space.
 fn is_printable(c: char) -> bool {
     !c.is_control()
         && !is_bidi_control(c)
         && !matches!(c, '\u{2028}' | '\u{2029}' | '\u{2061}'..='\u{206f}' | '\u{feff}')
+        && !matches!(c, '\u{115f}' | '\u{1160}' | '\u{2800}' | '\u{3164}' | '\u{ffa0}')
 }
 
 fn text(event: &Event<'_>, colour: bool, missing: u64) -> String {

@@ -257,7 +257,7 @@ impl Session<'_> {
         let sequence = args.sequence.map_or_else(|| base.next_sequence(now_ms()), Ok)?;
         let order = Order { cluster: base.cluster.clone(), handler: (*name).clone(), sequence, goal, fallback };
         let review = Review::new(&order, base, artifact, self.implied_gains(artifact)?)?;
-        crate::cli::note(&review.text);
+        review::show(&review.text);
         if !args.yes && !confirm()? {
             bail!("nothing was signed");
         }

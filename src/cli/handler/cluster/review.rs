@@ -20,9 +20,12 @@ use super::unasked;
 use crate::handler::want_status;
 use crate::operator::{Goal, Order, Target};
 use crate::telemetry::log::printable;
+use crate::terminal::{Screen, Style};
 
 /// The maximum length of a component's or a server's own words in one line.
 const MAX_FOREIGN_CHARS: usize = 200;
+/// More than the indent of any line of a review.
+const CONTINUATION_INDENT: usize = 8;
 
 /// An order, compared with what runs.
 pub(super) struct Review {
@@ -117,7 +120,17 @@ impl Review {
 pub(super) fn show_gains(held: &HeldStatus) {
     let gains: Vec<_> = held.gains.iter().map(|gain| foreign(&gain.right)).collect();
     let text = list("it newly asks for, and gets only if the section grants it", &gains);
-    crate::cli::note(&format!("the server says that this is {}\n{text}\n", foreign(&held.says)));
+    show(&format!("the server says that this is {}\n{text}\n", foreign(&held.says)));
+}
+
+/// Writes a review to standard error. In a terminal the rest of a long line is indented, so that it cannot pass for a new one.
+pub(super) fn show(text: &str) {
+    let layout = Screen::stderr().layout();
+    for line in text.lines() {
+        let is_long = textwrap::core::display_width(line) > layout.width;
+        let line = if is_long { layout.wrap(Style::Plain, CONTINUATION_INDENT, line) } else { line.to_owned() };
+        crate::cli::note(&(line + "\n"));
+    }
 }
 
 fn foreign(text: &str) -> String {
