@@ -76,7 +76,7 @@ fn script_sets_up_a_server_and_shows_no_secret() {
 
     fs::remove_file(there("picored.toml")).unwrap();
     fs::write(there("key"), "another").unwrap();
-    assert!(!run(&script, &site, new.path()).status.success());
+    assert!(!run(&script, &site, new.path()).status.success() && !there("picored.toml").exists());
     assert_eq!(fs::read_to_string(there("key")).unwrap(), "another", "nothing is overwritten");
 }
 

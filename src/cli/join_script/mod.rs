@@ -19,6 +19,10 @@ pub(super) use self::files::has_service;
 use super::init::shell_word;
 use crate::storage::config_file::{self, DropIns, Sources};
 
+/// What the script says about a file that it would overwrite.
+const REFUSAL: &str =
+    "nothing was copied, because the new server has $file. To start over, see Uninstall in: picored help install";
+
 /// Print the commands that set up one more server
 ///
 /// The output is a shell script. Run it on a computer that can log in to both this server and the new one.
@@ -126,13 +130,17 @@ impl Script {
             }
         }];
         lines.push(format!("from={} to={}", login.at(*from), login.at(*to)));
-        let refusal = "echo \"nothing was copied, because the new server already has a config:\"";
-        let guard = format!("if {}test -e {1}; then {refusal} {1} >&2; exit 1; fi", login.sudo(), word(main));
+        let program = service.as_ref().and_then(|service| service.program.as_deref());
+        // The program is replaced, and a directory may exist.
+        let files = copied.iter().map(PathBuf::as_path).chain([own_path]).filter(|path| Some(*path) != program);
+        let guard = format!(
+            "for file in {}; do\n  if {}test -f \"$file\"; then echo \"{REFUSAL}\" >&2; exit 1; fi\ndone",
+            files.map(word).collect::<Vec<_>>().join(" "),
+            login.sudo()
+        );
         lines.push(format!("ssh -n \"$to\" {} &&", word(guard)));
         if is_by_hand {
             let add = "sh -c \"id picored > /dev/null 2>&1 || useradd --system --user-group --no-create-home picored\"";
-            // Nothing is overwritten, except the program.
-            let program = service.iter().filter_map(|service| service.program.as_ref());
             let make_room = program.map(|it| format!("rm -f {}", word(it)));
             let commands = Vec::from_iter([add.to_owned()].into_iter().chain(make_room));
             lines.push(format!("ssh -n \"$to\" {} &&", login.as_root(&commands)));
@@ -147,7 +155,7 @@ impl Script {
         lines.push(format!("ssh \"$to\" {write} <<'END' &&\n{own_text}END"));
         let config =
             if main == Path::new(config_file::USUAL) { String::new() } else { format!(" --config {}", word(main)) };
-        let program = service.as_ref().and_then(|service| service.program.as_ref()).map_or("picored".to_owned(), word);
+        let program = program.map_or("picored".to_owned(), word);
         let mut start = vec![format!("{program} check{config}")];
         start.extend(service.iter().map(|_| "systemctl enable --now picored".to_owned()));
         lines.push(format!("ssh -n \"$to\" {}", login.as_root(&start)));
