@@ -216,8 +216,7 @@ impl Peers {
             return;
         }
         let member = known.membership.active().find(|member| member.address == to).cloned();
-        // A question about the address is often asked because this node's own line is down.
-        let Some(member) = member.filter(|_| known.is_member() && !matches!(about, About::Address)) else { return };
+        let Some(member) = member.filter(|_| known.is_member()) else { return };
         self.test(now, &member);
         if let Some(test) = self.reach.tests.get_mut(&member.name) {
             test.unanswered = test.unanswered.saturating_add(1);

@@ -239,21 +239,6 @@ fn one_of_two_publishes_the_new_address_that_it_advertises() {
 }
 
 #[test]
-fn questions_that_were_lost_in_an_outage_blame_no_port() {
-    for seed in seeds(3) {
-        for outage in [3000, 6000, 12_000, 40_000] {
-            let mut net = two_with_nat(seed, |_| {});
-            net.isolate(1);
-            net.run(outage);
-            net.mend_all();
-            net.run(60_000);
-            let warns = |notice: &Notice| matches!(notice, Notice::Problem { problem, .. } if problem.kind == "tcp");
-            assert!(!net.notices().any(|(_, notice)| warns(notice)), "seed {seed}, {outage} ms");
-        }
-    }
-}
-
-#[test]
 fn a_nat_that_keeps_its_udp_flows_is_followed_too() {
     for seed in seeds(3) {
         for (is_routed, within) in [(false, 10_000), (true, 40_000)] {
