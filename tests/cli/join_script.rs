@@ -78,6 +78,11 @@ fn script_sets_up_a_server_and_shows_no_secret() {
     fs::write(there("key"), "another").unwrap();
     assert!(!run(&script, &site, new.path()).status.success() && !there("picored.toml").exists());
     assert_eq!(fs::read_to_string(there("key")).unwrap(), "another", "nothing is overwritten");
+
+    fs::remove_dir_all(there("")).unwrap();
+    fs::create_dir(there("")).unwrap();
+    std::os::unix::fs::symlink("/dev/null", there("ok.wasm")).unwrap();
+    assert!(!run(&script, &site, new.path()).status.success() && !there("key").exists(), "a link is in the way too");
 }
 
 #[test]

@@ -134,7 +134,7 @@ impl Script {
         // The program is replaced, and a directory may exist.
         let files = copied.iter().map(PathBuf::as_path).chain([own_path]).filter(|path| Some(*path) != program);
         let guard = format!(
-            "for file in {}; do\n  if {}test -f \"$file\"; then echo \"{REFUSAL}\" >&2; exit 1; fi\ndone",
+            "for file in {}; do\n  if {}test -f \"$file\" -o -L \"$file\"; then echo \"{REFUSAL}\" >&2; exit 1; fi\ndone",
             files.map(word).collect::<Vec<_>>().join(" "),
             login.sudo()
         );
