@@ -1,7 +1,7 @@
 //! The width and the colours of an output, and how text is wrapped and painted for it.
 
 use anstyle::AnsiColor;
-use textwrap::core::Word;
+use textwrap::core::{Word, display_width};
 use textwrap::{Options, WordSeparator, WordSplitter};
 
 /// A command in backticks stays on one line, so that it can be copied, unless it has more bytes than this.
@@ -58,12 +58,15 @@ impl Layout {
     }
 
     /// Breaks `text` at spaces into lines that start at the column `indent`. The caller indents the first one. A word that
-    /// is too long stays whole, so that an address can be copied.
+    /// is too long stays whole, so that an address can be copied. That holds only for ASCII: other characters may look like
+    /// spaces, and the terminal would wrap such a word into a line that seems to be ours.
     pub(crate) fn wrap(self, style: Style, indent: usize, text: &str) -> String {
-        let options = Options::new(self.width.saturating_sub(indent))
+        let room = self.width.saturating_sub(indent);
+        let must_break = |word: &str| !word.is_ascii() && display_width(word) > room;
+        let options = Options::new(room)
             .word_separator(WordSeparator::Custom(words))
             .word_splitter(WordSplitter::NoHyphenation)
-            .break_words(false);
+            .break_words(text.split(' ').any(must_break));
         let lines: Vec<_> = textwrap::wrap(text, options).iter().map(|line| self.paint(style, line)).collect();
         lines.join(&format!("\n{:indent$}", ""))
     }
@@ -78,17 +81,15 @@ impl Layout {
     }
 }
 
-/// Splits a line after each run of spaces, except at its start and within a short command. Any other white space counts too.
-/// Foreign text could otherwise pad one long word so that the terminal wraps it into a line that seems to be ours.
+/// Splits a line after each run of spaces, except at its start and within a short command.
 fn words(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
     let is_in_short_command = move |at: usize| {
         let (before, after) = line.split_at(at);
         let length = before.rfind('`').zip(after.find('`')).map(|(open, close)| at - open + close);
         before.matches('`').count() % 2 == 1 && length.is_some_and(|length| length <= MAX_UNBROKEN_COMMAND)
     };
-    let first = line.len() - line.trim_start_matches(' ').len();
-    let after_spaces =
-        line.match_indices(char::is_whitespace).map(|(at, blank)| at + blank.len()).filter(move |at| *at > first);
+    let first = line.len() - line.trim_start().len();
+    let after_spaces = line.match_indices(' ').map(|(at, _)| at + 1).filter(move |at| *at > first);
     let ends = after_spaces.filter(move |at| line[*at..].starts_with(|it| it != ' ') && !is_in_short_command(*at));
     Box::new(ends.chain([line.len()]).scan(0, |start, end| Some(Word::from(&line[std::mem::replace(start, end)..end]))))
 }
@@ -114,7 +115,7 @@ mod tests {
 
     #[test]
     fn other_blanks_than_spaces_cannot_push_text_to_the_start_of_a_line() {
-        for blank in ["\u{a0}", "\u{2003}", "\u{2800}", "\u{3164}"] {
+        for blank in ["\u{a0}", "\u{2003}", "\u{2800}", "\u{3164}", "\u{1d159}"] {
             let text = Text::from(format!("{0}a{0}signed{blank}by{blank}us", blank.repeat(30))).paint(Layout::PIPE);
             let wrapped = plain(20).wrap(Style::Plain, 2, &text);
             assert!(wrapped.lines().all(|line| line.chars().count() <= 20 || !line.contains(blank)), "{wrapped:?}");

@@ -180,12 +180,12 @@ pub fn printable(text: &str) -> Cow<'_, str> {
 }
 
 /// Combining marks, joiners and special spaces are ordinary text in many scripts. Line separators and bidirectional
-/// controls are not, nor are invisible format characters that no script needs, or letters that look like a space.
+/// controls are not, nor are invisible format characters that no script needs, or the Hangul fillers, whose width is in dispute.
 fn is_printable(c: char) -> bool {
     !c.is_control()
         && !is_bidi_control(c)
         && !matches!(c, '\u{2028}' | '\u{2029}' | '\u{2061}'..='\u{206f}' | '\u{feff}')
-        && !matches!(c, '\u{115f}' | '\u{1160}' | '\u{2800}' | '\u{3164}' | '\u{ffa0}')
+        && !matches!(c, '\u{115f}' | '\u{1160}' | '\u{3164}' | '\u{ffa0}')
 }
 
 fn text(event: &Event<'_>, colour: bool, missing: u64) -> String {

@@ -18,6 +18,8 @@ use super::artifact::{Artifact, RegistryArgs};
 use super::review::gains;
 use crate::handler::{Want, want_status};
 use crate::storage::config_file;
+use crate::telemetry::log::printable;
+use crate::terminal::{Screen, Style};
 
 /// The flags that make a handler's section.
 #[derive(Debug, Default, clap::Args)]
@@ -295,7 +297,7 @@ fn grant_wants(handler: &mut Handler, wants: &[Want]) -> anyhow::Result<()> {
             ("file" | "action" | "value", name) => format!("--{kind} {}", name.as_deref().unwrap_or("NAME")),
             _ => continue,
         };
-        flags.push(format!("{flag}  ({reason})"));
+        flags.push(Screen::stderr().layout().wrap(Style::Plain, 6, &printable(&format!("{flag}  ({reason})"))));
     }
     ensure!(flags.is_empty(), "the component needs more, so add\n  {}", flags.join("\n  "));
     Ok(())

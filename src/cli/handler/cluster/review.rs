@@ -24,8 +24,8 @@ use crate::terminal::{Screen, Style};
 
 /// The maximum length of a component's or a server's own words in one line.
 const MAX_FOREIGN_CHARS: usize = 200;
-/// More than the indent of any line of a review.
-const CONTINUATION_INDENT: usize = 8;
+/// The column of a review's values.
+const CONTINUATION_INDENT: usize = 13;
 
 /// An order, compared with what runs.
 pub(super) struct Review {
