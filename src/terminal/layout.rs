@@ -58,15 +58,16 @@ impl Layout {
     }
 
     /// Breaks `text` at spaces into lines that start at the column `indent`. The caller indents the first one. A word that
-    /// is too long stays whole, so that an address can be copied. That holds only for ASCII: other characters may look like
-    /// spaces, and the terminal would wrap such a word into a line that seems to be ours.
+    /// is too long stays whole, so that an address can be copied. But a word that may look like several is broken, because
+    /// the terminal would wrap it into a line that seems to be ours.
     pub(crate) fn wrap(self, style: Style, indent: usize, text: &str) -> String {
         let room = self.width.saturating_sub(indent);
-        let must_break = |word: &str| !word.is_ascii() && display_width(word) > room;
+        let may_have_blanks = |word: &str| !word.is_ascii() || word.matches('`').count() > 2;
+        let must_break = |word: Word<'_>| may_have_blanks(&word) && display_width(&word) > room;
         let options = Options::new(room)
             .word_separator(WordSeparator::Custom(words))
             .word_splitter(WordSplitter::NoHyphenation)
-            .break_words(text.split(' ').any(must_break));
+            .break_words(text.lines().flat_map(words).any(must_break));
         let lines: Vec<_> = textwrap::wrap(text, options).iter().map(|line| self.paint(style, line)).collect();
         lines.join(&format!("\n{:indent$}", ""))
     }
@@ -114,13 +115,15 @@ mod tests {
     }
 
     #[test]
-    fn other_blanks_than_spaces_cannot_push_text_to_the_start_of_a_line() {
+    fn padding_cannot_push_text_to_the_start_of_a_line() {
         for blank in ["\u{a0}", "\u{2003}", "\u{2800}", "\u{3164}", "\u{1d159}"] {
             let text = Text::from(format!("{0}a{0}signed{blank}by{blank}us", blank.repeat(30))).paint(Layout::PIPE);
             let wrapped = plain(20).wrap(Style::Plain, 2, &text);
             assert!(wrapped.lines().all(|line| line.chars().count() <= 20 || !line.contains(blank)), "{wrapped:?}");
             assert_eq!(wrapped.replace("\n  ", ""), text);
         }
+        let commands = plain(20).wrap(Style::Plain, 2, &"`a      b`".repeat(5));
+        assert!(commands.lines().all(|line| line.len() <= 20), "{commands:?}");
     }
 
     #[test]
