@@ -4,6 +4,8 @@
 //! killed, as it is when the run is cancelled (on timeout, when the check is removed, or when the daemon exits). Each
 //! run has its own task, which lives until the command is reaped; the next run does not start before that. Called by
 //! the prober.
+//!
+//! A command outlives a daemon that gets SIGKILL, unless systemd ends it with the unit.
 
 use std::convert::Infallible;
 use std::ffi::OsString;

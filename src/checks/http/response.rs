@@ -6,6 +6,8 @@
 //!
 //! The headers may have up to 64 KiB. Folded lines, bare line feeds and spaces before the colon are accepted, and
 //! invalid lines are skipped.
+//!
+//! A body with neither a length nor chunks ends with its connection, so a check cannot tell whether it is complete.
 
 use std::io;
 

@@ -1,6 +1,10 @@
 //! `picored sim`: hours of a cluster's life in seconds, on a virtual network with losses, crashes and splits.
 //!
 //! What is simulated is the core that the daemon runs, in `picored_sim`; here are its command line and what is printed.
+//!
+//! No handler runs, so each counts as a DNS handler, except for `builtin:notify`, `builtin:webhook` and those with
+//! files or actions. The visitors use the first application's record, cache it for up to its TTL, and try one server
+//! for each visit.
 
 mod fault;
 mod print;

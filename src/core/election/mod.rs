@@ -27,6 +27,8 @@
 //!   there. The receipts tell the first leader what was published.
 //! - A node that exits for a restart saves its lease, suspicions and check results (`protocol::restart`), so it can
 //!   vote at once afterwards.
+//!
+//! Each restart of the leader or of a failed member delays that member's removal by about 2 seconds.
 
 mod campaign;
 mod follow;

@@ -1,4 +1,7 @@
-//! Judges a new version by its runs. "Probation of a new version" in `docs/rules.md` states the rule.
+//! Judges a new version by its runs. "If the new version fails" in `docs/handlers.md` states the rule.
+//!
+//! If a handler has files, actions or values, or gets no `reconcile`, only the node that ran its previous version knows
+//! whether that version was failing.
 
 use std::time::Duration;
 

@@ -3,6 +3,8 @@
 //!
 //! An orderly stop is planned work until the application is back, within the limits that a turn has for a reboot. The
 //! recorder keeps these times across its interruptions, and asks here for the state of each server.
+//!
+//! The times are not persisted, so a restart of this node begins them again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -2,6 +2,9 @@
 //!
 //! Nothing is sent or stored, and a preflight ends at its first request, file or action.
 //! Used by `picored check`, by a reload, and for each script or plain program that takes over.
+//!
+//! A script's certain defects are an undefined name, a call of something that is no function, an assignment to a
+//! constant and an invalid result. Any other `TypeError` or `RangeError` may be due to the made-up data.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

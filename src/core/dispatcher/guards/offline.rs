@@ -3,6 +3,9 @@
 //! If a run could not connect to the provider, the member may have been unreachable for the same reason. A retry is nearly
 //! always in progress then, and would write the death the moment the network returns. So the retries only read. When one of
 //! them connects, the member gets one more probe, and the next run waits for its result.
+//!
+//! A try that is already connecting is not turned into a read. Two servers with a witness probe again when the witness
+//! answers, so they do not have this gap.
 
 use std::collections::BTreeMap;
 
