@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use picored_core::config::{Config, Content, Handler, Source, TEMPLATE_KEY};
+use picored_core::permissions::shape::{Shape, trim_line};
 use picored_core::types::event::Event;
 use picored_core::types::name::{AppName, NodeName, TagKey};
 use picored_core::types::snapshot::{Endpoint, MemberInfo, MemberState, Snapshot, Unpublished, Value};
@@ -40,9 +41,12 @@ pub(crate) async fn warning(loaded: &Arc<Loaded>, config: &Config) -> Option<Str
         let Ok((name, text)) = loaded.render(event.clone(), Arc::new(snapshot)).await else { continue };
         let Content::Lines(shapes) = &config.files.get(&name)?.content else { return None };
         // Both servers give the same line, which is listed once.
-        for line in text.replace(OTHER, config.node.name.as_str()).split('\n').filter(|line| !line.is_empty()) {
+        for line in
+            text.replace(OTHER, config.node.name.as_str()).split('\n').filter(|line| !trim_line(line).is_empty())
+        {
             let shown = format!("{:?}", line.replace(UNKNOWN, "…"));
-            if !refused.contains(&shown) && !shapes.iter().any(|shape| shape.could_match(line, UNKNOWN)) {
+            let fits = |shape: &Shape| shape.could_match(line, UNKNOWN) || shape.could_match(trim_line(line), UNKNOWN);
+            if !refused.contains(&shown) && !shapes.iter().any(fits) {
                 refused.push(shown);
             }
         }

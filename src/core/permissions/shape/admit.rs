@@ -3,7 +3,7 @@
 //! `members` is set in the daemon. The privileged part does not know the cluster, and checks everything else.
 
 use super::matcher::Scope;
-use super::{Members, Shape, is_forbidden};
+use super::{Members, Shape, is_forbidden, trim_line};
 use crate::config::{Action, Content, ManagedFile};
 
 /// The maximum length of a managed file's text, in bytes.
@@ -50,7 +50,7 @@ impl ManagedFile {
     ) -> impl Iterator<Item = ShapeError> {
         let scope = Scope { members, ranges: &self.addresses };
         // `str::lines` would hide a carriage return.
-        let lines = text.split('\n').enumerate().filter(|(_, line)| !line.is_empty());
+        let lines = text.split('\n').enumerate().filter(|(_, line)| !trim_line(line).is_empty());
         lines.filter_map(move |(index, line)| Some(ShapeError::at("line", index, line, &self.refusal(line, scope)?)))
     }
 
@@ -61,7 +61,9 @@ impl ManagedFile {
             return Some(format!("contains \"{marker}\", which marks the limits of a block"));
         }
         match &self.content {
-            Content::Lines(shapes) => mismatch(shapes, line, scope),
+            // A shape may end with a space itself.
+            Content::Lines(shapes) if shapes.iter().any(|shape| shape.matches(line, scope)) => None,
+            Content::Lines(shapes) => mismatch(shapes, trim_line(line), scope),
             Content::AnyText => line.contains('\0').then(|| "has a zero byte".to_owned()),
         }
     }

@@ -161,6 +161,13 @@ fn leading_placeholder(text: &str) -> Option<&str> {
     is_name.then(|| &text[..name.len() + 2])
 }
 
+/// A file's line without the spaces and tabs at its end, which templates leave there unseen. Those after a backslash stay,
+/// because they would end a continued line.
+pub fn trim_line(line: &str) -> &str {
+    let trimmed = line.trim_end_matches([' ', '\t']);
+    if trimmed.ends_with('\\') { line } else { trimmed }
+}
+
 /// Whether `c` is a control character or ends a line for some program. A shape may have a literal tab.
 fn is_forbidden(c: char) -> bool {
     (c.is_control() && c != '\t') || matches!(c, '\u{2028}' | '\u{2029}')

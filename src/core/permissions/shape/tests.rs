@@ -88,7 +88,8 @@ fn no_character_can_be_added_anywhere_in_a_line() {
     let (file, line) = (file("lines = [\"server {endpoint} id={word};\"]"), "server 10.0.0.1:80 id=a;");
     assert_eq!(file.admit(&format!("\n{line}\n\n{line}"), Some(&members())), Ok(()));
     for added in " \t\r\0\u{b}\u{c}\u{1b}\u{7f}\u{85}\u{2028}\u{2029}\u{202e}\u{feff};#\"'{}$\\/".chars() {
-        for at in 0..=line.len() {
+        let last = if matches!(added, ' ' | '\t') { line.len() - 1 } else { line.len() };
+        for at in 0..=last {
             let reason = refusal(&file, &format!("{line}\n{}{added}{}\n", &line[..at], &line[at..]));
             assert!(
                 reason.starts_with("line 2, ") && reason.is_ascii() && !reason.contains(char::is_control),
@@ -162,6 +163,16 @@ fn any_text_has_limits_too() {
     }
     let words = file("lines = [\"# {word} {word} {word}\"]\nblock = true");
     assert!(refusal(&words, "# END picored f").ends_with("marks the limits of a block"));
+}
+
+#[test]
+fn a_line_may_end_with_blanks_unless_they_follow_a_backslash() {
+    let file = file(r"lines = ['server {endpoint};', 'allow {ip} \', 'prompt = ']");
+    assert_eq!(file.admit(" \nserver 10.0.0.1:80; \t\nallow 10.0.0.1 \\\nprompt = \n", Some(&members())), Ok(()));
+
+    assert!(refusal(&file, "allow 10.0.0.1 \\ ").contains("does not match"));
+    assert!(refusal(&file, "server 10.9.9.9:80; ").contains("belongs to no server"));
+    assert!(refusal(&file, " \n\t\n").contains("allow_empty"));
 }
 
 #[test]
