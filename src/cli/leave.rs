@@ -24,9 +24,10 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// record's TTL plus the provider's lag, up to an hour, or `drain_wait` if the config sets it. When this command has
 /// ended, you can stop the website too.
 ///
-/// The command fails if DNS or a managed file may still have the addresses, or if only failing servers are left. With
-/// --now, it does not fail, but warns if DNS cannot follow or if only failing servers are left. If no other server
-/// runs, the addresses stay in DNS, and the command says so and succeeds.
+/// If only failing servers would be left, the command fails at once and changes nothing. It also fails if DNS or a managed
+/// file may still have the addresses after the server has left. With --now, it does not fail, but warns if DNS cannot
+/// follow or if only failing servers are left. If no other server runs, the addresses stay in DNS, and the command says so
+/// and succeeds.
 ///
 /// After this, the server no longer counts for the majority. A server that you only stop, as for a reboot, keeps its vote,
 /// except that one of two servers hands its vote to the other.
@@ -41,14 +42,27 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let (before, answer, end) = args.daemon.ask(async |socket| {
-        let before = client::status(&socket).await?.status;
+    let before = args.daemon.ask(async |socket| client::status(&socket).await)?.status;
+    let abandoned = abandoned_app(&before);
+    let has_begun = matches!(before.state, state::Node::Draining | state::Node::Leaving);
+    if let Some(app) = abandoned
+        && !args.now
+        && !has_begun
+    {
+        bail!(
+            "{} has not left, because {app} is healthy on no other server: see `picored why {app}`. To leave anyway, run \
+             `picored leave --now`",
+            before.node
+        );
+    }
+
+    let (answer, end) = args.daemon.ask(async |socket| {
         let answer = client::send(&socket, &Leave { now: args.now }).await?;
         if !args.daemon.json {
             print(&answer, &before);
         }
         let end = wait_until_gone(&socket, &answer).await;
-        Ok((before, answer, end))
+        Ok((answer, end))
     })?;
     let node = &answer.node;
     let Some((last, unconfirmed)) = end else {
@@ -70,8 +84,6 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     });
     let in_file = names::still_listed(&last, node, must_leave).filter(|_| !args.now);
     let in_file = in_file.map(|listed| format!("{listed}. Run `picored status` on another server"));
-    let own = before.members.iter().filter(|it| it.name == *node).flat_map(|it| &it.apps).filter(|it| it.wanted);
-    let abandoned = own.map(|it| &it.name).find(|app| fails_elsewhere(&before, app));
     let abandoned = abandoned.map(|app| format!("no other server is healthy, so visitors of {app} may get errors now"));
     match abandoned.or(in_dns).or(in_file).map(|doubt| format!("{node} has left, but {doubt}")) {
         Some(doubt) if !args.now => bail!(doubt),
@@ -83,6 +95,12 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         super::print(&format!("{node} has left\n"))?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// An application that this server publishes, and whose visitors would go to failing servers without it.
+fn abandoned_app(status: &Status) -> Option<&str> {
+    let own = status.members.iter().find(|it| it.name == status.node)?;
+    own.apps.iter().find(|app| app.wanted && fails_elsewhere(status, &app.name)).map(|app| app.name.as_str())
 }
 
 /// Whether other running servers have the application, and it is healthy on none of them.

@@ -179,9 +179,12 @@ async fn a_leaving_node_waits_until_it_is_out_of_the_record() {
     let (code, _, error) = third.told(&["maintenance", "on", "--wait"]).await;
     assert!(code == Some(1) && error.contains("stays in DNS because it is healthy on no other server"), "{error}");
 
-    let (code, text, error) = third.told(&["leave"]).await;
-    assert!(text.contains("stay in DNS until this server has left"), "{text}");
-    assert!(code == Some(1) && error.contains("n3 has left, but no other server is healthy"), "{error}");
+    let (code, _, error) = third.told(&["leave"]).await;
+    assert!(code == Some(1) && error.contains("n3 has not left, because www is healthy on no other server"), "{error}");
+    assert_eq!(third.status().await.state, "joined");
+
+    let (code, _, error) = third.told(&["leave", "--now"]).await;
+    assert!(code == Some(0) && error.contains("n3 has left, but no other server is healthy"), "{error}");
 }
 
 #[tokio::test]
