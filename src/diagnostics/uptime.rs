@@ -56,7 +56,7 @@ pub(crate) fn view(report: &Report, now: Wall) -> View {
     view.gap();
     view.paragraph(Style::Dim.of(
         "These figures are the cluster's own estimate, from its checks, its DNS updates and the TTL. Planned work does \
-         not lower a server's uptime. The site's uptime counts every lost visit.",
+         not lower a server's uptime. The site's uptime counts it, but misses the errors of a server that stays up.",
     ));
     view
 }

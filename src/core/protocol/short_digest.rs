@@ -80,6 +80,11 @@ impl ShortDigest {
         Self::of_bytes(["\0certificate", app.as_str(), member.as_str()].join("\0").as_bytes())
     }
 
+    /// The digest of the incident that the checks of a node pass and fail by turns.
+    pub(crate) fn of_intermittent(node: &NodeName) -> Self {
+        Self::of_bytes(&[b"\0intermittent\0", node.as_str().as_bytes()].concat())
+    }
+
     /// The digest of the turn of a node.
     pub(crate) fn of_turn(node: &NodeName) -> Self {
         Self::of_bytes(&[b"\0turn\0", node.as_str().as_bytes()].concat())

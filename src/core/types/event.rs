@@ -11,8 +11,9 @@ use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::time::Wall;
 
 /// What the attribute `incident` of a notice can be. A slash and the name of its subject may follow.
-pub const INCIDENT_KINDS: [&str; 14] = [
+pub const INCIDENT_KINDS: [&str; 15] = [
     "server",
+    "intermittent",
     "dns",
     "majority",
     "shared",

@@ -21,6 +21,7 @@ mod govern;
 mod hold;
 mod hostile;
 mod incidents;
+mod intermittent;
 mod keys;
 mod local_faults;
 mod lost_majority;

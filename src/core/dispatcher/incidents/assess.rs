@@ -64,6 +64,10 @@ pub(super) struct Assessment<'a> {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Subject {
     Server(NodeName),
+    Intermittent {
+        server: NodeName,
+        is_open: bool,
+    },
     Primary(AppName),
     /// The servers whose failures a shared one covers.
     Covered,

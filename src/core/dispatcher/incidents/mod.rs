@@ -9,6 +9,7 @@ mod assess;
 mod attributes;
 mod certificates;
 mod condition;
+mod intermittent;
 mod local;
 mod majority;
 mod outages;
@@ -296,7 +297,10 @@ impl Incidents {
             Incident::Fallback => assessment.fallback(),
             Incident::Primary => apps().map(|app| assessment.primary(app)).fold(None, Option::or),
             Incident::Shared => apps().find_map(|app| assessment.shared_failure(app)),
-            Incident::Server => servers().map(|(name, it)| assessment.server(name, it)).fold(None, Option::or),
+            Incident::Server => {
+                let down = servers().map(|(name, it)| assessment.server(name, it)).fold(None, Option::or);
+                servers().map(|(name, it)| assessment.intermittent(name, it?)).fold(down, Option::or)
+            }
             Incident::Served => assessment.still_served(store.served()),
             Incident::Local => assessment.local_work(concerns),
             Incident::Turn => assessment.turn(turns, concerns),
@@ -425,7 +429,7 @@ fn subjects(known: &Known, records: &RecordStore) -> BTreeSet<ShortDigest> {
             .map(Some)
             .chain([None])
             .map(move |app| assess::subject(server, app))
-            .chain([ShortDigest::of_fault(server), ShortDigest::of_turn(server)])
+            .chain([ShortDigest::of_fault(server), ShortDigest::of_turn(server), ShortDigest::of_intermittent(server)])
             .chain(member.apps.keys().map(move |app| ShortDigest::of_certificate(app, server)))
     });
     let fallbacks = known.view.apps().map(ShortDigest::of_choice);
