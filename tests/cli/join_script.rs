@@ -48,7 +48,8 @@ fn script_sets_up_a_server_and_shows_no_secret() {
     fs::write(site.at("picored.d/own.toml"), "[node]\nname = \"first\"\ntags = { zone = \"fra\" }").unwrap();
 
     let (script, warnings) = join_script(&config, &["127.0.0.4", "--name", "web4"]);
-    assert!(warnings.contains("own.toml is not copied") && warnings.ends_with("sets node.tags.zone\n"), "{warnings}");
+    assert!(warnings.contains("own.toml is not copied") && warnings.contains("sets node.tags.zone\n"), "{warnings}");
+    assert!(warnings.contains("the daemon cannot be asked") && warnings.lines().count() == 2, "{warnings}");
     for secret in [fs::read_to_string(&token).unwrap(), fs::read_to_string(site.at("key")).unwrap(), "hunter2".into()] {
         assert!(!script.contains(secret.trim()), "{script}");
     }
@@ -116,8 +117,9 @@ fn check_of_this_servers_address_gets_that_of_each_new_server() {
     for check in ["http = \"https://@:8443/a?b\"", "tcp = \"@:25\"", "grpc = \"https://@:50051\""] {
         let (site, check) = (Site::new(), |address: &str| format!("check = {{ {} }}\n", check.replace('@', address)));
         let config = site.config(&format!(
-            "node = {{ name = \"web1\", advertise = \"192.0.2.1:7946\" }}\n\
+            "node = {{ name = \"web1\", advertise = \"192.0.2.1:7946\", admin_socket = {:?} }}\n\
              cluster = {{ name = \"a\", key_file = {:?} }}\n[[app]]\nname = \"www\"\npublish = [\"192.0.2.1\"]\n{}",
+            site.at("picored.sock"),
             site.at("key"),
             check("192.0.2.1")
         ));

@@ -36,6 +36,7 @@ mod registry;
 mod released;
 mod releases;
 mod reload;
+mod replacement;
 mod restart;
 mod roles;
 mod rollouts;

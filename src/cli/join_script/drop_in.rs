@@ -5,9 +5,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use anyhow::{bail, ensure};
-use picored_core::config::{App, Check, CheckProtocol, Config, ConfigFile, MAX_SEEDS, Seed};
+use picored_core::config::{App, Check, CheckProtocol, Config, ConfigFile, MAX_SEEDS};
 
-use super::Args;
+use super::{Args, seeds};
 use crate::cli::init::quoted;
 use crate::net::interfaces;
 
@@ -55,7 +55,12 @@ pub(super) fn free_path(directory: &Path, copied: &[PathBuf]) -> PathBuf {
 }
 
 /// The drop-in that turns the `shared` files into the new server's config. `here` is this server's config.
-pub(super) fn text(args: &Args, here: &Config, shared: &[ConfigFile]) -> anyhow::Result<String> {
+pub(super) fn text(
+    args: &Args,
+    here: &Config,
+    shared: &[ConfigFile],
+    warnings: &mut Vec<String>,
+) -> anyhow::Result<String> {
     let keys: Vec<_> = shared.iter().flat_map(ConfigFile::keys).collect();
     let is_shared = |key: &[&str]| keys.iter().any(|shared| shared[..] == *key);
     let (own, name) = (gossip_address(here), &here.node.name);
@@ -74,18 +79,15 @@ pub(super) fn text(args: &Args, here: &Config, shared: &[ConfigFile]) -> anyhow:
     };
     lines.push(format!("bind = \"{}\"", SocketAddr::new(listen, here.node.bind.port())));
     lines.push(format!("advertise = \"{}\"", SocketAddr::new(args.address, own.port())));
+    let others = seeds::inherited(args, here, shared, warnings);
     // The shared seeds may be empty or dead, but this server runs. Only one drop-in may set a key.
-    if let Some(file) = shared[1..].iter().find(|file| file.keys().iter().any(|key| key[..] == ["cluster", "seeds"])) {
+    if let Some(file) = seeds::shared_drop_in(shared) {
         ensure!(
             !here.cluster.seeds.is_empty(),
             "{} leaves the new server without a seed: add \"{own}\" to its `seeds`",
             file.name
         );
     } else {
-        let others = here.cluster.seeds.iter().filter(|seed| **seed != Seed::Address(own)).map(|seed| match seed {
-            Seed::Address(address) => address.to_string(),
-            Seed::Name(name, port) => format!("{name}:{port}"),
-        });
         let seeds = [own.to_string()].into_iter().chain(others).take(MAX_SEEDS);
         lines.push(format!("\n[cluster]\nseeds = {}", list(seeds)));
     }

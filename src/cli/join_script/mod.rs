@@ -1,10 +1,11 @@
 //! `picored join-script`: prints the shell commands that set up one more server from this server's config.
 //!
 //! The commands copy the shared files as they are, and add one drop-in with the new server's own values. The output has
-//! the names of files but never their content, so it has no secret. Nothing is changed or contacted here.
+//! the names of files but never their content, so it has no secret. Nothing is changed here.
 
 mod drop_in;
 mod files;
+mod seeds;
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -74,11 +75,12 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         }
     }
     let own_path = drop_in::free_path(&DropIns::directory_of(&main), &paths);
-    let own_text = drop_in::text(args, &here, &shared)?;
+    let mut warnings = Vec::new();
+    let own_text = drop_in::text(args, &here, &shared, &mut warnings)?;
     shared.push(ConfigFile { name: own_path.display().to_string(), text: own_text.clone() });
     let there = Config::from_files(&shared, "new-server")
         .map_err(|errors| anyhow::anyhow!("the new server's config would have errors\n{errors}"))?;
-    let mut warnings = drop_in::stale_addresses(&here, &there);
+    warnings.extend(drop_in::stale_addresses(&here, &there));
     warnings.extend(drop_in::copied_priorities(&shared, &there));
     paths.extend(files::named_by(&there, &mut warnings));
     let service = Service::find(&main).context("cannot find this program's own file")?;

@@ -2,6 +2,7 @@
 //! directory. The daemon reads it when it starts.
 
 use std::net::IpAddr;
+use std::path::Path;
 
 use picored_core::node::OwnedAddresses;
 use picored_core::protocol::feed::StoredFeed;
@@ -11,7 +12,7 @@ use picored_core::protocol::reports::Notified;
 use picored_core::types::name::{AppName, NodeName};
 use picored_core::types::proven::ProvenByHandler;
 
-use super::{StateDir, whole_lines};
+use super::{StateDir, read_at_most, whole_lines};
 
 /// The maximum size in bytes of the file of member addresses, which has one line per member.
 const MEMBERS_LIMIT: u64 = 16 << 10;
@@ -20,15 +21,24 @@ const CLAIMED_LIMIT: u64 = 1 << 20;
 /// The maximum size of the receipts file: enough for the maximum number of receipts, each of maximum length.
 const RECEIPTS_LIMIT: u64 = 16 << 20;
 
+fn parse_members(text: &str) -> Option<Vec<Place>> {
+    let place = |line: &str| {
+        let (name, address) = line.split_once(' ')?;
+        Some((name.parse().ok()?, address.parse().ok()?))
+    };
+    whole_lines(text)?.map(place).collect()
+}
+
 impl StateDir {
     /// Reads the members persisted by [`Self::remember`].
     pub fn remembered(&self) -> Vec<Place> {
-        let place = |line: &str| {
-            let (name, address) = line.split_once(' ')?;
-            Some((name.parse().ok()?, address.parse().ok()?))
-        };
-        let parse = |text: &str| whole_lines(text)?.map(place).collect();
-        self.read_kept("members", MEMBERS_LIMIT, parse).map(|(places, _)| places).unwrap_or_default()
+        self.read_kept("members", MEMBERS_LIMIT, parse_members).map(|(places, _)| places).unwrap_or_default()
+    }
+
+    /// The same from the directory of a running daemon, without locking or changing it.
+    pub(crate) fn remembered_in(dir: &Path) -> Option<Vec<Place>> {
+        let bytes = read_at_most(&dir.join("members"), MEMBERS_LIMIT).ok()?;
+        parse_members(std::str::from_utf8(&bytes).ok()?)
     }
 
     /// Persists the members' addresses, for a start at which no seed responds.
