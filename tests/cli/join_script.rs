@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use picored_core::config::{Config, ConfigFile};
 use picored_testkit::executable::write_script;
 
 use super::check::Site;
@@ -157,4 +158,33 @@ fn new_server_gets_seeds_whichever_file_has_them() {
     fs::write(&drop_in, "cluster.seeds = []").unwrap();
     let error = complaint(1, &[&["join-script", "--config", &config], &arguments[..]].concat());
     assert!(error.contains("local.toml leaves the new server without a seed"), "{error}");
+}
+
+#[test]
+fn second_site_of_the_manual_is_one_file_for_all_servers() {
+    let (site, new) = (Site::new(), tempfile::tempdir().unwrap());
+    let (_, section) = include_str!("../../docs/operations.md").split_once("## Add a second site").unwrap();
+    let example = section.split_once("```toml\n").unwrap().1.split_once("```").unwrap().0;
+    let example = example.replace("/etc/picored/", site.at("").to_str().unwrap());
+    let config = site.config(&site.good().replace("[\"127.0.0.1\"]", "[\"192.0.2.1\"]"));
+    fs::create_dir(site.at("picored.d")).unwrap();
+    fs::write(site.at("picored.d/shop.toml"), &example).unwrap();
+    fs::copy(site.at("key"), site.at("hetzner-token")).unwrap();
+
+    let (script, _) = join_script(&config, &["127.0.0.4", "--name", "web4", "--publish", "www=192.0.2.4"]);
+    // `picored check` would try the example's check on this machine's port 80.
+    let output = run(&script.replace("picored check", "true"), &site, new.path());
+    assert!(output.status.success(), "{script}\n{output:?}");
+
+    let there = |name: &str| new.path().join(site.at(name).strip_prefix("/").unwrap());
+    assert_eq!(fs::read_to_string(there("picored.d/shop.toml")).unwrap(), example);
+    assert!(there("hetzner-token").exists());
+    assert!(!fs::read_to_string(there("picored.d/local.toml")).unwrap().contains("shop"));
+
+    let read = |name: &str| ConfigFile { name: name.into(), text: fs::read_to_string(there(name)).unwrap() };
+    let files = ["picored.toml", "picored.d/shop.toml", "picored.d/local.toml"].map(read);
+    for (files, address) in [(&files[..2], [192, 0, 2, 1]), (&files[..], [192, 0, 2, 4])] {
+        let shop = Config::from_files(files, "host").unwrap().apps.remove(1);
+        assert_eq!((shop.name.as_str(), shop.publish), ("shop", vec![address.into()]));
+    }
 }

@@ -1,6 +1,7 @@
 //! The drop-in with a new server's own values: its name, its gossip address, its seeds, its published addresses, and
 //! the address of a check that has this server's.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
@@ -47,6 +48,16 @@ pub(super) fn left_behind(file: &ConfigFile, here: &Config) -> Option<String> {
     })
 }
 
+/// The applications for which one of the `files` sets `publish`.
+pub(super) fn apps_with_publish(files: &[ConfigFile]) -> BTreeSet<String> {
+    let keys = files.iter().flat_map(ConfigFile::keys);
+    keys.filter_map(|key| match &key[..] {
+        [section, app, key] if section == "app" && key == "publish" => Some(app.clone()),
+        _ => None,
+    })
+    .collect()
+}
+
 /// A path in `directory` that no copied file has.
 pub(super) fn free_path(directory: &Path, copied: &[PathBuf]) -> PathBuf {
     let numbered = (2..).map(|number: u32| format!("local-{number}.toml"));
@@ -59,6 +70,7 @@ pub(super) fn text(
     args: &Args,
     here: &Config,
     shared: &[ConfigFile],
+    with_publish: &BTreeSet<String>,
     warnings: &mut Vec<String>,
 ) -> anyhow::Result<String> {
     let keys: Vec<_> = shared.iter().flat_map(ConfigFile::keys).collect();
@@ -96,7 +108,15 @@ pub(super) fn text(
     for name in args.publish.iter().filter_map(|(app, _)| app.as_ref()) {
         ensure!(apps.iter().any(|app| app.name == *name), "--publish: the shared config has no application {name}");
     }
+    let names_addresses = |app: &App| with_publish.contains(app.name.as_str());
+    let has_default = apps.iter().any(|app| names_addresses(app));
     for app in apps {
+        // A section that takes its addresses from the others does so on the new server too.
+        let is_given = args.publish.iter().any(|(name, _)| name.as_ref() == Some(&app.name));
+        if has_default && !names_addresses(app) && !is_given && own_check(here, app).is_none() {
+            continue;
+        }
+
         let published = publish(args, app, own.ip())?;
         lines.push(format!("\n[[app]]\nname = \"{}\"\npublish = {}", app.name, list(&published)));
         let Some((kind, old)) = own_check(here, app) else { continue };

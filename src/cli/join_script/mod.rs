@@ -64,6 +64,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let main = std::path::absolute(&args.config)?;
     let sources = Sources::read(&main)?;
     let here = sources.config()?;
+    let with_publish = drop_in::apps_with_publish(&sources.files);
     let (mut paths, mut shared) = (Vec::new(), Vec::new());
     for (path, file) in sources.paths.into_iter().zip(sources.files) {
         if path != main && drop_in::is_per_server(&file) {
@@ -76,7 +77,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     }
     let own_path = drop_in::free_path(&DropIns::directory_of(&main), &paths);
     let mut warnings = Vec::new();
-    let own_text = drop_in::text(args, &here, &shared, &mut warnings)?;
+    let own_text = drop_in::text(args, &here, &shared, &with_publish, &mut warnings)?;
     shared.push(ConfigFile { name: own_path.display().to_string(), text: own_text.clone() });
     let there = Config::from_files(&shared, "new-server")
         .map_err(|errors| anyhow::anyhow!("the new server's config would have errors\n{errors}"))?;

@@ -38,6 +38,10 @@ pub(super) const KEYS: [&str; 17] = [
 const LOCAL_KEYS: [&str; 7] = ["port", "tags", "priority", "min_up", "mode", "fallback", "fallback_after"];
 /// The maximum number of observers of an application.
 const MAX_OBSERVERS: u32 = 16;
+const PUBLISH_EXAMPLE: &str = "[\"ADDRESS\"]";
+
+/// The entries of `publish`: literal addresses, and interfaces or `auto`.
+type Published = (Vec<IpAddr>, Vec<AddressSource>);
 
 /// Reads all apps, and checks that the node can tell the others about them.
 pub(super) fn apps(
@@ -46,7 +50,18 @@ pub(super) fn apps(
     secrets: &Secrets<'_>,
     findings: &mut Findings,
 ) -> Result<Vec<App>, Reported> {
-    let apps = all(tables.iter().map(|table| app(table, tags, secrets, findings)))?;
+    let named: Vec<_> = tables.iter().map(|table| publish(table, findings)).collect();
+    let mut apps = Vec::new();
+    for (table, own) in tables.iter().zip(&named) {
+        let published = match own.clone().transpose() {
+            Some(own) => own,
+            None if only_observes(table) => Ok(Published::default()),
+            None => common_publish(table, &named, findings),
+        };
+        apps.push(app(table, published, tags, secrets, findings));
+    }
+    let apps = all(apps.into_iter())?;
+
     let mut total = 0;
     for (app, table) in apps.iter().zip(tables) {
         total += AppReport::new(app).size() + app.publish_from.len() * AddressSource::MAX_SIZE;
@@ -61,8 +76,14 @@ pub(super) fn apps(
     Ok(apps)
 }
 
+fn only_observes(table: &Table<'_>) -> bool {
+    let has = |key: &str| table.get(key).is_some();
+    (has("observe") || has("observers")) && !has("publish") && !has("check")
+}
+
 fn app(
     table: &Table<'_>,
+    publish: Result<Published, Reported>,
     tags: &mut TagReader,
     secrets: &Secrets<'_>,
     findings: &mut Findings,
@@ -70,10 +91,7 @@ fn app(
     let seconds = Duration::from_secs;
     let millis = Duration::from_millis;
     let name = name(table, "name", "\"www\"", findings);
-    let has = |key: &str| table.get(key).is_some();
-    let only_observes = (has("observe") || has("observers")) && !has("publish") && !has("check");
-    let publish = if only_observes { Ok(Default::default()) } else { publish(table, findings) };
-    let check = (!only_observes).then(|| app_check::check(table, secrets, findings));
+    let check = (!only_observes(table)).then(|| app_check::check(table, secrets, findings));
     let interval = duration(table, "interval", seconds(5), millis(100)..=seconds(3600), findings);
     // The timeout may be longer than the interval: checks of one app never overlap, so the next one then starts late.
     let timeout = duration(table, "timeout", seconds(2), millis(50)..=seconds(60), findings);
@@ -165,13 +183,29 @@ fn observe(table: &Table<'_>, stream: bool, findings: &mut Findings) -> Result<O
     }
 }
 
-fn publish(table: &Table<'_>, findings: &mut Findings) -> Result<(Vec<IpAddr>, Vec<AddressSource>), Reported> {
-    const EXAMPLE: &str = "[\"ADDRESS\"]";
+/// The default for `publish`: the entries that the other sections have `named`, if they agree. So the section of a further
+/// site can be the same on all servers.
+fn common_publish(
+    table: &Table<'_>,
+    named: &[Result<Option<Published>, Reported>],
+    findings: &mut Findings,
+) -> Result<Published, Reported> {
+    let mut lists = all(named.iter().cloned())?.into_iter().flatten();
+    let Some(first) = lists.next() else { return Err(table.missing("publish", PUBLISH_EXAMPLE, findings)) };
+
+    if lists.any(|other| other != first) {
+        let message = "[[app]] has no `publish`, and the other applications have different ones";
+        return Err(findings.report(table.place(), message, format!("add publish = {PUBLISH_EXAMPLE}")));
+    }
+    Ok(first)
+}
+
+fn publish(table: &Table<'_>, findings: &mut Findings) -> Result<Option<Published>, Reported> {
     let Some(texts) = table.texts("publish", findings)? else {
-        return Err(table.missing("publish", EXAMPLE, findings));
+        return Ok(None);
     };
     if texts.is_empty() {
-        let help = format!("name the public addresses of this server: publish = {EXAMPLE}");
+        let help = format!("name the public addresses of this server: publish = {PUBLISH_EXAMPLE}");
         return Err(findings.report(table.place_of("publish"), "`publish` has no address", help));
     }
     at_most(MAX_PUBLISH_PER_APP, "addresses in `publish`", texts.iter().map(Text::span), findings)?;
@@ -186,7 +220,7 @@ fn publish(table: &Table<'_>, findings: &mut Findings) -> Result<(Vec<IpAddr>, V
         }
         Ok(())
     }))?;
-    Ok((addresses, sources))
+    Ok(Some((addresses, sources)))
 }
 
 /// Appends `entry`, or returns its text if `list` already has it.
