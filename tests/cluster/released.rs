@@ -319,3 +319,38 @@ async fn state_directory_of_0_5_0_opens_whole() {
     assert_publishers(&node, &[]).await;
     assert_undamaged(&node, &setup.state_dir);
 }
+
+/// All nodes were killed while `www` was down on `web3`. The chat had an open incident, and a webhook's feed had the event.
+#[tokio::test]
+async fn state_directory_of_0_6_0_opens_whole() {
+    let (site, website) = (Site::new(), Website::start(|_| Answer::Good).await);
+    let url = format!("http://{}", website.address());
+    let section = |config: &str| {
+        format!(
+            "on = [\"app-*\"]\nconfig = {{ {config} }}\n[[handler.http]]\nallow = \"{url}\"\nmethods = [\"POST\"]\n\
+             allow_private = [\"127.0.0.1/32\"]"
+        )
+    };
+    let setup = site
+        .setup("web1", "127.0.0.1:0")
+        .app(&website, "192.0.2.1", APP)
+        .handler_from("people", "builtin:notify", &section(&format!("service = \"ntfy\", url = \"{url}/chat\"")))
+        .handler_from("hook", "builtin:webhook", &section(&format!("url = \"{url}/hook\"")));
+    restore("0.6.0", &setup.state_dir).await;
+    DirBuilder::new().mode(0o700).create(setup.state_dir.join("cache")).unwrap();
+    warm_cache::copy_to(&setup.state_dir.join("cache"));
+
+    let node = start(&site, &setup);
+    node.shows("who was there", |status| (status.known_size == 3).then_some(())).await;
+    let seed = node.address().await;
+    let _others = [("web2", "192.0.2.2"), ("web3", "192.0.2.3")]
+        .map(|(name, address)| site.start(&site.setup(name, "127.0.0.1:0").seed(seed).app(&website, address, APP)));
+
+    // The others have new disks, so only this directory knows of the outage.
+    for (handler, text) in [("people", "All clear: www is up on web3"), ("hook", "app-up sent")] {
+        let runs = node.logs(text, 1, |line| has_ended(line, handler) && line["ended_as"] == "done").await;
+        assert!(runs[0]["text"].as_str().unwrap().contains(text), "{runs:?}");
+    }
+    assert_eq!(node.told(&["get", "motd"]).await, (Some(0), "hello\n".into(), String::new()));
+    assert_undamaged(&node, &setup.state_dir);
+}
