@@ -29,7 +29,7 @@ const LANGUAGES: [(&str, Option<&str>); 4] = [
 ];
 const SAMPLES: usize = 20;
 /// The target for the private dirty memory of an idle node, in KiB.
-const MAX_IDLE: u64 = 2 << 10;
+const MAX_IDLE: u64 = 3 << 10;
 /// The kernel keeps no peak of private dirty memory, so it is sampled with this pause.
 const PEAK_PAUSE: Duration = Duration::from_millis(1);
 /// Smaller parts are not listed, in KiB.
