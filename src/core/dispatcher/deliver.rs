@@ -82,6 +82,9 @@ impl Dispatcher {
         }
         new_scopes.iter().for_each(|key| self.take_over(known, facts, now, key));
         self.reconcile_apps(known, facts, now, changed);
+        if !events.is_empty() {
+            self.scheduler.reconcile_where(known, facts, now, |key| scope::needs_first_read(known, facts, key));
+        }
     }
 
     fn offer(&mut self, known: &Known, facts: &Facts<'_>, now: Now, event: &Event) {

@@ -107,8 +107,10 @@ impl Dispatcher {
             true => self.single.start(known, facts, &scheduler.versions, handler),
             false => (Arc::new(snapshot(known, facts, handler, delivery.key.app.as_ref())), false),
         };
-        if let (Some(Read::Record), Some(app)) = (read, &delivery.key.app) {
-            guards::narrow_to_own(known, app, Arc::make_mut(&mut snapshot));
+        match (read, &delivery.key.app) {
+            (Some(Read::Record), Some(app)) => guards::narrow_to_own(known, app, Arc::make_mut(&mut snapshot)),
+            (Some(Read::Unwritten), Some(app)) => guards::claim_nothing(known, app, Arc::make_mut(&mut snapshot)),
+            _ => {}
         }
         let has_turn = self.single.start_rolling(known, facts, handler, &mut scheduler.out);
         let done_calls = self.single.done_calls(known, facts, handler);
@@ -131,6 +133,10 @@ impl Dispatcher {
         match &read {
             Some((_, Read::Provider)) if matches!(end, RunEnd::Done { .. }) || contact != Contact::Failed => {
                 return self.end_offline(known, now, id, draft.as_ref(), took);
+            }
+            Some((key, Read::Unwritten)) => {
+                self.guards.end_first_read(known, facts, key, &end, &mut self.scheduler.out);
+                return self.end_unwritten(known, now, id, &end, took);
             }
             Some((key, Read::Record)) => {
                 self.guards.end_read(known, facts, key, (&mut end, contact), &mut draft, &mut self.scheduler.out);
@@ -180,6 +186,21 @@ impl Dispatcher {
         }
         self.records.report_run(known, now, (key, draft), (end, contact), &mut self.scheduler.out);
         self.incidents.mark_changed();
+    }
+
+    /// Ends a run that has read a record from before picored. Its set was made up, so it leaves no receipt and no report.
+    fn end_unwritten(&mut self, known: &Known, now: Now, id: &DeliveryId, end: &RunEnd, took: Duration) {
+        let text = match end {
+            RunEnd::Done { .. } => "only read, because no check has passed yet".to_owned(),
+            _ => format!("no check has passed yet, and the record cannot be read: {}", end.text()),
+        };
+        let end = RunEnd::Done { changed: false, text, attributes: Vec::new() };
+
+        let backoff = backoff_of(known, &id.handler);
+        let finished = self.scheduler.ledger.finish(now.at, id, (&end, backoff), &mut self.scheduler.rng);
+        if let Some((delivery, _)) = finished {
+            self.scheduler.end(delivery, Outcome::Superseded, Some(end), took);
+        }
     }
 
     /// Ends a run that has shown that this node is online, and queues its event again behind the probe.

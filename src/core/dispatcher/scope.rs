@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use crate::cluster::known::Known;
 use crate::config::Handler;
+use crate::dispatcher::facts::Facts;
 use crate::dispatcher::ledger::{Backoff, ScopeKey};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Scope;
@@ -22,6 +23,23 @@ pub(super) fn has_place(known: &Known, key: &ScopeKey) -> bool {
     known.handler(key).is_some_and(|handler| {
         key.app.as_ref().is_none_or(|app| handler.sees(app) && !known.mode(handler).has_single_scope())
     })
+}
+
+/// Whether `key` is the scope of a publisher, for an application that the cluster has never published.
+pub(super) fn is_unwritten(known: &Known, facts: &Facts<'_>, key: &ScopeKey) -> bool {
+    let Some(app) = &key.app else { return false };
+    facts.governor.wanted(app).is_none()
+        && known.scope_mode(key).is_some_and(|mode| mode.publishes && mode.has_receipts())
+        && known.newest_receipt(known.seen, app).is_none()
+}
+
+/// Whether this node must find out who is in the record of such a scope: one server is off, and another could replace it.
+pub(super) fn needs_first_read(known: &Known, facts: &Facts<'_>, key: &ScopeKey) -> bool {
+    let Some(app) = &key.app else { return false };
+    facts.leader == Some(&known.settings.name)
+        && is_unwritten(known, facts, key)
+        && known.view.claims(app).values().any(|claim| !claim.is_running)
+        && known.view.claims(app).values().any(|claim| claim.standing.fails_check())
 }
 
 /// This node's handler of `scope`, if it has it.

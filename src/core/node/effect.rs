@@ -197,6 +197,8 @@ pub(crate) enum Effect {
     NewLeader,
     /// The published sets may change, although no member has.
     Govern,
+    /// The leader has found these members in the records of an application that has no published set.
+    AdoptRecord(AppName, BTreeSet<NodeName>),
     /// The leader wants these members out of DNS. It may have a new doubt about another one.
     Decide {
         out: Vec<Out>,

@@ -212,6 +212,7 @@ impl Node {
             }
             Effect::NewLeader => self.known.dirty = Dirty::All,
             Effect::Govern => self.publisher.look_again(),
+            Effect::AdoptRecord(app, members) => self.publisher.adopt_record(&self.known, &app, &members),
             Effect::Decide { out, given_up, is_unconfirmed } => {
                 self.election(now, |it, known, _| it.decide(known, now, out, &given_up, is_unconfirmed));
             }

@@ -213,6 +213,12 @@ impl Publisher {
         self.governor.adopt(time.at, app, open, past);
     }
 
+    /// Takes the `members` in a record from before picored as the published set.
+    pub(crate) fn adopt_record(&mut self, known: &Known, app: &AppName, members: &BTreeSet<NodeName>) {
+        self.governor.adopt_exactly(app, known.view.claims(app), |member| members.contains(member), false);
+        self.look_again();
+    }
+
     /// The members that are out, for the other nodes and the next leader.
     pub(super) fn outs(&self, known: &Known, facts: &Facts<'_>, time: Now) -> Vec<Out> {
         let before = &facts.decisions.out;

@@ -72,6 +72,7 @@ mod turns_standby;
 mod turns_stuck;
 mod turns_work;
 mod unusable;
+mod unwritten;
 mod upgrade;
 mod values;
 mod verify;

@@ -1,10 +1,12 @@
-//! Runs of a publisher that only read, because a write could do harm now. `offline` and `survivor` have the reasons.
+//! Runs of a publisher that only read, because a write could do harm now. `offline`, `survivor` and `unwritten` have the
+//! reasons.
 //!
 //! A guard never changes what is published, and never skips a run: it only turns the run into a read, whose result goes into the
 //! receipt. So what nodes report stays true, and each reason ends by itself or after a bounded pause.
 
 mod offline;
 mod survivor;
+mod unwritten;
 
 use std::collections::BTreeMap;
 
@@ -12,15 +14,17 @@ use crate::cluster::known::Known;
 use crate::dispatcher::facts::Facts;
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
 use crate::dispatcher::records::RecordStore;
+use crate::dispatcher::scope::is_unwritten;
 use crate::node::effect::Outbox;
 use crate::protocol::receipt::Receipt;
 use crate::types::dns_report::DnsReport;
-use crate::types::event::{DeliveryId, Origin, RunEnd};
+use crate::types::event::{DeliveryId, EventKind, Origin, RunEnd};
 use crate::types::role::Contact;
 use crate::types::time::Now;
 
 pub(super) use self::offline::await_report;
 pub(super) use self::survivor::narrow_to_own;
+pub(super) use self::unwritten::claim_nothing;
 
 /// Why a run only reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +33,8 @@ pub(super) enum Read {
     Provider,
     /// The record is left to the other one of two servers.
     Record,
+    /// It finds out which servers are in a record that picored has never written.
+    Unwritten,
 }
 
 #[derive(Debug, Default)]
@@ -37,6 +43,7 @@ pub(crate) struct Guards {
     reads: BTreeMap<DeliveryId, (ScopeKey, Read)>,
     probes: offline::Probes,
     survivor: survivor::Survivor,
+    found: unwritten::Found,
 }
 
 impl Guards {
@@ -53,6 +60,8 @@ impl Guards {
         let writes_state = known.scope_mode(key).is_some_and(|mode| mode.publishes && mode.has_receipts());
         let read = if !writes_state || event.origin == Origin::Manual {
             None
+        } else if event.kind == EventKind::Reconcile && is_unwritten(known, facts, key) {
+            Some(Read::Unwritten)
         } else if self.may_be_offline(known, facts, records, key) {
             Some(Read::Provider)
         } else {

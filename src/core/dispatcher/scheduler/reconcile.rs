@@ -8,6 +8,7 @@ use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::facts::Facts;
 use crate::dispatcher::ledger::ScopeKey;
+use crate::dispatcher::scope::needs_first_read;
 use crate::lifecycle::{self, Request};
 use crate::types::event::{Event, EventKind};
 use crate::types::name::HandlerName;
@@ -20,10 +21,10 @@ impl Scheduler {
         if !mode.reconciles || mode.is_notifier {
             return;
         }
-        // An application that was never up has nothing to reconcile. The handler's own queue is reconciled only if the
+        // An application that was never up has nothing to write. The handler's own queue is reconciled only if the
         // handler sees no application.
         let wanted = match &key.app {
-            Some(app) => facts.governor.wanted(app).is_some(),
+            Some(app) => facts.governor.wanted(app).is_some() || needs_first_read(known, facts, key),
             None => mode.has_single_scope() || !known.view.apps().any(|app| handler.sees(app)),
         };
         if wanted {
