@@ -24,7 +24,8 @@ const KIND_WIDTH: usize = 11;
 /// upgrades, and trouble in the cluster. The daemon remembers the last 128 events since its start. With --since it also
 /// reads the history on disk, which has one to two megabytes.
 ///
-/// Runs that succeeded without changing anything are left out, unless you use --verbose, --kind or --json.
+/// Runs that succeeded without changing anything are left out, unless you use --verbose, --kind or --json. Runs
+/// that a newer event has superseded are always shown.
 ///
 /// `picored help api` describes each kind of event, and the output of --json.
 #[derive(Debug, clap::Args)]
@@ -40,7 +41,7 @@ pub(super) struct Args {
     #[arg(long = "kind", value_name = "KIND")]
     #[arg(help = format!("Show only this kind of event; repeat it for more kinds. Kinds: {}", all_kinds()))]
     kinds: Vec<String>,
-    /// Also show the runs that changed nothing
+    /// Also show the runs that succeeded without changing anything
     #[arg(long, short)]
     verbose: bool,
     #[command(flatten)]

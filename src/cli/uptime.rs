@@ -16,7 +16,8 @@ use crate::diagnostics::{explain, uptime};
 ///
 /// The site's uptime is the share of visits that DNS sent to a healthy server, with the TTL counted. It is a range if this
 /// server was off or had no majority for a while. Planned work does not lower a server's uptime. All figures are the
-/// cluster's own estimate, as this server recorded it.
+/// cluster's own estimate, as this server recorded it. A server counts as healthy while its check fails only now and
+/// then, although its visitors may get errors.
 ///
 /// `picored help api` describes the output of --json.
 #[derive(Debug, clap::Args)]
