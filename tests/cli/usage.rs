@@ -78,6 +78,15 @@ fn help_shows_pages_sections_and_keys_of_the_manual() {
     assert!(error_of(2, "help config.nothing").contains("has no key or section nothing"));
 }
 
+#[test]
+fn help_opens_a_section_without_its_page_unless_several_pages_have_one() {
+    assert_eq!(said(&["help", "uninstall"]), said(&["help", "install.uninstall"]));
+    assert_eq!(said(&["help", "replace", "a", "token"]), said(&["help", "operations.replace-a-token"]));
+
+    let choices = error_of(2, "help limits");
+    assert!(choices.contains("help backups.limits") && choices.contains("help database.limits"), "{choices}");
+}
+
 fn unwrapped_help(verb: &str) -> String {
     said(&[verb, "--help"]).split_whitespace().collect::<Vec<_>>().join(" ")
 }

@@ -1,7 +1,8 @@
 //! `picored help TOPIC`: the manual inside the program.
 //!
 //! A topic is a page, such as `dns`. After a dot, it names a part of that page: a section by the words of its heading, as in
-//! `dns.how-long-it-takes`, or the rows of its tables that describe a name, as in `config.drain_wait`.
+//! `dns.how-long-it-takes`, or the rows of its tables that describe a name, as in `config.drain_wait`. The page can
+//! be left out if no other page has a section of that name. `moved.txt` keeps the topics of earlier releases working.
 
 mod format;
 mod pager;
@@ -17,6 +18,7 @@ use crate::terminal::{Layout, Screen, Style, Table, Text, View};
 
 /// All pages, as `embed.rs` has written them.
 const MANUAL: &str = include_str!(concat!(env!("OUT_DIR"), "/manual.txt"));
+const MOVED: &str = include_str!("moved.txt");
 const CODE_INDENT: usize = 4;
 
 /// Whether `picored help` can show `topic`.
@@ -41,17 +43,47 @@ fn pages() -> impl Iterator<Item = (&'static str, &'static str)> {
     MANUAL.split(PAGE).filter_map(|page| page.split_once('\n'))
 }
 
+/// Each topic that the manual no longer has, with the topic that has its subject now.
+fn moved_topics() -> impl Iterator<Item = (&'static str, &'static str)> {
+    MOVED.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(' '))
+}
+
 fn view(topic: &str) -> Result<View, UsageError> {
     // Earlier releases, and the comments of the examples, cite a page by its file.
     let topic = format::topic(topic);
-    let (name, part) = topic.split_once(['.', '#']).unwrap_or((&topic, ""));
-    let Some((_, page)) = pages().find(|(it, _)| *it == name) else { return Err(unknown(name)) };
+    match moved_topics().find(|(old, _)| letters(old) == letters(&topic)) {
+        Some((_, new)) => look_up(new),
+        None => look_up(&topic),
+    }
+}
+
+fn look_up(topic: &str) -> Result<View, UsageError> {
+    let (name, part) = topic.split_once(['.', '#']).unwrap_or((topic, ""));
+    let Some((_, page)) = pages().find(|(it, _)| *it == name) else {
+        return only_section(topic).ok_or_else(|| unknown(name));
+    };
+
     let lines = Vec::from_iter(page.lines());
     if part.is_empty() {
         return Ok(blocks(&lines));
     }
     let found = section(&lines, part).map(blocks).or_else(|| rows(&lines, part));
     found.ok_or_else(|| UsageError(format!("the page {name} has no key or section {part}. Run `picored help {name}`")))
+}
+
+/// The section `name`, if exactly one page has such a section.
+fn only_section(name: &str) -> Option<View> {
+    let mut found = Vec::new();
+    for (_, page) in pages() {
+        let lines = Vec::from_iter(page.lines());
+        found.extend(section(&lines, name).map(blocks));
+    }
+    if found.len() == 1 { found.pop() } else { None }
+}
+
+/// A name without case and punctuation, so that a heading equals its anchor.
+fn letters(name: &str) -> String {
+    name.to_lowercase().replace(|it: char| !it.is_alphanumeric(), "")
 }
 
 /// The error for a word that is no topic, with similar verbs and pages, and the pages that have a section or a row of that name.
@@ -80,7 +112,6 @@ fn heading(line: &str) -> Option<(&str, &str)> {
 
 /// The section whose title has the words of `name`, with its subsections.
 fn section<'a>(lines: &'a [&'a str], name: &str) -> Option<&'a [&'a str]> {
-    let letters = |text: &str| text.to_lowercase().replace(|it: char| !it.is_alphanumeric(), "");
     let start =
         lines.iter().position(|line| heading(line).is_some_and(|(_, title)| letters(title) == letters(name)))?;
     let ((level, _), rest) = (heading(lines[start])?, &lines[start + 1..]);
@@ -159,6 +190,14 @@ mod tests {
             assert!(command.find_subcommand(topic).is_none() && seen.insert(topic), "{topic}");
         }
         assert!(seen.len() > 30, "{seen:?}");
+    }
+
+    #[test]
+    fn a_moved_topic_opens_its_new_place_and_hides_nothing() {
+        for (old, new) in moved_topics() {
+            assert!(look_up(old).is_err(), "{old} still exists");
+            assert_eq!(view(old).unwrap().to_string(), look_up(new).unwrap().to_string(), "{old}");
+        }
     }
 
     #[test]
