@@ -15,6 +15,7 @@ mod server;
 mod upload;
 mod views;
 
+pub use self::commands::drills::*;
 pub use self::commands::handlers::*;
 pub use self::commands::jobs::*;
 pub use self::commands::node::*;

@@ -51,6 +51,7 @@ function application(it, _, all) {
   const fold = Math.max(it.servers.length, all.length) > FEW && !it.servers.some(is_replica) ? it.servers.filter(server => server.is_well) : [];
   const tone = { protected: 'good', unprotected: 'wait' }[it.protection?.state] ?? '';
   const section = make('section', '', make('h2', '', it.heading), it.protection && make('p', `protection ${tone}`, it.protection.text),
+    it.drill && make('p', 'protection', it.drill),
     make('ul', '', ...it.servers.filter(server => !fold.includes(server)).map(server)));
   if (fold.length) {
     const others = fold.length < it.servers.length ? `${plural(fold.length, 'other')} ${fold.length > 1 ? 'are' : 'is'} healthy` : `all ${fold.length} are healthy`;

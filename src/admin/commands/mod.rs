@@ -37,6 +37,7 @@ macro_rules! command_list {
     };
 }
 
+pub(super) mod drills;
 pub(super) mod handlers;
 pub(super) mod jobs;
 pub(super) mod node;

@@ -9,6 +9,7 @@ use picored_core::types::time::Wall;
 use serde::{Deserialize, Serialize};
 use url::form_urlencoded;
 
+use super::drills::RecordDrill;
 use super::jobs::Chosen;
 use super::turns::Turn;
 use super::{AnyCall, Call, Command, Query, encode_flag, encode_optional, parse_name, parse_only_flag, parse_value};
@@ -18,7 +19,7 @@ use crate::telemetry::log;
 
 command_list! {
     /// A received command for the node or its cluster.
-    NodeCall in AnyCall::Node { Reload, Leave, Maintenance, Turn, Hold, Release, Forget, Beat, Chosen }
+    NodeCall in AnyCall::Node { Reload, Leave, Maintenance, Turn, Hold, Release, Forget, Beat, Chosen, RecordDrill }
 }
 
 /// Reads the config file again and applies it.

@@ -24,6 +24,7 @@
 
 pub(crate) mod boundary;
 mod described;
+mod drills;
 pub(crate) mod effect;
 mod jobs;
 mod keys;

@@ -67,6 +67,9 @@ impl Node {
         let reported = reported.chain(self.dispatcher.incidents.overflows(&self.known));
         let (protection, gaps) = self.protection_status();
         let reported = reported.chain(gaps).chain(self.overdue_stops());
+        let dns = self.dispatcher.records.dns_status(&self.known);
+        let drills = self.drill_status(&dns);
+        let reported = reported.chain(drills.iter().filter_map(|drill| self.drill_problem(drill)));
         let (notes, problems) = reported.partition(|problem| problem.level == Level::Note);
         Status {
             name_claim,
@@ -80,6 +83,7 @@ impl Node {
             unseen: self.unseen().into_iter().map(ToString::to_string).collect(),
             unseen_by_app: self.unseen_by_app(),
             protection,
+            drills,
             missing_votes: self.election.missing_votes(&self.known).into_iter().map(ToString::to_string).collect(),
             leader: self.election.leader_status(&self.known),
             witness: self.local.witness_status(),
@@ -89,7 +93,7 @@ impl Node {
             receipts: self
                 .known
                 .receipt_status(|receipt| self.dispatcher.records.receipt_records(&self.known, receipt)),
-            dns: self.dispatcher.records.dns_status(&self.known),
+            dns,
             failed_updates: self.dispatcher.records.failed_updates(&self.known),
             update_warnings: self.dispatcher.records.update_warnings(&self.known),
             faults: self.faults(),

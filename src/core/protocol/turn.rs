@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::node_state::{ShortDigest, Version};
+use crate::types::digest::Digest;
 use crate::types::name::{AppName, HandlerName, NodeName, ValueKey};
-use crate::types::status::{TurnPhase, TurnWork};
+use crate::types::status::{DrillResult, TurnPhase, TurnWork};
 use crate::types::tag::Text;
+use crate::types::time::Wall;
 
 /// The maximum number of turns of absent members in one message.
 pub const MAX_ABSENT: usize = 4;
@@ -136,6 +138,19 @@ pub struct StoredReleases {
     pub completed: BTreeMap<ValueKey, (Text, Option<Text>)>,
 }
 
+/// The last `picored drill` of an application on this node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredDrill {
+    /// Its result.
+    pub result: DrillResult,
+    /// When it ended.
+    pub time: Wall,
+    /// Why it did not pass in full.
+    pub reason: String,
+    /// Identifies the check and the publishers that it tested.
+    pub setup: Digest,
+}
+
 /// Everything about turns that outlasts the process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -160,4 +175,7 @@ pub struct StoredTurns {
     pub done: Option<DoneCalls>,
     /// The values that were deployed.
     pub releases: StoredReleases,
+    /// The last drill of each application.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub drills: BTreeMap<AppName, StoredDrill>,
 }

@@ -43,7 +43,7 @@ use crate::cluster::known::Known;
 use crate::node::boundary::Output;
 use crate::node::effect::{Effect, Listing, Outbox, Rolling, TurnNews};
 use crate::protocol::node_state::{AppState, NodeState, Version};
-use crate::protocol::turn::{StoredTurns, Turn, WorkReport};
+use crate::protocol::turn::{StoredDrill, StoredTurns, Turn, WorkReport};
 use crate::protocol::values::Store;
 use crate::publisher::governor::Governor;
 use crate::types::name::{AppName, NodeName};
@@ -137,6 +137,7 @@ pub(crate) struct Turns {
     watch: Option<watch::Watch>,
     stays: standby::Stays,
     stuck: stuck::Stuck,
+    drills: BTreeMap<AppName, StoredDrill>,
     /// When turns were last advanced, and whether anything has happened to them since.
     advanced: Instant,
     has_news: bool,
@@ -171,6 +172,7 @@ impl Turns {
             watch: stored.watched.clone().map(|watched| watch::Watch::new(known.started, watched)),
             stays: standby::Stays::new(),
             stuck: stuck::Stuck::default(),
+            drills: stored.drills.clone(),
             advanced: known.started,
             has_news: true,
             reported: stored.own.as_ref().map(|held| held.turn.phase),
@@ -295,6 +297,17 @@ impl Turns {
         }
     }
 
+    pub(crate) fn last_drill(&self, app: &AppName) -> Option<&StoredDrill> {
+        self.drills.get(app)
+    }
+
+    /// Persists a drill, and drops those of applications that this node no longer has.
+    pub(crate) fn record_drill(&mut self, known: &Known, facts: &Facts<'_>, app: AppName, drill: StoredDrill) {
+        self.drills.retain(|name, _| known.settings.apps.iter().any(|it| it.name == *name));
+        self.drills.insert(app, drill);
+        self.persist(known, facts);
+    }
+
     fn persist(&mut self, known: &Known, facts: &Facts<'_>) {
         if self.writing.is_some() || self.write_at.is_some_and(|at| known.seen.at < at) {
             return;
@@ -311,6 +324,7 @@ impl Turns {
             watched: self.watch.as_ref().map(|watch| watch.watched.clone()),
             done: self.done.calls.clone(),
             releases: self.releases.0.clone(),
+            drills: self.drills.clone(),
         };
         if stored != self.durable || self.write_at.is_some() {
             self.out.output(Output::PersistTurns(Box::new(stored.clone())));

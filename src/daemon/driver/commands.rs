@@ -38,6 +38,7 @@ impl Driver {
             NodeCall::Leave(Call { args, reply, .. }) => self.leave(args.now, reply),
             NodeCall::Maintenance(Call { args, reply, .. }) => self.maintain(args, reply),
             NodeCall::Turn(Call { args, reply, .. }) => drop(reply.send(self.request_turn(&args.0))),
+            NodeCall::RecordDrill(Call { args, reply, .. }) => self.record_drill(args, reply),
             NodeCall::Hold(Call { args, reply, .. }) => self.hold(&args.name, args.limit, reply),
             NodeCall::Release(Call { args, reply, .. }) => self.release(&args.name, reply),
             NodeCall::Forget(Call { args, reply, .. }) => self.forget(&args.member, reply),

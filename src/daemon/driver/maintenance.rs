@@ -3,7 +3,7 @@
 use hyper::StatusCode;
 use picored_core::node::{Maintenance, RemoteMaintenanceError, TurnRequest};
 use picored_core::protocol::message::MaintenanceOrder;
-use picored_core::types::status::{TurnProgress, TurnStep};
+use picored_core::types::status::{DrillStatus, TurnProgress, TurnStep};
 
 use super::Driver;
 use crate::admin::{self, Refusal, Reply};
@@ -31,6 +31,12 @@ impl Driver {
             return Err(Refusal::new(StatusCode::CONFLICT, reason));
         }
         Ok(self.node.request_turn(self.clock.now(), request))
+    }
+
+    pub(super) fn record_drill(&mut self, args: admin::RecordDrill, reply: Reply<DrillStatus>) {
+        let recorded = self.node.record_drill(self.clock.now(), &args.app, args.result, &args.reason);
+        let unknown = Refusal::new(StatusCode::NOT_FOUND, format!("this server has no application {}", args.app));
+        self.reply_when_persisted(recorded.ok_or(unknown), reply);
     }
 
     /// Replies to an order for another node.

@@ -3,6 +3,7 @@
 
 pub(crate) mod attention;
 pub(crate) mod deploys;
+mod drill;
 mod key_rotation;
 pub(crate) mod names;
 pub(crate) mod order;
@@ -62,6 +63,9 @@ pub(crate) struct Application {
     servers: Vec<Server>,
     /// Which node wrote the DNS record, and what else the record contains.
     notes: Vec<String>,
+    /// This node's last drill.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    drill: Option<String>,
 }
 
 /// An application on one server, in words.
@@ -97,6 +101,7 @@ impl Application {
             unseen(status, app).iter().map(|name| format!("{name} has not been seen since {} started", status.node));
         Self {
             name: app.to_owned(),
+            drill: drill::line(status, app, now),
             heading: heading(status, app, &standings, &receipts),
             notes: unseen.chain(selection::notes(status, app)).chain(written).chain(foreign).collect(),
             servers: standings.into_iter().map(|standing| Server::of(standing, status, now)).collect(),
@@ -173,7 +178,7 @@ impl<'a> Site<'a> {
 
 /// Describes one application. With `all`, every server gets a line, however many there are.
 pub(crate) fn view(status: &Status, app: &str, all: bool, now: Wall) -> View {
-    let Application { heading, servers, notes, .. } = Application::of(status, app, now);
+    let Application { heading, servers, notes, drill, .. } = Application::of(status, app, now);
     let mut view = View::default();
     view.heading(heading);
     let all = all || servers.len() <= FEW || servers.iter().any(|it| it.standing.is_replica());
@@ -187,6 +192,7 @@ pub(crate) fn view(status: &Status, app: &str, all: bool, now: Wall) -> View {
     }
     notes.iter().for_each(|note| view.statement(note));
     status.protection.iter().filter(|it| it.app == app).for_each(|it| view.statement(protection(it)));
+    drill.iter().for_each(|line| view.statement(line));
     view
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use picored_core::types::status::{
-    AppStatus, DeliveryStatus, HandlerStatus, ProblemKind, ProblemStatus, Protection, Status, state,
+    AppStatus, DeliveryStatus, DrillResult, HandlerStatus, ProblemKind, ProblemStatus, Protection, Status, state,
 };
 use picored_core::types::time::Wall;
 use prometheus::{IntCounterVec, Opts, core::Collector};
@@ -77,6 +77,12 @@ pub(super) fn metrics(status: &Status) -> Vec<Box<dyn Collector>> {
     for answer in &status.protection {
         for state in Protection::KNOWN {
             protection.with_label_values(&[answer.app.as_str(), state.as_str()]).set((answer.state == *state).into());
+        }
+    }
+    let drill = gauge("picored_drill", "1 for the result of this server's last drill", &["app", "result"]);
+    for last in &status.drills {
+        for result in DrillResult::KNOWN {
+            drill.with_label_values(&[last.app.as_str(), result.as_str()]).set((last.result == *result).into());
         }
     }
     let held = gauge(
@@ -179,6 +185,7 @@ pub(super) fn metrics(status: &Status) -> Vec<Box<dyn Collector>> {
         Box::new(quorum),
         Box::new(witness),
         Box::new(protection),
+        Box::new(drill),
         Box::new(held),
         Box::new(standby),
         Box::new(primaries),

@@ -4,6 +4,7 @@
 
 mod app;
 mod dns;
+mod drill;
 mod handler;
 mod open_enum;
 mod problem;
@@ -21,6 +22,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::app::{ListedStatus, MaintenanceStatus, UnreachedFamily};
 pub use self::dns::{Content, DnsFailure, DnsStatus, FailedUpdate, NameStatus, UpdateWarning};
+pub use self::drill::{DrillResult, DrillStatus};
 pub use self::handler::{
     FailingStatus, FaultStatus, GainStatus, HandlerStatus, HeldStatus, LastRun, LastUpgrade, LockStatus,
     MismatchStatus, MissingAsk, PinStatus, RolledBackStatus,
@@ -64,6 +66,9 @@ pub struct Status {
     /// Whether each application would survive the next failure.
     #[serde(default)]
     pub protection: Vec<ProtectionStatus>,
+    /// The last drill of each of this node's applications that has DNS records.
+    #[serde(default)]
+    pub drills: Vec<DrillStatus>,
     /// The servers that have a vote and do not answer: suspected, down, stopped or unseen.
     #[serde(default)]
     pub missing_votes: Vec<String>,

@@ -111,6 +111,8 @@ open_enum! {
         UntestedAddress = "untested-address",
         /// A check connects to a published name, or gets another site than that name has.
         WrongCheck = "wrong-check",
+        /// The last drill of this node has failed.
+        Drill = "drill",
         /// Two handlers write the same record.
         SharedRecord = "shared-record",
         /// Only nodes of another cluster speak to this one.
@@ -251,6 +253,7 @@ impl ProblemKind {
             | Self::Address
             | Self::UnreachableAddress
             | Self::WrongCheck
+            | Self::Drill
             | Self::SharedRecord
             | Self::Strangers
             | Self::NameConflict
@@ -317,6 +320,7 @@ impl ProblemKind {
             Self::FailedRun | Self::Version => {
                 Chat::Silent("failed updates, files and actions have their own messages")
             }
+            Self::Drill => Chat::Silent("the drill has told its operator"),
             Self::Unresolved => Chat::Silent("the zone may be private"),
             Self::UnreachableAddress | Self::UntestedAddress | Self::WrongCheck | Self::SharedRecord => {
                 Chat::Silent("each server tests the setup for itself")
