@@ -6,6 +6,7 @@
 //! core says a check is due, and the core interprets the verdict.
 
 pub(crate) mod account;
+pub(crate) mod browse;
 mod compare;
 mod credentials;
 mod exec;

@@ -19,7 +19,7 @@ use super::{Prober, connect};
 use crate::net::tls;
 
 /// The shortest timeout of a request. A home page on another server can take longer than a local health endpoint.
-const MIN_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const MIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Prober {
     /// Answers the question of `visit`.
@@ -164,7 +164,7 @@ fn are_own(found: &[IpAddr], own: &[IpAddr], is_local: impl Fn(IpAddr) -> bool) 
 }
 
 /// A GET of `url` that connects to `address`, and reads only the head of the response.
-fn request_at(url: &Url, address: IpAddr, trust: &Trust) -> HttpCheck {
+pub(super) fn request_at(url: &Url, address: IpAddr, trust: &Trust) -> HttpCheck {
     let mut target = url.clone();
     target.set_ip_host(address).expect("an HTTP URL has a host");
     let server_name = url.host().filter(|_| url.scheme() == "https");
@@ -181,7 +181,7 @@ fn request_at(url: &Url, address: IpAddr, trust: &Trust) -> HttpCheck {
 }
 
 /// The address from which this machine would send to `target`, if it has a usable one. Nothing is sent.
-fn source_for(target: IpAddr) -> Option<IpAddr> {
+pub(super) fn source_for(target: IpAddr) -> Option<IpAddr> {
     let any: IpAddr = if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0)).ok()?;
     socket.connect((target, 9)).ok()?;

@@ -12,7 +12,7 @@ pub(super) const MAX_WIDTH: usize = 100;
 type Groups = &'static [(&'static str, &'static [&'static str])];
 
 const VERBS: Groups = &[
-    ("Set up a server", &["init", "join-script", "keygen", "check", "run", "reload"]),
+    ("Set up a server", &["init", "join-script", "keygen", "check", "run", "reload", "drill"]),
     ("Inspect the cluster", &["status", "why", "uptime", "members", "events"]),
     ("Take servers out, or keep them in", &["maintenance", "hold", "release", "leave", "forget"]),
     ("Deploys and jobs", &["set", "get", "unset", "chosen", "beat"]),

@@ -11,6 +11,7 @@ mod client;
 mod completions;
 mod countdown;
 mod deliveries;
+mod drill;
 mod events;
 mod forget;
 mod handler;
@@ -100,6 +101,7 @@ enum Verb {
     Forget(forget::Args),
     Leave(leave::Args),
     Maintenance(maintenance::Args),
+    Drill(drill::Args),
     Hold(hold::HoldArgs),
     Release(hold::ReleaseArgs),
     Beat(beat::Args),
@@ -176,6 +178,7 @@ fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
         Verb::Redeliver(args) => redeliver::run(&args),
         Verb::Leave(args) => leave::run(&args),
         Verb::Maintenance(args) => maintenance::run(&args),
+        Verb::Drill(args) => drill::run(&args),
         Verb::Hold(args) => hold::hold(&args),
         Verb::Release(args) => hold::release(&args),
         Verb::Beat(args) => beat::run(&args),

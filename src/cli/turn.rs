@@ -28,15 +28,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_DAEMON_ABSENCE: Duration = Duration::from_secs(120);
 
 /// SIGINT, SIGTERM and SIGHUP. While this value exists, none of them ends the process by itself.
-struct Interrupts([unix::Signal; 3]);
+pub(super) struct Interrupts([unix::Signal; 3]);
 
 impl Interrupts {
-    fn new() -> std::io::Result<Self> {
+    pub(super) fn new() -> std::io::Result<Self> {
         let [interrupt, terminate, hangup] = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()];
         Ok(Self([unix::signal(interrupt)?, unix::signal(terminate)?, unix::signal(hangup)?]))
     }
 
-    async fn next(&mut self) -> Signal {
+    pub(super) async fn next(&mut self) -> Signal {
         let [interrupt, terminate, hangup] = &mut self.0;
         tokio::select! {
             _ = interrupt.recv() => Signal::INT,

@@ -28,7 +28,12 @@ type Addresses = Vec<(IpAddr, Duration)>;
 
 /// Looks up the A and AAAA records of `name`.
 pub(crate) async fn look_up(resolver: Resolver, name: &str) -> LookupResult {
-    let servers = match resolver.for_name(name) {
+    look_up_any(resolver.for_name(name), name).await
+}
+
+/// Like [`look_up`], but asks the system's resolver even for a name that cannot be public.
+pub(crate) async fn look_up_any(resolver: Resolver, name: &str) -> LookupResult {
+    let servers = match resolver {
         Resolver::Off => return LookupResult::Skipped,
         Resolver::At(address) => vec![address],
         Resolver::System => name_servers(&small_file::read(Path::new("/etc/resolv.conf")).unwrap_or_default()),

@@ -59,11 +59,11 @@ key_file = "@LAB/key"
 SITE = NGINX % f'server {{ listen 80; server_name {NAME} site.example.net; return 200 "@IPV4"; }}'
 
 
-def start_dns(lab: Path) -> None:
+def start_dns(lab: Path, unbound: str = UNBOUND) -> None:
     [cname] = CNAME.blocks("text")
     (lab / "example.org").write_text(f"$TTL 60\nexample.org. SOA ns. ops. 1 60 60 600 60\n{cname}")
     (lab / "pdns.conf").write_text(PDNS)
-    (lab / "unbound.conf").write_text(UNBOUND)
+    (lab / "unbound.conf").write_text(unbound)
     script = """sqlite3 zones.sqlite3 < /usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql
         pdnsutil --config-dir=. create-zone example.net ns1.example.net
         pdnsutil --config-dir=. set-meta example.net SOA-EDIT-API DEFAULT"""

@@ -160,6 +160,15 @@ def follow_tutorial(internet: Internet, reader: Reader, servers: list[Machine]) 
     assert len(ran) == 1, f"the job ran on {ran}"
     report(f"step 7: cron ran the job only on {ran[0]}")
 
+    earlier = len(internet.chat())
+    with visitor(internet, servers) as samples:
+        reader.type_next()
+    assert any(web1.name not in sample for sample in samples), "web1 never left DNS"
+    assert all(len(sample) >= 2 and all(sample.values()) for sample in samples), samples
+    assert "drill of web1: passed in part" in web1.run("picored status")
+    assert not internet.chat()[earlier:], internet.chat()[earlier:]
+    report("step 8: the drill lost no visit, and the chat heard nothing")
+
     assert not reader.remaining, f"these blocks were not run: {reader.remaining}"
     web1.run("picored status --check")
 

@@ -51,6 +51,11 @@ def main() -> None:
         for command, output in steps:
             if command.endswith("picored init"):
                 answer_init(internet, computer, command)
+            elif "picored drill" in command:
+                print(computer.run(command, USER))
+                wait_for_output(web1, "sudo picored status", "OK: 2 servers, 1 application")
+                assert "drill of web1: passed" in web1.run("picored status")
+                records.append(internet.record())
             elif output:
                 wait_for_output(computer, command, output)
                 records.append(internet.record())
@@ -60,7 +65,7 @@ def main() -> None:
         assert records == [[web1.ipv4, web2.ipv4], [web1.ipv4]], records
         internet.wait_for_record(web1, web2)
         wait_for("both say OK", lambda: all(server.succeeds("picored status --check") for server in servers))
-    report(f"{1 + len(steps)} commands set up two servers, and a frozen one left DNS and returned")
+    report(f"{1 + len(steps)} commands set up two servers, one passed a drill, and a frozen one left DNS and returned")
 
 
 if __name__ == "__main__":

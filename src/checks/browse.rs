@@ -1,0 +1,92 @@
+//! Visits a site at one address as a browser would, and reports where the visit ends. `picored drill` calls this.
+//!
+//! A redirect is followed only to the site's own names, and at the same address. No request has a secret.
+
+use std::net::IpAddr;
+
+use picored_core::config::{App, Check, Reach, TcpCheck, Trust};
+use picored_core::permissions::policy::closed_range;
+use picored_core::types::visit::Reply;
+use url::{Position, Url};
+
+use super::Prober;
+use super::compare::{READ_BYTES, title};
+use super::request::MAX_REDIRECTS;
+use super::visit::{MIN_TIMEOUT, request_at, source_for};
+
+/// One visit of a website.
+pub(crate) struct PageRequest<'a> {
+    pub(crate) url: &'a Url,
+    /// The names to which redirects are followed.
+    pub(crate) names: &'a [String],
+    pub(crate) trust: &'a Trust,
+    /// A query parameter that no cache has seen.
+    pub(crate) cache_buster: Option<&'a str>,
+}
+
+/// The last response of a visit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Page {
+    pub(crate) status: u16,
+    /// Its path, or the other site to which it redirects.
+    pub(crate) place: String,
+    /// Empty if it has none.
+    pub(crate) title: String,
+}
+
+impl Prober {
+    /// Sends `request` to `address`, and follows redirects.
+    pub(crate) async fn browse(&self, app: &App, request: &PageRequest<'_>, address: IpAddr) -> Result<Page, Reply> {
+        check_route(address)?;
+        let mut url = request.url.clone();
+        url.set_query(request.cache_buster);
+
+        let mut redirects = 0;
+        loop {
+            let answer = self.fetch(app, &request_at(&url, address, request.trust), READ_BYTES).await?;
+            let page = Page { status: answer.status, place: url.path().to_owned(), title: title_text(&answer.body) };
+
+            let Some(mut next) = answer.redirect.and_then(|it| url.join(&it.location).ok()) else { return Ok(page) };
+            let host = next.host_str().unwrap_or_default().to_owned();
+            if !matches!(next.scheme(), "http" | "https") || !request.names.contains(&host) {
+                return Ok(Page { place: host, ..page });
+            }
+            if redirects == MAX_REDIRECTS {
+                return Ok(page);
+            }
+
+            // The target may be cached too. But a redirect that only strips the query would repeat forever.
+            if next.query().is_none() && next[..Position::AfterPath] != url[..Position::AfterPath] {
+                next.set_query(request.cache_buster);
+            }
+            url = next;
+            redirects += 1;
+        }
+    }
+
+    /// Visits a service that is no website: connects as a TCP check does.
+    pub(crate) async fn connect_at(&self, app: &App, address: IpAddr, port: u16) -> Result<(), Reply> {
+        check_route(address)?;
+        let check = Check::Tcp(TcpCheck { host: address.to_string(), port });
+        let app = App { check, timeout: app.timeout.max(MIN_TIMEOUT), ..app.clone() };
+        self.probe(&app).await.map_err(Reply::Failed)
+    }
+}
+
+/// Whether this machine has `address`, so that a request to it passes no router.
+pub(crate) fn is_local(address: IpAddr) -> bool {
+    address.is_loopback() || source_for(address) == Some(address)
+}
+
+/// Fails for an address that this machine cannot reach, or that no site can have, such as a link-local one.
+fn check_route(address: IpAddr) -> Result<(), Reply> {
+    let is_test_network = matches!(closed_range(address), Some("loopback" | "documentation" | "benchmarks"));
+    let can_have_site = is_test_network || Reach::of(address).is_some();
+    if can_have_site && source_for(address).is_some() { Ok(()) } else { Err(Reply::NoRoute) }
+}
+
+fn title_text(body: &[u8]) -> String {
+    let page = String::from_utf8_lossy(body);
+    let (_attributes, text) = title(&page).and_then(|it| it.split_once('>')).unwrap_or_default();
+    Vec::from_iter(text.split_whitespace()).join(" ")
+}

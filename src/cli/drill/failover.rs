@@ -1,0 +1,317 @@
+//! The steps of a drill that change something: `remove`, `dns`, `drain` and `stop`.
+//!
+//! A signal or a failed visit can cancel them at any await, so they record what `restore` must undo before they do it.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use picored_core::config::{App, Check, Drain};
+use picored_core::types::status::{DnsStatus, Status, all};
+use picored_core::types::text::list;
+use picored_core::types::uptime::length;
+use tokio::time::sleep;
+
+use super::command::{Commands, Running};
+use super::names::{self, Comparison, Expiry, LOOKUP_INTERVAL, MAX_LISTED, spoken};
+use super::plan::{Plan, Site};
+use super::report::{Abort, Report};
+use super::turn::Turn;
+use super::visitor::Seen;
+use super::{Drill, POLL_INTERVAL};
+
+/// How much longer than its TTL an old answer may last.
+const DNS_MARGIN: Duration = Duration::from_secs(60);
+/// How much longer than its settings imply a check may take to fail.
+const CHECK_MARGIN: Duration = Duration::from_secs(5);
+/// The time limit for the stop command. systemd kills a service after 90 seconds.
+const STOP_TIMEOUT: Duration = Duration::from_secs(120);
+
+pub(super) const NOT_SERVED: &str = "The handler may write a zone that is not served, a secondary name server may lag, or \
+                                     the resolver may ignore the TTL. Ask each name server of the domain with `dig`.";
+
+pub(super) struct Failover<'a> {
+    pub(super) drill: &'a Drill,
+    pub(super) plan: &'a Plan,
+    pub(super) turn: &'a Turn,
+    pub(super) report: &'a mut Report,
+    /// The stop command, once it was started.
+    pub(super) stop: Option<Running>,
+    /// Whether a check or a visit has noticed the stop, and would therefore notice a failed start.
+    pub(super) is_stop_visible: bool,
+    expiry: Expiry,
+}
+
+impl<'a> Failover<'a> {
+    pub(super) fn new(drill: &'a Drill, plan: &'a Plan, turn: &'a Turn, report: &'a mut Report) -> Self {
+        let is_published = plan.sites.iter().any(Site::is_published_here);
+        let cached_for = if is_published { plan.served_ttl } else { Duration::ZERO };
+        let expiry = Expiry::new(Instant::now() + cached_for);
+        Self { drill, plan, turn, report, stop: None, is_stop_visible: false, expiry }
+    }
+
+    pub(super) async fn run(&mut self) -> Result<(), Abort> {
+        self.remove().await?;
+        self.await_dns().await?;
+
+        let Some(commands) = &self.drill.commands else {
+            self.report.begin("stop");
+            self.report.skip("needs --stop and --start");
+            self.report.gap(None, "whether the check notices a dead application (add --stop and --start)");
+            return Ok(());
+        };
+        self.drain().await?;
+        self.stop(commands).await
+    }
+
+    /// Waits until the turn has begun, and each handler has written a record without this server.
+    async fn remove(&mut self) -> Result<(), Abort> {
+        let server = &self.drill.server;
+        let limit = self.drill.config.node.drain.timeout;
+        let deadline = Instant::now() + limit;
+        self.report.begin("remove");
+        self.report.wait(&format!("taking {server} out of the record"), deadline);
+
+        let (mut has_begun, mut last_error) = (false, None);
+        loop {
+            let status = self.drill.status().await?;
+            let sections = self.plan.dns(&status);
+            has_begun |= status.turns.iter().any(|it| it.node == *server && it.phase.is_maintenance());
+            if let Some(failure) = sections.iter().find_map(|dns| dns.failure.as_ref()) {
+                last_error = Some(format!("the handler failed on {}: {}", failure.node, failure.reason));
+            }
+            if has_begun && sections.iter().all(|dns| is_removed(&status, dns)) {
+                return self.judge_writers(&status);
+            }
+
+            if Instant::now() >= deadline {
+                let cause = last_error.unwrap_or_else(|| format!("it {}", self.turn.activity()));
+                if !has_begun {
+                    return Err(Abort::refused(format!("{server} got no turn: {cause}"), "See `picored status`."));
+                }
+                let text = format!("{server} is still in the record after {}: {cause}", length(limit));
+                let remedy =
+                    "The token may lack the right to change or delete records. `picored events` shows each run.";
+                return Err(Abort::failed(text, remedy));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Fails if another server has stood in for the leader: after that server's death, nobody could write.
+    fn judge_writers(&mut self, status: &Status) -> Result<(), Abort> {
+        let server = &self.drill.server;
+        let mut writers = BTreeSet::new();
+        for Site { app, .. } in self.plan.sites.iter().filter(|site| !site.is_published_here()) {
+            self.report.gap(Some(&app.name), format!("a change of DNS for {}, because {server} is a backup", app.name));
+        }
+
+        for site in self.plan.sites.iter().filter(|site| site.is_published_here()) {
+            for dns in status.dns.iter().filter(|dns| dns.app == site.app.name.as_str()) {
+                let Some(writer) = names::receipt(status, dns).map(|it| &it.node) else { continue };
+                if let Some(failing) = failing_runner(status, dns, writer) {
+                    let text = format!("{failing} could not write the record, so {writer} stood in");
+                    let remedy = format!("Its token may lack the right to write. See `picored status` on {failing}.");
+                    return Err(Abort::failed(text, remedy));
+                }
+                writers.insert(writer);
+            }
+        }
+
+        if writers.is_empty() {
+            self.report.skip(format!("{server} is not in DNS"));
+            return Ok(());
+        }
+        let writers = all(&Vec::from_iter(writers));
+        self.report.pass(format!("{writers} wrote the record without {server}"));
+        self.report.limit(format!("another server's right to write: restart picored on {writers}, and drill again"));
+        Ok(())
+    }
+
+    /// Asks DNS until it serves the change.
+    async fn await_dns(&mut self) -> Result<(), Abort> {
+        self.report.begin("dns");
+        if self.plan.compared.is_empty() {
+            self.report.skip("the answers of DNS are not compared");
+            return Ok(());
+        }
+
+        let limit = self.dns_limit().await?;
+        let deadline = Instant::now() + limit;
+        self.report.wait("waiting for the answer to change", deadline);
+        loop {
+            let answers = self.look_up().await?;
+            let Some(difference) = answers.difference else {
+                let records = list(&self.plan.compared, MAX_LISTED);
+                self.report.pass(format!("DNS answers {} for {records}", spoken(&answers.addresses)));
+                return Ok(());
+            };
+
+            if Instant::now() >= deadline {
+                return Err(Abort::failed(format!("{} after the write, {difference}", length(limit)), NOT_SERVED));
+            }
+            sleep(LOOKUP_INTERVAL).await;
+        }
+    }
+
+    /// By when DNS must serve a change.
+    pub(super) async fn dns_limit(&self) -> Result<Duration, Abort> {
+        Ok(self.plan.reported_ttl(&self.drill.status().await?).max(self.plan.served_ttl) + DNS_MARGIN)
+    }
+
+    /// Looks up all names while this server should be out, and updates the expiry.
+    async fn look_up(&mut self) -> Result<Comparison, Abort> {
+        let (status, server) = (self.drill.status().await?, &self.drill.server);
+        if !self.plan.dns(&status).iter().all(|dns| is_removed(&status, dns)) {
+            let text = format!("picored has put {server} back into the record, because the site needs it");
+            return Err(Abort::failed(text, "Another server may have failed. See `picored why`."));
+        }
+
+        let answers = names::compare(self.drill.config.cluster.resolver, &self.plan.compared, &status).await;
+        if answers.difference.is_none() {
+            self.expiry.on_new_answer(Instant::now(), answers.ttl.max(self.plan.reported_ttl(&status)));
+        } else if self.plan.sites.iter().any(|site| !site.own.is_disjoint(&answers.addresses)) {
+            self.expiry.on_old_answer(Instant::now(), answers.ttl);
+        }
+        Ok(answers)
+    }
+
+    /// Waits for the turn's own drain, and until the old answers have expired. `drain_wait` shortens only the former.
+    async fn drain(&mut self) -> Result<(), Abort> {
+        let server = &self.drill.server;
+        self.report.begin("drain");
+        let Drain { timeout, wait } = self.drill.config.node.drain;
+        let deadline = self.expiry.end() + self.dns_limit().await? + timeout + wait.unwrap_or_default();
+
+        loop {
+            let difference = self.look_up().await?.difference;
+            let has_expired = difference.is_none() && Instant::now() >= self.expiry.end();
+            if has_expired && self.turn.is_granted() {
+                self.report.pass(format!("the last answers with {server} have expired"));
+                return Ok(());
+            }
+
+            let activity = format!("{server} {}", self.turn.activity());
+            if Instant::now() >= deadline {
+                return Err(match difference {
+                    Some(difference) => Abort::failed(difference, NOT_SERVED),
+                    None if has_expired => Abort::failed(activity, "See `picored status`."),
+                    None => Abort::failed(format!("some answers of DNS still have {server}"), NOT_SERVED),
+                });
+            }
+            self.report.wait(if has_expired { &activity } else { "waiting for visitors to leave" }, self.expiry.end());
+            sleep(LOOKUP_INTERVAL).await;
+        }
+    }
+
+    /// Stops the application, and waits for its check to fail.
+    async fn stop(&mut self, commands: &Commands) -> Result<(), Abort> {
+        self.report.begin("stop");
+        let failures = self.drill.check_failures().await?;
+        if let Some(reason) = self.plan.sites.iter().find_map(|site| failures.get(site.app.name.as_str())) {
+            let text = format!("the check has failed before the stop: {reason}");
+            return Err(Abort::failed(text, "It may depend on this server being in DNS. See `picored why`."));
+        }
+
+        self.report.note(format!("If this drill is killed, run `{}` and `picored maintenance off`.", commands.start));
+        self.report.wait("running the stop command", Instant::now() + STOP_TIMEOUT);
+        let stopped = match Running::spawn(&commands.stop) {
+            Ok(command) => self.stop.insert(command).wait(STOP_TIMEOUT).await,
+            Err(error) => Err(format!("cannot run: {error}")),
+        };
+        if let Err(reason) = stopped {
+            return Err(Abort::failed(format!("the stop command {reason}"), "Correct --stop. It has no terminal."));
+        }
+
+        let noticed = self.await_checks().await?;
+        self.is_stop_visible = noticed.iter().any(Option::is_some);
+        for (site, noticed) in self.plan.sites.iter().zip(&noticed) {
+            self.judge_check(site, noticed.is_some()).await?;
+        }
+
+        // The check can fail sooner than the next regular visit shows that the others depend on this server.
+        self.drill.visitor.visit_others(self.plan, true).await?;
+        match &Vec::from_iter(noticed.into_iter().flatten())[..] {
+            [] => self.report.skip("only observers could notice this stop"),
+            sentences => self.report.pass(sentences.join("; ")),
+        }
+        Ok(())
+    }
+
+    /// For each site, a sentence about the failure of its check, if that came in time.
+    async fn await_checks(&self) -> Result<Vec<Option<String>>, Abort> {
+        let began = Instant::now();
+        let deadline = began + self.plan.sites.iter().map(|site| check_limit(&site.app)).max().unwrap_or_default();
+        self.report.wait("waiting for the check to fail", deadline);
+
+        let mut noticed = vec![None; self.plan.sites.len()];
+        while noticed.contains(&None) && Instant::now() < deadline {
+            sleep(POLL_INTERVAL).await;
+            let failures = self.drill.check_failures().await?;
+            for (Site { app, .. }, sentence) in self.plan.sites.iter().zip(&mut noticed) {
+                if let Some(reason) = failures.get(app.name.as_str()) {
+                    let time = length(began.elapsed());
+                    sentence.get_or_insert(format!("the check of {} failed after {time}: {reason}", app.name));
+                }
+            }
+        }
+        Ok(noticed)
+    }
+
+    /// Compares the verdict of a check with what a visitor gets from the stopped server.
+    async fn judge_check(&mut self, site: &Site, has_failed: bool) -> Result<(), Abort> {
+        let (app, port) = (&site.app.name, site.app.check.port());
+        let broken = self.drill.visitor.own_failure(site).await;
+        self.is_stop_visible |= broken.is_some();
+        let is_website = site.own_targets.iter().any(|it| it.usual.samples[0].status().is_some());
+        let is_at_entrance = site.own_targets.iter().any(|it| it.request.entrance.port() == port);
+
+        let passes = format!("the check of {app} still passes {} after the stop", length(check_limit(&site.app)));
+        let remedy = "Point the check at a page that only the running application can serve, with no cache or login before \
+                      it. Then run `picored reload`.";
+        match (has_failed, broken) {
+            (true, Some(Seen::Nothing(_))) if is_website && is_at_entrance => {
+                let text = format!("an application behind port {port}, because the stop command closed that port");
+                self.report.gap(Some(app), text);
+            }
+            (true, _) if is_website && !is_at_entrance => {
+                self.report.limit(format!("whether the check of {app} notices a failure of the web server alone"));
+            }
+            (true, _) => {}
+            (false, Some(_)) if site.app.observe.is_some() => {
+                self.report.gap(Some(app), format!("whether observers notice a failure: {passes}"));
+            }
+            (false, Some(seen)) => return Err(Abort::failed(format!("{passes}, but visitors get {seen}"), remedy)),
+            (false, None) if self.is_stop_visible => {
+                self.report.gap(Some(app), format!("the check of {app}, on which the stop command had no effect"));
+            }
+            (false, None) => {
+                let remedy = format!("Make sure that --stop ends the application, and nothing restarts it. {remedy}");
+                return Err(Abort::failed(passes, remedy));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether the last write of this handler lacks this server.
+fn is_removed(status: &Status, dns: &DnsStatus) -> bool {
+    names::receipt(status, dns).is_some_and(|it| !it.published.contains(&status.node))
+}
+
+/// A server other than `writer` on which the handler has failed lately.
+fn failing_runner<'a>(status: &'a Status, dns: &DnsStatus, writer: &str) -> Option<&'a String> {
+    let handler = status.handlers.iter().find(|it| dns.handler.as_ref() == Some(&it.name))?;
+    let failing = handler.failing.iter().filter(|it| it.scope.as_ref().is_none_or(|app| *app == dns.app));
+    failing.map(|it| &it.node).find(|node| *node != writer)
+}
+
+/// By when the check of `app` must have noticed a stop.
+fn check_limit(app: &App) -> Duration {
+    if let Check::Ttl(ttl) = app.check {
+        return ttl + CHECK_MARGIN;
+    }
+
+    let (_, while_hanging) = app.time_to_down().unwrap_or_default();
+    // Checks have a tenth of jitter.
+    (app.interval + while_hanging).mul_f64(1.1) + CHECK_MARGIN
+}

@@ -1,0 +1,247 @@
+//! The steps of a drill with their results, and what it has not tested: for people, as JSON, and for the daemon.
+
+use std::collections::BTreeMap;
+use std::process::ExitCode;
+use std::time::Instant;
+
+use picored_core::types::name::AppName;
+use picored_core::types::status::DrillResult;
+use picored_core::types::text::shorten;
+use serde::Serialize;
+
+use super::printer::Printer;
+use crate::admin::RecordDrill;
+use crate::admin::client::ClientError;
+use crate::terminal::{Screen, Style, View};
+
+/// The column in which the text of a step begins.
+const TEXT_COLUMN: usize = 24;
+/// The maximum length of a reason in a request to the daemon, in bytes.
+const MAX_REASON: usize = 500;
+
+/// Why a drill ends early.
+#[derive(Debug)]
+pub(super) enum Abort {
+    /// Nothing was changed.
+    Refused {
+        text: String,
+        remedy: String,
+    },
+    Failed {
+        text: String,
+        remedy: String,
+    },
+    Interrupted,
+}
+
+impl Abort {
+    pub(super) fn refused(text: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self::Refused { text: text.into(), remedy: remedy.into() }
+    }
+
+    pub(super) fn failed(text: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self::Failed { text: text.into(), remedy: remedy.into() }
+    }
+}
+
+impl From<ClientError> for Abort {
+    fn from(error: ClientError) -> Self {
+        Self::failed(error.to_string(), "When the daemon answers again, see `picored status`.")
+    }
+}
+
+/// The result of a step or of the drill, from the best to the worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Outcome {
+    Skipped,
+    Passed,
+    Partial,
+    Interrupted,
+    Refused,
+    Failed,
+}
+
+#[derive(Serialize)]
+struct Step {
+    step: &'static str,
+    result: Outcome,
+    seconds: f64,
+    text: String,
+    remedy: String,
+}
+
+/// Something that the drill should have shown, and has not.
+struct Gap {
+    /// `None` if it concerns all applications.
+    app: Option<AppName>,
+    text: String,
+}
+
+pub(super) struct Report {
+    server: String,
+    is_json: bool,
+    printer: Printer,
+    /// The step that is under way, and when it began.
+    current: (&'static str, Instant),
+    steps: Vec<Step>,
+    gaps: Vec<Gap>,
+    /// The applications that the drill leaves out, each with the reason.
+    excluded: BTreeMap<AppName, String>,
+    not_tested: Vec<String>,
+}
+
+impl Report {
+    pub(super) fn new(server: &str, is_json: bool) -> Self {
+        Self {
+            server: server.to_owned(),
+            is_json,
+            printer: Printer::new(if is_json { Screen::stderr() } else { Screen::stdout() }),
+            current: ("look", Instant::now()),
+            steps: Vec::new(),
+            gaps: Vec::new(),
+            excluded: BTreeMap::new(),
+            not_tested: Vec::new(),
+        }
+    }
+
+    pub(super) fn begin(&mut self, step: &'static str) {
+        self.current = (step, Instant::now());
+    }
+
+    /// Shows what the current step waits for, and until when.
+    pub(super) fn wait(&self, text: &str, end: Instant) {
+        self.printer.count_down(&format!("{}: {text}", self.current.0), end);
+    }
+
+    pub(super) fn note(&self, text: impl AsRef<str>) {
+        let mut view = View::default();
+        view.paragraph(text);
+        self.printer.print(view);
+    }
+
+    pub(super) fn pass(&mut self, text: impl Into<String>) {
+        self.end_step(Outcome::Passed, text.into(), String::new());
+    }
+
+    pub(super) fn skip(&mut self, text: impl Into<String>) {
+        self.end_step(Outcome::Skipped, text.into(), String::new());
+    }
+
+    pub(super) fn abort(&mut self, abort: Abort) {
+        match abort {
+            Abort::Refused { text, remedy } => self.end_step(Outcome::Refused, text, remedy),
+            Abort::Failed { text, remedy } => self.end_step(Outcome::Failed, text, remedy),
+            Abort::Interrupted => self.end_step(Outcome::Interrupted, "interrupted".into(), String::new()),
+        }
+    }
+
+    fn end_step(&mut self, result: Outcome, text: String, remedy: String) {
+        let (step, began) = self.current;
+        let seconds = began.elapsed().as_millis() as f64 / 1000.0;
+        let (style, word) = match result {
+            Outcome::Passed | Outcome::Partial => (Style::Green, "ok"),
+            Outcome::Skipped => (Style::Dim, "skipped"),
+            Outcome::Interrupted => (Style::Yellow, "ended"),
+            Outcome::Refused => (Style::Red, "REFUSED"),
+            Outcome::Failed => (Style::Red, "FAILED"),
+        };
+
+        let mut view = View::default();
+        view.item(style.of(format!("{word:<8}")) + format!("{step:<6}{seconds:>6.1} s  "), &text);
+        if !remedy.is_empty() {
+            view.item(" ".repeat(TEXT_COLUMN), &remedy);
+        }
+        self.printer.print(view);
+        self.steps.push(Step { step, result, seconds, text, remedy });
+    }
+
+    /// Lists something as not tested. The drill can pass nevertheless.
+    pub(super) fn limit(&mut self, text: impl Into<String>) {
+        let text = text.into();
+        if !self.not_tested.contains(&text) {
+            self.not_tested.push(text);
+        }
+    }
+
+    /// Lists something as not tested, so that `app`, or each application, passes only in part.
+    pub(super) fn gap(&mut self, app: Option<&AppName>, text: impl Into<String>) {
+        let text = text.into();
+        self.limit(&text);
+        self.gaps.push(Gap { app: app.cloned(), text });
+    }
+
+    pub(super) fn exclude(&mut self, app: &AppName, reason: &str) {
+        self.gap(Some(app), format!("{app}, because {reason}"));
+        self.excluded.insert(app.clone(), reason.to_owned());
+    }
+
+    pub(super) fn was_interrupted(&self) -> bool {
+        self.steps.iter().any(|it| it.result == Outcome::Interrupted)
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.worst_step().result == Outcome::Failed
+    }
+
+    /// The first of the steps with the worst result.
+    fn worst_step(&self) -> &Step {
+        self.steps.iter().rev().max_by_key(|it| it.result).expect("each drill ends its first step")
+    }
+
+    /// The result to store for `app`. An interrupted drill leaves the earlier one in place.
+    pub(super) fn record(&self, app: &AppName) -> Option<RecordDrill> {
+        let worst = self.worst_step();
+        let gap = self.gaps.iter().find(|gap| gap.app.as_ref().is_none_or(|it| it == app));
+
+        let (result, reason) = match (worst.result, self.excluded.get(app), gap) {
+            (Outcome::Interrupted, ..) => return None,
+            (_, Some(reason), _) => (DrillResult::Refused, reason.as_str()),
+            (Outcome::Refused, ..) => (DrillResult::Refused, worst.text.as_str()),
+            (Outcome::Failed, ..) => (DrillResult::Failed, worst.text.as_str()),
+            (.., Some(gap)) => (DrillResult::Partial, gap.text.as_str()),
+            (.., None) => (DrillResult::Passed, ""),
+        };
+        Some(RecordDrill { app: app.clone(), result, reason: shorten(reason, MAX_REASON) })
+    }
+
+    /// Prints the end, and returns the exit code.
+    pub(super) fn finish(mut self) -> anyhow::Result<ExitCode> {
+        let best = if self.gaps.is_empty() { Outcome::Passed } else { Outcome::Partial };
+        let result = self.worst_step().result.max(best);
+        self.limit("a dead machine, the chat, other networks and resolvers, and the full load");
+
+        self.note("");
+        self.printer.print(self.summary(result));
+        self.printer.flush();
+        if self.is_json {
+            crate::cli::print_json(&serde_json::json!({
+                "node": self.server,
+                "result": result,
+                "steps": self.steps,
+                "not_tested": self.not_tested,
+            }))?;
+        }
+        Ok(if result <= Outcome::Partial { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    }
+
+    fn summary(&self, result: Outcome) -> View {
+        let words = match result {
+            Outcome::Passed => "passed",
+            Outcome::Partial | Outcome::Skipped => "passed in part",
+            Outcome::Interrupted => "was interrupted",
+            Outcome::Refused => "was refused, and changed nothing",
+            Outcome::Failed => "failed",
+        };
+
+        let mut view = View::default();
+        view.heading(format!("The drill of {} {words}.", self.server));
+        if !matches!(result, Outcome::Refused | Outcome::Interrupted) {
+            view.paragraph("Not tested:");
+            for text in &self.not_tested {
+                view.item("- ", text);
+            }
+        }
+        view
+    }
+}

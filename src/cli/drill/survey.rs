@@ -1,0 +1,231 @@
+//! Learns how a name of the site is served, and whether each server serves it so. Part of the step `look`.
+//!
+//! The yardstick is what visitors get now: from a published address, or from the provider's proxy.
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+
+use picored_core::config::Trust;
+use picored_core::types::visit::Reply;
+
+use super::names::Addresses;
+use super::plan::Site;
+use super::report::{Abort, Report};
+use super::visitor::{Entrance, Request, Seen, Target, Usual, Visitor, entrances};
+use crate::checks::browse::is_local;
+
+const REPAIR: &str = "Repair the site there: its application, its certificate, or the firewall. If visitors use another \
+                      port, set `port` in [[app]].";
+
+pub(super) struct Survey<'a> {
+    pub(super) visitor: &'a Visitor,
+    pub(super) site: &'a mut Site,
+    pub(super) report: &'a mut Report,
+    /// The names of the site.
+    pub(super) hosts: Arc<[String]>,
+    /// The names of all servers.
+    pub(super) servers: Arc<[String]>,
+}
+
+impl Survey<'_> {
+    /// Surveys each name, which comes with the addresses of its proxy, if any. Adds the visits for later steps to the site.
+    pub(super) async fn run(&mut self, names: &[(String, Addresses)]) -> Result<(), Abort> {
+        let mut unserved = Vec::new();
+        for (host, proxy) in names {
+            match self.learn(host, proxy).await {
+                Ok(targets) => self.compare_servers(&targets, !proxy.is_empty()).await?,
+                Err(reason) => unserved.push(reason),
+            }
+        }
+
+        if unserved.len() == names.len() {
+            return Err(Abort::refused(unserved.join("; "), REPAIR));
+        }
+        for reason in unserved {
+            self.report.limit(format!("a name that no server serves: {reason}"));
+        }
+        Ok(())
+    }
+
+    /// The visits that work for `host` now, the main one first. The error describes a visit that has failed.
+    async fn learn(&self, host: &str, proxy: &Addresses) -> Result<Vec<Target>, String> {
+        let mut addresses = Vec::from_iter(if proxy.is_empty() { &self.site.published } else { proxy }.iter().copied());
+        addresses.sort_by_key(|it| !self.site.own.contains(it));
+        if proxy.is_empty() && !addresses.iter().any(|it| is_local(*it)) {
+            // A server behind a NAT may not reach its own address.
+            addresses.extend(self.site.others.difference(&self.site.published));
+        }
+
+        let mut first_failure = None;
+        for address in addresses {
+            for group in entrances(&self.site.app, host) {
+                let mut found = Vec::new();
+                for entrance in group {
+                    found.push(self.sample(entrance, address).await);
+                }
+
+                if found.iter().any(|it| it.usual.samples[0].is_alive()) {
+                    return Ok(self.select(found).await);
+                }
+                if let Some(Target { request, usual }) = found.first() {
+                    first_failure.get_or_insert(format!("{request} gives {}", usual.samples[0]));
+                }
+                // A broken website must not pass for a service that accepts connections.
+                if found.iter().any(|it| it.usual.samples[0].status().is_some()) {
+                    break;
+                }
+            }
+        }
+        Err(first_failure.unwrap_or_else(|| format!("{host} has no published address")))
+    }
+
+    /// Visits `entrance` with the strictest request that works.
+    async fn sample(&self, entrance: Entrance, address: IpAddr) -> Target {
+        let hosts = self.hosts.clone();
+        let mut request = Request { entrance, address, hosts, trust: Trust::Platform, has_query: true };
+        let mut seen = self.visit(&request).await;
+
+        if matches!((&request.entrance, &seen), (Entrance::Home(_), Seen::Nothing(_))) {
+            request.trust = Trust::Anyone;
+            seen = self.visit(&request).await;
+        }
+        if matches!(seen.status(), Some(400..500)) {
+            let plain = Request { has_query: false, ..request.clone() };
+            let without_query = self.visit(&plain).await;
+            if matches!(without_query.status(), Some(..400)) {
+                (request, seen) = (plain, without_query);
+            }
+        }
+
+        let mut again = seen.clone();
+        if seen.is_alive() {
+            again = self.visit(&request).await;
+        }
+        if !again.is_alive() {
+            again = seen.clone();
+        }
+        Target { request, usual: Usual { samples: [seen, again], servers: self.servers.clone() } }
+    }
+
+    /// Keeps the best entrance and those that lead to the same page. Another one may be the web server's default site.
+    async fn select(&self, mut found: Vec<Target>) -> Vec<Target> {
+        found.retain(|it| it.usual.samples[0].is_alive());
+        found.sort_by_key(|Target { request, usual }| {
+            let has_certificate = request.entrance.port() == 443 && request.trust == Trust::Platform;
+            (!has_certificate, usual.samples[0].status() >= Some(400))
+        });
+        let main = found[0].clone();
+        found.retain(|it| main.accepts(&it.usual.samples[0]));
+
+        if let Entrance::Home(url) = main.request.entrance {
+            let request = Request { entrance: Entrance::Missing(url), ..main.request };
+            let seen = self.visit(&request).await;
+            if seen.is_alive() {
+                found.push(Target { request, usual: Usual { samples: [seen.clone(), seen], ..main.usual } });
+            }
+        }
+        found
+    }
+
+    async fn compare_servers(&mut self, targets: &[Target], is_proxied: bool) -> Result<(), Abort> {
+        let main = &targets[0];
+        self.report_limits(main);
+
+        if is_proxied {
+            self.site.watched.extend_from_slice(targets);
+            return self.compare_origins(targets).await;
+        }
+
+        for address in self.site.others.clone() {
+            match self.first_failure(targets, address).await {
+                None if self.site.remaining.contains(&address) => {
+                    self.site.watched.extend(targets.iter().map(|it| it.at(address)));
+                }
+                None => {}
+                Some((_, Seen::Nothing(Reply::NoRoute))) if address.is_ipv6() && main.request.address.is_ipv4() => {
+                    self.gap(format!("{address}, to which this server has no route"));
+                }
+                Some((target, seen)) => return Err(refusal(target, address, &seen)),
+            }
+        }
+        self.compare_own(targets).await
+    }
+
+    async fn compare_own(&mut self, targets: &[Target]) -> Result<(), Abort> {
+        for mut address in self.site.own.clone() {
+            match self.first_failure(targets, address).await {
+                None => {}
+                Some((target, seen)) if is_local(address) => return Err(refusal(target, address, &seen)),
+                Some(_) => {
+                    self.report.limit(format!("{address}, where this server does not reach itself, as behind a NAT"));
+                    address = Ipv4Addr::LOCALHOST.into();
+                    if self.first_failure(targets, address).await.is_some() {
+                        continue;
+                    }
+                }
+            }
+            self.site.own_targets.extend(targets.iter().map(|it| it.at(address)));
+        }
+        Ok(())
+    }
+
+    /// An origin may admit only the proxy, serve it on one port, and have a certificate that only the proxy trusts.
+    async fn compare_origins(&mut self, targets: &[Target]) -> Result<(), Abort> {
+        for address in &self.site.own | &self.site.others {
+            let (mut working, mut wrong) = (Vec::new(), None);
+            for target in targets {
+                let mut direct = target.at(address);
+                direct.request.trust = Trust::Anyone;
+                let seen = self.visit(&direct.request).await;
+                if direct.accepts(&seen) {
+                    working.push(direct);
+                } else if seen.status() >= Some(500) {
+                    wrong = Some(refusal(target, address, &seen));
+                }
+            }
+
+            if let Some(refusal) = wrong {
+                return Err(refusal);
+            }
+            if working.iter().all(|it| matches!(it.request.entrance, Entrance::Missing(_))) {
+                self.report.limit(format!("a direct visit of {address}, which does not get the proxy's page"));
+            } else if self.site.own.contains(&address) {
+                self.site.own_targets.extend(working);
+            }
+        }
+        Ok(())
+    }
+
+    fn report_limits(&mut self, Target { request, usual }: &Target) {
+        let (app, seen) = (&self.site.app.name, &usual.samples[0]);
+        if !matches!(seen.status(), Some(..300)) {
+            self.report.limit(format!("whether {app} works on the other servers: a visit gets only {seen}"));
+        }
+        if request.trust == Trust::Anyone {
+            self.report.limit(format!("the certificates of {app}: this server does not trust that of {request}"));
+        }
+    }
+
+    async fn first_failure<'t>(&self, targets: &'t [Target], address: IpAddr) -> Option<(&'t Target, Seen)> {
+        for target in targets.iter().filter(|it| it.request.address != address) {
+            let seen = self.visit(&target.at(address).request).await;
+            if !target.accepts(&seen) {
+                return Some((target, seen));
+            }
+        }
+        None
+    }
+
+    async fn visit(&self, request: &Request) -> Seen {
+        self.visitor.visit_patiently(&self.site.app, request).await
+    }
+
+    fn gap(&mut self, text: String) {
+        self.report.gap(Some(&self.site.app.name), text);
+    }
+}
+
+fn refusal(target: &Target, address: IpAddr, seen: &Seen) -> Abort {
+    let (request, reference, usual) = (target.at(address).request, target.request.address, &target.usual.samples[0]);
+    Abort::refused(format!("{request} gives {seen}, but {reference} gives {usual}"), REPAIR)
+}

@@ -1,0 +1,156 @@
+#!/usr/bin/env python3
+"""`picored drill` passes on real parts, loses no visit, and refuses to rely on a server with a wrong certificate.
+
+Usage: PICORED=target/debug/picored tests/site/drills.py [SERVERS...]    (by default a site of 2, and one of 3)
+
+Each server has nginx with HTTPS in front of an application. PowerDNS has the record, the site's name is a CNAME of it, and
+unbound caches both. The servers are those of proxies.py. Needs root.
+"""
+
+import ctypes
+import json
+import os
+import subprocess
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from machines import CLONE_NEWNET, ip, on_each, report, wait_for
+from proxies import NAME, NGINX, NGINX_HTTPS, PICORED, RUN_NGINX, SERVICES, Server, run_apart
+from setups import TOKEN, UNBOUND, start_dns
+
+TTL = 4
+PAGE = "<title>Shop</title>"
+APPLICATION = f"""pid /run/shop.pid; events {{}}
+http {{ access_log off; server {{ listen 127.0.0.1:8080; return 200 "{PAGE}"; }} }}"""
+START = "nginx -e /run/shop.log -c /etc/shop.conf"
+DRILL = f"{PICORED} drill --stop '{START} -s stop' --start '{START}'"
+CERTIFICATES = f"""
+    new='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90'
+    leaf='-subj /CN=site -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:{NAME}'
+    $new -subj /CN=authority -keyout ca.key -out ca.crt
+    $new $leaf -CA ca.crt -CAkey ca.key -keyout site.key -out site.crt
+    $new $leaf -keyout wrong.key -out wrong.crt
+"""
+
+
+def config(server: Server, count: int) -> str:
+    return f"""
+        [node]
+        advertise = "{server.ipv4}:7946"
+        [cluster]
+        name = "site"
+        key_file = "{server.lab}/key"
+        seeds = ["11.0.0.1", "11.0.0.2"]
+        expect = {count}
+        resolver = "{SERVICES}"
+        {f'witness = "{SERVICES}:8081"' if count == 2 else ""}
+        [turns]
+        healthy_for = "1s"
+        [[app]]
+        name = "www"
+        publish = ["{server.ipv4}"]
+        check = {{ http = "https://{server.ipv4}/", headers = {{ Host = "{NAME}" }}, tls_skip_verify = true }}
+        interval = "1s"
+        [[handler]]
+        provider = "powerdns"
+        api = "http://{SERVICES}:8081"
+        allow_plaintext = true
+        zone = "example.net"
+        record = "site"
+        ttl = {TTL}
+        token_file = "/etc/picored/pdns.key"
+    """
+
+
+def start_server(server: Server, count: int) -> subprocess.Popen[bytes]:
+    """Returns its web server."""
+    server.run("install -D -m 600 /dev/stdin /etc/picored/pdns.key", TOKEN)
+    server.run("cat > /etc/picored.toml", config(server, count))
+    server.run("cat > /etc/proxy.toml", server.fill_in(NGINX % NGINX_HTTPS))
+    server.run("cat > /etc/shop.conf", APPLICATION)
+
+    server.start(START).wait()
+    server.start(f"{PICORED} run")
+    return server.start(RUN_NGINX)
+
+
+def output(command: str) -> str:
+    return subprocess.run(command.split(), capture_output=True, text=True).stdout
+
+
+def record() -> list[str]:
+    return sorted(output(f"dig +short -p 5300 @{SERVICES} site.example.net").split())
+
+
+def visit_until(done: threading.Event) -> list[str]:
+    """The pages from each address that any resolver may still have."""
+    pages: list[str] = []
+    expiries: dict[str, float] = {}
+    while not done.wait(0.3):
+        asked = time.monotonic()
+        expiries |= dict.fromkeys(record(), asked + TTL)
+        for address, expiry in expiries.items():
+            if time.monotonic() < expiry:
+                pages.append(output(f"curl -s -m 20 --cacert ca.crt --connect-to ::{address} https://{NAME}/"))
+    return pages
+
+
+def drill_each(servers: list[Server]) -> None:
+    for server in servers:
+        lines = server.run(DRILL)
+        assert f"The drill of {server.name} passed." in lines, lines
+        assert json.loads(server.run(f"{PICORED} status --json"))["drills"][0]["result"] == "passed"
+        assert record() == [it.ipv4 for it in servers]
+    print(lines)
+
+
+def main(count: int, lab: Path) -> None:
+    assert ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0, "this test needs root"
+    os.chdir(lab)
+    os.umask(0o022)
+    path = f"{os.environ['PATH']}:/usr/sbin"
+    os.environ.clear()
+    os.environ.update(PATH=path, SSL_CERT_FILE=f"{lab}/ca.crt")
+
+    ip("link set lo up")
+    ip("link add lan up type bridge")
+    ip(f"address add {SERVICES}/32 dev lan")
+    ip("route add 11.0.0.0/24 dev lan")
+    start_dns(lab, UNBOUND.replace("cache-max-ttl: 0", f"cache-max-negative-ttl: {TTL}"))
+    subprocess.run(["sh", "-ec", f"{CERTIFICATES}{PICORED} keygen --out key"], check=True, capture_output=True)
+
+    servers = [Server(lab, number) for number in range(1, count + 1)]
+    proxies = [start_server(server, count) for server in servers]
+    wait_for("all are in DNS", lambda: record() == [it.ipv4 for it in servers])
+    wait_for("all say OK", lambda: all(it.attempt(f"{PICORED} status --check").returncode == 0 for it in servers))
+
+    with ThreadPoolExecutor() as pool:
+        done = threading.Event()
+        visits = pool.submit(visit_until, done)
+        try:
+            drill_each(servers)
+        finally:
+            done.set()
+    assert set(visits.result()) == {PAGE}, set(visits.result())
+    report(f"each of {count} servers passed its drill, and all {len(visits.result())} visits got the page")
+
+    last = servers[-1]
+    last.run("sed -i 's|/site[.]|/wrong.|g' /etc/proxy.toml")
+    proxies[-1].kill()
+    proxies[-1].wait()
+    last.start(RUN_NGINX)
+    wait_for("nginx is back", lambda: output(f"curl -sk --connect-to ::{last.ipv4} https://{NAME}/") == PAGE)
+
+    lines = servers[0].attempt(DRILL).stdout
+    assert "REFUSED" in lines and f"https://{NAME}/ at {last.ipv4} gives no answer" in lines, lines
+    report(f"a wrong certificate on {last.name} stopped the drill before any change")
+
+
+if __name__ == "__main__":
+    if sys.argv[1:2] == ["--inside"]:
+        main(int(sys.argv[2]), Path(sys.argv[3]))
+    else:
+        on_each(sys.argv[1:] or ["2", "3"], lambda count: run_apart(count, __file__))
