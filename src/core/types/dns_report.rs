@@ -12,6 +12,7 @@ use crate::types::text::shorten;
 const RECORD: &str = "dns-record";
 const FOREIGN: &str = "dns-foreign";
 const MISSING: &str = "dns-missing";
+const PROXIED: &str = "dns-proxied";
 const TTL: &str = "dns-ttl";
 const WARNING: &str = "dns-warning";
 
@@ -53,6 +54,8 @@ pub struct DnsReport {
     pub ttl: Option<Duration>,
     /// A problem that did not make the run fail, with its remedy.
     pub warning: Option<String>,
+    /// Those of the names whose visitors go through the provider's proxy.
+    pub proxied: Vec<String>,
 }
 
 impl DnsReport {
@@ -73,6 +76,8 @@ impl DnsReport {
                 report.names.push((value.trim_end_matches('.').to_owned(), count));
             } else if key == MISSING {
                 report.disabled.extend(value.parse::<IpAddr>());
+            } else if key == PROXIED {
+                report.proxied.push(value.trim_end_matches('.').to_owned());
             } else if key == TTL {
                 report.ttl = report.ttl.max(value.parse().ok().map(Duration::from_secs));
             } else if let Some(address) = value.parse().ok().filter(|_| key == FOREIGN)
@@ -103,6 +108,9 @@ impl DnsReport {
                 }
                 room -= name.len();
                 valid.names.push((name.to_owned(), foreign.len() as u8));
+                if self.proxied.iter().any(|it| it.eq_ignore_ascii_case(name)) {
+                    valid.proxied.push(name.to_owned());
+                }
             }
             valid.foreign.extend(foreign);
         }

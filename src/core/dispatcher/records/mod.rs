@@ -31,6 +31,7 @@ use crate::cluster::known::Known;
 use crate::config::{Drain, Handler, Writes};
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
 use crate::dispatcher::scope::handler_of;
+use crate::permissions::policy::domain;
 use crate::protocol::name_state::NameState;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::{Members, Receipt, Scope};
@@ -91,6 +92,10 @@ impl Records<'_> {
 
     fn warning(&self) -> Option<String> {
         self.failure.and_then(|it| it.warning.clone()).or_else(|| self.success?.dns.warning.clone())
+    }
+
+    fn proxied(&self) -> &[String] {
+        self.success.map_or(&[], |success| &success.dns.proxied)
     }
 
     fn disabled(&self) -> &[IpAddr] {
@@ -283,6 +288,7 @@ impl RecordStore {
         let status = |records: Records<'_>| DnsStatus {
             app: records.scope.1.to_string(),
             handler: records.handler.map(ToString::to_string),
+            proxied: records.proxied().to_vec(),
             disabled: records.disabled().to_vec(),
             ttl: records.ttl.map(|ttl| ttl.as_millis().div_ceil(1000) as u64),
             failure: records.failure_status(known),
@@ -318,19 +324,26 @@ impl RecordStore {
     pub(crate) fn foreign_status(&self, known: &Known) -> Vec<ForeignStatus> {
         let claimed = |app: &AppName| known.claims.get(app).into_iter().flatten();
         let is_claimed = |app: &AppName, address: &IpAddr| claimed(app).any(|(claimed, _)| claimed == address);
+        let published = self.published_names(known);
+        // Another application's handler may write the same name, for example its other family.
+        let is_shared = |name: &str, address: &IpAddr| {
+            published.iter().any(|(app, other)| *other == domain::normalized(name) && is_claimed(app, address))
+        };
         let mut all = Vec::new();
         for (scope @ (_, app), runs) in self.reports.iter().filter(|(scope, _)| known.is_published_by(scope)) {
             let Some(success) = runs.success.as_ref().filter(|it| it.expires > known.seen.at) else { continue };
             let config = handler_of(known, scope).map(|handler| &handler.config);
             all.extend(success.dns.records().map(|(name, foreign)| {
                 let name = name.map(str::to_owned).or_else(|| compat::records(config?, app).into_iter().next());
+                let mut addresses = foreign.to_vec();
+                // An address that a member had before this node started may stay in the DNS record for a while.
+                addresses.retain(|it| !is_claimed(app, it) && !name.as_ref().is_some_and(|name| is_shared(name, it)));
                 ForeignStatus {
                     app: app.to_string(),
                     record: name.map(|name| compat::spelling(name, config)),
                     node: success.node.to_string(),
                     time: success.time.wall.rfc3339(),
-                    // An address that a member had before this node started may stay in the DNS record for a while.
-                    addresses: foreign.iter().filter(|address| !is_claimed(app, address)).copied().collect(),
+                    addresses,
                 }
             }));
         }

@@ -42,7 +42,7 @@ pub(super) struct Runs {
     /// Whether the newest report is this node's.
     is_own: bool,
     /// The component in that report.
-    component: Option<ShortDigest>,
+    pub(super) component: Option<ShortDigest>,
     pub(super) success: Option<Success>,
     /// The failure since that success.
     failure: Option<Failure>,
@@ -67,6 +67,17 @@ pub(super) struct Success {
     pub(super) expires: Instant,
     /// Until when resolvers may use an answer from before that run. A TTL that was lowered since still counts.
     pub(super) cached_until: Instant,
+}
+
+impl Success {
+    /// Until when resolvers may use the answers that this run has found, if the next run reports `next` at `now`.
+    fn cached_until_after(&self, now: Instant, next: &DnsReport) -> Instant {
+        // The zone's operator may have turned the proxy on only a moment ago.
+        if next.proxied.iter().any(|name| !self.dns.proxied.contains(name)) {
+            return self.cached_until.max(now + self.dns.ttl.unwrap_or_default());
+        }
+        self.cached_until
+    }
 }
 
 /// The last failed run.
@@ -282,7 +293,7 @@ impl RecordStore {
             runs.failure =
                 Some(Failure { node, since, last: now.at, is_delay, is_unreached, reason, names, states, warning });
         } else {
-            let earlier = runs.success.as_ref().map(|success| success.cached_until).unwrap_or_default();
+            let earlier = runs.success.as_ref().map(|it| it.cached_until_after(now.at, &dns)).unwrap_or_default();
             let cached_until = earlier.max(now.at + dns.ttl.unwrap_or_default());
             runs.success = Some(Success { node, time: now, dns, is_partial: false, expires, cached_until });
             runs.failure = None;

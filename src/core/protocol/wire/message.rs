@@ -8,7 +8,7 @@ use crate::protocol::message::{
 };
 use crate::protocol::name_state::NameState;
 use crate::protocol::reports::{HandlerInfo, Notified, QueueReport, Reported, RunFailure, RunReport, StateOfNames};
-use crate::types::dns_report::DnsReport;
+use crate::types::dns_report::{DnsReport, MAX_RECORDS};
 use crate::types::event::Event;
 
 fields!(fixed Identity { name, generation, address });
@@ -18,7 +18,6 @@ fields!(fixed Digest { from, to, reply, joined, lines });
 fields!(fixed Part { to, hash });
 fields!(fixed Entry { member, node_state });
 fields!(fixed Rest { known, unseen });
-fields!(growing DnsReport { foreign, names, ttl, warning, disabled });
 fields!(fixed StateOfNames { names, state });
 fields!(growing NameState { published, epoch, attempted, is_complete });
 fields!(growing QueueReport { scope, owed_for, owed, done, given_up, missing, copy });
@@ -27,6 +26,45 @@ fields!(growing CheckRequest { id, app, is_delayed });
 fields!(fixed Notified { handler, epoch, open });
 fields!(fixed JobRelay { id, app, asker, choice });
 kinds!(JobChoice { 0 Node(name), 1 Changing, 2 NoCandidate });
+
+/// The proxied names travel as one bit for each name, the lowest for the first.
+impl Wire for DnsReport {
+    fn write(&self, to: &mut Vec<u8>) {
+        let mut proxied = 0_u8;
+        for (index, (name, _)) in self.names.iter().take(MAX_RECORDS).enumerate() {
+            proxied |= u8::from(self.proxied.contains(name)) << index;
+        }
+
+        write_sized(to, |to| {
+            self.foreign.write(to);
+            self.names.write(to);
+            self.ttl.write(to);
+            self.warning.write(to);
+            self.disabled.write(to);
+            write_optional(to, &[bytes(&proxied)], &Later::default());
+        });
+    }
+
+    fn read(from: &mut &[u8]) -> Option<Self> {
+        let fields = &mut read_sized(from)?;
+        let mut report = Self {
+            foreign: Wire::read(fields)?,
+            names: Wire::read(fields)?,
+            ttl: Wire::read(fields)?,
+            warning: Wire::read(fields)?,
+            disabled: Wire::read(fields)?,
+            proxied: Vec::new(),
+        };
+
+        let proxied: u8 = super::read_optional(fields)?;
+        for (index, (name, _)) in report.names.iter().take(MAX_RECORDS).enumerate() {
+            if proxied & 1 << index != 0 {
+                report.proxied.push(name.clone());
+            }
+        }
+        Some(report)
+    }
+}
 
 /// It ends its message, so it can grow without a length.
 impl Wire for RunFailure {

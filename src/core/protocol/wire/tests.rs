@@ -147,6 +147,7 @@ fn largest_reports_fit_into_a_datagram() {
         disabled: vec![[1; 16].into(); 99],
         ttl: Some(Duration::MAX),
         warning: Some("x".repeat(999)),
+        proxied: vec!["x".repeat(50)],
     };
     let (app, dns) = (AppName::new(&longest).unwrap(), found.validated());
     let failure =

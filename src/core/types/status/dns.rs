@@ -16,6 +16,9 @@ pub struct DnsStatus {
     pub handler: Option<String>,
     /// The names of the records, without the final dot.
     pub records: Vec<String>,
+    /// Those of the records whose visitors go through the provider's proxy, as the last successful run has found.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub proxied: Vec<String>,
     /// Published addresses that the records lack, because the operator of the zone has disabled them.
     pub disabled: Vec<IpAddr>,
     /// For how many seconds resolvers may still use an earlier answer, if that is known.
