@@ -1,7 +1,7 @@
 """How to start picored and serf, query their members and read their logs.
 
 Both encrypt their gossip and run a handler on every node when a member fails. picored
-also runs two health checks, one at the pace that `picored init` writes, and has two more handlers loaded, as on
+also runs two health checks, one of them each second, and has two more handlers loaded, as on
 a real server.
 """
 

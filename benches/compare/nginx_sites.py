@@ -73,9 +73,7 @@ seeds = {seeds}
 [[app]]
 name = "www"
 publish = ["{address}"]
-check = {{ http = "http://127.0.0.1/health", overlap = true }}
-interval = "1s"
-retry_interval = "500ms"
+check = {{ http = "http://127.0.0.1/", headers = {{ Host = "www.example.org" }}, follow_redirects = true }}
 [[handler]]
 name = "dns"
 provider = "rfc2136"

@@ -21,6 +21,9 @@ const ZONE: &str = r#"{"name": "example.org.", "kind": "Native", "serial": 1, "r
     {"name": "www.example.org.", "type": "A", "ttl": 86400, "records": [{"content": "203.0.113.5", "disabled": false}]}
 ]}"#;
 const FILES: [&str; 5] = ["init", "--out", "p.toml", "--key", "etc/key"];
+/// The prompt below the plan, and the answer that accepts it.
+pub(super) const PLAN: &str = "the number of a line to change it";
+pub(super) const ACCEPT: (&str, &str) = (PLAN, "");
 
 /// A website, and at the same address the API of a PowerDNS that has the zone example.org and this [`KEY`].
 pub(super) struct Server {
@@ -82,16 +85,26 @@ pub(super) fn init(dir: &Path, answers: &str, args: &[&str]) -> Output {
 
 /// Runs `init` at a terminal, where these answers are typed at these prompts.
 pub(super) fn talk(dir: &Path, args: &[&str], answers: &[(&str, &str)]) -> Ended {
+    at_terminal(dir, args, answers).end()
+}
+
+/// Like [`talk`], but leaves `init` running.
+pub(super) fn at_terminal(dir: &Path, args: &[&str], answers: &[(&str, &str)]) -> Terminal {
     // Never a service: the machine is not the test's.
     let mut terminal = Terminal::start(&mut installed(dir, &[&["--service", "no"], args].concat()));
     for (prompt, answer) in answers {
         terminal.answer(prompt, answer);
     }
-    terminal.end()
+    terminal
 }
 
 pub(super) fn written(dir: &Path) -> Config {
     Config::parse(&fs::read_to_string(dir.join("p.toml")).unwrap()).unwrap()
+}
+
+/// The text in one line, with single spaces.
+pub(super) fn unwrapped(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 fn has_lines(text: &str, lines: &[&str]) {
@@ -238,19 +251,21 @@ fn a_terminal_is_asked_again_after_a_wrong_answer() {
         dir.path(),
         &["--publish", "203.0.113.5"],
         &[
-            ("This server's name", "web 1"),
-            ("This server's name", "web1"),
             ("name that visitors use", "none"),
-            ("runs picored already", "::1:7946"),
-            ("runs picored already", "No"),
-            ("runs picored already", ""),
+            ("How many servers", "many"),
+            ("How many servers", ""),
             ("a URL, or HOST:PORT", "ping"),
             ("a URL, or HOST:PORT", &silent),
             ("a URL, or HOST:PORT", &good),
-            ("How many servers", "many"),
-            ("How many servers", ""),
-            ("status page", ""),
             ("chat for notices", ""),
+            (PLAN, "4"),
+            ("This server's name", "web 1"),
+            ("This server's name", "web1"),
+            (PLAN, "8"),
+            ("runs picored already", "::1:7946"),
+            ("runs picored already", "No"),
+            ("runs picored already", ""),
+            ACCEPT,
         ],
     );
     assert_eq!(ended.code, Some(0), "{}", ended.shown);
@@ -280,28 +295,35 @@ fn a_token_is_tried_before_it_is_kept() {
         &[
             ("DNS provider", "PowerDNS"),
             ("name that visitors use", "www.example.org"),
-            ("zone that has it [example.org]", ""),
             ("PowerDNS's API", &format!("http://{}", server.address)),
             ("Paste it here", "short"),
             ("Paste it here", "not the key"),
-            ("Try it now", ""),
             ("Keep it all the same", ""),
+            ("[powerdns]", ""),
+            ("zone that has it [example.org]", ""),
+            ("PowerDNS's API", ""),
             ("Paste it here", KEY),
-            ("Try it now", ""),
-            ("The record exists already", "yes"),
-            ("status page for browsers, which every user of this machine can read", "yes"),
             ("chat for notices", "none"),
+            (PLAN, "3"),
+            ("Only show what picored would write", "yes"),
+            (PLAN, "11"),
+            ("status page for browsers, which every user of this machine can read", "yes"),
+            ACCEPT,
         ],
     );
     assert_eq!(ended.code, Some(0), "{}", ended.shown);
     assert!(ended.shown.contains("it has only 5 bytes: a token is one line of"), "{}", ended.shown);
     assert!(ended.result.contains("  ssh -L 9947:127.0.0.1:9947 root@203.0.113.5\n"), "{}", ended.result);
     assert_eq!(written(dir.path()).web.map(|web| web.listen.to_string()).as_deref(), Some("127.0.0.1:9947"));
-    assert!(ended.shown.contains("it does not work: ") && ended.shown.contains("it works. "), "{}", ended.shown);
+    assert!(ended.shown.contains("it does not work: ") && ended.shown.contains("keeps 203.0.113.5"), "{}", ended.shown);
     assert!(!ended.shown.contains(KEY) && !ended.shown.contains("not the key"), "typed in secret: {}", ended.shown);
     let asked = server.asked_of_api();
     assert!(asked.len() >= 2 && asked.iter().all(|method| method == "GET"), "it changes nothing: {asked:?}");
-    assert!(ended.shown.contains("old record of www.example.org for up to 86400 s (24 hours)"), "{}", ended.shown);
+    assert!(
+        unwrapped(&ended.shown).contains("old record of www.example.org for up to 86400 s (24 hours)"),
+        "{}",
+        ended.shown
+    );
     let token = dir.path().join("etc/pdns.key");
     assert_eq!(fs::read_to_string(&token).unwrap(), format!("{KEY}\n"));
     assert_eq!(fs::metadata(&token).unwrap().mode() & 0o7777, 0o600);
@@ -451,16 +473,14 @@ fn terminal_asks_for_the_chat_and_hides_its_secret() {
         ("webhook's URL", "hunter222"),
         ("webhook's URL", "https://discord.com/api/webhooks/1/hunter222"),
     ];
-    let ntfy = |token: &'static str| {
-        vec![("chat for notices", "ntfy"), ("topic's URL", "https://ntfy.sh/servers"), ("access token", token)]
-    };
+    let ntfy = [("chat for notices", "ntfy"), ("topic's URL", "https://ntfy.sh/servers")];
     let (chat, token) = (|name| ("chat for notices", name), ("token or key", "hunter222"));
     let workflow = "https://a.example/triggers/manual/paths/invoke?sv=1.0&sig=hunter222";
     let room = [("room's id", "#ops:example.org"), ("room's id", "!a:example.org")];
     for (answers, file) in [
         (discord.to_vec(), Some("discord-webhook")),
-        (ntfy("hunter222"), Some("ntfy-token")),
-        (ntfy(""), None),
+        ([&ntfy[..], &[(PLAN, "9")], &ntfy, &[("access token", "hunter222")]].concat(), Some("ntfy-token")),
+        (ntfy.to_vec(), None),
         (vec![chat("telegram"), ("chat's number", "-100123"), token], Some("telegram-token")),
         (
             vec![chat("matrix"), room[0], room[1], ("homeserver", "https://matrix.example.org"), token],
@@ -470,7 +490,7 @@ fn terminal_asks_for_the_chat_and_hides_its_secret() {
         (vec![chat("pagerduty"), ("URL of the Events API", ""), token], Some("pagerduty-token")),
     ] {
         let dir = tempfile::tempdir().unwrap();
-        let ended = talk(dir.path(), &[&ALL_BUT_CHAT[..], &["--dns=none"]].concat(), &answers);
+        let ended = talk(dir.path(), &[&ALL_BUT_CHAT[..], &["--dns=none"]].concat(), &[answers, vec![ACCEPT]].concat());
         let all = ended.shown + &ended.result;
         assert!(ended.code == Some(0) && all.contains("picored notify test") && !all.contains("hunter"), "{all}");
         assert_eq!(written(dir.path()).handlers[0].http[0].auth.is_empty(), file.is_none(), "{all}");
@@ -510,7 +530,7 @@ fn output_of_tsig_keygen_is_accepted_as_pasted() {
     let key = format!("key \"picored\" {{\n\talgorithm hmac-sha256;\n\tsecret \"{SECRET}\";\n}};");
     let flags = "--name web1 --publish 203.0.113.5 --seed none --check 127.0.0.1:80 --expect 3 --dns rfc2136 --record \
                  www.example.org --zone example.org --dns-api 127.0.0.1:53 --chat none --try=no";
-    let ended = talk(dir.path(), &flags.split(' ').collect::<Vec<_>>(), &[("Paste it", &key), ("status page", "")]);
+    let ended = talk(dir.path(), &flags.split(' ').collect::<Vec<_>>(), &[("Paste it", &key), ACCEPT]);
     assert!(ended.code == Some(0) && !ended.shown.contains(SECRET), "{}", ended.shown);
     assert_eq!(fs::read_to_string(dir.path().join("etc/tsig-key")).unwrap(), key + "\n");
 }

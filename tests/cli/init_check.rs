@@ -3,11 +3,12 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use picored_testkit::http::{self, Recorder, response};
 use picored_testkit::tcp::Listener;
 
-use super::init::{init, silent, talk};
+use super::init::{ACCEPT, PLAN, init, silent, talk, unwrapped, written};
 
 const FLAGS: [&str; 5] = ["--name=web1", "--publish=203.0.113.5", "--seed=none", "--expect=3", "--dns=none"];
 
@@ -27,9 +28,7 @@ fn written_check(dir: &Path) -> String {
 
 fn site_check(name: &str, server: &Recorder, path: &str) -> String {
     let (origin, port) = (server.origin(), server.address().port());
-    format!(
-        "{{ http = \"{origin}{path}\", headers = {{ Host = \"{name}:{port}\" }}, follow_redirects = true, overlap = true }}"
-    )
+    format!("{{ http = \"{origin}{path}\", headers = {{ Host = \"{name}:{port}\" }}, follow_redirects = true }}")
 }
 
 fn url(name: &str, server: &Recorder, path: &str) -> String {
@@ -79,7 +78,7 @@ fn try_no_contacts_nothing() {
 
 #[test]
 fn untried_check_has_the_records_name_and_follows_redirects() {
-    let expected = r#"{ http = "http://127.0.0.1/", headers = { Host = "example.org" }, follow_redirects = true, overlap = true }"#;
+    let expected = r#"{ http = "http://127.0.0.1/", headers = { Host = "example.org" }, follow_redirects = true }"#;
     for names in [&["--record=example.org", "--record=www"][..], &["--record=* @", "--zone=example.org"]] {
         assert_eq!(with_flags(&[names, &["--try=no"]].concat()), (expected.to_owned(), String::new()));
     }
@@ -93,7 +92,9 @@ fn typed_url_of_the_site_tests_this_server_and_so_does_the_next_servers_command(
     let answers = [
         ("name that visitors use", ""),
         ("name that visitors use", "www.example.org"),
+        (PLAN, "6"),
         ("HOST:PORT [http://www.example.org/]", &typed),
+        ACCEPT,
     ];
     let ended = talk(dir.path(), &flags, &answers);
     let expected = site_check("www.example.org", &server, "/health");
@@ -150,8 +151,9 @@ fn redirect_that_leaves_the_site_or_never_ends_is_not_followed() {
     for location in [url("login.example.net", &login, "/"), "/again".to_owned()] {
         let front = redirecting(location);
         let (check, warnings) = with_flags(&["--check-site", &url("www.example.org", &front, "/")]);
-        assert_eq!(check, site_check("www.example.org", &front, "/").replace(" follow_redirects = true,", ""));
+        assert_eq!(check, site_check("www.example.org", &front, "/").replace(", follow_redirects = true", ""));
         assert!(warnings.contains("only gets a redirect") && !warnings.contains("fails now"), "{warnings}");
+        assert!(warnings.contains("needs no login") && !warnings.contains("Host = "), "{warnings}");
     }
     assert_eq!(login.seen(), Vec::<String>::new());
 }
@@ -161,26 +163,71 @@ fn terminal_gets_each_warning_before_the_next_question() {
     let dir = tempfile::tempdir().unwrap();
     let steps = [
         ("name that visitors use", "www.example.org", ""),
-        ("public addresses", "10.0.0.5", "publishes 10.0.0.5 (private)"),
-        ("runs picored already", "", ""),
-        ("a URL, or HOST:PORT", "https://www.example.org/", "picored help certificates"),
         ("How many servers", "2", ""),
-        ("third server [", "no", ""),
         ("DNS provider", "hetzner", ""),
-        ("zone that has it", "", "a dead server stays in DNS, and `picored status` warns"),
+        ("Paste it here", "", "publishes 10.0.0.5 (private)"),
+        ("chat for notices", "", "resolvers may"),
+        (PLAN, "6", ""),
+        ("a URL, or HOST:PORT", "https://www.example.org/", "picored help certificates"),
+        (PLAN, "12", "a dead server stays in DNS, and `picored status` warns"),
         ("The witness", "none", "with two servers, a dead one stays published"),
-        ("Paste it here", "", "resolvers may still cache it"),
-        ("status page", "", ""),
-        ("chat for notices", "", ""),
+        (PLAN, "", ""),
     ];
-    let ended = talk(dir.path(), &["--name=web1", "--try=no"], &steps.map(|(prompt, answer, _)| (prompt, answer)));
+    let ended =
+        talk(dir.path(), &["--publish=10.0.0.5", "--try=no"], &steps.map(|(prompt, answer, _)| (prompt, answer)));
     assert!(ended.code == Some(0) && !ended.result.contains("note: "), "{}{}", ended.shown, ended.result);
+    let mut rest = ended.shown.as_str();
     for pair in steps.windows(2) {
         let [(prompt, _, warning), (next, ..)] = pair else { unreachable!() };
-        let between = ended.shown.split_once(prompt).and_then(|(_, rest)| rest.split_once(next)).unwrap().0;
+        rest = rest.split_once(prompt).unwrap().1;
+        let between = unwrapped(rest.split_once(next).unwrap().0);
         assert!(between.contains(warning), "{warning} after {prompt} in {}", ended.shown);
     }
     assert_eq!(ended.shown.matches("with two servers").count(), 1, "{}", ended.shown);
     let config = fs::read_to_string(dir.path().join("p.toml")).unwrap();
     assert!(!config.contains("two_node"), "that line would silence the warning of `status`: {config}");
+}
+
+#[test]
+fn refusal_is_not_accepted_but_gets_its_remedy() {
+    for (status, page, remedy) in [
+        (401, "", "add auth = {"),
+        (403, "", "`allow 127.0.0.1;`"),
+        (400, "No required SSL certificate was sent", "add client_cert = "),
+    ] {
+        let server = Recorder::start(move |_| response(status, "", page));
+        let (check, warnings) = with_flags(&["--check-site", &url("www.example.org", &server, "/")]);
+        assert_eq!(check, site_check("www.example.org", &server, "/"));
+        assert!(warnings.contains(remedy) && warnings.contains("application's own port"), "{warnings}");
+    }
+}
+
+#[test]
+fn site_that_leaves_https_to_a_cdn_gets_the_cdns_header() {
+    let (closed, _port) = silent();
+    let location = format!("location: https://{}/\r\n", closed.replace("127.0.0.1", "www.example.org"));
+    let server = Recorder::start(move |request| {
+        response(if request.to_lowercase().contains("x-forwarded-proto: https") { 200 } else { 301 }, &location, "")
+    });
+
+    let (check, warnings) = with_flags(&["--check-site", &url("www.example.org", &server, "/")]);
+    assert!(check.contains(&server.origin()) && check.contains("X-Forwarded-Proto = \"https\""), "{check}");
+    assert!(warnings.contains("as a CDN does") && !warnings.contains("fails now"), "{warnings}");
+}
+
+#[test]
+fn check_has_the_default_pace_and_only_a_tight_rate_limit_is_questioned() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Recorder::start(|request| {
+        let requests = if http::path(request) == "/" { 100 } else { 5000 };
+        response(200, &format!("ratelimit-policy: {requests};w=900\r\n"), "")
+    });
+    let [home, health] = ["/", "/health"].map(|path| server.origin() + path);
+
+    let answers = [("visitors use", "none"), ("HOST:PORT", &home), ("100 requests in 900 s", &health), ACCEPT];
+    talk(dir.path(), &[&FLAGS[..], &["--chat=none"]].concat(), &answers);
+
+    let app = written(dir.path()).apps.remove(0);
+    assert_eq!(written_check(dir.path()), format!("{{ http = \"{health}\" }}"));
+    assert_eq!((app.interval, app.retry_interval), (Duration::from_secs(5), None));
 }

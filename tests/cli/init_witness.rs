@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::init::{Server, init, silent, talk, written};
+use super::init::{ACCEPT, PLAN, Server, init, silent, talk, unwrapped, written};
 
 const RISK: &str = "If both reach the witness but not each other, each publishes itself";
 
@@ -20,16 +20,16 @@ fn two_servers_get_a_third_server_or_a_witness() {
         &server.address,
     ];
     let dir = tempfile::tempdir().unwrap();
-    let third = talk(dir.path(), &flags, &[("How many servers", "2"), ("third server", "yes")]);
+    let third =
+        talk(dir.path(), &flags, &[("How many", ""), (PLAN, "7"), ("How many", "2"), ("third server", "yes"), ACCEPT]);
     assert_eq!((third.code, written(dir.path()).cluster.expect), (Some(0), 3), "{}", third.shown);
     assert!(third.result.contains("on the third server") && third.result.contains("--check none"), "{}", third.result);
 
     let dir = tempfile::tempdir().unwrap();
-    let answers =
-        [("How many", "2"), ("third server [no]", ""), ("The witness", &silent), ("The witness", &server.address)];
+    let answers = [("How many", "2"), ("The witness", &silent), ("The witness", &server.address), ACCEPT];
     let witness = talk(dir.path(), &flags, &answers);
     assert!(witness.code == Some(0) && witness.shown.contains("does not answer now"), "{}", witness.shown);
-    assert!(witness.shown.contains(RISK), "{}", witness.shown);
+    assert!(unwrapped(&witness.shown).contains(RISK), "{}", witness.shown);
     assert_eq!((written(dir.path()).cluster.expect, self::witness(dir.path())), (2, Some(server.address)));
 }
 
@@ -44,18 +44,22 @@ const ONE_OF_TWO: &str = "--try=no --name=web1 --publish=203.0.113.5 --check=127
 #[test]
 fn terminal_proposes_the_providers_api_as_the_witness() {
     let own_server = "--dns=rfc2136 --dns-api=ns1.example.org";
-    let is_inside = "Does ns1.example.org:53 run on one of the two servers [no]";
     for (dns, answers, expected) in [
-        ("--dns=hetzner", &[("or none [api.hetzner.cloud:443]", "")][..], Some("api.hetzner.cloud:443")),
-        ("--dns=hetzner", &[("or none [api.hetzner.cloud:443]", "none")], None),
-        (own_server, &[(is_inside, ""), ("or none [ns1.example.org:53]", "")], Some("ns1.example.org:53")),
-        (own_server, &[(is_inside, "yes"), ("HOST:PORT or none [none]", "")], None),
+        ("--dns=hetzner", &[][..], Some("api.hetzner.cloud:443")),
+        ("--dns=hetzner", &[(PLAN, "12"), ("or none [api.hetzner.cloud:443]", "none")], None),
+        (own_server, &[], Some("ns1.example.org:53")),
         ("--dns=rfc2136 --dns-api=203.0.113.5", &[("HOST:PORT or none [none]", "")], None),
     ] {
         let (dir, flags) = (tempfile::tempdir().unwrap(), format!("{ONE_OF_TWO} --seed=none {dns}"));
-        let ended = talk(dir.path(), &Vec::from_iter(flags.split(' ')), &[answers, &[("Paste it here", "")]].concat());
+        let ended = talk(
+            dir.path(),
+            &Vec::from_iter(flags.split(' ')),
+            &[&[("Paste it here", "")], answers, &[ACCEPT]].concat(),
+        );
         assert_eq!((ended.code, witness(dir.path()).as_deref()), (Some(0), expected), "{}", ended.shown);
-        assert_eq!(ended.shown.matches(RISK).count(), 1, "{}", ended.shown);
+        let accepted = unwrapped(ended.shown.rsplit("The plan").next().unwrap());
+        assert_eq!(accepted.contains(RISK), expected.is_some(), "{accepted}");
+        assert_eq!(accepted.contains("neither of the two servers"), dns == own_server, "{accepted}");
         assert_eq!(ended.shown.contains("a dead one stays published"), expected.is_none(), "{}", ended.shown);
         assert!(ended.result.contains(&format!(" --witness {} ", expected.unwrap_or("none"))), "{}", ended.result);
     }

@@ -27,7 +27,7 @@ from typing import Any
 
 from machines import CLONE_NEWNET, ip, on_each, report, wait_for
 from pages import ROOT
-from terminal import talk
+from terminal import PLAN, talk
 
 PICORED = Path(os.environ.get("PICORED", ROOT / "target/debug/picored")).resolve()
 NAME = "www.example.org"
@@ -64,7 +64,7 @@ class Setup:
     # The URL in the check that `init` must write.
     check: str
     has_ipv6: bool = True
-    # The answer to the question for the check.
+    # What is typed into the plan's line for the check.
     answer: str = ""
 
 
@@ -226,7 +226,7 @@ def prepare(lab: Path) -> None:
 
 
 def check_line(url: str) -> str:
-    return f'check = {{ http = "{url}", headers = {{ Host = "{NAME}" }}, follow_redirects = true, overlap = true }}\n'
+    return f'check = {{ http = "{url}", headers = {{ Host = "{NAME}" }}, follow_redirects = true }}\n'
 
 
 def start_proxies(setup: Setup, scheme: str, servers: list[Server]) -> None:
@@ -248,7 +248,8 @@ def start_proxies(setup: Setup, scheme: str, servers: list[Server]) -> None:
         server.wait_for_status(scheme, 200)
     if scheme == "https":
         config, said = first.init_with_flags(environment=f"SSL_CERT_FILE={ROOT}/tests/tls/ca.pem")
-        assert expected in config and re.search("check fails now.*certificate", said), config + said
+        assert expected.replace(" }\n", ", tls_skip_verify = true }\n") in config, config
+        assert "issuer is unknown" in said and "fails now" not in said, said
     config, said = first.init_with_flags(f"--publish {first.ipv4} --publish {first.ipv6}")
     assert f'publish = ["{first.ipv4}", "{first.ipv6}"]' in config and "fails now" not in said, config + said
     assert (f"does not answer at {first.ipv6}" in said) != setup.has_ipv6, said
@@ -259,7 +260,8 @@ def start_proxies(setup: Setup, scheme: str, servers: list[Server]) -> None:
 
 def set_up_picored(setup: Setup, servers: list[Server]) -> None:
     web1, web2, web3 = servers
-    shown, result = web1.talk("picored init", ANSWERS | {"whether the website works": setup.answer})
+    change = {PLAN: "6", "whether the website works": setup.answer} if setup.answer else {}
+    shown, result = web1.talk("picored init", ANSWERS | change)
     assert check_line(web1.fill_in(setup.check)) in web1.run("cat /etc/picored.toml"), shown
     [start] = re.findall(r"^next: (.*)", result, re.MULTILINE)
     web1.start(f"sh -c '{start}'")

@@ -6,11 +6,13 @@ import re
 import select
 import subprocess
 
+PLAN = "the number of a line to change it"
+
 
 def talk(command: list[str], answers: dict[str, str]) -> tuple[str, str]:
     """Runs a command at a terminal. Returns the dialogue and the standard output.
 
-    A question gets the answer whose key it contains, or else an empty line.
+    A question gets the answer whose key it contains, or else an empty line. A changed plan is accepted.
     """
     keyboard, terminal = pty.openpty()
     process = subprocess.Popen(command, stdin=terminal, stderr=terminal, stdout=subprocess.PIPE, text=True)
@@ -24,6 +26,9 @@ def talk(command: list[str], answers: dict[str, str]) -> tuple[str, str]:
             break
         # Remarks are indented.
         if re.fullmatch(r"\S.*: ", prompt := shown.rpartition("\n")[2]):
+            if PLAN in prompt and shown.count(prompt) == 2:
+                os.write(keyboard, b"\n")
+                continue
             assert shown.count(prompt) == 1, f"the obvious answer is refused:\n{shown}"
             os.write(keyboard, (next((it for text, it in answers.items() if text in prompt), "") + "\n").encode())
     result = process.communicate()[0]

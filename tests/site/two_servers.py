@@ -32,7 +32,7 @@ def answer_init(internet: Internet, computer: Machine, command: str) -> None:
     answers = dict(re.findall(r"^\| ([A-Z][^|]*) \| `([^`]*)`", PAGE["Set them up"].text, re.MULTILINE))
     provider = {"The DNS provider": "rfc2136", "name server": "ns1.example.org", "Paste it": internet.dns_token.strip()}
     shown, _ = talk(computer.command(f"{command} >&2", USER), answers | provider)
-    assert "The witness, HOST:PORT or none [ns1.example.org:53]" in shown, shown
+    assert re.search(r"Witness +ns1.example.org:53", shown), shown
 
 
 def wait_for_output(computer: Machine, command: str, output: str) -> None:

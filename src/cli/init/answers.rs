@@ -22,6 +22,8 @@ pub(super) const PORT: u16 = 7946;
 pub(super) const PAGE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9947);
 /// The answer that leaves something out.
 pub(super) const NONE: &str = "none";
+/// The check if the site's name is unknown.
+pub(super) const UNNAMED_CHECK: &str = "http://127.0.0.1:80/";
 /// How many nodes a site should have: one may fail, and the others are still a majority.
 pub(super) const GOOD_SIZE: u16 = 3;
 
@@ -61,6 +63,8 @@ pub(super) struct Answers {
     pub(super) seeds: Vec<String>,
     /// None on a node without the website.
     pub(super) check: Option<Check>,
+    /// The check's timeout in seconds, if the default is too short.
+    pub(super) timeout: Option<u64>,
     /// The cluster's name.
     pub(super) cluster: String,
     /// The file of the cluster's key.
@@ -105,6 +109,11 @@ impl Answers {
         self.publish.first().map_or_else(|| "THIS_SERVER".to_owned(), IpAddr::to_string)
     }
 
+    /// All that this server publishes: its addresses, then `auto` and interfaces.
+    pub(super) fn published(&self) -> Vec<String> {
+        self.publish.iter().map(IpAddr::to_string).chain(self.publish_from.iter().cloned()).collect()
+    }
+
     /// The same answers for a site of [`GOOD_SIZE`], which gets no warning about its size.
     pub(super) fn of_good_size(&self) -> Self {
         Self { expect: Some(GOOD_SIZE), ..self.clone() }
@@ -140,6 +149,11 @@ pub(super) fn addresses(text: &str) -> Result<(Vec<IpAddr>, Vec<String>), String
     } else {
         Ok((fixed, sources))
     }
+}
+
+/// Addresses with spaces between.
+pub(super) fn words(addresses: &[IpAddr]) -> String {
+    addresses.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(" ")
 }
 
 /// Other nodes with spaces between, each with a port.

@@ -86,6 +86,10 @@ impl Questions<'_> {
         if self.args.chat_secret_file.clone().or(usual).is_some_and(|file| file.exists()) {
             return Ok(None);
         }
+        if self.proposes && !service.needs_secret() && self.args.chat_secret_file.is_none() {
+            // Most topics need none, and the plan says how to add one.
+            return Ok(None);
+        }
         let prompt = match service.needs_secret() {
             true => "Paste the token or key (it is not shown), or press Enter to write its file later",
             false => "Paste an access token (it is not shown), or press Enter if the topic needs none",

@@ -167,16 +167,38 @@ fn likely_zone(record: &str) -> &str {
     }
 }
 
+/// All zones that could have these full names, beginning with the `likely` one.
+pub(super) fn possible_zones(records: &[String], likely: &str) -> Vec<String> {
+    let mut zones = vec![likely.to_owned()];
+    let mut zone = records.first().map_or("", |first| first.trim_start_matches("*."));
+    while let Some((_, parent)) = zone.split_once('.') {
+        if zone != likely && !zone.starts_with("www.") && records.iter().all(|record| is_in_zone(record, zone)) {
+            zones.push(zone.to_owned());
+        }
+        zone = parent;
+    }
+    zones
+}
+
+/// A name without a dot is relative to the zone.
+pub(super) fn full_name(name: &str, zone: &str) -> String {
+    match name {
+        "@" => zone.to_owned(),
+        _ if name.contains('.') => name.to_owned(),
+        _ => format!("{name}.{zone}"),
+    }
+}
+
+pub(super) fn is_in_zone(name: &str, zone: &str) -> bool {
+    name.strip_suffix(zone).is_some_and(|front| front.is_empty() || front.ends_with('.'))
+}
+
 /// A zone that has all of `names`, and their full forms, each once.
 pub(super) fn zone_of(names: &[String], text: &str) -> Result<(String, Vec<String>), String> {
     let (zone, mut records) = (domain(text)?, Vec::new());
     for name in names {
-        let record = match name.as_str() {
-            "@" => zone.clone(),
-            _ if name.contains('.') => name.clone(),
-            _ => format!("{name}.{zone}"),
-        };
-        if !record.strip_suffix(&zone).is_some_and(|front| front.is_empty() || front.ends_with('.')) {
+        let record = full_name(name, &zone);
+        if !is_in_zone(&record, &zone) {
             return Err(format!("{record} is not in the zone {zone}"));
         }
         if !records.contains(&record) {
@@ -283,6 +305,17 @@ mod tests {
             ("example.org a b c d e f g h", "at most 8 names"),
         ] {
             assert!(read(text, None).unwrap_err().contains(reason), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_name_may_be_in_its_own_zone_or_that_of_any_parent() {
+        for (name, zones) in [
+            ("www.example.org", "example.org"),
+            ("example.co.uk", "co.uk example.co.uk"),
+            ("*.eu.example.org", "eu.example.org example.org"),
+        ] {
+            assert_eq!(possible_zones(&[name.to_owned()], likely_zone(name)).join(" "), zones);
         }
     }
 

@@ -1,26 +1,34 @@
 //! `picored init`: makes a server ready, from questions to a service that can be started.
 //!
-//! Every question has a flag. Nothing is written before the last answer, and then all files or none. A file that is
-//! there already is never overwritten.
+//! `plan` asks what it cannot find out, and `review` shows the result. Every answer has a flag. Nothing is written before
+//! the plan is accepted, and then all files or none. A file that is there already is never overwritten.
 
 mod access;
 mod answers;
 mod chat;
 mod chat_questions;
+mod check_trial;
 mod dns;
+mod dns_questions;
 mod files;
 mod next;
 mod operator;
 mod own_address;
+mod plan;
 mod prompt;
+mod provider_trial;
 mod providers;
 mod questions;
+mod rate_limit;
+mod request;
+mod review;
 mod service;
 mod site;
 mod site_questions;
 mod text;
 mod trial;
 mod witness;
+mod zone;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -30,9 +38,11 @@ use clap::ValueEnum;
 
 use self::answers::Answers;
 use self::files::{NewFiles, check_folder, is_free};
+use self::plan::Plan;
 use self::prompt::Asker;
 use self::questions::Questions;
 use self::service::Service;
+use super::handler::unless_interrupted;
 use crate::storage::state_dir;
 
 pub(super) use self::next::shell_word;
@@ -42,16 +52,18 @@ pub(super) use self::text::quoted;
 const KEY: &str = "/etc/picored/key";
 /// The default name of the cluster.
 const CLUSTER: &str = "site";
+/// As much stack as the main thread usually has.
+const STACK_BYTES: usize = 8 << 20;
 
 /// Set up a server: its config, the cluster's key, its DNS record, its service
 ///
-/// The command asks for this server's name, its public addresses, another server that runs picored, and what to check.
-/// A script can pipe in these four answers, one on each line. At a terminal, the command also asks for the site's name,
-/// the number of servers, the DNS provider, the systemd service, the status page and a chat for notices.
+/// At a terminal, the command asks for the site's name, the number of servers, the DNS provider and a chat for notices.
+/// It reads the zone, finds the site on this server, and shows its plan with each change to DNS. You can change any line.
 ///
-/// An empty answer takes the default. If a flag answers a question, that question is skipped. The command tries your
-/// answers, and warns if one does not work. It never overwrites a file.
-#[derive(Debug, clap::Args)]
+/// A script uses the flags. It can also pipe in four answers, one on each line: this server's name, its public addresses,
+/// another server that runs picored, and what to check. The command tries your answers, and warns if one does not work.
+/// It never overwrites a file.
+#[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   sudo picored init
@@ -83,8 +95,8 @@ pub(super) struct Args {
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
     /// A public address of this machine that visitors use; may be repeated. If the address changes, write `auto` or an
-    /// interface. A temporary IPv6 address is never the default [default: the machine's public addresses at which the
-    /// site answers, or else its first public address]
+    /// interface. A temporary IPv6 address is never the default [default: the machine's addresses that the record has,
+    /// or else its public addresses at which the site answers]
     #[arg(long, value_name = "ADDRESS")]
     publish: Vec<String>,
     /// The address or name of another server, with a port if that is not 7946; may be repeated [default: none, which
@@ -105,16 +117,15 @@ pub(super) struct Args {
     expect: Option<u16>,
     /// For two servers: an outside address, or `none`. A server that reaches this witness may take the silent other
     /// server out of DNS. The command proposes the DNS provider's API, unless that runs on one of the two servers. With
-    /// --yes, it only names the proposal in a note [default: asked at a terminal if there are two servers, otherwise
+    /// --yes, it only names the proposal in a note [default: proposed at a terminal if there are two servers, otherwise
     /// none]
     #[arg(long, value_name = "HOST:PORT")]
     witness: Option<String>,
-    /// Run picored as a systemd service that starts at boot and has a user of its own [default: asked at a terminal,
+    /// Run picored as a systemd service that starts at boot and has a user of its own [default: yes at a terminal,
     /// otherwise no]
     #[arg(long, value_name = "WHETHER", num_args = 0..=1, default_missing_value = "yes")]
     service: Option<Choice>,
-    /// Show a status page for browsers at 127.0.0.1:9947. Every user of this machine can read it [default: asked at a
-    /// terminal, otherwise no]
+    /// Show a status page for browsers at 127.0.0.1:9947. Every user of this machine can read it [default: no]
     #[arg(long, value_name = "WHETHER", num_args = 0..=1, default_missing_value = "yes")]
     web: Option<Choice>,
     #[arg(help = format!("The DNS provider: {}, or none. Use rfc2136 for BIND, Knot and other name servers [default: none]", providers::Provider::names()))]
@@ -124,14 +135,14 @@ pub(super) struct Args {
     #[arg(long, value_name = "NAME", help_heading = "DNS record")]
     record: Vec<String>,
     /// Write `dry_run = true` into the DNS handler's section, so that picored only shows what it would write. There is
-    /// no failover until you remove that line [default: no; at the first server's terminal, asked if the trial finds
-    /// the record]
+    /// no failover until you remove that line [default: no]
     #[arg(long, value_name = "WHETHER", num_args = 0..=1, default_missing_value = "yes", help_heading = "DNS record")]
     dns_dry_run: Option<Choice>,
-    /// The zone that has the names in --record [default: the shortest full name, without its first part]
+    /// The zone that has the names in --record [default: the one that the trial finds, or else the shortest full name
+    /// without its first part]
     #[arg(long, value_name = "NAME", help_heading = "DNS record")]
     zone: Option<String>,
-    /// The zone's id, for cloudflare, route53 and linode
+    /// The zone's id, for cloudflare, route53 and linode [default for cloudflare: found with the token]
     #[arg(long, value_name = "ID", help_heading = "DNS record")]
     zone_id: Option<String>,
     /// For route53, the id of the access key. For porkbun, the public API key
@@ -184,33 +195,15 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     if has_key {
         state_dir::cluster_keys(Some(&args.key))?;
     }
-    let flagged = match args.service {
-        Some(Choice::Yes) => Some(Service::of_this_program().map_err(|why| anyhow::anyhow!("--service: {why}"))?),
-        _ => None,
-    };
     let program = std::env::current_exe().context("cannot find this program's own file")?;
-    let ask = Asker::new(args.yes);
-    if ask.talks() {
-        ask.say("Enter takes the answer in brackets. Nothing is written before the last answer.")?;
-    }
-    let questions = Questions { args: &args, ask: &ask };
-    let mut answers = questions.answers()?;
-    let token = questions.token(&answers)?;
-    questions.existing_record(&mut answers, &token)?;
-    let service = if flagged.is_some() { flagged } else { wanted_service(&args, &ask)? };
-    answers.page = questions.page()?;
-    let (answers, chat_secret) = questions.chat(answers)?;
-    ask.warn(answers.chat.as_ref().and_then(|chat| chat.access().allowance()))?;
-    let answers = questions.operator(answers)?;
+    let (Plan { answers, token, chat_secret, service, .. }, mut said) = interruptible_dialogue(args.clone())?;
 
     let group = service.as_ref().map(Service::group).transpose()?;
     let mut files = NewFiles::of_group(group);
     let mut done = vec![format!("wrote {}", args.out.display()), key(&args, &answers, has_key, &mut files)?];
     let token_file = answers.dns.as_ref().map(|dns| &dns.token_file);
     let chat_file = answers.chat.as_ref().and_then(|chat| chat.secret_file.as_ref());
-    for (what, file, secret) in
-        [("the token", token_file, &token.typed), ("the chat's secret", chat_file, &chat_secret)]
-    {
+    for (what, file, secret) in [("the token", token_file, &token), ("the chat's secret", chat_file, &chat_secret)] {
         let (Some(file), Some(secret)) = (file, secret) else { continue };
         files.folder_of(file)?;
         files.secret(file, &format!("{}\n", secret.as_str()))?;
@@ -229,32 +222,43 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     files.keep();
 
     let here = next::Here::new(&program, service.is_some(), &answers.config().map_err(anyhow::Error::msg)?);
-    let mut said = ask.notes();
     said += &(done.join("\n") + "\n");
     said += &next::here(&args, &answers, &here);
     // Scripts that answer only the first four questions keep their short output.
-    if answers.seeds.is_empty() && (ask.talks() || here.has_service || answers.dns.is_some() || answers.chat.is_some())
+    if answers.seeds.is_empty()
+        && (Asker::new(args.yes).talks() || here.has_service || answers.dns.is_some() || answers.chat.is_some())
     {
         said += &next::others(&args, &answers, &program, &here);
     }
     said += &next::page(&answers, &here);
+    said += &next::drill(&args, &answers, &here);
     super::print(&said)?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// Asks for the service where there can be one.
-fn wanted_service(args: &Args, ask: &Asker) -> anyhow::Result<Option<Service>> {
-    let can_ask = args.service.is_none() && ask.talks() && service::is_root() && service::has_systemd();
-    if !can_ask || !ask.confirm("--service", "Make picored a systemd service, which starts at boot", true)? {
-        return Ok(None);
+/// Runs [`dialogue`] in a thread, while this one waits for Ctrl-C. The signal cannot end the process by itself, because
+/// the trial of the provider installs a handler for it, which tokio never removes.
+fn interruptible_dialogue(args: Args) -> anyhow::Result<(Plan, String)> {
+    let (sender, receiver) = tokio::sync::oneshot::channel();
+    std::thread::Builder::new().stack_size(STACK_BYTES).spawn(move || drop(sender.send(dialogue(&args))))?;
+
+    let ended = unless_interrupted(async { Ok(receiver.await?) });
+    provider_trial::wait_for_end();
+    ended.context("nothing was written")?
+}
+
+/// The accepted plan, and the warnings that were not shown yet.
+fn dialogue(args: &Args) -> anyhow::Result<(Plan, String)> {
+    let ask = Asker::new(args.yes);
+    if ask.talks() {
+        ask.say("Enter takes the answer in brackets. You will see the plan before anything is written.")?;
     }
-    match Service::of_this_program() {
-        Ok(service) => Ok(Some(service)),
-        Err(why) => {
-            ask.say(&format!("not now: {why}"))?;
-            Ok(None)
-        }
-    }
+
+    let questions = Questions { args, ask: &ask, proposes: ask.talks() };
+    let mut plan = questions.plan()?;
+    questions.review(&mut plan)?;
+    plan.answers = questions.operator(plan.answers)?;
+    Ok((plan, ask.notes()))
 }
 
 /// Creates the cluster's key if this is its first node, and returns instructions about the key.

@@ -88,8 +88,12 @@ pub(super) fn others(args: &Args, answers: &Answers, program: &Path, here: &Here
 /// The `join-script` command that copies this server's setup to another one.
 fn by_join_script(args: &Args, answers: &Answers, here: &Here) -> String {
     let mut command = format!("{}{} join-script ADDRESS --name NAME", here.sudo(), here.picored);
+    let mut placeholders = "ADDRESS and NAME".to_owned();
     if answers.publish.len() > 1 {
-        command += " --publish ADDRESS --publish SECOND_ADDRESS";
+        let has_both = answers.publish[0].is_ipv4() && answers.publish.iter().any(IpAddr::is_ipv6);
+        let (word, meaning) = if has_both { ("IPV6", "IPv6") } else { ("SECOND", "second") };
+        command += &format!(" --publish ADDRESS --publish {word}");
+        placeholders += &format!(", and its {meaning} address for {word}");
     }
     if args.out != Path::new(USUAL) {
         // Both the local and the remote shell remove quotes.
@@ -98,7 +102,7 @@ fn by_join_script(args: &Args, answers: &Answers, here: &Here) -> String {
     }
     let login = here.login(answers);
     format!(
-        "\nthen add each other server from your own computer, with its ADDRESS and NAME. If picored came from a package, \
+        "\nthen add each other server from your own computer, with its {placeholders}. If picored came from a package, \
          install that there first:\n  ssh {login} {command} > join.sh && sh join.sh\n"
     )
 }
@@ -173,6 +177,22 @@ pub(super) fn page(answers: &Answers, here: &Here) -> String {
         "\nto see the status page, type this on your own computer, and open http://localhost:{port}/ there:\n  ssh -L \
          {port}:{PAGE} {}\n",
         here.login(answers)
+    )
+}
+
+/// The last step, for a site whose record picored writes.
+pub(super) fn drill(args: &Args, answers: &Answers, here: &Here) -> String {
+    if answers.check.is_none() || answers.dns.as_ref().is_none_or(|dns| dns.dry_run) {
+        return String::new();
+    }
+
+    let config =
+        if args.out == Path::new(USUAL) { String::new() } else { format!(" --config {}", shell_word(&args.out)) };
+    format!(
+        "\nwhen all servers run, test the failover here. To test the check too, add --stop COMMAND --start COMMAND for your \
+         application:\n  {}{} drill{config}\n",
+        here.sudo(),
+        here.picored
     )
 }
 

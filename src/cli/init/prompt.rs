@@ -3,7 +3,7 @@
 //! At a terminal a wrong answer is asked for again. Elsewhere it is an error, and only the questions that a pipe may
 //! answer are read from standard input. Prompts go to standard error: standard output is for the result.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::io::{self, BufRead, IsTerminal, Write};
 
 use anyhow::{Context, bail};
@@ -33,6 +33,8 @@ pub(super) struct Question<'q> {
 pub(super) struct Asker {
     yes: bool,
     is_terminal: bool,
+    /// Whether any answer has come from something else than a flag.
+    has_choices: Cell<bool>,
     /// All warnings so far.
     warnings: RefCell<Vec<String>>,
 }
@@ -40,12 +42,27 @@ pub(super) struct Asker {
 impl Asker {
     /// With `yes` nothing is asked.
     pub(super) fn new(yes: bool) -> Self {
-        Self { yes, is_terminal: io::stdin().is_terminal(), warnings: RefCell::default() }
+        Self {
+            yes,
+            is_terminal: io::stdin().is_terminal(),
+            has_choices: Cell::new(false),
+            warnings: RefCell::default(),
+        }
     }
 
     /// Whether the session is interactive: standard input is a terminal, and `--yes` is not given.
     pub(super) fn talks(&self) -> bool {
         self.is_terminal && !self.yes
+    }
+
+    /// Whether the operator has to confirm the plan. Flags for everything need no confirmation.
+    pub(super) fn needs_confirmation(&self) -> bool {
+        self.talks() && self.has_choices.get()
+    }
+
+    /// Records that `init` has chosen an answer itself.
+    pub(super) fn record_choice(&self) {
+        self.has_choices.set(true);
     }
 
     /// Gets an answer from the flag, or else from a line of standard input, or else from the default.
@@ -74,6 +91,7 @@ impl Asker {
                 default.ok_or_else(|| UsageError(format!("{flag} is missing, and has no default on this machine")))?;
             return accept(read(&default).map_err(wrong)?);
         }
+        self.record_choice();
         let mut doubted = None;
         loop {
             let shown = match default.as_deref() {

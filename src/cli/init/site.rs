@@ -6,21 +6,19 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use url::{Position, Url};
 
+use super::request::{Reply, Request, Response, authority};
 use super::text::quoted;
-use super::trial;
+use crate::net::tls::SET_CA_FILE;
 
 /// The addresses that mean "this server" in a config that is copied to others.
 pub(super) const LOOPBACK: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
 /// As many as a check follows.
 const MAX_REDIRECTS: usize = 5;
-/// How much of two pages is compared.
-const MAX_PAGE_BYTES: u64 = 64 * 1024;
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// A name that no web server has a site for.
-const UNKNOWN_NAME: &str = "unknown.invalid";
+/// The header by which a CDN says that its visitor has used HTTPS.
+const FORWARDED: (&str, &str) = ("X-Forwarded-Proto", "https");
 
 /// A check of the site's URL at an address of this server.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,7 +28,11 @@ pub(super) struct SiteCheck {
     /// Where the check connects.
     pub(super) address: IpAddr,
     /// A proxy redirects even if its application is dead, so this is off only if the redirects lead away from the site.
-    follows_redirects: bool,
+    pub(super) follows_redirects: bool,
+    /// The certificate has the site's name, but this machine does not know its issuer.
+    skips_verification: bool,
+    /// The site demands HTTPS, but leaves it to a CDN. So the check sends [`FORWARDED`].
+    is_forwarded: bool,
 }
 
 /// How sure it is that an address has the site.
@@ -41,7 +43,9 @@ enum Evidence {
     Listens,
     /// A request gets a page, a redirect, or the error of a proxy whose application is down.
     Responds,
-    /// The server has a valid certificate for the name, and does not deny having the site.
+    /// The server has a certificate for the name, from any issuer, but refuses the request or lacks the page.
+    Named,
+    /// The server has such a certificate, and responds.
     Certified,
 }
 
@@ -51,13 +55,68 @@ impl SiteCheck {
         let mut local = self.url.clone();
         local.set_ip_host(self.address).expect("an HTTP URL has a host");
         let follow = if self.follows_redirects { ", follow_redirects = true" } else { "" };
-        format!("http = {}, headers = {{ Host = {} }}{follow}", quoted(local.as_str()), quoted(authority(&self.url)))
+        let skip = if self.skips_verification { ", tls_skip_verify = true" } else { "" };
+        let mut headers = format!("Host = {}", quoted(authority(&self.url)));
+        if self.is_forwarded {
+            headers += &format!(", {} = {}", FORWARDED.0, quoted(FORWARDED.1));
+        }
+        format!("http = {}, headers = {{ {headers} }}{follow}{skip}", quoted(local.as_str()))
     }
 
-    /// The keys for only the first request, with any certificate unless it `verifies`.
-    fn first_request(&self, verifies: bool) -> String {
-        let skip = if self.url.scheme() == "https" && !verifies { ", tls_skip_verify = true" } else { "" };
-        format!("{}, stream = true{skip}", Self { follows_redirects: false, ..self.clone() }.keys())
+    /// Explains an unusual key of the check.
+    pub(super) fn remark(&self) -> Option<&'static str> {
+        if self.skips_verification {
+            return Some(
+                "the check does not verify the certificate, because its issuer is unknown here. That suits a CDN's origin \
+                 certificate. If browsers see it, let the web server send the full chain, and remove `tls_skip_verify`",
+            );
+        }
+        self.is_forwarded.then_some(
+            "the site demands HTTPS, but this server has none. So the check sends `X-Forwarded-Proto: https`, as a CDN does",
+        )
+    }
+
+    /// Sends the first request, and accepts any certificate.
+    fn request(&self) -> Reply {
+        let header = self.is_forwarded.then_some(FORWARDED);
+        Request { url: &self.url, address: Some(self.address), header, verifies: false }.send()
+    }
+
+    /// The responses to the first request, and to each redirect that the check follows.
+    pub(super) fn responses(&self) -> Vec<Response> {
+        let (mut hop, mut responses) = (self.clone(), Vec::new());
+        for _ in 0..=MAX_REDIRECTS {
+            let Ok(response) = hop.request().response else { break };
+            let next = response.redirect(&hop.url).filter(|_| self.follows_redirects);
+            responses.push(response);
+            let Some(next) = next else { break };
+            hop.url = next;
+        }
+        responses
+    }
+
+    /// Whether the check gets one page for any name over HTTP, while HTTPS has another.
+    pub(super) fn may_miss_https_site(&self) -> bool {
+        let mut secure = self.url.clone();
+        if secure.scheme() != "http" || secure.port().is_some() {
+            return false;
+        }
+        secure.set_scheme("https").expect("an HTTP URL can have this scheme");
+
+        let Some(other @ (200, _)) = page(&secure, self.address, &secure) else { return false };
+        let own = page(&self.url, self.address, &self.url);
+        own != Some(other) && own == page(&self.url, self.address, &unknown_site())
+    }
+
+    /// Sets `skips_verification` if nothing else is known to be wrong with the certificate.
+    fn with_trust(mut self) -> Self {
+        if self.url.scheme() == "https" {
+            let verified = Request { url: &self.url, address: Some(self.address), header: None, verifies: true }.send();
+            // The dates are verified before the issuer, and the name after it.
+            let is_unknown = verified.response.is_err_and(|why| why.to_string().contains(SET_CA_FILE));
+            self.skips_verification = is_unknown && self.request().has_name;
+        }
+        self
     }
 
     fn listens(&self) -> bool {
@@ -65,17 +124,17 @@ impl SiteCheck {
     }
 
     fn evidence(&self) -> Evidence {
-        let responds = |statuses: &str, verifies: bool| {
-            trial::passes(&format!("{}, expect_status = \"{statuses}\"", self.first_request(verifies)))
-        };
         if !self.listens() {
-            Evidence::None
-        } else if self.url.scheme() == "https" && responds("200-403,405-420,422-599", true) {
-            Evidence::Certified
-        } else if responds("200-399,500-599", false) {
-            Evidence::Responds
-        } else {
-            Evidence::Listens
+            return Evidence::None;
+        }
+
+        let Reply { has_name, response } = self.request();
+        match (has_name, response.map(|response| response.status)) {
+            (true, Ok(200..=399 | 429 | 500..=599)) => Evidence::Certified,
+            (false, Ok(200..=399 | 429 | 500..=599)) => Evidence::Responds,
+            // With 421, the server denies having the site.
+            (false, _) | (true, Ok(421)) => Evidence::Listens,
+            (true, _) => Evidence::Named,
         }
     }
 }
@@ -106,7 +165,13 @@ impl Site {
 
     /// The check to write without asking the server. It follows a redirect to HTTPS, if there is one later.
     pub(super) fn untried(&self) -> SiteCheck {
-        SiteCheck { url: self.url.clone(), address: LOOPBACK[0], follows_redirects: true }
+        SiteCheck {
+            url: self.url.clone(),
+            address: LOOPBACK[0],
+            follows_redirects: true,
+            skips_verification: false,
+            is_forwarded: false,
+        }
     }
 
     /// The check that sees what visitors get at the `published` addresses, which must be this machine's. It uses loopback
@@ -114,13 +179,14 @@ impl Site {
     pub(super) fn check(&self, published: &[IpAddr]) -> SiteCheck {
         let found = self.find(&[published, &LOOPBACK].concat());
         let best = found.iter().find(|check| LOOPBACK.contains(&check.address)).or(found.first());
-        best.cloned().unwrap_or_else(|| self.untried())
+        best.map_or_else(|| self.untried(), |check| self.as_visited(check.clone()).with_trust())
     }
 
     /// Those of this machine's `addresses` at which the site answers.
     pub(super) fn served_at(&self, addresses: &[IpAddr]) -> Vec<IpAddr> {
         // A redirect to HTTPS is not enough if nothing listens there.
-        self.find(addresses).into_iter().filter(SiteCheck::listens).map(|check| check.address).collect()
+        let visited = self.find(addresses).into_iter().map(|check| self.as_visited(check));
+        visited.filter(SiteCheck::listens).map(|check| check.address).collect()
     }
 
     /// A check for each of the addresses with the best evidence, unless it shows another site than the first of them.
@@ -132,8 +198,7 @@ impl Site {
         let is_other_site = |address: IpAddr| {
             best == Some(Evidence::Responds) && address != first && self.is_default_site(address, first)
         };
-        let found = found.into_iter().map(|(_, check)| check).filter(|check| !is_other_site(check.address));
-        found.map(|check| self.after_redirects(check)).collect()
+        found.into_iter().map(|(_, check)| check).filter(|check| !is_other_site(check.address)).collect()
     }
 
     fn ask(&self, address: IpAddr) -> (Evidence, SiteCheck) {
@@ -152,17 +217,31 @@ impl Site {
     /// Whether `address` has one stable page for any name, while the site at `reference` has another. Only plain HTTP is
     /// compared: over HTTPS, the certificate tells sites apart.
     fn is_default_site(&self, address: IpAddr, reference: IpAddr) -> bool {
-        let name = authority(&self.url);
-        let Some(named) = page(&self.url, address, name) else { return false };
-        page(&self.url, reference, name).is_some_and(|site| site != named)
-            && page(&self.url, address, UNKNOWN_NAME) == Some(named)
+        if self.url.scheme() != "http" {
+            return false;
+        }
+        let Some(named) = page(&self.url, address, &self.url) else { return false };
+        page(&self.url, reference, &self.url).is_some_and(|site| site != named)
+            && page(&self.url, address, &unknown_site()) == Some(named)
     }
 
     /// Whether a request for `url`, which has this machine's `address`, gets a stable page that the site's name does not.
     pub(super) fn is_missed_by(&self, url: &Url, address: IpAddr) -> bool {
-        let Some(unnamed) = page(url, address, authority(url)) else { return false };
-        page(url, address, authority(&self.url)).is_some_and(|site| site != unnamed)
-            && page(url, address, authority(url)) == Some(unnamed)
+        let Some(unnamed) = page(url, address, url) else { return false };
+        page(url, address, &self.url).is_some_and(|site| site != unnamed) && page(url, address, url) == Some(unnamed)
+    }
+
+    /// Follows the site's redirects. If they end at a closed port, tries the request of a CDN with "Flexible SSL".
+    fn as_visited(&self, start: SiteCheck) -> SiteCheck {
+        let direct = self.after_redirects(start.clone());
+        if direct.url.scheme() != "https" || direct.listens() {
+            return direct;
+        }
+
+        let mut forwarded = SiteCheck { is_forwarded: true, ..start };
+        forwarded.url.set_host(direct.url.host_str()).expect("it is the host of another URL");
+        let forwarded = self.after_redirects(forwarded);
+        if forwarded.listens() { forwarded } else { direct }
     }
 
     /// Moves the check to the scheme, name and port at which the site's redirects end. It keeps its path, since the
@@ -170,14 +249,13 @@ impl Site {
     fn after_redirects(&self, start: SiteCheck) -> SiteCheck {
         let mut last = SiteCheck { follows_redirects: false, ..start.clone() };
         for _ in 0..=MAX_REDIRECTS {
-            let Some(location) = trial::redirect(&last.first_request(false)) else {
+            let Some(next) = last.request().response.ok().and_then(|response| response.redirect(&last.url)) else {
                 last.follows_redirects = true;
                 break;
             };
-            let is_own = |next: &Url| {
-                matches!(next.scheme(), "http" | "https") && next.domain().is_some_and(|it| covers(&self.names, it))
-            };
-            let Some(next) = last.url.join(&location).ok().filter(is_own) else { break };
+            if !matches!(next.scheme(), "http" | "https") || !next.domain().is_some_and(|it| covers(&self.names, it)) {
+                break;
+            }
             let text = next.origin().ascii_serialization() + &next[Position::BeforePath..Position::AfterQuery];
             let Ok(next) = Url::parse(&text) else { break };
             last.url = next;
@@ -202,25 +280,17 @@ pub(super) fn listens(address: IpAddr, port: u16) -> bool {
     TcpStream::connect_timeout(&SocketAddr::new(address, port), TIMEOUT).is_ok()
 }
 
-/// The host, with the port if that is not the scheme's.
-fn authority(url: &Url) -> &str {
-    &url[Position::BeforeHost..Position::AfterPort]
+/// A site that no web server has.
+fn unknown_site() -> Url {
+    Url::parse("http://unknown.invalid/").expect("the URL is valid")
 }
 
-/// The status line and the body that `address` sends for `url` with this `host`. `None` for HTTPS, or without an answer.
-fn page(url: &Url, address: IpAddr, host: &str) -> Option<(String, String)> {
-    let port = url.port_or_known_default().filter(|_| url.scheme() == "http")?;
-    // HTTP/1.0 has no chunks, whose sizes could differ for the same page.
-    let request = format!("GET {} HTTP/1.0\r\nHost: {host}\r\n\r\n", &url[Position::BeforePath..Position::AfterQuery]);
-    let exchange = async {
-        let (mut stream, mut response) = (tokio::net::TcpStream::connect((address, port)).await?, Vec::new());
-        stream.write_all(request.as_bytes()).await?;
-        stream.take(MAX_PAGE_BYTES).read_to_end(&mut response).await.map(|_| response)
-    };
-    let response = crate::cli::runtime().ok()?.block_on(async { tokio::time::timeout(TIMEOUT, exchange).await });
-    let response = String::from_utf8_lossy(&response.ok()?.ok()?).into_owned();
-    let (head, body) = response.split_once("\r\n\r\n")?;
-    Some((head.lines().next()?.to_owned(), body.to_owned()))
+/// The status and the body that `address` sends for `url`, under the name of `site`.
+fn page(url: &Url, address: IpAddr, site: &Url) -> Option<(u16, Vec<u8>)> {
+    let mut url = url.clone();
+    url.set_host(site.host_str()).ok()?;
+    let response = Request { url: &url, address: Some(address), header: None, verifies: false }.send().response.ok()?;
+    Some((response.status, response.body))
 }
 
 #[cfg(test)]

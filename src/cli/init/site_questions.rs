@@ -7,14 +7,12 @@ use std::net::{IpAddr, SocketAddr};
 
 use url::{Host, Url};
 
-use super::answers::{self, Answers, Check, NONE, addresses};
+use super::answers::{self, Answers, Check, NONE, UNNAMED_CHECK, addresses, words};
 use super::prompt::Question;
 use super::questions::{Questions, RECORD_QUESTION, joined};
 use super::site::{self, LOOPBACK, Site};
-use super::{dns, own_address, trial};
+use super::{check_trial, dns, own_address};
 
-/// The check if the site's name is unknown.
-const UNNAMED_CHECK: &str = "http://127.0.0.1:80/";
 /// The endings of names that visitors on the internet cannot use.
 const LOCAL_DOMAINS: [&str; 6] = [".localhost", ".localdomain", ".local", ".internal", ".lan", ".home.arpa"];
 
@@ -48,21 +46,43 @@ impl Questions<'_> {
         }
     }
 
-    pub(super) fn publish(&self, answers: &Answers, records: &[String]) -> anyhow::Result<Answers> {
-        let given = joined(&self.args.publish);
-        let own = if given.is_none() { self.proposed_addresses(records)? } else { Vec::new() };
-        if own.is_empty() && given.is_none() && self.ask.talks() {
-            self.ask.say(
-                "This machine has no stable public address of its own. Give the one by which visitors reach it.\n\
-                 If that address changes, answer `auto` or the name of an interface.",
-            )?;
+    /// Finds this server's addresses. The site's names have the addresses `in_dns` today.
+    pub(super) fn publish(&self, answers: &Answers, records: &[String], in_dns: &[IpAddr]) -> anyhow::Result<Answers> {
+        if !self.args.publish.is_empty() {
+            return self.ask_for_addresses(answers, records, None);
         }
-        let question = Question {
+
+        let own = self.proposed_addresses(records, in_dns)?;
+        let default = Some(words(&own)).filter(|own| !own.is_empty());
+        // Behind a NAT, a machine knows only its IPv6 address.
+        let needs_ipv4 = in_dns.is_empty() || in_dns.iter().any(IpAddr::is_ipv4);
+        let is_complete = own.iter().any(|address| address.is_ipv4() || !needs_ipv4);
+        if is_complete || !self.ask.talks() {
+            return self.ask_for_addresses(answers, records, default);
+        }
+
+        self.ask.say(
+            "Found no public IPv4 address for the site on this machine. Give all addresses by which visitors reach it.\n\
+             If an address changes, answer `auto` or the name of an interface.",
+        )?;
+        if !in_dns.is_empty() && self.args.seed.is_empty() {
+            self.ask.say(&format!("Today the site has {}.", words(in_dns)))?;
+        }
+        self.asking().ask_for_addresses(answers, records, default)
+    }
+
+    pub(super) fn ask_for_addresses(
+        &self,
+        answers: &Answers,
+        records: &[String],
+        default: Option<String>,
+    ) -> anyhow::Result<Answers> {
+        let question = self.proposed(Question {
             flag: "--publish",
             text: "This server's public addresses, which visitors use (several with spaces between)",
-            default: Some(words(&own)).filter(|own| !own.is_empty()),
-            given,
-        };
+            default,
+            given: joined(&self.args.publish),
+        });
         let read = |text: &str| {
             let publish = addresses(text)?;
             answers.with(|it| (it.publish, it.publish_from) = publish)
@@ -77,13 +97,33 @@ impl Questions<'_> {
         Ok(answers)
     }
 
-    fn has_site(&self) -> bool {
+    pub(super) fn has_site(&self) -> bool {
         self.args.check.as_deref() != Some(NONE)
     }
 
-    /// This machine's public addresses at which the site answers, or the first one if it answers at none.
-    fn proposed_addresses(&self, records: &[String]) -> anyhow::Result<Vec<IpAddr>> {
-        let own = own_address::public();
+    /// This machine's addresses that the site has `in_dns`. A family that the site has only elsewhere gets this machine's
+    /// public address. A site without IPv6 gets none, since nothing shows that visitors could use it.
+    fn proposed_addresses(&self, records: &[String], in_dns: &[IpAddr]) -> anyhow::Result<Vec<IpAddr>> {
+        let has_family = |all: &[IpAddr], address: &IpAddr| all.iter().any(|it| it.is_ipv4() == address.is_ipv4());
+        let mut proposed = own_address::local(in_dns);
+        proposed.retain(|address| !address.is_loopback() && !address.is_unspecified());
+
+        let mut public = own_address::public();
+        if public.len() > 1 && !in_dns.is_empty() {
+            public.retain(|address| address.is_ipv4() || has_family(in_dns, address));
+        }
+        if public.iter().any(|address| !has_family(&proposed, address)) {
+            let mut others = self.answering(public, records)?;
+            others.retain(|address| !has_family(&proposed, address));
+            proposed.extend(others);
+        }
+
+        proposed.sort();
+        Ok(proposed)
+    }
+
+    /// Those of this machine's `own` addresses at which the site answers, or the first one if it answers at none.
+    fn answering(&self, own: Vec<IpAddr>, records: &[String]) -> anyhow::Result<Vec<IpAddr>> {
         if own.len() < 2 || !self.tries() || !self.has_site() {
             return Ok(own);
         }
@@ -131,49 +171,82 @@ impl Questions<'_> {
         }
     }
 
+    /// Finds the check, unless `answers` has one. A terminal is asked if the proposed check is no good.
     pub(super) fn check(&self, answers: &Answers, records: &[String]) -> anyhow::Result<Answers> {
         let args = self.args;
-        let find = |site: Site| match self.tries() {
-            true => Check::Site(site.check(&own_address::local(&answers.publish))),
-            false => Check::Site(site.untried()),
-        };
         let given = args.check_site.clone().or_else(|| args.check.clone());
-        let proposed = match given.is_none() && !records.is_empty() {
-            true => find(Site::named(records)),
-            false => Check::Given(UNNAMED_CHECK.to_owned()),
+        let proposed = match &answers.check {
+            Some(check) => check.clone(),
+            None if given.is_none() && !records.is_empty() => self.find_check(&Site::named(records), answers),
+            None => Check::Given(UNNAMED_CHECK.to_owned()),
         };
-        if given.is_none() && self.ask.talks() {
-            self.ask.say("Each server asks its own copy of the website every second, and leaves DNS if that fails.")?;
+        let read = |text: &str| {
+            let check = match text == proposed.answer() && given.is_none() {
+                true => Some(proposed.clone()),
+                false => self.read_check(text, answers, records)?,
+            };
+            let mut answers = answers.with(|it| (it.check, it.timeout) = (check, None))?;
+            let verdict = if self.tries() { check_trial::run(&mut answers) } else { Ok(()) };
+            Ok::<_, String>((answers, verdict))
+        };
+
+        let mut shown = None;
+        if self.proposes && given.is_none() && !records.is_empty() {
+            self.ask.record_choice();
+            let (answers, verdict) = read(proposed.answer()).map_err(anyhow::Error::msg)?;
+            let Err(why) = verdict else { return self.warn_of_check(&answers, records).map(|()| answers) };
+            self.ask.say(&format!("{why}. Press Enter to keep this check, or give another one."))?;
+            shown = Some(proposed.answer());
         }
+
         let question = Question {
             flag: if args.check_site.is_some() { "--check-site" } else { "--check" },
             text: "What tells whether the website works: a URL, or HOST:PORT",
             default: Some(proposed.answer().to_owned()),
-            given,
+            given: given.clone(),
         };
-        let read = |text: &str| {
-            let check = match answers::check(text) {
-                _ if args.check_site.is_some() => Some(find(Site::at(site_url(text)?, records))),
-                check if args.check.is_some() => check?.map(Check::Given),
-                _ if text == proposed.answer() => Some(proposed.clone()),
-                check => check?.map(|text| match meaning(&text, records, self.ask.talks()) {
-                    Meaning::Site(url) => find(Site::at(url, records)),
-                    Meaning::Port(port) => Check::Given(SocketAddr::new(LOOPBACK[0], port).to_string()),
-                    Meaning::Literal => Check::Given(text),
-                }),
-            };
-            answers.with(|it| it.check = check)
-        };
-        let answers = self.ask.ask(question, read, |it| if self.tries() { trial::check(it) } else { Ok(()) })?;
-        let Some(check) = &answers.check else { return Ok(answers) };
+        let (answers, _) = self.ask.ask(question, read, |(answers, verdict)| {
+            if answers.check.as_ref().map(Check::answer) == shown { Ok(()) } else { verdict.clone() }
+        })?;
+        self.warn_of_check(&answers, records)?;
+        Ok(answers)
+    }
+
+    pub(super) fn find_check(&self, site: &Site, answers: &Answers) -> Check {
+        Check::Site(if self.tries() { site.check(&own_address::local(&answers.publish)) } else { site.untried() })
+    }
+
+    fn read_check(&self, text: &str, answers: &Answers, records: &[String]) -> Result<Option<Check>, String> {
+        if self.args.check_site.is_some() {
+            return Ok(Some(self.find_check(&Site::at(site_url(text)?, records), answers)));
+        }
+
+        let Some(text) = answers::check(text)? else { return Ok(None) };
+        Ok(Some(match meaning(&text, records, self.ask.talks()) {
+            _ if self.args.check.is_some() => Check::Given(text),
+            Meaning::Site(url) => self.find_check(&Site::at(url, records), answers),
+            Meaning::Port(port) => Check::Given(SocketAddr::new(LOOPBACK[0], port).to_string()),
+            Meaning::Literal => Check::Given(text),
+        }))
+    }
+
+    fn warn_of_check(&self, answers: &Answers, records: &[String]) -> anyhow::Result<()> {
+        let Some(check) = &answers.check else { return Ok(()) };
         self.ask.warn(self.check_warning(check, records))?;
-        self.lint(&answers.of_good_size(), self.tries())?;
+
+        let mut contacts = self.tries();
+        if let Check::Site(site) = check {
+            self.ask.warn(site.remark().map(str::to_owned))?;
+            // The trial has reported a redirect that is not followed.
+            contacts &= site.follows_redirects;
+        }
+        self.lint(&answers.of_good_size(), contacts)?;
+
         self.ask.warn(check.is_https().then(|| {
             "behind round-robin DNS, a certificate authority may send its challenge to any of the servers. See \
              `picored help certificates` for how each of them gets a certificate"
                 .to_owned()
-        }))?;
-        Ok(answers)
+        }))
     }
 
     /// A warning if the check may test another server or another site.
@@ -248,10 +321,6 @@ fn meaning(text: &str, records: &[String], adds_name: bool) -> Meaning {
 fn site_url(text: &str) -> Result<Url, String> {
     let url = Url::parse(text).ok().filter(|url| answers::is_url(text) && matches!(url.host(), Some(Host::Domain(_))));
     url.ok_or_else(|| format!("`{text}` is not a URL with the site's name, such as https://www.example.org/"))
-}
-
-fn words(addresses: &[IpAddr]) -> String {
-    addresses.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]

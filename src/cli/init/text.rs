@@ -80,12 +80,15 @@ const SITE_CHECK: &str =
     "# Asks this server for the site in `Host`. In the URL, that name could lead to another server.\n";
 
 fn app(answers: &Answers, check: &Check) -> String {
-    let publish = answers.publish.iter().map(IpAddr::to_string).chain(answers.publish_from.iter().cloned());
-    let publish: Vec<String> = publish.map(|entry| quoted(&entry)).collect();
+    let publish: Vec<String> = answers.published().iter().map(|entry| quoted(entry)).collect();
     let (comment, keys) = match check {
-        Check::Site(check) => (SITE_CHECK, format!("{}, overlap = true", check.keys())),
-        Check::Given(url) if is_url(url) => ("", format!("http = {}, overlap = true", quoted(url))),
+        Check::Site(check) => (SITE_CHECK, check.keys()),
+        Check::Given(url) if is_url(url) => ("", format!("http = {}", quoted(url))),
         Check::Given(place) => ("", format!("tcp = {}", quoted(place))),
+    };
+    let timeout = match answers.timeout {
+        Some(seconds) => format!("# Several times as long as the page took at setup.\ntimeout = \"{seconds}s\""),
+        None => "# timeout = \"2s\"".to_owned(),
     };
     format!(
         "\
@@ -96,10 +99,9 @@ fn app(answers: &Answers, check: &Check) -> String {
 name = \"www\"
 publish = [{}]
 {comment}check = {{ {keys} }}
-# Choose a check that is cheap to answer. `picored check` says how fast these settings notice a failure.
-interval = \"1s\"
-retry_interval = \"500ms\"
-# timeout = \"2s\"
+# A cheap health page allows a check each second. But a few seconds matter little beside a TTL of 60 s.
+# interval = \"5s\"
+{timeout}
 # How many checks in a row must succeed before it is up, and fail before it is down.
 # rise = 2
 # fall = 3

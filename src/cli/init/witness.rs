@@ -1,7 +1,7 @@
 //! The witness of two servers, for which `init` proposes the DNS provider's API.
 //!
 //! A server that cannot reach that API cannot write the record either, so it is the right test of whether a server is
-//! online. An API on one of the two servers is no such test. Only an answer or `--witness` sets a witness, never a default
+//! online. An API on one of the two servers is no such test. Only an accepted plan or `--witness` sets a witness, never a default
 //! of a script, because it lets one server change DNS alone.
 
 use std::net::IpAddr;
@@ -12,8 +12,12 @@ use super::prompt::Question;
 use super::questions::Questions;
 use super::{own_address, trial};
 
-const RISK: &str =
+pub(super) const RISK: &str =
     "If both reach the witness but not each other, each publishes itself, and visitors may switch between them.";
+const EXPLANATION: &str = "\
+One of two servers takes the other out of DNS only while it reaches a witness.
+Choose an address outside both servers that accepts TCP connections, such as your hoster's gateway.
+With none, a dead server stays in DNS, and `picored status` warns about that.";
 
 impl Questions<'_> {
     /// Whether the witness gets an answer, from its flag or at a terminal.
@@ -21,7 +25,7 @@ impl Questions<'_> {
         self.args.witness.is_some() || (self.ask.talks() && answers.expect == Some(2) && answers.check.is_some())
     }
 
-    /// Asks for the witness. A script only learns which one it could set.
+    /// Proposes the witness, or asks for it. A script only learns which one it could set.
     pub(super) fn witness(&self, answers: Answers) -> anyhow::Result<Answers> {
         if !self.asks_for_witness(&answers) {
             let api = two_server_warning(&answers).and_then(|_| self.outside_api(&answers));
@@ -34,14 +38,18 @@ impl Questions<'_> {
             }))?;
             return Ok(answers);
         }
-        let given = self.args.witness.clone();
-        let default = if given.is_none() { self.propose_witness(&answers)? } else { None };
-        let question = Question {
+        let proposal = || answers.witness.clone().or_else(|| Some(self.outside_api(&answers)?.1));
+        let mut question = self.proposed(Question {
             flag: "--witness",
             text: "The witness, HOST:PORT or none",
-            default: default.or(Some(String::new())),
-            given,
-        };
+            default: self.args.witness.clone().or_else(proposal),
+            given: self.args.witness.clone(),
+        });
+        if question.given.is_none() {
+            self.ask.say(EXPLANATION)?;
+            question.default.get_or_insert_default();
+        }
+
         let read = |text: &str| {
             let witness = if matches!(text, "" | NONE) { None } else { Some(place(text, 443)?) };
             answers.with(|it| it.witness = witness)
@@ -52,30 +60,6 @@ impl Questions<'_> {
         })?;
         self.ask.warn(two_server_warning(&answers))?;
         Ok(answers)
-    }
-
-    /// Explains the question at a terminal, and returns its default.
-    fn propose_witness(&self, answers: &Answers) -> anyhow::Result<Option<String>> {
-        let api = match self.outside_api(answers) {
-            // The first server does not know the other one's addresses, and a seed may be only one of them.
-            Some((dns, api)) if may_be_self_hosted(dns) => {
-                let is_inside =
-                    self.ask.confirm("--witness", &format!("Does {api} run on one of the two servers"), false)?;
-                (!is_inside).then_some(api)
-            }
-            api => api.map(|(_, api)| api),
-        };
-        let choice = match api {
-            Some(_) => "The DNS provider suits best, because a server that cannot reach it cannot change DNS either.",
-            None => {
-                "Choose an address outside both servers that accepts TCP connections, such as your hoster's gateway."
-            }
-        };
-        self.ask.say(&format!(
-            "One of two servers takes the other out of DNS only while it reaches a witness.\n{choice}\n{RISK}\n\
-             With none, a dead server stays in DNS, and `picored status` warns about that."
-        ))?;
-        Ok(api)
     }
 
     /// The record and HOST:PORT of its API, unless that is known to be on one of the two servers.
@@ -99,7 +83,7 @@ pub(super) fn two_server_warning(answers: &Answers) -> Option<String> {
     answers.config().ok()?.advice(None).map(str::to_owned)
 }
 
-fn may_be_self_hosted(dns: &Dns) -> bool {
+pub(super) fn may_be_self_hosted(dns: &Dns) -> bool {
     dns.api != dns.provider.api
 }
 
