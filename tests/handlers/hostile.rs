@@ -74,7 +74,7 @@ one_thread! {
             (2, short(), StopReason::Cpu, "CPU time"),
             (3, patient(2 << 20), StopReason::Memory, "the limit is 2097152"),
             (4, patient(2 << 20), StopReason::Stack, "stack"),
-            (5, patient(2 << 20), StopReason::Limit, "log text"),
+            (5, short(), StopReason::Cpu, "CPU time"),
             (6, patient(2 << 20), StopReason::Memory, "the limit is 2097152"),
             (7, patient(2 << 20), StopReason::Trap, "exception"),
         ] {
@@ -177,11 +177,22 @@ one_thread! {
         stopped(&saying("65537").await, StopReason::Limit, "a text of 65537 bytes");
     }
 
-    async fn a_flood_of_log_lines_ends_the_run() {
-        let loaded = host(Limits::default()).load(&handler(fixture("flood-log"))).await.unwrap();
-        stopped(&beside(&loaded).await.0, StopReason::Limit, "log text than the 65536");
-        let little = &[("lines", "10"), ("bytes", "100")];
-        assert_eq!(done(run_fixture("flood-log", little, vec![], Limits::default()).await), "logged 10 lines");
+    async fn log_lines_beyond_the_limit_are_dropped_and_counted() {
+        let section = configured("flood-log", &[("lines", "1000"), ("bytes", "1000")], vec![]);
+        let loaded = host(Limits::default()).load(&section).await.unwrap();
+        let (end, recorded) = loaded.dry_run(event(), snapshot()).await;
+        assert_eq!(done(end), "logged 1000 lines");
+
+        let kept = recorded.log.iter().filter(|line| line.starts_with("info: xxx")).count();
+        assert!((55..65).contains(&kept), "{kept}");
+        assert_eq!(recorded.log.last(), Some(&format!("info: a run may log 64 KiB; dropped lines: {}", 1000 - kept)));
+    }
+
+    async fn a_flood_of_log_lines_ends_at_the_cpu_limit() {
+        let flood = configured("flood-log", &[("lines", "4000000000")], vec![]);
+        let (end, turns) = beside(&host(one_second()).load(&flood).await.unwrap()).await;
+        stopped(&end, StopReason::Cpu, "CPU time");
+        assert!(turns > 1, "other work goes on");
     }
 
     async fn a_flood_of_keys_ends_the_run_and_leaves_nothing() {

@@ -83,12 +83,9 @@ async fn deep_recursion_fails_the_run() {
 
 #[tokio::test]
 async fn floods_of_log_lines_and_keys_end_at_their_limits() {
-    for body in [
-        "for (;;) try { console.log('flood'); } catch {}",
-        "for (let i = 0; ; i++) try { storage.set(`${i}`, 'x'); } catch {}",
-    ] {
-        assert_stopped(Limits::default(), body, StopReason::Limit).await;
-    }
+    assert_stopped(short(), "for (;;) try { console.log('flood'); } catch {}", StopReason::Cpu).await;
+    let keys = "for (let i = 0; ; i++) try { storage.set(`${i}`, 'x'); } catch {}";
+    assert_stopped(Limits::default(), keys, StopReason::Limit).await;
 }
 
 #[tokio::test]

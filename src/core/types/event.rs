@@ -309,7 +309,7 @@ pub enum StopReason {
     Memory,
     /// Ran out of stack.
     Stack,
-    /// Passed more data, handles or log text to the host than allowed.
+    /// Passed more data or handles to the host than allowed.
     Limit,
     /// Trapped, for example after a panic.
     Trap,

@@ -1,6 +1,6 @@
 //! `wasi:logging/logging`, stdout and stderr: a guest's text in the daemon's log.
 //!
-//! All three share one budget, and a run that exceeds it is stopped. Secrets are redacted and control characters
+//! All three share one budget, beyond which lines are dropped and counted. Secrets are redacted and control characters
 //! removed. The end of stdout and stderr is logged at debug level when the run ends, but a plain program's text is
 //! logged line by line. Lines beyond the handler's rate are left out of the log, but an operator who waits for the run
 //! sees them.
@@ -17,8 +17,8 @@ use crate::handler::egress::secrets::Secrets;
 use crate::handler::egress::stub::Mode;
 use crate::handler::runtime::bindings::wasi::logging::logging::{self, Host};
 use crate::handler::runtime::log_rate::{Admission, LogRates};
-use crate::handler::runtime::output::{Budget, Tail};
-use crate::handler::runtime::store::{Overrun, State};
+use crate::handler::runtime::output::Tail;
+use crate::handler::runtime::store::State;
 use crate::handler::runtime::text::clean;
 use crate::sys::uptime::uptime;
 use crate::telemetry::log::trace;
@@ -34,7 +34,11 @@ const LINE_OVERHEAD: usize = 64;
 pub(crate) struct Logging {
     handler: HandlerName,
     secrets: Arc<Secrets>,
-    budget: Arc<Budget>,
+    bytes_left: usize,
+    /// The number of lines beyond the budget.
+    dropped: u64,
+    /// The most severe level among them, so that their count is shown wherever one of them would have been.
+    dropped_level: Level,
     /// `None` in a test case, whose lines go to its author.
     rates: Option<Arc<LogRates>>,
     pub(crate) stdout: Tail,
@@ -59,17 +63,17 @@ impl Capability for Logging {
     }
 
     fn start(run: &Run<'_>) -> Self {
-        let budget = Budget::new(MAX_RUN_BYTES);
-        let (stdout, stderr) = (Tail::new(budget.clone()), Tail::new(budget.clone()));
         let lines = (!run.egress.mode().is_preflight()).then(Vec::new);
         let rates = (!matches!(run.egress.mode(), Mode::Case(_))).then(|| run.host.log_rates.clone());
         Self {
             handler: run.handler.clone(),
             secrets: run.egress.secrets().clone(),
-            budget,
+            bytes_left: MAX_RUN_BYTES,
+            dropped: 0,
+            dropped_level: Level::TRACE,
             rates,
-            stdout,
-            stderr,
+            stdout: Tail::default(),
+            stderr: Tail::default(),
             is_stderr_logged: false,
             lines,
         }
@@ -82,13 +86,17 @@ impl Capability for Logging {
                 self.write_line(Level::DEBUG, stream, &text);
             }
         }
+
+        if self.dropped > 0 {
+            let text = format!("a run may log {} KiB; dropped lines: {}", MAX_RUN_BYTES >> 10, self.dropped);
+            self.write_line(self.dropped_level, "picored", &text);
+        }
         report.log = self.lines.unwrap_or_default();
     }
 }
 
 impl Host for Logging {
     fn log(&mut self, level: logging::Level, context: String, message: String) -> wasmtime::Result<()> {
-        self.budget.take(context.len() + message.len() + LINE_OVERHEAD)?;
         let level = match level {
             logging::Level::Trace => Level::TRACE,
             logging::Level::Debug => Level::DEBUG,
@@ -96,30 +104,40 @@ impl Host for Logging {
             logging::Level::Warn => Level::WARN,
             logging::Level::Error | logging::Level::Critical => Level::ERROR,
         };
-        self.write_line(level, &context, &message);
+        self.write_or_drop(level, &context, &message);
         Ok(())
     }
 }
 
 impl Logging {
     /// Logs a line of text from a plain program's stdout.
-    pub(crate) fn log_stdout(&mut self, line: &str) -> Result<(), Overrun> {
-        self.budget.take(line.len())?;
-        self.log_printed("stdout", line)
+    pub(crate) fn log_stdout(&mut self, line: &str) {
+        self.log_printed("stdout", line);
     }
 
-    /// Logs a line of a plain program's stderr, which the tail has already charged.
-    pub(crate) fn log_stderr(&mut self, line: &str) -> Result<(), Overrun> {
+    /// Logs a line of a plain program's stderr.
+    pub(crate) fn log_stderr(&mut self, line: &str) {
         self.is_stderr_logged = true;
-        self.log_printed("stderr", line)
+        self.log_printed("stderr", line);
     }
 
-    fn log_printed(&mut self, stream: &str, line: &str) -> Result<(), Overrun> {
-        self.budget.take(LINE_OVERHEAD)?;
+    fn log_printed(&mut self, stream: &str, line: &str) {
         if !line.is_empty() {
-            self.write_line(Level::INFO, stream, line);
+            self.write_or_drop(Level::INFO, stream, line);
         }
-        Ok(())
+    }
+
+    /// A line costs its whole length although it is truncated, because all of it is searched for secrets.
+    fn write_or_drop(&mut self, level: Level, topic: &str, message: &str) {
+        let cost = topic.len() + message.len() + LINE_OVERHEAD;
+        if cost > self.bytes_left {
+            self.dropped += 1;
+            self.dropped_level = self.dropped_level.min(level);
+            return;
+        }
+
+        self.bytes_left -= cost;
+        self.write_line(level, topic, message);
     }
 
     fn is_within_rate(&self, bytes: usize) -> bool {

@@ -4,6 +4,7 @@
 //! printed, whether or not their answers are read.
 
 use picored_core::config::Arguments;
+use picored_core::types::text::shorten;
 use wasmtime::format_err;
 use wasmtime_wasi::WasiCtxBuilder;
 
@@ -19,6 +20,13 @@ use crate::handler::runtime::bindings::picored::handler::local::Host as _;
 use crate::handler::runtime::memory::Buffer;
 use crate::handler::runtime::store::State;
 
+/// The console yields after this much text. One write can hold a million lines, and CPU time is only checked at a yield.
+const YIELD_BYTES: usize = 16 << 10;
+/// What a line counts towards that, on top of its length.
+const LINE_OVERHEAD: usize = 16;
+/// The last line may become the run's text, and must not exceed the limit for that.
+const MAX_LAST_LINE_BYTES: usize = 32 << 10;
+
 /// The streams of one run of a program, and what it has said about its result.
 pub(crate) struct Console {
     stdin: Pipe,
@@ -28,6 +36,7 @@ pub(crate) struct Console {
     buffer: Buffer,
     /// The number of lines on stdout so far.
     lines: usize,
+    bytes_since_yield: usize,
     misplaced: Misplaced,
     details: Details,
     last_output: Option<String>,
@@ -57,6 +66,7 @@ impl Console {
             stderr,
             buffer: run.share.buffer(),
             lines: 0,
+            bytes_since_yield: 0,
             misplaced: Misplaced::default(),
             details: Details::default(),
             last_output: None,
@@ -68,11 +78,12 @@ impl Console {
     async fn serve(&mut self, capabilities: &mut Capabilities) -> wasmtime::Result<()> {
         while let Some(line) = self.stderr.pop_line() {
             let text = String::from_utf8_lossy(line.trim_ascii_end()).into_owned();
-            capabilities.logging.log_stderr(&text)?;
+            capabilities.logging.log_stderr(&text);
+            self.pace(&text).await;
             // An indented line is usually a frame of the stack trace that follows the message.
             let is_indented = |text: &str| text.starts_with([' ', '\t']);
             if !text.is_empty() && (!is_indented(&text) || self.last_error.as_deref().is_none_or(is_indented)) {
-                self.last_error = Some(text);
+                self.last_error = Some(shorten(&text, MAX_LAST_LINE_BYTES));
             }
         }
         while let Some(line) = self.stdout.pop_line() {
@@ -88,12 +99,23 @@ impl Console {
                 tokio::task::yield_now().await;
             } else {
                 let text = String::from_utf8_lossy(line.trim_ascii_end()).into_owned();
-                capabilities.logging.log_stdout(&text)?;
+                capabilities.logging.log_stdout(&text);
+                self.pace(&text).await;
                 self.misplaced.search(self.lines, &text);
-                self.last_output = Some(text).filter(|text| !text.is_empty()).or(self.last_output.take());
+                if !text.is_empty() {
+                    self.last_output = Some(shorten(&text, MAX_LAST_LINE_BYTES));
+                }
             }
         }
         self.count_pipes().await
+    }
+
+    async fn pace(&mut self, line: &str) {
+        self.bytes_since_yield += line.len() + LINE_OVERHEAD;
+        if self.bytes_since_yield > YIELD_BYTES {
+            self.bytes_since_yield = 0;
+            tokio::task::yield_now().await;
+        }
     }
 
     async fn count_pipes(&mut self) -> wasmtime::Result<()> {

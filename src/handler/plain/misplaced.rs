@@ -3,18 +3,22 @@
 //! Such a line is text, and is never executed, because it may quote data from outside. The program may also just be
 //! logging a call that it does make, so only the end of the run tells whether a call was lost. Called by `console`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use super::protocol::{Message, Request};
 
 /// Calls are looked for at this many opening braces of a line, which bounds the time for a line of nested ones.
 const MAX_BRACES: usize = 16;
+/// Each brace can cost a pass over its line, so a longer line is only searched at its first one.
+const LONG_LINE_BYTES: usize = 64 << 10;
+/// Far more different calls than a run may make.
+const MAX_PRINTED: usize = 1024;
 
 #[derive(Default)]
 pub(super) struct Misplaced {
-    /// The line and the fingerprint of each call inside text. The limit of the log bounds them.
-    printed: Vec<(usize, u64)>,
+    /// The first line of each call inside text, by its fingerprint.
+    printed: BTreeMap<u64, usize>,
     made: BTreeSet<u64>,
 }
 
@@ -22,8 +26,14 @@ impl Misplaced {
     /// Looks for calls in the line of text with this number.
     pub(super) fn search(&mut self, number: usize, text: &str) {
         let call_at = |(start, _)| serde_json::Deserializer::from_str(&text[start..]).into_iter().next()?.ok();
-        let calls = text.match_indices('{').take(MAX_BRACES).filter_map(call_at);
-        self.printed.extend(calls.filter_map(|call: Message| Some((number, fingerprint(&call)?))));
+        let braces = if text.len() > LONG_LINE_BYTES { 1 } else { MAX_BRACES };
+        let calls = text.match_indices('{').take(braces).filter_map(call_at);
+
+        for call in calls.filter_map(|call: Message| fingerprint(&call)) {
+            if self.printed.len() < MAX_PRINTED {
+                self.printed.entry(call).or_insert(number);
+            }
+        }
     }
 
     pub(super) fn record_made(&mut self, call: &Message) {
@@ -32,7 +42,8 @@ impl Misplaced {
 
     /// Why the run has failed, if a call was lost.
     pub(super) fn failure(&self) -> Option<String> {
-        let (number, _) = self.printed.iter().find(|(_, call)| !self.made.contains(call))?;
+        let lost = self.printed.iter().filter(|(call, _)| !self.made.contains(call));
+        let number = lost.map(|(_, number)| number).min()?;
         Some(format!(
             "the call in line {number} of its output was not made, because text comes before it: start each call on a \
              new line, and log to standard error"

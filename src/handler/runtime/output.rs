@@ -1,19 +1,16 @@
-//! Captures a guest's stdout and stderr. The first lines and the tail are kept to explain a trap, and all output counts
-//! against the log budget.
+//! Captures a guest's stdout and stderr. The first lines and the tail are kept to explain a trap.
 //!
 //! The output is not forwarded anywhere automatically.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use tokio::io::AsyncWrite;
 use wasmtime_wasi::cli::{IsTerminal, StdoutStream};
-use wasmtime_wasi::p2::{OutputStream, Pollable, StreamError, StreamResult};
+use wasmtime_wasi::p2::{OutputStream, Pollable, StreamResult};
 
 use crate::handler::egress::secrets::Secrets;
-use crate::handler::runtime::store::Overrun;
 
 /// The size of the retained tail in bytes: enough for a Python traceback or a panic message.
 const TAIL: usize = 2 << 10;
@@ -21,24 +18,6 @@ const TAIL: usize = 2 << 10;
 const HEAD: usize = 256;
 /// The maximum size of a single write.
 pub(crate) const CHUNK: usize = 8 << 10;
-
-/// A run's output budget, shared by log lines, stdout and stderr.
-#[derive(Debug)]
-pub(crate) struct Budget {
-    limit: usize,
-    used: AtomicUsize,
-}
-
-impl Budget {
-    pub(crate) fn new(limit: usize) -> Arc<Self> {
-        Arc::new(Self { limit, used: AtomicUsize::new(0) })
-    }
-
-    pub(crate) fn take(&self, bytes: usize) -> Result<(), Overrun> {
-        let used = self.used.fetch_add(bytes, Ordering::Relaxed).saturating_add(bytes);
-        if used > self.limit { Err(Overrun::new("bytes of log text", self.limit)) } else { Ok(()) }
-    }
-}
 
 /// The start and the tail of a stream.
 #[derive(Debug, Default)]
@@ -50,17 +29,12 @@ struct Kept {
 }
 
 /// One of the two streams.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Tail {
     kept: Arc<Mutex<Kept>>,
-    budget: Arc<Budget>,
 }
 
 impl Tail {
-    pub(crate) fn new(budget: Arc<Budget>) -> Self {
-        Self { kept: Arc::default(), budget }
-    }
-
     /// Returns the tail with `secrets` redacted. If output was discarded, the first whole lines precede it.
     pub(crate) fn text(&self, secrets: &Secrets) -> String {
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
@@ -98,7 +72,6 @@ impl Pollable for Tail {
 
 impl OutputStream for Tail {
     fn write(&mut self, bytes: Bytes) -> StreamResult<()> {
-        self.budget.take(bytes.len()).map_err(|overrun| StreamError::Trap(overrun.into()))?;
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         let room = HEAD - kept.start.len();
         kept.start.extend(bytes.iter().take(room));
@@ -125,7 +98,7 @@ mod tests {
 
     #[test]
     fn first_lines_survive_a_long_stack_trace() {
-        let mut tail = Tail::new(Budget::new(10_000));
+        let mut tail = Tail::default();
         tail.write(Bytes::from_static(b"panic: no zone\n")).unwrap();
         assert_eq!(tail.text(&Secrets::none()), "panic: no zone\n");
         tail.write(Bytes::from(vec![b'x'; 2 * TAIL])).unwrap();
@@ -133,8 +106,8 @@ mod tests {
     }
 
     #[test]
-    fn tail_is_kept_and_all_output_counts_against_the_budget() {
-        let mut tail = Tail::new(Budget::new(10_000));
+    fn only_the_tail_is_kept() {
+        let mut tail = Tail::default();
         tail.write(Bytes::from_static(b"begin")).unwrap();
         tail.write(Bytes::from(vec![b'x'; TAIL - 3])).unwrap();
         tail.write(Bytes::from_static(b"end")).unwrap();
@@ -143,6 +116,5 @@ mod tests {
         assert!(text.ends_with("xend") && text.starts_with('x'));
         tail.write(Bytes::from(vec![b'y'; 2 * TAIL])).unwrap();
         assert_eq!(tail.text(&Secrets::none()), "y".repeat(TAIL));
-        assert!(matches!(tail.write(Bytes::from(vec![b'z'; 10_000])), Err(StreamError::Trap(_))));
     }
 }

@@ -20,8 +20,7 @@ async fn floods_and_bombs_end_at_their_limits() {
     for (text, steps, reason, words) in [
         (endless.as_str(), "(loop PRINT (br 0))", Limit, "bytes in one line of output than the 2097152"),
         (unread, "(loop PRINT (br 0))", Limit, "bytes of unread answers"),
-        ("\n", "(loop PRINT (br 0))", Limit, "log text"),
-        ("", "(loop (call $write (i32.const 2) (i32.const 100)) (br 0))", Limit, "log text"),
+        ("", "(loop (call $write (i32.const 2) (i32.const 4096)) (br 0))", Limit, "bytes in one line of output"),
         ("", "(call $write (i32.const 1) (i32.const 3000000))", Limit, "bytes in one write"),
         ("", "(drop (call $random (i32.const 0) (i32.const 3000000)))", Limit, "exceeds limit"),
         ("", "(drop (call $poll (i32.const 0) (i32.const 0) (i32.const 5000) (i32.const 0)))", Limit, "resources"),
@@ -35,9 +34,17 @@ async fn floods_and_bombs_end_at_their_limits() {
 }
 
 #[tokio::test]
+async fn much_text_does_not_fail_a_run() {
+    let steps = "PRINT ".repeat(20);
+    assert_eq!(done(Program::new(&"a line\n".repeat(500), &steps).run().await), "a line");
+    assert!(done(Program::new(&"x".repeat(4096), &steps).run().await).ends_with("x…"));
+}
+
+#[tokio::test]
 async fn endless_work_ends_at_the_cpu_limit() {
     for program in [
         Program::new("", "(loop (br 0))"),
+        Program::new(&"\n".repeat(10_000), "(loop PRINT (br 0))"),
         Program::new("", "(loop (drop (call $read)) (br 0))"),
         Program::new(&"{\"result\": {}}\n".repeat(1000), "(loop PRINT (br 0))"),
         Program::of(r#"(func $spin (export "_start") (loop (br 0))) (start $spin)"#),
