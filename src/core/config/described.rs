@@ -127,6 +127,11 @@ impl Handler {
         defaults.timeout.filter(|_| self.derived.has_default_timeout).unwrap_or(self.timeout)
     }
 
+    /// Whether it is one of the stock handlers that maintain DNS records.
+    pub fn is_stock_dns(&self) -> bool {
+        matches!(&self.source, Source::Builtin(name) if name.starts_with("dns-"))
+    }
+
     /// The HTTP grants, and the route of those that are yet to be derived: all that name secrets and certificates.
     pub fn routes(&self) -> impl Iterator<Item = &Grant> {
         self.http.iter().chain(self.derived.deferred.iter().map(|deferred| &deferred.route))

@@ -159,6 +159,9 @@ impl Dispatcher {
         scheduler.runners.record_end(known, now.at, &delivery, &end, &mut scheduler.out);
         self.feeds.on_outcome(known, scheduler, &delivery, outcome);
         self.records.record_end(known, now.at, &delivery, &end, outcome);
+        if let Some(draft) = &draft {
+            self.records.retry_if_refused(known, now.at, &delivery.key, draft, &end);
+        }
         self.report_run(known, now, &delivery.key, draft.as_ref(), (&end, contact));
         let scheduler = &mut self.scheduler;
         self.verifiers.record_live_run(known, now, &delivery.key, &end, &mut scheduler.out);

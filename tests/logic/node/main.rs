@@ -42,6 +42,7 @@ mod reboots;
 mod rebuilt;
 mod receipts;
 mod recheck;
+mod refusals;
 mod refused_name;
 mod rejoin;
 mod reload;

@@ -1,5 +1,9 @@
 //! A change that the provider loses, or carries out late, is noticed soon.
 
+use std::time::Duration;
+
+use picored_core::config::Source;
+
 use crate::net::{Net, names, www};
 
 #[test]
@@ -30,4 +34,26 @@ fn a_provider_that_loses_changes_is_asked_less_often() {
     // Twelve of these runs are regular ones.
     let runs = net.runs().len() - before;
     assert!((12..=18).contains(&runs), "{runs}");
+}
+
+#[test]
+fn long_timeout_does_not_delay_the_repair_after_a_takeover() {
+    let mut net = Net::new(1);
+    net.configure(|it| {
+        it.handlers[0].source = Source::Builtin("dns-cloudflare".into());
+        it.handlers[0].timeout = Duration::from_secs(30);
+    });
+    net.settle(3);
+    net.run(100_000);
+
+    let dead = net.writer().unwrap();
+    let others = names((0..3).filter(|machine| *machine != dead));
+    net.kill(dead);
+    net.run_until("the dead one is out", 30_000, |net| net.record() == others);
+    net.run(3000);
+
+    for within in [14_000, 21_000] {
+        net.overwrite_record(&www(), 0..3);
+        net.run_until("the late write is undone", within, |net| net.record() == others);
+    }
 }

@@ -23,6 +23,8 @@ const MARGIN: Duration = Duration::from_secs(5);
 const HEAR_OF_EACH_OTHER: Duration = Duration::from_millis(600);
 /// The assumed `timeout` of a handler that only other nodes have.
 const REMOTE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Nearly all runs end within this time, however long their `timeout` is.
+const USUAL_RUN: Duration = Duration::from_secs(10);
 /// No handler's deadline is further away, and no drain reads one that is older.
 const MAX_DISTANCE: Duration = Duration::from_secs(600);
 
@@ -31,6 +33,8 @@ struct Deadline {
     at: Instant,
     /// Whether it has not been acted on yet.
     is_armed: bool,
+    /// An additional reconcile before a distant deadline, so that a long `timeout` does not delay the usual repair.
+    early: Option<Instant>,
     /// When this node's last run ended, if it failed. Its retry reconciles anyway.
     failed_at: Option<Instant>,
 }
@@ -48,6 +52,16 @@ impl Deadline {
         if at > self.at.max(now) {
             (self.at, self.is_armed) = (at, true);
         }
+    }
+
+    /// Whether a reconcile has become due since the last call.
+    fn take_due(&mut self, now: Instant) -> bool {
+        let is_due = self.is_armed && self.early.unwrap_or(self.at) <= now;
+        if is_due {
+            self.early = None;
+            self.is_armed = self.at > now;
+        }
+        is_due
     }
 }
 
@@ -75,7 +89,7 @@ impl LateWrites {
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        self.0.values().filter(|it| it.is_armed).map(|it| it.at).min()
+        self.0.values().filter(|it| it.is_armed).map(|it| it.early.unwrap_or(it.at)).min()
     }
 
     /// The scopes whose deadline has just passed.
@@ -83,7 +97,8 @@ impl LateWrites {
         let mut due = Vec::new();
         self.0.retain(|(tag, app), deadline| {
             let handler = known.settings.handlers.iter().find(|it| ShortDigest::of_name(&it.name) == *tag);
-            if deadline.at <= now && std::mem::take(&mut deadline.is_armed) && deadline.failed_at.is_none() {
+            let is_due = deadline.take_due(now);
+            if is_due && deadline.failed_at.is_none() {
                 due.extend(handler.map(|it| ScopeKey { handler: it.name.clone(), app: app.clone() }));
             }
             now.since(deadline.at.max(deadline.failed_at.unwrap_or_default())) < MAX_DISTANCE
@@ -96,7 +111,13 @@ impl RecordStore {
     /// Sets the deadline for the requests that were sent before `at`: after the longest run plus a margin.
     pub(crate) fn await_late_writes(&mut self, known: &Known, at: Instant, key: &ScopeKey) {
         if let Some(handler) = known.handler(key).filter(|handler| !known.mode(handler).is_per_node()) {
-            self.late_writes.entry(key).extend(known.seen.at, at + handler.timeout + MARGIN);
+            let deadline = self.late_writes.entry(key);
+            deadline.extend(known.seen.at, at + handler.timeout + MARGIN);
+
+            let early = at + USUAL_RUN + MARGIN;
+            if handler.is_stock_dns() && handler.timeout > USUAL_RUN && early > known.seen.at {
+                deadline.early = Some(early);
+            }
         }
     }
 

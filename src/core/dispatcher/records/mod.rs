@@ -16,6 +16,7 @@ mod names;
 mod publishers;
 mod receipt;
 mod recheck;
+mod refusals;
 mod reports;
 mod role;
 mod served;
@@ -169,6 +170,7 @@ pub(crate) struct RecordStore {
     drafts: BTreeMap<DeliveryId, Receipt>,
     late_writes: late_writes::LateWrites,
     rechecks: recheck::Rechecks,
+    refusals: refusals::Refusals,
     exposures: exposure::Exposures,
     served: Served,
     /// The handlers whose running version has reported like a publisher, and could not get that role by it.
@@ -178,6 +180,7 @@ pub(crate) struct RecordStore {
 impl RecordStore {
     pub(super) fn follow_config(&mut self, known: &Known) {
         self.ignored.retain(|name| known.settings.handlers.iter().any(|handler| handler.name == *name));
+        self.refusals.follow_config(known);
     }
 
     pub(crate) const fn served(&self) -> &Served {
@@ -199,7 +202,12 @@ impl RecordStore {
 
     /// When a record is reconciled next.
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        self.late_writes.poll_timeout().into_iter().chain(self.rechecks.poll_timeout()).min()
+        self.late_writes
+            .poll_timeout()
+            .into_iter()
+            .chain(self.rechecks.poll_timeout())
+            .chain(self.refusals.poll_timeout())
+            .min()
     }
 
     /// The scopes that this node must reconcile now.
@@ -210,6 +218,7 @@ impl RecordStore {
         is_own: impl Fn(&ScopeKey) -> bool,
     ) -> Vec<ScopeKey> {
         let mut due = self.late_writes.take_due(known, now);
+        due.extend(self.refusals.take_due(now));
         due.retain(&is_own);
         due.extend(self.rechecks.take_due(now, is_own));
         due
