@@ -13,6 +13,7 @@ mod exec;
 mod http;
 mod request;
 mod visit;
+mod witness;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -213,19 +214,6 @@ impl Prober {
                 },
                 Check::Ttl(_) => Err("TTL checks are passive and cannot be probed".into()),
             }
-        };
-        let verdict = timeout_at(deadline, work).await;
-        verdict.unwrap_or_else(|_| Err(format!("timed out after {:?} {doing}", app.timeout)))
-    }
-
-    /// Checks only that the host of `app`, which has a TCP check, accepts a connection. That is enough for a witness.
-    pub async fn reach(&self, app: &App) -> Result<(), String> {
-        let Check::Tcp(check) = &app.check else { return self.probe(app).await };
-        let deadline = Instant::now() + app.timeout;
-        let mut doing = "resolving the name";
-        let work = async {
-            let addresses = self.resolve(&app.name, &check.host, check.port, &mut doing).await?;
-            connect(&check.host, &addresses, deadline, &mut doing).await.map(drop)
         };
         let verdict = timeout_at(deadline, work).await;
         verdict.unwrap_or_else(|_| Err(format!("timed out after {:?} {doing}", app.timeout)))

@@ -5,5 +5,6 @@ pub(crate) mod dial;
 pub mod gossip;
 pub(crate) mod http;
 pub(crate) mod interfaces;
+pub(crate) mod lookup;
 pub(crate) mod resolver;
 pub mod tls;

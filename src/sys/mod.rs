@@ -9,4 +9,5 @@ pub(crate) mod oom;
 pub(crate) mod signals;
 pub(crate) mod small_file;
 pub mod systemd;
+pub(crate) mod threads;
 pub(crate) mod uptime;

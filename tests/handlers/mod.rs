@@ -24,6 +24,7 @@ mod script;
 mod script_hostile;
 mod secrets;
 mod short;
+mod silent_provider;
 mod state;
 mod stock;
 mod webhook;

@@ -74,7 +74,7 @@ const REPORTS: usize = 256;
 /// How many datagrams are read before the other inputs get their turn.
 const DATAGRAMS_AT_ONCE: usize = 64;
 /// Time limit of a lookup, so that a silent resolver does not block the name's next one.
-const RESOLVE_TIMEOUT: Duration = Duration::from_secs(10);
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a shutdown waits for deliveries and the node's state to be persisted.
 const LAST_WRITES: Duration = Duration::from_secs(2);
 

@@ -9,10 +9,10 @@ mod error;
 pub(crate) mod fence;
 pub(crate) mod fields;
 pub(crate) mod secrets;
+pub(crate) mod silence;
 pub(crate) mod stub;
 
-use std::io;
-use std::net::{IpAddr, ToSocketAddrs};
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -20,7 +20,6 @@ use std::time::Duration;
 use picored_core::permissions::policy::Host;
 use picored_core::types::role::{Contact, ProviderLocation};
 use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 pub(crate) use self::error::{EgressError, Kind};
@@ -28,19 +27,19 @@ pub(crate) use self::error::{EgressError, Kind};
 use self::clock::RunClock;
 use self::fence::Fence;
 use self::secrets::Secrets;
+use self::silence::Silence;
 use self::stub::Mode;
 use crate::net::dial;
+use crate::net::lookup::Lookups;
 use crate::sys::uptime::uptime;
-
-/// Concurrent name lookups of one handler, over all of its runs. The runtime has threads for this many.
-pub(crate) const MAX_LOOKUPS: usize = 2;
 
 /// One run's way out of the sandbox.
 pub(crate) struct Egress {
     mode: Mode,
     fence: Fence,
     secrets: Arc<Secrets>,
-    lookups: Arc<Semaphore>,
+    lookups: Arc<Lookups>,
+    silence: Silence,
     clock: RunClock,
     denied: OnceLock<String>,
     busy: OnceLock<String>,
@@ -51,10 +50,16 @@ pub(crate) struct Egress {
 
 impl Egress {
     /// All runs of a handler share `lookups`, which bounds its concurrent name lookups.
-    pub(crate) fn new(mode: Mode, fence: Fence, secrets: Arc<Secrets>, lookups: Arc<Semaphore>) -> Arc<Self> {
+    pub(crate) fn new(
+        mode: Mode,
+        fence: Fence,
+        secrets: Arc<Secrets>,
+        lookups: Arc<Lookups>,
+        silence: Silence,
+    ) -> Arc<Self> {
         let clock = RunClock::new(fence.until());
         let (denied, busy, has_tried, location) = Default::default();
-        Arc::new(Self { mode, fence, secrets, lookups, clock, denied, busy, has_tried, location })
+        Arc::new(Self { mode, fence, secrets, lookups, silence, clock, denied, busy, has_tried, location })
     }
 
     pub(crate) fn mode(&self) -> &Mode {
@@ -88,6 +93,10 @@ impl Egress {
 
     pub(crate) fn fence(&self) -> &Fence {
         &self.fence
+    }
+
+    pub(crate) fn silence(&self) -> &Silence {
+        &self.silence
     }
 
     /// Fails if the run may no longer act.
@@ -150,24 +159,15 @@ impl Egress {
     }
 
     /// All addresses of `host`, from one lookup.
-    pub(crate) async fn resolve(&self, host: &Host, port: u16, limit: Duration) -> Result<Vec<IpAddr>, EgressError> {
+    pub(crate) async fn resolve(&self, host: &Host, limit: Duration) -> Result<Vec<IpAddr>, EgressError> {
         let name = match host {
             Host::Address(address) => return Ok(vec![*address]),
             Host::Name(name) => name,
         };
         self.has_tried.store(true, Ordering::Relaxed);
-        let asked = (name.clone(), port);
-        let lookup = blocking(&self.lookups, move || asked.to_socket_addrs());
-        let found = timeout(limit, lookup).await;
+        let found = timeout(limit, self.lookups.resolve(name)).await;
         let found = found.map_err(|_| Kind::Timeout.because(format!("{name} was not resolved within {limit:?}")))?;
-        let found = found.map_err(|error| Kind::Resolve.because(format!("{name}: {error}")))?;
-        let mut addresses: Vec<IpAddr> = Vec::new();
-        for address in found.map(|address| address.ip()) {
-            if !addresses.contains(&address) {
-                addresses.push(address);
-            }
-        }
-        Ok(addresses)
+        found.map_err(|error| Kind::Resolve.because(format!("{name}: {error}")))
     }
 
     /// Checks the fence and connects to one of exactly these addresses.
@@ -187,73 +187,31 @@ impl Egress {
     }
 }
 
-/// Runs `work` on a blocking thread while it holds one of `permits`. A resolver call cannot be cancelled, so an
-/// abandoned one keeps its permit until it returns. A name whose servers hang therefore cannot use up the threads that
-/// the daemon and other handlers need.
-async fn blocking<T: Send + 'static>(
-    permits: &Arc<Semaphore>,
-    work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> io::Result<T> {
-    let permit = permits.clone().acquire_owned().await.map_err(io::Error::other)?;
-    let task = tokio::task::spawn_blocking(move || {
-        let _permit = permit;
-        work()
-    });
-    task.await.map_err(io::Error::other)?
-}
-
 #[cfg(test)]
 mod tests {
-    use picored_core::permissions::policy::Target;
-
     use super::*;
     use crate::handler::egress::fence::Right;
 
-    #[tokio::test]
-    async fn an_abandoned_lookup_holds_its_permit_until_it_returns() {
-        let permits = Arc::new(Semaphore::new(2));
-        let (answer, resolver) = std::sync::mpsc::channel::<()>();
-        let hanging = blocking(&permits, move || resolver.recv().map_err(io::Error::other));
-        assert!(timeout(std::time::Duration::from_millis(20), hanging).await.is_err());
-        assert_eq!(permits.available_permits(), 1);
-
-        assert_eq!(blocking(&permits, || Ok(7)).await.unwrap(), 7, "another one may go on beside it");
-        answer.send(()).unwrap();
-        let returned = timeout(std::time::Duration::from_secs(60), permits.acquire_many(2)).await;
-        drop(returned.expect("its permit comes back").unwrap());
-    }
-
-    fn egress_without_lookups() -> Arc<Egress> {
+    fn live_egress() -> Arc<Egress> {
         let fence = Fence::new(Duration::from_secs(3600), Arc::new(Right::forever()));
         let mode = Mode::Live { rolling: Default::default(), is_recovery: false };
-        Egress::new(mode, fence, Secrets::none(), Arc::new(Semaphore::new(0)))
+        Egress::new(mode, fence, Secrets::none(), Arc::default(), Silence::default())
     }
 
     #[tokio::test]
     async fn a_location_is_known_only_while_all_connections_agree() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let (address, local) = (listener.local_addr().unwrap(), egress_without_lookups());
+        let (address, local) = (listener.local_addr().unwrap(), live_egress());
         assert_eq!(local.location(), None);
         local.dial(&[address.ip()], address.port(), Duration::from_secs(60)).await.unwrap();
         assert_eq!(local.location(), Some(ProviderLocation::Here));
 
         let [own, other] = ["192.0.2.1", "192.0.2.2"].map(|it| it.parse().unwrap());
-        let remote = egress_without_lookups();
+        let remote = live_egress();
         let (at, unknown) = (ProviderLocation::At(other), ProviderLocation::Unknown);
         for (peer, expected) in [(other, at), (other, at), (own, unknown), (other, unknown)] {
             remote.record_connection(own, peer);
             assert_eq!(remote.location(), Some(expected));
         }
-    }
-
-    #[tokio::test]
-    async fn names_wait_for_a_permit_and_addresses_need_none() {
-        let egress = egress_without_lookups();
-        let resolve = async |url: &str| {
-            let target = Target::canonical(url).unwrap();
-            egress.resolve(target.host(), target.port(), Duration::from_millis(20)).await
-        };
-        assert_eq!(resolve("http://localhost/").await.unwrap_err().kind, Kind::Timeout);
-        assert_eq!(resolve("http://127.0.0.1/").await.unwrap(), ["127.0.0.1".parse::<IpAddr>().unwrap()]);
     }
 }

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use picored_core::config::{Defaults, Handler};
 use picored_core::permissions::wants::{self, Want};
 use picored_core::types::event::StopReason;
-use tokio::sync::Semaphore;
 
 use crate::handler::capabilities::Run;
 use crate::handler::egress::Egress;
 use crate::handler::egress::fence::Fence;
+use crate::handler::egress::silence::Silence;
 use crate::handler::egress::stub::Mode;
 use crate::handler::runtime::bindings::exports::picored::handler::guest;
 use crate::handler::runtime::run::{Bounds, Guest, Stop, call};
@@ -101,7 +101,7 @@ pub(crate) async fn describe(
 ) -> Result<Description, LoadError> {
     let (limits, secrets) = (&host.limits, host.secrets());
     let fence = Fence::new(limits.describe, host.right.clone());
-    let egress = Egress::new(Mode::Describe, fence, secrets, Arc::new(Semaphore::new(0)));
+    let egress = Egress::new(Mode::Describe, fence, secrets, Arc::default(), Silence::default());
     let share = host.memory.share(handler, instance_bytes, egress.clone());
     let mut store = new_store(Run { host, handler: &handler.name, authority: None, egress, share }, handler, None);
     let bounds = Bounds { wall: limits.describe, cpu: limits.cpu };

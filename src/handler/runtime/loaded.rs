@@ -3,6 +3,7 @@
 //! An idle handler costs only its config, its open files and its `wasi:keyvalue` data.
 
 use std::borrow::Cow;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use picored_core::config::case::{Case, Exchange};
@@ -14,15 +15,15 @@ use picored_core::types::event::{Event, RunEnd, StopReason};
 use picored_core::types::role::ProviderLocation;
 use picored_core::types::snapshot::Snapshot;
 use picored_core::types::status::MissingAsk;
-use tokio::sync::Semaphore;
 use wasmtime::component::Component;
 
 use crate::handler::Want;
 use crate::handler::capabilities::keyvalue::Stored;
 use crate::handler::capabilities::{Authority, Recorded, Report, Run, want_status};
+use crate::handler::egress::Egress;
 use crate::handler::egress::fence::{Fence, Right};
+use crate::handler::egress::silence::Silence;
 use crate::handler::egress::stub::Mode;
-use crate::handler::egress::{Egress, MAX_LOOKUPS};
 use crate::handler::load::code::{self, Code, Compiled, Pre, blocking};
 use crate::handler::load::description::{Description, accept, describe};
 use crate::handler::load::link;
@@ -35,6 +36,7 @@ use crate::handler::runtime::run::{Guest, Stop, contained};
 use crate::handler::runtime::text::{SHORT, clean};
 use crate::handler::testing::preflight::Health;
 use crate::handler::{LoadError, Shared, plain, rehearsal};
+use crate::net::lookup::Lookups;
 
 /// A handler that can be run.
 pub struct Loaded {
@@ -42,7 +44,9 @@ pub struct Loaded {
     handler: Arc<Handler>,
     program: Program,
     code: Arc<Code>,
-    lookups: Arc<Semaphore>,
+    lookups: Arc<Lookups>,
+    /// Whether its last live run has failed.
+    has_failed: AtomicBool,
     keyvalue: Arc<Stored>,
     description: Description,
     is_plain: bool,
@@ -143,7 +147,7 @@ impl Loaded {
         // Both belong to the handler, not to its version: runs of the previous version may still use them.
         let (keyvalue, lookups) = match before {
             Some(before) => (before.keyvalue.clone(), before.lookups.clone()),
-            None => (host.stored(&handler.name), Arc::new(Semaphore::new(MAX_LOOKUPS))),
+            None => (host.stored(&handler.name), Arc::default()),
         };
         Ok(Arc::new(Self {
             host,
@@ -151,6 +155,7 @@ impl Loaded {
             program,
             code,
             lookups,
+            has_failed: AtomicBool::new(false),
             location: Mutex::default(),
             keyvalue,
             description,
@@ -249,6 +254,8 @@ impl Loaded {
         if self.is_publisher() != self.handler.is_publisher() {
             Arc::make_mut(&mut section).publishes = Some(self.is_publisher());
         }
+        let is_live = matches!(mode, Mode::Live { .. });
+        let silence = if is_live { self.allowed_silence() } else { Silence::default() };
         let this = self.clone();
         let run = contained(async move {
             let Self { host, handler, program, code, lookups, keyvalue, .. } = &*this;
@@ -256,7 +263,7 @@ impl Loaded {
             let using = using.map_err(|error| Stop::new(StopReason::Load, error.to_string()))?;
             let right = if event.origin.needs_leader() { host.right.clone() } else { Arc::new(Right::forever()) };
             let fence = Fence::of_run(&section, right);
-            let egress = Egress::new(mode, fence, host.secrets(), lookups.clone());
+            let egress = Egress::new(mode, fence, host.secrets(), lookups.clone(), silence);
             let run = Run {
                 host,
                 handler: &handler.name,
@@ -271,7 +278,20 @@ impl Loaded {
             Ok((end, Report { contact: egress.contact(), ..report }))
         });
         let (end, report) = run.await.unwrap_or_else(|stop| (stop.into(), Report::default()));
+        if is_live {
+            self.has_failed.store(!matches!(end, RunEnd::Done { .. }), Ordering::Relaxed);
+        }
         (if is_rehearsal { rehearsal::reword(end, &report) } else { end }, report)
+    }
+
+    /// After a failure the stand-ins have had their chance, so the next run waits for a provider that is only very slow.
+    fn allowed_silence(&self) -> Silence {
+        let has_long_default = self.handler.is_stock_dns() && self.handler.derived.has_default_timeout;
+        if has_long_default && !self.has_failed.load(Ordering::Relaxed) {
+            Silence::at_most(self.host.limits.http.silence)
+        } else {
+            Silence::default()
+        }
     }
 
     /// What the component needs and its section of the config does not grant.

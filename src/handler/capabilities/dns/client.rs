@@ -14,7 +14,7 @@ use picored_core::permissions::policy::{DnsGrant, DnsName, dropped_addresses};
 use ring::rand::{SystemRandom, generate};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::timeout_at;
 
 use super::call::{MAX_RECORDS, Operation};
 use super::error::{self, Error};
@@ -38,7 +38,7 @@ pub(super) async fn send(egress: &Egress, limits: &HttpLimits, grant: &DnsGrant,
             }
         }
     };
-    let limit = Instant::now() + limits.total;
+    let (limit, allowed) = egress.silence().begin_request(limits.total);
     let deadline = egress.fence().until().min(limit);
     let Ok(answer) = timeout_at(deadline, work).await else {
         // After a stall the response may be waiting although the timer fired first.
@@ -47,7 +47,7 @@ pub(super) async fn send(egress: &Egress, limits: &HttpLimits, grant: &DnsGrant,
         }
         let when = match deadline < limit {
             true => "before the run's time was over: if it is slow, raise `timeout` in this [[handler]]".to_owned(),
-            false => format!("within {:?}", limits.total),
+            false => format!("within {allowed:?}"),
         };
         let error = Kind::Timeout.because(format!("{} did not answer {when}", grant.server));
         return Err(error.with_dropped(dropped.as_deref()).into());
@@ -73,7 +73,7 @@ impl<'a> Session<'a> {
     ) -> Result<Self, Error> {
         let secret = grant.secret.as_ref().ok_or_else(|| Kind::Denied.because("the grant has no `secret`"))?;
         let (key, server) = (Key::of(egress.secrets(), secret)?, &grant.server);
-        let resolved = egress.resolve(&server.host, server.port, limits.resolve).await?;
+        let resolved = egress.resolve(&server.host, limits.resolve).await?;
         let addresses = grant.allowed_addresses(&resolved)?;
         *dropped = dropped_addresses(server, &resolved, &addresses);
         let stream = egress.dial(&addresses, server.port, limits.connect).await.map_err(|error| match error.kind {
@@ -148,6 +148,7 @@ impl<'a> Session<'a> {
         let bytes = self.round_trip(&[&length.to_be_bytes(), &signed.bytes[..]].concat()).await.map_err(|error| {
             Kind::Protocol.because(format!("{} closed the connection without an answer: {error}", self.grant.server))
         })?;
+        self.egress.silence().record_answer();
         let op_code: OpCode = request.metadata.op_code;
         let response = signed.verify(&bytes, &self.key, now());
         let response = response.map_err(|rejection| error::rejected(rejection, op_code, self.grant, &self.key))?;

@@ -23,7 +23,7 @@ use hyper_util::rt::TokioIo;
 use picored_core::permissions::policy::{self, Grant, Host, HostHeader, Origin, Scheme, Target};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{timeout, timeout_at};
 
 use super::limits::HttpLimits;
 use super::queue::{Queue, Slot, Ticket};
@@ -242,7 +242,7 @@ impl Client {
             let (delay, reply) = self.stub.reply(index);
             *simulated_delay = Some(delay.min(self.limits.total));
             if delay > self.limits.total {
-                return Err(self.late(&target));
+                return Err(late(&target, self.limits.total));
             }
             self.read_body(reply?.map(|body| body.map_err(|never| match never {}))).await?
         } else {
@@ -260,10 +260,6 @@ impl Client {
         Ok(response)
     }
 
-    fn late(&self, target: &Target) -> EgressError {
-        Kind::Timeout.because(format!("{} did not answer within {:?}", target.authority(), self.limits.total))
-    }
-
     /// Connects, sends `message`, and reads the response, which is not redacted yet.
     pub(super) async fn transmit(
         &self,
@@ -278,7 +274,7 @@ impl Client {
         };
         let until = self.egress.fence().until();
         let _lock = if is_write { Some(self.write_locks.acquire(Origin::of(target), until).await) } else { None };
-        let limit = Instant::now() + self.limits.total;
+        let (limit, allowed) = self.egress.silence().begin_request(self.limits.total);
         let deadline = until.min(limit);
         let mut dropped = None;
         let work = async {
@@ -307,7 +303,7 @@ impl Client {
             if self.share.is_starved() {
                 return Err(Kind::Timeout.because(format!("other runs held the memory for the answer of {host}")));
             }
-            let error = if deadline < limit { out_of_time() } else { self.late(target) };
+            let error = if deadline < limit { out_of_time() } else { late(target, allowed) };
             return Err(error.with_dropped(dropped.as_deref()));
         };
         result.map_err(|error| error.with_dropped(dropped.as_deref()))
@@ -400,7 +396,7 @@ impl Client {
         dropped: &mut Option<String>,
     ) -> Result<Metered, EgressError> {
         let Some(proxy) = &grant.proxy else {
-            let resolved = self.egress.resolve(target.host(), target.port(), self.limits.resolve).await?;
+            let resolved = self.egress.resolve(target.host(), self.limits.resolve).await?;
             let addresses = policy::allowed_addresses(grant, &resolved)?;
             *dropped = policy::dropped_addresses(&grant.origin, &resolved, &addresses);
             return self.dial(&addresses, target.port()).await;
@@ -410,7 +406,7 @@ impl Client {
             policy::allowed_addresses(grant, &[*address])?;
         }
         // The operator named the proxy, so it may be at a private address.
-        let addresses = self.egress.resolve(proxy.host(), proxy.port(), self.limits.resolve).await?;
+        let addresses = self.egress.resolve(proxy.host(), self.limits.resolve).await?;
         let broken = |reason: String| Kind::Connect.because(format!("the proxy {proxy} {reason}"));
         let dialled = self.dial(&addresses, proxy.port()).await;
         let mut stream = dialled.map_err(|error| error.kind.because(format!("the proxy {proxy}: {}", error.reason)))?;
@@ -443,6 +439,7 @@ impl Client {
         self.egress.pass_fence().await?;
         let exchange = async {
             let response = sender.send_request(message).await.map_err(|error| self.protocol_error(&error))?;
+            self.egress.silence().record_answer();
             self.read_body(response.map(|body| body.map_err(|error| self.protocol_error(&error)))).await
         };
         let mut exchange = std::pin::pin!(exchange);
@@ -526,6 +523,10 @@ impl Client {
         let cause = cause.unwrap_or_default();
         Kind::Protocol.because(format!("{error}{cause}"))
     }
+}
+
+fn late(target: &Target, limit: Duration) -> EgressError {
+    Kind::Timeout.because(format!("{} did not answer within {limit:?}", target.authority()))
 }
 
 fn clip(name: &str) -> String {

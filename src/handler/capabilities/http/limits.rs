@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::net::lookup;
+
 /// What one run may do over HTTP. Exceeding a limit returns an error to the guest and does not stop the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpLimits {
@@ -18,13 +20,16 @@ pub struct HttpLimits {
     pub response_body_bytes: usize,
     /// Bytes of all responses' bodies in a run. Default 8 MiB; `response_body_bytes` to 256 MiB.
     pub run_body_bytes: usize,
-    /// Resolving a name. Default 5 s; 100 ms to 30 s.
+    /// Resolving a name. Default 12 s; 100 ms to 30 s.
     pub resolve: Duration,
     /// Connecting to one address, and TLS. Default 3 s each; 100 ms to 30 s.
     pub connect: Duration,
     /// A whole request, from the first to the last byte. Default 15 s; 100 ms to 300 s; never beyond the run's
     /// deadline.
     pub total: Duration,
+    /// The time without any answer after which a stock DNS handler leaves its work to a stand-in. Default 10 s; 100 ms to
+    /// `total`.
+    pub silence: Duration,
 }
 
 impl Default for HttpLimits {
@@ -36,9 +41,10 @@ impl Default for HttpLimits {
             response_header_bytes: 16 << 10,
             response_body_bytes: 1 << 20,
             run_body_bytes: 8 << 20,
-            resolve: Duration::from_secs(5),
+            resolve: lookup::TIMEOUT,
             connect: Duration::from_secs(3),
             total: Duration::from_secs(15),
+            silence: Duration::from_secs(10),
         }
     }
 }

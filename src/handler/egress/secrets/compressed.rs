@@ -11,7 +11,8 @@ use flate2::bufread::{DeflateDecoder, DeflateEncoder, GzEncoder, MultiGzDecoder,
 use hyper::header::{CONTENT_ENCODING, HeaderMap, TRANSFER_ENCODING};
 
 use super::{Known, Secrets};
-use crate::handler::egress::{EgressError, Kind, blocking};
+use crate::handler::egress::{EgressError, Kind};
+use crate::sys::threads::blocking;
 
 const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b, 8];
 /// The registered codings that compress. Other values are ignored, because some servers send `none` or `utf-8`.

@@ -42,8 +42,8 @@ pub(crate) use self::tokens::{MAX_TOKEN_BYTES, Token};
 use self::redact::Needles;
 use self::tokens::Tokens;
 use self::value::{Format, Value};
-use crate::handler::egress::blocking;
 use crate::sys::file_stamp::Stamp;
+use crate::sys::threads::blocking;
 
 /// The minimum interval between warnings about a secret that cannot be reloaded.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
