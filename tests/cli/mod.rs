@@ -9,6 +9,7 @@ mod drop_ins;
 mod handler;
 mod init;
 mod init_check;
+mod init_plan;
 mod init_witness;
 mod join_script;
 mod keygen;

@@ -7,6 +7,7 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::process::{Child, Command, Stdio};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::{Pid, Signal, kill_process};
 
 /// How long the next prompt may take, with trials before it, on a busy machine.
 const PATIENCE: Timespec = Timespec { tv_sec: 180, tv_nsec: 0 };
@@ -43,11 +44,22 @@ impl Terminal {
 
     /// Types `answer` when the program shows `prompt`.
     pub(crate) fn answer(&mut self, prompt: &str, answer: &str) {
+        self.wait_for(prompt);
+        writeln!(self.keyboard, "{answer}").unwrap();
+    }
+
+    /// Sends the signal of Ctrl-C when the program shows `prompt`, and waits for the end.
+    pub(crate) fn interrupt(mut self, prompt: &str) -> Ended {
+        self.wait_for(prompt);
+        kill_process(Pid::from_child(&self.program), Signal::INT).unwrap();
+        self.end()
+    }
+
+    fn wait_for(&mut self, prompt: &str) {
         while !self.shown[self.answered..].contains(prompt) {
             assert!(self.look(), "it ended before {prompt:?}:\n{}", self.shown);
         }
         self.answered = self.shown.len();
-        writeln!(self.keyboard, "{answer}").unwrap();
     }
 
     /// Waits for the end.

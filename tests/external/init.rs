@@ -1,8 +1,10 @@
-//! `picored init` on a machine with temporary IPv6 addresses. Needs `unshare` and `ip`: the machine is a network
-//! namespace without any connection to the outside.
+//! `picored init` on a machine with addresses and ports of its own. Needs `unshare`, `ip`, `openssl` and nginx: the machine
+//! is a network namespace without any connection to the outside.
 
 use std::fs;
 use std::process::Command;
+
+use tempfile::TempDir;
 
 /// Runs `init` once the kernel prefers a temporary address: first with the default, then with that address.
 const SCRIPT: &str = r#"
@@ -19,15 +21,73 @@ until ip -6 address show temporary | grep -F "inet6 $(source_address)/" > /dev/n
 "$0" init --yes --try=no --key key --out given.toml --publish "$(source_address)" > given.txt
 "#;
 
-#[test]
-fn temporary_ipv6_address_is_never_the_default_and_gets_a_warning() {
+/// nginx has its default site on port 80, and sites on port 443 whose certificate is self-signed. It also plays PowerDNS.
+const ORIGIN: &str = r#"
+ip link set lo up
+for address in 203.0.113.5 203.0.113.6 2001:db8::5; do ip address add $address dev lo; done
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=origin -keyout tls.key -out tls.crt \
+    -addext subjectAltName=DNS:www.example.org,DNS:api.example.org
+rrset() { echo "{\"name\": \"$1.example.org.\", \"type\": \"$2\", \"ttl\": 60, \"records\": [{\"content\": \"$3\", \"disabled\": false}]}"; }
+rrsets="$(rrset '*' A 203.0.113.5), $(rrset '*' AAAA 2001:db8::5), $(rrset api A 203.0.113.6)"
+cat > nginx.conf <<END
+daemon off; master_process off; user root; pid nginx.pid; events {}
+http {
+    $(printf '%s_temp_path .;' client_body proxy fastcgi uwsgi scgi)
+    access_log off; ssl_certificate tls.crt; ssl_certificate_key tls.key;
+    server { listen 80; return 200 "Welcome to nginx"; }
+    server { listen 443 ssl; listen [::]:443 ssl; return 200 "The website"; }
+    server { listen 443 ssl; server_name api.example.org; return 404; }
+    server { listen 8081; return 200 '{"name": "example.org.", "kind": "Native", "rrsets": [$rrsets]}'; }
+}
+END
+/usr/sbin/nginx -e stderr -p "$PWD" -c nginx.conf &
+trap "kill $!" EXIT
+until [ -s nginx.pid ]; do sleep 0.05; done
+echo a-token-for-this-test > pdns.key
+init() { "$0" init --yes --try --key key --dns powerdns --record $1.example.org --out $1.toml "${@:2}" > $1.txt; }
+init www
+init api
+init nameless
+init typed --check-site https://typed.example.org/
+"#;
+
+/// Runs a script on a new machine, with picored as `$0`. Returns its directory.
+fn run(script: &str) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     let output = Command::new("timeout")
-        .args(["120", "unshare", "--map-root-user", "--net", "bash", "-ec", SCRIPT, env!("CARGO_BIN_EXE_picored")])
+        .args(["120", "unshare", "--map-root-user", "--net", "bash", "-ec", script, env!("CARGO_BIN_EXE_picored")])
         .current_dir(dir.path())
         .output()
         .unwrap();
     assert!(output.status.success(), "{output:?}");
+    dir
+}
+
+#[test]
+fn origin_keeps_its_addresses_and_is_checked_over_https_if_its_certificate_has_the_name() {
+    let dir = run(ORIGIN);
+    let both = r#""203.0.113.5", "2001:db8::5""#;
+    for (name, addresses, scheme, skips_verification, remark) in [
+        ("www", both, "https", true, "its issuer is unknown"),
+        ("api", r#""203.0.113.6""#, "https", true, "status 404"),
+        ("nameless", both, "http", false, "may be the web server's default site"),
+        ("typed", both, "https", false, "add tls_skip_verify = true"),
+    ] {
+        let [config, said] =
+            ["toml", "txt"].map(|kind| fs::read_to_string(dir.path().join(format!("{name}.{kind}"))).unwrap());
+        assert!(config.contains(&format!("publish = [{addresses}]")), "{config}");
+        assert!(
+            config.contains(&format!("http = \"{scheme}://127.0.0.1/\"")) && !config.contains("expect_status"),
+            "{config}"
+        );
+        assert_eq!(config.contains("tls_skip_verify"), skips_verification, "{config}");
+        assert!(said.contains(remark), "{said}");
+    }
+}
+
+#[test]
+fn temporary_ipv6_address_is_never_the_default_and_gets_a_warning() {
+    let dir = run(SCRIPT);
     let read = |name: &str| fs::read_to_string(dir.path().join(name)).unwrap();
     let config = read("default.toml");
     for line in ["publish = [\"2e00:1::5\"]\n", "advertise = \"[2e00:1::5]:7946\"\n"] {

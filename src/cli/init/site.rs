@@ -41,9 +41,9 @@ enum Evidence {
     None,
     /// The port accepts a connection.
     Listens,
-    /// A request gets a page, a redirect, or the error of a proxy whose application is down.
+    /// A request gets a page, a redirect, a refusal, or the error of a proxy whose application is down.
     Responds,
-    /// The server has a certificate for the name, from any issuer, but refuses the request or lacks the page.
+    /// The server has a certificate for the name, from any issuer, but lacks the page or wants a client certificate.
     Named,
     /// The server has such a certificate, and responds.
     Certified,
@@ -130,8 +130,8 @@ impl SiteCheck {
 
         let Reply { has_name, response } = self.request();
         match (has_name, response.map(|response| response.status)) {
-            (true, Ok(200..=399 | 429 | 500..=599)) => Evidence::Certified,
-            (false, Ok(200..=399 | 429 | 500..=599)) => Evidence::Responds,
+            (true, Ok(200..=399 | 401 | 403 | 429 | 500..=599)) => Evidence::Certified,
+            (false, Ok(200..=399 | 401 | 403 | 429 | 500..=599)) => Evidence::Responds,
             // With 421, the server denies having the site.
             (false, _) | (true, Ok(421)) => Evidence::Listens,
             (true, _) => Evidence::Named,
@@ -177,7 +177,14 @@ impl Site {
     /// The check that sees what visitors get at the `published` addresses, which must be this machine's. It uses loopback
     /// if the site is there too, so that it is right on every server.
     pub(super) fn check(&self, published: &[IpAddr]) -> SiteCheck {
-        let found = self.find(&[published, &LOOPBACK].concat());
+        let all = [published, &LOOPBACK].concat();
+        // The other family often has only the default site, whose page must not beat the site's own error.
+        let (usual, other): (Vec<IpAddr>, Vec<IpAddr>) = all.iter().partition(|it| it.is_ipv4() == all[0].is_ipv4());
+        let mut found = self.find(&usual);
+        if found.is_empty() {
+            found = self.find(&other);
+        }
+
         let best = found.iter().find(|check| LOOPBACK.contains(&check.address)).or(found.first());
         best.map_or_else(|| self.untried(), |check| self.as_visited(check.clone()).with_trust())
     }
@@ -192,7 +199,10 @@ impl Site {
     /// A check for each of the addresses with the best evidence, unless it shows another site than the first of them.
     fn find(&self, addresses: &[IpAddr]) -> Vec<SiteCheck> {
         let mut found: Vec<_> = addresses.iter().map(|address| self.ask(*address)).collect();
-        let best = found.iter().map(|(evidence, _)| *evidence).max().filter(|best| *best > Evidence::None);
+        let levels = found.iter().map(|(evidence, _)| *evidence);
+        // Sites may share a certificate, so a better answer at a later address may be another site's.
+        let named = levels.clone().find(|evidence| *evidence >= Evidence::Named);
+        let best = named.or(levels.max()).filter(|best| *best > Evidence::None);
         found.retain(|(evidence, _)| Some(*evidence) == best);
         let Some(first) = found.first().map(|(_, check)| check.address) else { return Vec::new() };
         let is_other_site = |address: IpAddr| {
