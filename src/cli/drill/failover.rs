@@ -110,7 +110,8 @@ impl<'a> Failover<'a> {
                 let Some(writer) = names::receipt(status, dns).map(|it| &it.node) else { continue };
                 if let Some(failing) = failing_runner(status, dns, writer) {
                     let text = format!("{failing} could not write the record, so {writer} stood in");
-                    let remedy = format!("Its token may lack the right to write. See `picored status` on {failing}.");
+                    let remedy =
+                        format!("Its token may lack the right to write. Correct it, and restart picored on {failing}.");
                     return Err(Abort::failed(text, remedy));
                 }
                 writers.insert(writer);

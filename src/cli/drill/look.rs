@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use picored_core::config::{Check, Resolver};
 use picored_core::types::event::EventKind;
-use picored_core::types::status::{DnsStatus, Protection, Status};
+use picored_core::types::status::{DnsStatus, Status};
 use picored_core::types::text::list;
 use picored_core::types::uptime::length;
 use tokio::time::sleep;
@@ -34,7 +34,7 @@ pub(super) async fn look(drill: &Drill, report: &mut Report) -> Result<Plan, Abo
         report.gap(None, "the failover itself, which would be a real switchover");
     }
 
-    let mut look = Look { drill, status: &status, report, compared: Vec::new() };
+    let mut look = Look { drill, status: &status, report, compared: Vec::new(), risks: Vec::new() };
     for dns in plan.dns(&status) {
         look.try_handler(dns).await?;
     }
@@ -43,11 +43,9 @@ pub(super) async fn look(drill: &Drill, report: &mut Report) -> Result<Plan, Abo
         look.survey(site).await?;
     }
     plan.compared = look.compared;
+    plan.risks.extend(look.risks);
     plan.served_ttl = await_current_answers(drill, &plan, &status, report).await?;
 
-    for protection in status.protection.iter().filter(|it| it.state != Protection::Protected) {
-        report.limit(format!("what `picored status` says of {}: {}", protection.app, protection.text));
-    }
     let records = Vec::from_iter(plan.dns(&status).into_iter().flat_map(|dns| &dns.records));
     let visited = Addresses::from_iter(plan.sites.iter().flat_map(|it| &it.watched).map(|it| it.request.address));
     let place = if visited.is_empty() { drill.server.clone() } else { spoken(&visited) };
@@ -117,6 +115,8 @@ struct Look<'a> {
     report: &'a mut Report,
     /// See [`Plan::compared`].
     compared: Vec<String>,
+    /// See [`Plan::risks`].
+    risks: Vec<String>,
 }
 
 impl Look<'_> {
@@ -149,7 +149,7 @@ impl Look<'_> {
         let (app, server) = (&site.app.name, &self.drill.server);
         let mut sections = self.status.dns.iter().filter(|dns| dns.app == app.as_str());
         // A primary has no healthy spare, and a proxy serves both families.
-        if site.others.is_empty() || sections.all(|dns| self.is_proxied(dns)) {
+        if site.others.is_empty() || sections.all(|dns| dns.proxied.len() == dns.records.len()) {
             return Ok(());
         }
 
@@ -160,6 +160,7 @@ impl Look<'_> {
             return Err(Abort::refused(text, "Add an IPv4 address to `publish` on another server."));
         }
         if loses(IpAddr::is_ipv6) {
+            self.risks.push(format!("Visitors with only IPv6 cannot reach {app} while {server} is out."));
             self.report.gap(Some(app), format!("visitors with only IPv6, who cannot reach {app} without {server}"));
         }
         Ok(())
@@ -196,10 +197,15 @@ impl Look<'_> {
             return None;
         }
 
-        let answer = names::look_up(self.drill.config.cluster.resolver, &name).await?;
-        let (_, proxy) =
-            hosts.iter().find(|(_, it)| answer.matches(if it.is_empty() { &site.published } else { it }))?;
-        Some((name, proxy.clone()))
+        // The answers are compared with each other, because the resolver may not have the last change yet.
+        let resolver = self.drill.config.cluster.resolver;
+        let answer = names::look_up(resolver, &name).await?;
+        for (host, proxy) in hosts {
+            if names::look_up(resolver, host).await?.addresses == answer.addresses {
+                return Some((name, proxy.clone()));
+            }
+        }
+        None
     }
 
     /// Checks that picored controls all addresses of `record`. Returns those of its proxy, if it has one.
@@ -220,7 +226,7 @@ impl Look<'_> {
             return Err(Abort::refused(format!("the resolver gives no answer for {record}"), SET_RESOLVER));
         };
         let foreign = &answer.addresses - &names::controlled(self.status, record);
-        if self.is_proxied(dns) && !foreign.is_empty() && foreign == answer.addresses {
+        if dns.proxied.contains(record) && !foreign.is_empty() && foreign == answer.addresses {
             self.report.limit(format!("the DNS answers for {record}: visits through its proxy replace them"));
             self.check_record(dns, record)?;
             return Ok(foreign);
@@ -229,11 +235,6 @@ impl Look<'_> {
         check_no_foreign(record, &foreign)?;
         self.compared.push(record.clone());
         Ok(Addresses::new())
-    }
-
-    fn is_proxied(&self, dns: &DnsStatus) -> bool {
-        let handler = self.drill.config.handlers.iter().find(|it| dns.handler.as_deref() == Some(it.name.as_str()));
-        handler.and_then(|it| it.config.get("proxied")).is_some_and(|it| it == "true")
     }
 
     /// Goes by the handler's report, for a record that DNS does not show.

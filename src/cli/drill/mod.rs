@@ -32,7 +32,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use picored_core::config::Config;
-use picored_core::types::status::{Status, state};
+use picored_core::types::status::{Protection, Status, state};
 use ring::rand::SystemRandom;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -118,6 +118,13 @@ impl Drill {
             Ok(plan) if plan.only_looks => {}
             Ok(plan) => self.fail_over_and_back(&plan, &mut report, &mut interrupts).await,
             Err(abort) => report.abort(abort),
+        }
+
+        // A drill can pass on a site that would not survive a dead machine.
+        for protection in self.status().await.unwrap_or_default().protection {
+            if !matches!(protection.state, Protection::Protected | Protection::PlannedWork) {
+                report.limit(format!("what `picored status` says of {}: {}", protection.app, protection.text));
+            }
         }
 
         for record in self.config.apps.iter().filter_map(|app| report.record(&app.name)) {
