@@ -175,6 +175,8 @@ fn commands_encode_to_their_documented_targets_and_parse_back() {
     check(Release { name: "www".parse().unwrap() }, "/v1/release/www");
     check(Forget { member: "web2".parse().unwrap() }, "/v1/members/web2/forget");
     check(Chosen { app: app() }, "/v1/apps/www/chosen");
+    let drill = RecordDrill { app: "www".parse().unwrap(), result: "failed".into(), reason: "a&b".into() };
+    check(drill, "/v1/drill?app=www&result=failed&reason=a%26b");
     check(Beat { app: app(), fail: true, reason: Some("a&b".into()) }, "/v1/apps/www/beat?fail&reason=a%26b");
     let run = Run {
         handler: handler(),
