@@ -99,12 +99,13 @@ async fn it_makes_the_records_and_then_leaves_them_alone() {
     assert_eq!(scene.record("192.0.2.1").ttl, 60);
     let list = format!("GET /client/v4/zones/{ZONE_ID}/dns_records?name.exact={NAME}&page=1&per_page=100");
     let batch = format!("POST /client/v4/zones/{ZONE_ID}/dns_records/batch");
-    let first = ["GET /client/v4/zones?name=example.org".to_owned(), list, batch];
+    let wildcard = list.replace("www", "%2A");
+    let first = ["GET /client/v4/zones?name=example.org".to_owned(), list, wildcard, batch];
     assert_eq!(scene.cloudflare.seen(), first);
 
     let (changed, text) = scene.publish(&["192.0.2.1", "192.0.2.2", "2001:db8::1"]).await;
     assert!(!changed && text.contains("(unchanged)"), "{text}");
-    assert_eq!(scene.cloudflare.seen()[3..], first[..2], "nothing was written");
+    assert_eq!(scene.cloudflare.seen()[4..], first[..2], "nothing was written");
 }
 
 #[tokio::test]

@@ -149,8 +149,9 @@ fn call<T: DeserializeOwned>(request: Request) -> Result<(T, Option<Pages>), Fai
 }
 
 fn send(request: Request) -> Result<Response, Failed> {
+    let request = request.header("accept", "application/json").explained_by(explain);
     // Cloudflare sporadically refuses valid requests.
-    request.header("accept", "application/json").explained_by(explain).once_more_after(403).send()
+    request.throttled_if(Response::is_timed_refusal).once_more_after(403).send()
 }
 
 /// Unwraps the result from a response's envelope.

@@ -24,6 +24,15 @@ const TTLS: RangeInclusive<u32> = 60..=86_400;
 struct Cloudflare {
     api: Api,
     proxied: Option<bool>,
+    /// The wildcards that this run has read, each with its records.
+    wildcards: Vec<(String, Vec<Entry>)>,
+}
+
+/// The current state of a name.
+struct Found {
+    entries: Vec<Entry>,
+    /// Whether its visitors go through the proxy, by its own records or by those of a wildcard.
+    is_proxied: bool,
 }
 
 picored_handler::export!(Cloudflare);
@@ -62,6 +71,7 @@ impl Handler for Cloudflare {
             .with_usual("ttl", &[1..=1, TTLS])
             .with_optional("config", &["app", "zone_id", "ttl", "proxied", "api"])
             .with_dns()
+            .with_default_timeout(30)
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {
@@ -72,23 +82,56 @@ impl Handler for Cloudflare {
 /// Updates the records that differ from the published addresses of `app`.
 fn publish(app: &str) -> Result<Outcome, Failure> {
     let (zone, proxied) = (Zone::configured(app, 60, TTLS)?, config::boolean("proxied")?);
-    zone.write_batches(&mut Cloudflare { api: Api::new(&zone.name)?, proxied })
+    zone.write_batches(&mut Cloudflare { api: Api::new(&zone.name)?, proxied, wildcards: Vec::new() })
+}
+
+impl Cloudflare {
+    /// Whether the closest wildcard above `target` is proxied.
+    fn has_proxied_wildcard(&mut self, target: &Target) -> Result<bool, Failure> {
+        let mut name = target.record.trim_start_matches("*.");
+        while name != target.zone
+            && let Some((_, parent)) = name.split_once('.')
+        {
+            let entries = self.wildcard(format!("*.{parent}"))?;
+            if !entries.is_empty() {
+                return Ok(records::is_proxied(&entries, &[]));
+            }
+            name = parent;
+        }
+        Ok(false)
+    }
+
+    fn wildcard(&mut self, name: String) -> Result<Vec<Entry>, Failure> {
+        if let Some((_, entries)) = self.wildcards.iter().find(|(known, _)| *known == name) {
+            return Ok(entries.clone());
+        }
+
+        let entries = self.api.list(&name)?;
+        self.wildcards.push((name, entries.clone()));
+        Ok(entries)
+    }
 }
 
 impl Batches for Cloudflare {
     const NAME: &'static str = "Cloudflare";
     /// Cloudflare documents five minutes, "usually much less".
     const PROPAGATION_DELAY: u32 = 300;
-    type Found = Vec<Entry>;
+    type Found = Found;
     type Change = Batch;
 
-    fn read(&mut self, target: &Target) -> Result<Vec<Entry>, Failure> {
-        self.api.list(&target.record)
+    fn read(&mut self, target: &Target) -> Result<Found, Failure> {
+        let entries = self.api.list(&target.record)?;
+        let is_proxied = if entries.is_empty() && self.proxied.is_none() {
+            self.has_proxied_wildcard(target)?
+        } else {
+            records::is_proxied(&entries, &[])
+        };
+        Ok(Found { entries, is_proxied })
     }
 
-    fn compare(&self, target: &Target, found: &Vec<Entry>, extent: Extent) -> Result<Step<Batch>, Failure> {
-        let settings = Settings { ttl: target.ttl, proxied: self.proxied };
-        records::compare(&target.record, found, &target.wanted, settings, extent)
+    fn compare(&self, target: &Target, found: &Found, extent: Extent) -> Result<Step<Batch>, Failure> {
+        let settings = Settings { ttl: target.ttl, proxied: self.proxied.or(Some(found.is_proxied)) };
+        records::compare(&target.record, &found.entries, &target.wanted, settings, extent)
     }
 
     fn write(&mut self, changes: &[(&Target, &Batch)]) -> Result<(), Failed> {
@@ -96,15 +139,16 @@ impl Batches for Cloudflare {
         self.api.write(&names, &Batch::merge(changes.iter().map(|(_, batch)| *batch)))
     }
 
-    fn report(
-        &self,
-        target: &Target,
-        found: &Vec<Entry>,
-        written: &[Batch],
-        outcome: Outcome,
-    ) -> Result<Outcome, Failure> {
-        let ttl = written.iter().map(Batch::max_ttl).fold(records::max_ttl(found, &target.wanted), u32::max);
-        let foreign = target.wanted.foreign(found.iter().filter_map(Entry::address));
-        Ok(outcome.with_dns_record(&target.record, foreign).with_dns_ttl(ttl))
+    fn report(&self, target: &Target, found: &Found, written: &[Batch], outcome: Outcome) -> Result<Outcome, Failure> {
+        let foreign = target.wanted.foreign(found.entries.iter().filter_map(Entry::address));
+        let outcome = outcome.with_dns_record(&target.record, foreign);
+
+        let ttl = records::max_ttl(&found.entries, &target.wanted);
+        if records::is_proxied(&found.entries, written) {
+            // Resolvers have only the proxy's addresses, unless this run has turned the proxy on.
+            let ttl = if found.is_proxied { 0 } else { ttl };
+            return Ok(outcome.with_dns_ttl(ttl).with_dns_proxied(&target.record));
+        }
+        Ok(outcome.with_dns_ttl(written.iter().map(Batch::max_ttl).fold(ttl, u32::max)))
     }
 }

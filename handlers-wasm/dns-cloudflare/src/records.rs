@@ -1,7 +1,10 @@
 //! Cloudflare's records, and the batch that changes them to the wanted state. It sends nothing.
 //!
 //! Other names and types are ignored, except for a CNAME, which is an error. Foreign records are not changed, nor are
-//! the comments and tags of any record.
+//! the comments, tags and settings of any record. A new record gets those that the name's other records share.
+//!
+//! Cloudflare proxies a name if any of its records is proxied. So all of the cluster's records get the state of their
+//! name, which then does not depend on the servers that remain.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -10,6 +13,7 @@ use picored_handler::Failure;
 use picored_handler::record::{Family, Record, Wanted, beside_alias, is_duplicate, list};
 use picored_handler::write::{Extent, Step, plan};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 /// The seconds that Cloudflare's automatic TTL, written as 1, stands for.
 const AUTOMATIC_TTL: u32 = 300;
@@ -26,6 +30,9 @@ pub(crate) struct Entry {
     ttl: u32,
     #[serde(default)]
     proxied: bool,
+    comment: Option<String>,
+    tags: Option<Vec<String>>,
+    settings: Option<Value>,
 }
 
 /// The configured settings for the cluster's records.
@@ -33,7 +40,7 @@ pub(crate) struct Entry {
 pub(crate) struct Settings {
     /// In seconds; with 1, Cloudflare chooses.
     pub(crate) ttl: u32,
-    /// Whether visitors go through Cloudflare's proxy. Without it each record stays as it is.
+    /// Whether visitors go through Cloudflare's proxy. Without it the name stays as it is.
     pub(crate) proxied: Option<bool>,
 }
 
@@ -72,6 +79,43 @@ struct Post {
     content: IpAddr,
     ttl: u32,
     proxied: bool,
+    #[serde(flatten)]
+    details: Details,
+}
+
+/// The fields of a record that only the zone's operator sets.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+struct Details {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    comment: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    tags: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    settings: Option<Value>,
+}
+
+impl Details {
+    /// The details that all A and AAAA records among `found` have.
+    fn shared(found: &[Entry]) -> Self {
+        let mut entries = found.iter().filter(|entry| entry.address().is_some());
+        let Some(Entry { mut comment, tags, mut settings, .. }) = entries.next().cloned() else {
+            return Self::default();
+        };
+        let mut tags = tags.unwrap_or_default();
+
+        for entry in entries {
+            if entry.comment != comment {
+                comment = None;
+            }
+            if entry.settings != settings {
+                settings = None;
+            }
+            tags.retain(|tag| entry.tags.as_deref().unwrap_or_default().contains(tag));
+        }
+
+        let settings = settings.filter(|settings| settings.as_object().is_some_and(|fields| !fields.is_empty()));
+        Self { comment, tags, settings }
+    }
 }
 
 impl Entry {
@@ -82,7 +126,7 @@ impl Entry {
 }
 
 impl Settings {
-    /// The new TTL and proxy setting for a record that currently is or is not `proxied`.
+    /// The new TTL and proxy setting for the records of a name that currently is or is not `proxied`.
     fn of(self, proxied: bool) -> (u32, bool) {
         match self.proxied.unwrap_or(proxied) {
             // For a proxied record, Cloudflare answers with its own addresses and TTL.
@@ -120,6 +164,17 @@ impl Batch {
     }
 }
 
+/// Whether the name with the records `found` is proxied after the `written` batches.
+pub(crate) fn is_proxied(found: &[Entry], written: &[Batch]) -> bool {
+    let Batch { deletes, patches, posts } = Batch::merge(written.iter());
+    let is_proxied = |entry: &Entry| {
+        let patch = patches.iter().find(|patch| patch.id == entry.id);
+        let is_deleted = deletes.iter().any(|delete| delete.id == entry.id);
+        !is_deleted && patch.and_then(|patch| patch.proxied).unwrap_or(entry.proxied)
+    };
+    found.iter().any(is_proxied) || posts.iter().any(|post| post.proxied)
+}
+
 /// The largest TTL among the records of the types that the application uses, in seconds.
 pub(crate) fn max_ttl(found: &[Entry], wanted: &Wanted) -> u32 {
     let is_used = |entry: &&Entry| Family::ALL.iter().any(|it| it.name() == entry.r#type && wanted.concerns(*it));
@@ -145,8 +200,8 @@ pub(crate) fn compare(
     let [a, aaaa] = Family::ALL.map(|family| addresses(found, family));
     let (a, aaaa) = (a?, aaaa?);
     let (mut batch, mut words) = (Batch::default(), Vec::new());
-    // A name is proxied if any of its records is, so a new record follows the existing ones.
-    let proxied = found.iter().any(|entry| entry.proxied);
+    let was_proxied = is_proxied(found, &[]);
+    let details = if extent == Extent::Whole { Details::shared(found) } else { Details::default() };
     for (family, current, other) in [(Family::A, &a, &aaaa), (Family::Aaaa, &aaaa, &a)] {
         // Each record has its own TTL, which is compared below. The plan sees the wanted one.
         let ttl = settings.ttl;
@@ -160,25 +215,26 @@ pub(crate) fn compare(
             let id = entry.id.clone();
             match added.next() {
                 Some(address) if extent == Extent::Whole => {
-                    let (ttl, proxied) = settings.of(entry.proxied);
+                    let (ttl, proxied) = settings.of(was_proxied);
                     batch.patches.push(Patch { id, content: Some(address), ttl: Some(ttl), proxied: Some(proxied) });
                 }
                 Some(address) => batch.patches.push(Patch { id, content: Some(address), ttl: None, proxied: None }),
                 None => batch.deletes.push(Delete { id }),
             }
         }
-        let beside = current.iter().chain(other).next().filter(|_| extent != Extent::Whole);
+        let beside = current.iter().chain(other).find(|(entry, _)| entry.proxied == was_proxied);
+        let beside = beside.filter(|_| extent != Extent::Whole);
         batch.posts.extend(added.map(|content| {
             let (ttl, proxied) = match beside {
                 Some((entry, _)) => (entry.ttl, entry.proxied),
-                None => settings.of(proxied),
+                None => settings.of(was_proxied),
             };
-            Post { name: name.to_string(), r#type: family.name(), content, ttl, proxied }
+            Post { name: name.to_string(), r#type: family.name(), content, ttl, proxied, details: details.clone() }
         }));
         let (mut altered, mut duplicated) = (BTreeSet::new(), BTreeSet::new());
         let own = current.iter().filter(|(_, address)| extent == Extent::Whole && plan.published.contains(address));
         for (entry, address) in own {
-            let (ttl, proxied) = settings.of(entry.proxied);
+            let (ttl, proxied) = settings.of(was_proxied);
             if is_duplicate(&entry.id, *address, current.iter().map(|(other, address)| (other.id.as_str(), *address))) {
                 batch.deletes.push(Delete { id: entry.id.clone() });
                 duplicated.insert(*address);

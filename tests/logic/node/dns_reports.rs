@@ -63,6 +63,32 @@ fn reported_ttl_is_shown_but_delays_a_drain_for_an_hour_at_most() {
 }
 
 #[test]
+fn drain_of_a_proxied_name_waits_for_the_ttl_only_after_it_was_unproxied() {
+    let end = |ttl: &str, proxied: &str| {
+        let names = [("dns-record", "a.example.org"), ("dns-record", "b.example.org")];
+        let attributes = names.into_iter().chain([("dns-ttl", ttl), ("dns-proxied", proxied)]);
+        let attributes = attributes.map(|(key, value)| (key.into(), value.into())).collect();
+        RunEnd::Done { changed: false, text: String::new(), attributes }
+    };
+    let mut net = site_whose_runs_end(&end("900", "other.example.org"), GET_ONLY);
+    assert!(net.node(0).status().dns[0].proxied.is_empty());
+
+    // The operator turns the proxy on, at some time before the next run.
+    net.run_ends = (0..3).map(|slot| (slot, end("300", "b.example.org."))).collect();
+    let is_known = |net: &Net| (0..3).all(|slot| net.node(slot).status().dns[0].proxied == ["b.example.org"]);
+    for _ in 0..400 {
+        if !is_known(&net) {
+            net.run(1000);
+        }
+    }
+    assert!(is_known(&net));
+    assert!(net.node(1).drain_wait(DRAIN) > Duration::from_secs(897));
+
+    net.run(605_000);
+    assert_eq!(net.node(1).drain_wait(DRAIN), Duration::from_secs(300));
+}
+
+#[test]
 fn a_read_after_a_refused_change_is_no_all_clear_but_one_after_an_outage_is() {
     for (end, is_refusal) in
         [(RunEnd::Permanent("status 403".into()), true), (RunEnd::Retry("status 503".into()), false)]

@@ -23,10 +23,9 @@ fn wanted(published: &[&str], claimed: &[&str]) -> Wanted {
 }
 
 fn entry(id: &str, kind: &str, content: &str, ttl: u32, proxied: bool) -> Entry {
-    let comment = "of the operator";
     serde_json::from_value(json!({
         "id": id, "name": "www.example.org", "type": kind, "content": content, "ttl": ttl, "proxied": proxied,
-        "proxiable": true, "comment": comment, "tags": ["owner:ops"], "meta": {}, "settings": {},
+        "proxiable": true, "comment": null, "tags": [], "meta": {}, "settings": {},
     }))
     .unwrap()
 }
@@ -129,7 +128,7 @@ fn cname_prevents_writes() {
         compare("www.example.org.", &found, &wanted(&["192.0.2.1"], &[]), settings, Extent::Whole).unwrap_err();
     let Failure::Permanent(reason) = failure else { panic!("retried") };
     let words = "`www.example.org` is a CNAME for `site.example.net`, so it cannot have addresses";
-    assert_eq!(reason, format!("{words}: delete it at Cloudflare first"));
+    assert_eq!(reason, format!("{words}: publish its target instead, or replace it at Cloudflare in one step"));
 }
 
 #[test]
@@ -163,4 +162,23 @@ fn address_only_change_keeps_all_settings() {
     let moved = wanted(&["192.0.2.1", "192.0.2.3", "2001:db8::1"], &claimed);
     assert_eq!(addresses(&moved), json!({ "patches": [patch], "posts": posts }));
     assert_eq!(addresses(&wanted(&claimed, &claimed)), Value::Null);
+}
+
+#[test]
+fn new_record_gets_only_the_details_that_all_others_share() {
+    let detailed = |id: &str, content| Entry {
+        comment: Some(id.to_string()),
+        tags: Some(vec![format!("host:{id}"), "team:web".to_string()]),
+        settings: Some(json!({ "ipv4_only": id == "a" })),
+        ..entry(id, "A", content, 60, false)
+    };
+    let found = [entry("t", "TXT", "text", 60, false), detailed("a", "192.0.2.1"), detailed("b", "192.0.2.2")];
+    let wanted = wanted(&["192.0.2.1", "192.0.2.2", "192.0.2.3"], &[]);
+
+    let mut expected = post("A", "192.0.2.3", 60, false);
+    let after_refusal = update_for(Extent::Addresses, &found, &wanted, None).0;
+    assert_eq!(after_refusal, json!({ "posts": [expected] }));
+
+    expected["tags"] = json!(["team:web"]);
+    assert_eq!(update(&found, &wanted, None).0, json!({ "posts": [expected] }));
 }

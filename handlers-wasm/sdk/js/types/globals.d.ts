@@ -16,7 +16,7 @@ declare function atob(base64: string): string;
 declare function btoa(latin1: string): string;
 declare function structuredClone<T>(value: T, options?: { transfer?: ArrayBuffer[] }): T;
 
-/** Writes to the daemon's log. A run that logs more than 64 KiB is stopped. */
+/** Writes to the daemon's log. After 64 KiB in one run, further lines are dropped. */
 declare var console: Console;
 interface Console {
   trace(...values: unknown[]): void;

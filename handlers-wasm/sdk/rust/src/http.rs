@@ -135,7 +135,7 @@ impl Request {
     /// The response if its status is 2xx, after the repetition that [`once_more_after`](Self::once_more_after) asks for.
     fn checked(&self, outcome: Result<Response, http::Error>) -> Result<Response, Failed> {
         let mut response = self.answered(outcome)?;
-        if self.passing == Some(response.status) {
+        if self.passing == Some(response.status) && !(self.is_throttled)(&response) {
             sleep(PAUSE);
             response = self.answered(http::fetch(&self.inner))?;
         }
@@ -193,6 +193,12 @@ impl Response {
     /// The first header of that name, which is lower case.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str())
+    }
+
+    /// Whether it is a refusal, such as 403, that says when to try again. Pass this to [`Request::throttled_if`].
+    pub fn is_timed_refusal(&self) -> bool {
+        let has_delay = self.header("retry-after").and_then(milliseconds).is_some();
+        has_delay && (400..500).contains(&self.status) && self.status != 429
     }
 
     /// Whether the status is 204 (no content). A dry run answers every write this way.

@@ -119,12 +119,10 @@ impl Wanted {
     }
 
     /// The foreign addresses among a name's `values`, for [`Outcome::with_dns_record`](crate::Outcome::with_dns_record).
-    /// A record that does not [concern](Self::concerns) the application has none.
+    /// That includes a record that does not [concern](Self::concerns) the application, because visitors get it too.
     pub fn foreign(&self, values: impl IntoIterator<Item = IpAddr>) -> BTreeSet<IpAddr> {
         let is_ours = |address: &IpAddr| self.published.contains(address) || self.claimed.contains(address);
-        let is_used =
-            |address: &IpAddr| Family::ALL.iter().any(|family| family.holds(address) && self.concerns(*family));
-        values.into_iter().filter(|address| is_used(address) && !is_ours(address)).collect()
+        values.into_iter().filter(|address| !is_ours(address)).collect()
     }
 
     /// Plans the record of one family from its `current` state and the wanted `ttl` in seconds. Returns `None` if the
@@ -256,7 +254,8 @@ pub fn beside_alias(name: &str, target: &str, provider: &str) -> Failure {
 
 pub(crate) fn beside(alias: &str, name: &str, target: &str, provider: &str) -> Failure {
     let problem = format!("`{name}` is {alias} for `{target}`, so it cannot have addresses");
-    Failure::Permanent(format!("{problem}: delete it at {provider} first"))
+    // Resolvers would remember that a deleted name does not exist.
+    Failure::Permanent(format!("{problem}: publish its target instead, or replace it at {provider} in one step"))
 }
 
 /// Formats addresses, separated by spaces.
@@ -297,9 +296,9 @@ mod tests {
     }
 
     #[test]
-    fn foreign_addresses_are_unclaimed_ones_in_a_used_family() {
+    fn foreign_addresses_are_unclaimed_ones_of_either_family() {
         let values = addresses(&["192.0.2.1", "192.0.2.2", "198.51.100.9", "2001:db8::9"]);
-        assert_eq!(wanted(&["192.0.2.1"], &["192.0.2.2"]).foreign(values), addresses(&["198.51.100.9"]));
+        assert_eq!(wanted(&["192.0.2.1"], &["192.0.2.2"]).foreign(values), addresses(&["198.51.100.9", "2001:db8::9"]));
     }
 
     #[test]

@@ -173,8 +173,8 @@ mod tests {
             (
                 "CNAME",
                 "site.example.net.",
-                "`www.example.org` is a CNAME for `site.example.net.`, so it cannot have addresses: delete it at \
-                 Somebody first",
+                "`www.example.org` is a CNAME for `site.example.net.`, so it cannot have addresses: publish its \
+                 target instead, or replace it at Somebody in one step",
             ),
             ("A", "nonsense", "`nonsense` is not a valid address for type A: fix the record first"),
         ] {

@@ -69,6 +69,12 @@ impl Outcome {
         self
     }
 
+    /// Reports that visitors of the record `name` get the addresses of the provider's proxy, and not those in the record.
+    pub fn with_dns_proxied(mut self, name: &str) -> Self {
+        self.attributes.push(("dns-proxied".to_string(), name.trim_end_matches('.').to_string()));
+        self
+    }
+
     /// Reports a lasting problem of the zone, in one line with its remedy. Repeat it in every run until it is fixed.
     /// The text is cut to 200 bytes, so a provider's own words belong at its end.
     pub fn with_dns_warning(mut self, text: &str) -> Self {

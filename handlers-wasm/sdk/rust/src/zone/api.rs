@@ -2,7 +2,7 @@
 
 use serde::de::DeserializeOwned;
 
-use crate::http::{Explain, Request, json};
+use crate::http::{Explain, Request, Response, json};
 use crate::{Failure, config};
 
 /// A listing may use half of a run's requests.
@@ -27,7 +27,7 @@ impl Api {
     /// A request for the prefix followed by `rest`.
     pub fn request(&self, method: &str, rest: &str) -> Request {
         let request = Request::new(method, &format!("{}{rest}", self.prefix));
-        request.header("accept", "application/json").explained_by(self.explain)
+        request.header("accept", "application/json").explained_by(self.explain).throttled_if(Response::is_timed_refusal)
     }
 
     /// Sends a GET request, and parses the answer.
