@@ -307,6 +307,7 @@ source = "builtin:dns-powerdns"
 on = ["member-*", "app-*", "reconcile"]
 apps = ["www"]
 reconcile_every = "30s"
+timeout = "10s"
 
 [handler.config]
 api = "http://{api}"

@@ -46,7 +46,7 @@ async fn all_names_follow_the_servers_and_a_refused_one_holds_up_no_other() {
     trio.set_healthy(1, false);
     until_names_have(&trio, &[NAMES[0], NAMES[2], NAMES[3]], &["192.0.2.1", "192.0.2.3"]).await;
     for node in &nodes {
-        let names_it = |reason: &str| reason.contains("blog.example.org: PATCH ") && reason.contains("status 422");
+        let names_it = |reason: &str| reason.contains("blog.example.org: `blog.example.org` is a CNAME");
         let failure = |status: &Status| status.dns.first()?.failure.clone().filter(|it| names_it(&it.reason));
         node.shows("the refused name", failure).await;
         node.shows("what the other names have", |status| has(status, NAMES[2], &["web1", "web3"])).await;

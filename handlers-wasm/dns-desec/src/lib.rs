@@ -58,6 +58,7 @@ impl Handler for Desec {
             .with_usual("ttl", &[TTLS])
             .with_optional("config", &["app", "ttl", "api"])
             .with_dns()
+            .with_default_timeout(30)
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {

@@ -56,18 +56,18 @@ impl Records for DigitalOcean {
     /// An assumed figure.
     const PROPAGATION_DELAY: u32 = 120;
 
-    fn list(&mut self, _: &Zone) -> Result<Vec<Entry>, Failure> {
-        pages(1, |page| {
-            let Page { domain_records, links } = self.0.get(&format!("?page={page}&per_page=200"))?;
-            let entries = domain_records.into_iter().map(|Record { id, name, r#type, data, ttl }| Entry {
-                id: id.to_string(),
-                name,
-                kind: r#type,
-                value: data,
-                ttl: ttl.unwrap_or(ZONE_TTL),
-            });
-            Ok((entries.collect(), links.and_then(|links| links.pages?.next).map(|_| page + 1)))
-        })
+    /// A small zone takes one request, and a larger one a further request for each name.
+    fn list(&mut self, zone: &Zone) -> Result<Vec<Entry>, Failure> {
+        if let (entries, None) = self.page(1, "")? {
+            return Ok(entries);
+        }
+
+        let mut entries = Vec::new();
+        for target in &zone.targets {
+            let filter = format!("&name={}", encoded(target.label()));
+            entries.extend(pages(1, |page| self.page(page, &filter))?);
+        }
+        Ok(entries)
     }
 
     fn add(&mut self, target: &Target, address: IpAddr, ttl: u32) -> Result<(), Failed> {
@@ -83,6 +83,21 @@ impl Records for DigitalOcean {
     fn set_ttl(&mut self, entry: &Entry, ttl: u32) -> Result<(), Failed> {
         let change = json!({ "type": entry.kind, "ttl": ttl });
         self.0.request("PATCH", &format!("/{}", entry.id)).json(&change)?.retry_on(404).send().map(drop)
+    }
+}
+
+impl DigitalOcean {
+    /// The records on one page, and the number of the next page.
+    fn page(&self, page: u32, filter: &str) -> Result<(Vec<Entry>, Option<u32>), Failure> {
+        let Page { domain_records, links } = self.0.get(&format!("?page={page}&per_page=200{filter}"))?;
+        let entries = domain_records.into_iter().map(|Record { id, name, r#type, data, ttl }| Entry {
+            id: id.to_string(),
+            name,
+            kind: r#type,
+            value: data,
+            ttl: ttl.unwrap_or(ZONE_TTL),
+        });
+        Ok((entries.collect(), links.and_then(|links| links.pages?.next).map(|_| page + 1)))
     }
 }
 

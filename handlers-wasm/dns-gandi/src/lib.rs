@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use picored_handler::http::{Explained, Failed, encoded, json};
 use picored_handler::record::{ASKS, Change, Plan};
 use picored_handler::rrset::Target;
-use picored_handler::zone::{Api, WANTS, Zone, pages};
+use picored_handler::zone::{Api, WANTS, Zone};
 use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster};
 use serde::Deserialize;
 use serde_json::json;
@@ -52,12 +52,14 @@ impl Handler for Gandi {
         cluster::publish("app", &event, |app| {
             let zone = Zone::configured(app, 300, TTLS)?;
             let api = Api::configured(NAME, API, &format!("/domains/{}/records", encoded(zone.label())), explain)?;
-            let sets = list(&api)?;
+            let sets = list(&api, &zone)?;
             let read = |target: &Target| {
                 let own = sets.iter().filter(|set| target.is_named(&set.rrset_name));
                 if own.clone().any(|set| set.rrset_type == "ALIAS") {
                     let problem = format!("`{}` is an ALIAS, so it cannot have addresses", target.label());
-                    return Err(Failure::Permanent(format!("{problem}: delete it at {NAME} first")));
+                    return Err(Failure::Permanent(format!(
+                        "{problem}: publish its target instead, or replace it at {NAME} in one step"
+                    )));
                 }
                 let own = own.map(|set| {
                     let values = set.rrset_values.iter().map(String::as_str);
@@ -71,13 +73,25 @@ impl Handler for Gandi {
     }
 }
 
-fn list(api: &Api) -> Result<Vec<Rrset>, Failure> {
-    pages(1, |page| {
-        let answer = api.request("GET", &format!("?page={page}&per_page=500")).send()?;
-        let mut links = answer.headers.iter().filter(|(name, _)| name == "link");
-        let has_next = links.any(|(_, links)| links.replace('"', "").contains("rel=next"));
-        Ok((json(&answer.body, NAME)?, has_next.then_some(page + 1)))
-    })
+/// A small zone takes one request, and a larger one a further request for each name.
+fn list(api: &Api, zone: &Zone) -> Result<Vec<Rrset>, Failure> {
+    let answer = api.request("GET", "?page=1&per_page=500").send()?;
+    let mut links = answer.headers.iter().filter(|(name, _)| name == "link");
+    let has_next = links.any(|(_, links)| links.replace('"', "").contains("rel=next"));
+    if !has_next {
+        return json(&answer.body, NAME);
+    }
+
+    let mut sets = Vec::new();
+    for target in &zone.targets {
+        match api.get::<Vec<Rrset>>(&format!("/{}", encoded(target.relative_or_at()))) {
+            Ok(found) => sets.extend(found),
+            // The zone was just listed, so only the name is missing.
+            Err(Failure::Permanent(reason)) if reason.contains(": status 404") => {}
+            Err(failure) => return Err(failure),
+        }
+    }
+    Ok(sets)
 }
 
 fn write(api: &Api, target: &Target, plan: &Plan) -> Result<(), Failed> {

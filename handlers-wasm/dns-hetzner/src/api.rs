@@ -128,7 +128,7 @@ fn call<T: DeserializeOwned>(request: Request) -> Result<T, Failure> {
 }
 
 fn send(request: Request, explain: Explain) -> Result<Response, Failed> {
-    request.header("accept", "application/json").explained_by(explain).send()
+    request.header("accept", "application/json").explained_by(explain).throttled_if(Response::is_timed_refusal).send()
 }
 
 fn explain(answer: &[u8]) -> Option<Explained> {

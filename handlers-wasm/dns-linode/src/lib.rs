@@ -4,11 +4,11 @@
 
 use std::net::IpAddr;
 
-use picored_handler::http::{Explained, Failed, Request, Response, json};
+use picored_handler::http::{Explained, Failed, Request, Response, json, send_all};
 use picored_handler::name::canonical;
 use picored_handler::record::{ASKS, Family};
 use picored_handler::rrset::Target;
-use picored_handler::zone::{Api, Entry, Records, WANTS, Zone, pages};
+use picored_handler::zone::{Api, Entry, Records, WANTS, Zone};
 use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, config};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -21,6 +21,8 @@ const TTLS: [u32; 14] =
     [30, 120, 300, 3600, 7200, 14_400, 28_800, 57_600, 86_400, 172_800, 345_600, 604_800, 1_209_600, MAX_TTL];
 /// The TTL of a record if neither it nor its zone has one.
 const DEFAULT_TTL: u32 = 86_400;
+/// A listing may use half of a run's requests.
+const MAX_PAGES: u32 = 50;
 
 struct Linode {
     api: Api,
@@ -87,17 +89,14 @@ impl Records for Linode {
                 errors.unwrap_or_default()
             )
         });
-        pages(1, |page| {
-            let Page { data, pages } = self.get(&format!("/records?page={page}&page_size=500"))?;
-            let entries = data.into_iter().map(|Record { id, name, r#type, target, ttl_sec }| Entry {
-                id: id.to_string(),
-                name,
-                kind: r#type,
-                value: target,
-                ttl: [ttl_sec, zone_ttl].into_iter().find(|ttl| *ttl > 0).unwrap_or(DEFAULT_TTL),
-            });
-            Ok((entries.collect(), (page < pages).then_some(page + 1)))
-        })
+        let entries = self.records()?.into_iter().map(|Record { id, name, r#type, target, ttl_sec }| Entry {
+            id: id.to_string(),
+            name,
+            kind: r#type,
+            value: target,
+            ttl: [ttl_sec, zone_ttl].into_iter().find(|ttl| *ttl > 0).unwrap_or(DEFAULT_TTL),
+        });
+        Ok(entries.collect())
     }
 
     fn add(&mut self, target: &Target, address: IpAddr, ttl: u32) -> Result<(), Failed> {
@@ -128,6 +127,21 @@ impl Records for Linode {
 impl Linode {
     fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
         json(&send(self.api.request("GET", path))?.body, Self::NAME)
+    }
+
+    /// All records of the zone. The first page says how many there are, so the others are read in parallel.
+    fn records(&self) -> Result<Vec<Record>, Failure> {
+        let path = |page| format!("/records?page={page}&page_size=500");
+        let Page { data: mut records, pages } = self.get(&path(1))?;
+        if pages > MAX_PAGES {
+            let reason = format!("the zone has more than {MAX_PAGES} pages of records: use a smaller zone");
+            return Err(Failure::Permanent(reason));
+        }
+
+        for answer in send_all((2..=pages).map(|page| self.api.request("GET", &path(page)).retry_on_html(400))) {
+            records.extend(json::<Page>(&answer?.body, Self::NAME)?.data);
+        }
+        Ok(records)
     }
 
     fn put_ttl(&self, id: &str, ttl: u32) -> Result<(), Failed> {

@@ -26,6 +26,8 @@ const ZONE_TTL: u32 = 3600;
 const MAX_LISTED: usize = 80;
 /// The records that may remain after a run. Up to [`MAX_LISTED`], there is room to add before dead ones are deleted.
 const MAX_RECORDS: usize = 70;
+/// With more ids than this, the listing of the apex probably has other names too.
+const MAX_APEX_IDS: usize = 8;
 
 struct Ovh {
     api: Api,
@@ -54,8 +56,8 @@ impl Handler for Ovh {
             .with_usual("ttl", &[TTLS])
             .with_optional("config", &["app", "ttl", "api"])
             .with_dns()
-            // Each address of each name takes a request.
-            .with_default_timeout(30)
+            // Each address of each name takes a request to read it, and another to change it.
+            .with_default_timeout(60)
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {
@@ -90,17 +92,7 @@ impl Records for Ovh {
 
     /// A listing has only ids, so each record takes a request. The filter is a pattern and may match other names too.
     fn list(&mut self, zone: &Zone) -> Result<Vec<Entry>, Failure> {
-        let mut queries = Vec::new();
-        for target in &zone.targets {
-            // The apex has no CNAME but many other records, and its empty filter may match the whole zone.
-            if target.relative().is_empty() {
-                let families = Family::ALL.into_iter().filter(|family| target.wanted.concerns(*family));
-                queries.extend(families.map(|family| format!("?fieldType={}&subDomain=", family.name())));
-            } else {
-                queries.push(format!("?subDomain={}", encoded(target.relative())));
-            }
-        }
-        let ids: BTreeSet<u64> = self.get_all::<Vec<u64>>(queries.into_iter(), false)?.into_iter().flatten().collect();
+        let ids = self.ids(zone)?;
         if ids.len() > MAX_LISTED {
             let problem = format!("OVHcloud lists {} records for these names, the limit is {MAX_RECORDS}", ids.len());
             return Err(too_many(&problem));
@@ -144,6 +136,35 @@ impl Records for Ovh {
 }
 
 impl Ovh {
+    /// The ids of the records of all names.
+    fn ids(&self, zone: &Zone) -> Result<BTreeSet<u64>, Failure> {
+        let mut queries = Vec::new();
+        for target in &zone.targets {
+            // The apex has no CNAME but many other records.
+            if target.relative().is_empty() {
+                let families = Family::ALL.into_iter().filter(|family| target.wanted.concerns(*family));
+                queries.extend(families.map(|family| format!("?fieldType={}&subDomain=", family.name())));
+            } else {
+                queries.push(format!("?subDomain={}", encoded(target.relative())));
+            }
+        }
+        let listings = self.get_all::<Vec<u64>>(queries.iter().cloned(), false)?;
+
+        let mut ids = BTreeSet::new();
+        for (query, mut listed) in queries.iter().zip(listings) {
+            // The empty filter of the apex may match the whole zone. The pattern `_%` matches all other names.
+            if query.ends_with('=') && listed.len() > MAX_APEX_IDS {
+                let others: BTreeSet<u64> = match self.api.get(&format!("/record{query}{}", encoded("_%"))) {
+                    Err(Failure::Permanent(_)) => BTreeSet::new(),
+                    others => others?,
+                };
+                listed.retain(|id| !others.contains(id));
+            }
+            ids.extend(listed);
+        }
+        Ok(ids)
+    }
+
     /// Reads paths below the zone's records in parallel. If they `were_listed`, a missing one was just deleted.
     fn get_all<T: DeserializeOwned>(
         &self,

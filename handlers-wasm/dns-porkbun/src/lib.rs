@@ -91,7 +91,13 @@ impl Records for Porkbun {
     const MAX_RAISED_TTL: u32 = *TTLS.start();
 
     fn list(&mut self, zone: &Zone) -> Result<Vec<Entry>, Failure> {
-        let answer = self.send(self.api.request("GET", &format!("/retrieve/{}", self.zone)))?;
+        let answer = match self.send(self.api.request("GET", &format!("/retrieve/{}", self.zone))) {
+            Err(failed) if failed.kind == "too-large" => {
+                let problem = "has more records than a handler can read in one answer: use a smaller zone";
+                return Err(config::invalid("zone", problem));
+            }
+            answer => answer?,
+        };
         let entry = |Record { id, name, r#type, content, ttl }| {
             let name = below(&zone.name, &canonical(&name)).to_string();
             let ttl = u32::try_from(number(&ttl)?).unwrap_or(u32::MAX);

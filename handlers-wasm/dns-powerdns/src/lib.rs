@@ -7,7 +7,7 @@ mod zone;
 
 use std::ops::RangeInclusive;
 
-use picored_handler::http::{Failed, Request, encoded};
+use picored_handler::http::{Failed, Request, Response, encoded};
 use picored_handler::rrset;
 use picored_handler::write::{Extent, Step};
 use picored_handler::zone::{Batches, WANTS, Zone};
@@ -28,6 +28,8 @@ struct Powerdns {
     has_several_names: bool,
     /// The whole zone once it was requested; `None` inside if it is too large.
     whole: Option<Option<Vec<u8>>>,
+    /// Whether a request for one name has got a zone that is too large.
+    must_search: bool,
     /// The zone's settings, as in [`Found`].
     is_primary: bool,
     soa_edit_api: Option<String>,
@@ -56,6 +58,7 @@ impl Handler for Powerdns {
             .with_optional("config", &["app", "ttl", "server"])
             .with_optional("http", &[NOTIFY, SEARCH])
             .with_dns()
+            .with_default_timeout(30)
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {
@@ -73,6 +76,7 @@ fn publish(app: &str) -> Result<Outcome, Failure> {
         url,
         has_several_names,
         whole: None,
+        must_search: false,
         is_primary: false,
         soa_edit_api: None,
         is_serial_new: None,
@@ -143,10 +147,16 @@ impl Powerdns {
         {
             return target.read(zone);
         }
+        if self.must_search {
+            return searched(target, &self.server);
+        }
         let query = format!("{}?rrset_name={}", self.url, encoded(target.record()));
         let found = match request("GET", &query).send() {
             Ok(answer) => target.read(&answer.body)?,
-            Err(failed) if failed.kind == "too-large" => return searched(target, &self.server),
+            Err(failed) if failed.kind == "too-large" => {
+                self.must_search = true;
+                return searched(target, &self.server);
+            }
             Err(failed) => return Err(failed.into()),
         };
         if target.compare(&found, &name.wanted, name.ttl, Extent::Whole).change.is_none() {
@@ -237,5 +247,5 @@ fn server() -> Result<String, Failure> {
 
 /// The host adds the API key.
 fn request(method: &str, url: &str) -> Request {
-    Request::new(method, url).header("accept", "application/json")
+    Request::new(method, url).header("accept", "application/json").throttled_if(Response::is_timed_refusal)
 }

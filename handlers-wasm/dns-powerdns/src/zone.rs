@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use picored_handler::Failure;
 use picored_handler::http::json;
 use picored_handler::name::{canonical, in_zone};
-use picored_handler::record::{Change, Family, Plan, Record, Wanted, list};
+use picored_handler::record::{Change, Family, Plan, Record, Wanted, beside_alias, list};
 use picored_handler::write::{Extent, Step, plan};
 use serde::{Deserialize, Serialize};
 
@@ -176,6 +176,7 @@ impl Target {
         });
         let mut found = Found { is_primary, soa_edit_api: zone.soa_edit_api, ..Found::default() };
         for rrset in zone.rrsets.into_iter().filter(|rrset| canonical(&rrset.name) == self.record) {
+            rrset.records.iter().try_for_each(|entry| self.refuse_alias(&rrset.r#type, entry))?;
             found.add(&rrset.r#type, rrset.ttl, rrset.records)?;
         }
         Ok(found)
@@ -189,6 +190,7 @@ impl Target {
         }
         let mut found = Found::default();
         let is_own = |hit: &&Hit| canonical(&hit.name) == self.record && canonical(&hit.zone) == self.zone;
+        hits.iter().filter(is_own).try_for_each(|hit| self.refuse_alias(&hit.r#type, &hit.entry))?;
         for family in Family::ALL {
             let own: Vec<&Hit> = hits.iter().filter(is_own).filter(|hit| hit.r#type == family.name()).collect();
             if let Some(first) = own.first() {
@@ -196,6 +198,14 @@ impl Target {
             }
         }
         Ok(found)
+    }
+
+    /// Fails if this record of the name is an enabled CNAME.
+    fn refuse_alias(&self, kind: &str, entry: &Entry) -> Result<(), Failure> {
+        if kind == "CNAME" && !entry.disabled {
+            return Err(beside_alias(self.record.trim_end_matches('.'), &entry.content, "PowerDNS"));
+        }
+        Ok(())
     }
 
     /// Compares the current records with the wanted ones, and returns the change for `extent`.

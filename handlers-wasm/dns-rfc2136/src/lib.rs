@@ -40,6 +40,7 @@ impl Handler for Primary {
             .with_usual("ttl", &[TTLS])
             .with_optional("config", &["app", "ttl"])
             .with_dns()
+            .with_default_timeout(30)
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {

@@ -64,7 +64,9 @@ impl Api {
 }
 
 fn send(request: Request) -> Result<Response, Failed> {
-    let is_throttled = |answer: &Response| error(&answer.body).is_some_and(|(code, _)| THROTTLING.contains(&&*code));
+    let is_throttled = |answer: &Response| {
+        answer.is_timed_refusal() || error(&answer.body).is_some_and(|(code, _)| THROTTLING.contains(&&*code))
+    };
     request.explained_by(explain).throttled_if(is_throttled).send()
 }
 

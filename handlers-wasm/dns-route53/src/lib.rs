@@ -57,6 +57,7 @@ impl Handler for Route53 {
             .with_usual("ttl", &[TTLS])
             .with_optional("config", &["app", "ttl", "api"])
             .with_dns()
+            .with_default_timeout(30)
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {

@@ -36,8 +36,8 @@ impl Handler for Vultr {
             .with_usual("ttl", &[TTLS])
             .with_optional("config", &["app", "ttl", "api"])
             .with_dns()
-            // Each address of each name takes a request.
-            .with_default_timeout(30)
+            // The API has no filter, and the pages of a zone can only be read one after another.
+            .with_default_timeout(60)
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {

@@ -17,7 +17,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
 use super::zone::{Provider, Refused, State, Zone};
-use super::{CONFIG, Writes, check, check_duplicates};
+use super::{CONFIG, LARGE_ZONE, Writes, check, check_duplicates, check_large_zone};
 
 /// Records on a page, few enough that every listing has several.
 const PAGE_SIZE: usize = 5;
@@ -59,8 +59,16 @@ impl Request {
     /// The page of `items` whose number is in the query under `key`, and the number of the next one.
     pub(super) fn page<T>(&self, key: &str, items: impl Iterator<Item = T>) -> (Vec<T>, Option<usize>) {
         let page: usize = self.query(key).map_or(1, |page| page.parse().unwrap());
-        let mut items = items.skip((page - 1) * PAGE_SIZE);
-        (items.by_ref().take(PAGE_SIZE).collect(), items.next().map(|_| page + 1))
+        let all: Vec<_> = items.collect();
+        let size = self.page_size(all.len());
+        let mut items = all.into_iter().skip((page - 1) * size);
+        (items.by_ref().take(size).collect(), items.next().map(|_| page + 1))
+    }
+
+    /// The size of the pages of a listing with `total` items. Only a large one gets the size that the query asks for.
+    pub(super) fn page_size(&self, total: usize) -> usize {
+        let asked = self.query("per_page").or(self.query("page_size")).filter(|_| total >= LARGE_ZONE);
+        asked.map_or(PAGE_SIZE, |size| size.parse().unwrap())
     }
 
     pub(super) fn unknown(&self) -> ! {
@@ -97,6 +105,7 @@ pub(super) async fn fulfils_with_ids(name: &str, more: &[(&str, &str)], writes: 
     against(name, more, api, async |loaded, provider| {
         check(name, loaded, provider, writes).await;
         check_duplicates(loaded, provider).await;
+        check_large_zone(loaded, provider).await;
     })
     .await;
 }

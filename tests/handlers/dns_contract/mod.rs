@@ -2,7 +2,8 @@
 //!
 //! After every request no name is empty, no healthy address is lost, and foreign addresses and other records are
 //! untouched. A run that is cut off after any request is completed by the next one, and a further run changes nothing.
-//! A refused name or TTL holds up nothing else. Where each address is a record, duplicates are deleted.
+//! A refused name or TTL holds up nothing else. Where each address is a record, duplicates are deleted,
+//! and a large zone takes few requests.
 //! Each name's `dns-ttl` includes the provider's lag.
 
 mod http;
@@ -25,6 +26,8 @@ pub(crate) const CONFIG: [(&str, &str); 3] = [("zone", "example.org"), ("record"
 const NAMES: [&str; 3] = ["", "www", "*"];
 const TTL: u32 = 3600;
 const OLD_TTL: u32 = 7200;
+/// The number of other records in a large zone.
+const LARGE_ZONE: usize = 5000;
 
 const CLAIMED: [&str; 5] = ["192.0.2.1", "192.0.2.2", "192.0.2.3", "2001:db8::1", "2001:db8::2"];
 const FOREIGN: &str = "198.51.100.9";
@@ -73,6 +76,9 @@ pub(crate) async fn check(name: &str, loaded: &Arc<Loaded>, provider: &Provider,
     contract.refused_name_holds_up_no_other().await;
     contract.refused_ttl_keeps_no_dead_address().await;
     contract.large_set_keeps_no_dead_address().await;
+    if name.starts_with("dns-") {
+        contract.reports_address_of_unused_family().await;
+    }
     contract.crowded_names_fail_over().await;
 }
 
@@ -91,6 +97,22 @@ async fn check_duplicates(loaded: &Arc<Loaded>, provider: &Provider) {
         assert_eq!(ids(history.last().unwrap()), [9], "{end:?}");
         start.records.reverse();
     }
+}
+
+/// Checks a failover in a large zone.
+async fn check_large_zone(loaded: &Arc<Loaded>, provider: &Provider) {
+    let mut start = ONE_FAILS.zone(TTL);
+    for number in 0..LARGE_ZONE {
+        start.add(&format!("customer-{number}"), "A", FOREIGN, TTL).unwrap();
+    }
+    start.records.reverse();
+
+    // Fewer requests than the zone has pages at DigitalOcean.
+    *provider.state() = zone::State { zone: start, history: Vec::new(), last_request: Some(25) };
+    let end = run_in(loaded, cluster(ONE_FAILS.healthy, &CLAIMED)).await;
+
+    assert!(matches!(end, RunEnd::Done { changed: true, .. }), "{end:?}");
+    ONE_FAILS.assert_complete(&provider.state().zone, &NAMES, TTL);
 }
 
 struct Contract<'a> {
@@ -132,6 +154,18 @@ impl Contract<'_> {
             assert_eq!(reported.collect::<Vec<_>>(), NAMES.map(|_| (ttl + lag).to_string()));
             zone = history.pop().unwrap();
         }
+    }
+
+    async fn reports_address_of_unused_family(&self) {
+        let mut start = ONE_FAILS.zone(TTL);
+        let old = start.add("www", "AAAA", "2001:db8::9", OLD_TTL).unwrap();
+        *self.provider.state() = zone::State { zone: start, ..zone::State::default() };
+
+        let end = run_in(self.loaded, cluster(ONE_FAILS.healthy, &CLAIMED[..3])).await;
+
+        let RunEnd::Done { attributes, .. } = &end else { panic!("{end:?}") };
+        assert!(attributes.contains(&("dns-foreign".into(), old.value.clone())), "{attributes:?}");
+        assert!(self.provider.state().zone.records.contains(&old));
     }
 
     async fn needs_few_writes(&self, writes: Writes) {

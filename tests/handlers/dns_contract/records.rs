@@ -44,7 +44,9 @@ async fn digitalocean() {
     fulfils_with_ids("dns-digitalocean", &[], OneForEachName, |zone, request| {
         match (request.method.as_str(), &request.below("/domains/example.org/records")[..]) {
             ("GET", []) => {
-                let (page, next) = request.page("page", zone.records.iter().map(|it| FIELDS.show(it)));
+                let found =
+                    zone.records.iter().filter(|it| request.query("name").is_none_or(|name| it.name == relative(name)));
+                let (page, next) = request.page("page", found.map(|it| FIELDS.show(it)));
                 let links = next.map_or(json!({}), |next| json!({ "pages": { "next": format!("?page={next}") } }));
                 Ok(json!({ "domain_records": page, "links": links }))
             }
@@ -64,8 +66,10 @@ async fn linode() {
         match (request.method.as_str(), &request.below("/domains/7")[..]) {
             ("GET", []) => Ok(json!({ "domain": "example.org", "ttl_sec": 0 })),
             ("GET", ["records"]) => {
-                let (page, next) = request.page("page", zone.records.iter().map(|it| FIELDS.show(it)));
-                Ok(json!({ "data": page, "pages": next.unwrap_or(1) }))
+                let (page, _) = request.page("page", zone.records.iter());
+                let page: Value = page.into_iter().map(|it| FIELDS.show(it)).collect();
+                let total = zone.records.len();
+                Ok(json!({ "data": page, "pages": total.div_ceil(request.page_size(total)) }))
             }
             ("POST", ["records"]) => FIELDS.add(zone, request),
             ("PUT", ["records", record]) => FIELDS.edit(zone, record, request),
@@ -85,7 +89,11 @@ async fn ovh() {
         match (request.method.as_str(), &request.below("/domain/zone/example.org")[..]) {
             ("GET", ["record"]) => {
                 let (name, kind) = (request.query("subDomain").unwrap(), request.query("fieldType"));
-                let found = zone.records.iter().filter(|it| name.is_empty() || it.name == name);
+                let found = zone.records.iter().filter(|it| match name {
+                    "" => true,
+                    "_%" => !it.name.is_empty(),
+                    _ => it.name == name,
+                });
                 let found = found.filter(|it| kind.is_none_or(|kind| it.kind == kind));
                 Ok(found.map(|it| it.id).collect())
             }

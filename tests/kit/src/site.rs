@@ -191,7 +191,9 @@ impl Setup {
 
     /// Adds a handler from any source.
     pub fn handler_from(mut self, name: &str, source: &str, more: &str) -> Self {
-        let _ = writeln!(self.rest, "[[handler]]\nname = \"{name}\"\nsource = \"{source}\"\n{more}");
+        // A drain soon after a start waits for twice the timeout of a DNS handler.
+        let timeout = if source.contains("dns-") && !more.contains("timeout") { "timeout = \"10s\"\n" } else { "" };
+        let _ = writeln!(self.rest, "[[handler]]\nname = \"{name}\"\nsource = \"{source}\"\n{timeout}{more}");
         self
     }
 
