@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use picored_core::config::{App, Check, CheckProtocol, HttpCheck, HttpOptions, ProxyProtocol};
 use picored_core::types::certificate::Certificate;
+use picored_core::types::visit::Finding;
 use rustls::sign::SingleCertAndKey;
 use tokio::time::{Instant, timeout_at};
 
@@ -107,6 +108,19 @@ impl Prober {
             }
         }
         None
+    }
+
+    /// Sends the request of `app` once, and says whether it passes with a redirect that leaves the published `names`.
+    pub(super) async fn find_redirect(&self, app: &App, names: &[String]) -> Option<Finding> {
+        let Check::Http(check) = &app.check else { return None };
+        let config = self.tls(app).await.ok()?;
+        let deadline = Instant::now() + app.timeout;
+        let answer = timeout_at(deadline, self.ask(app, check, config, deadline, &mut "")).await.ok()?.ok()?;
+        answer.verdict.ok()?;
+
+        let Some(redirect) = answer.redirect else { return Some(Finding::Right) };
+        let other_site = check.other_site(&self.redact(app, redirect.location), names);
+        Some(other_site.map_or(Finding::Right, Finding::OtherSite))
     }
 
     /// Sends one request on a new connection.

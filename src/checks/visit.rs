@@ -48,9 +48,13 @@ impl Prober {
                 for alias in &site.aliases {
                     self.compare_alias(app, site, alias, &mut results).await;
                 }
+                if site.trust == Trust::Anyone {
+                    self.compare_certificates(app, site, &Trust::Platform, &mut results).await;
+                }
                 Finding::Addresses(results)
             }
             Question::SamePage { check, names } => self.compare(app, check, names).await.unwrap_or(Finding::Unclear),
+            Question::Redirect(names) => self.find_redirect(app, names).await.unwrap_or(Finding::Unclear),
             Question::Destination(name) => self.destination(app, name).await,
         }
     }
@@ -82,6 +86,40 @@ impl Prober {
             answering.iter_mut().zip(replies).filter(|(_, it)| is_served && it.grade() != Grade::Good)
         {
             result.reply = Reply::LacksName(format!("it does not serve {alias}: {reply}"));
+        }
+    }
+
+    /// Verifies the certificate at each address that has answered. If `trust` accepts some, the others count as failed.
+    /// So a private CA on all servers is no failure.
+    pub(super) async fn compare_certificates(
+        &self,
+        app: &App,
+        site: &Site,
+        trust: &Trust,
+        results: &mut [AddressResult],
+    ) {
+        let Some(url) = site.urls.iter().find(|url| url.scheme() == "https") else { return };
+        let answering = Vec::from_iter(results.iter_mut().filter(|it| it.reply.grade() > Grade::Bad));
+        let [first, _, ..] = &answering[..] else { return };
+        // The system's roots take memory, so a site without HTTPS must not load them.
+        if self.fetch(app, &request_at(url, first.address, &Trust::Anyone), 0).await.is_err() {
+            return;
+        }
+
+        let mut has_valid = false;
+        let mut invalid = Vec::new();
+        for result in answering {
+            match self.fetch(app, &request_at(url, result.address, trust), 0).await {
+                Ok(_) => has_valid = true,
+                Err(Reply::Failed(reason)) => invalid.extend(untrusted(&reason).map(|reply| (result, reply))),
+                Err(_) => {}
+            }
+        }
+
+        if has_valid {
+            for (result, reply) in invalid {
+                result.reply = reply;
+            }
         }
     }
 
@@ -149,6 +187,14 @@ impl Prober {
             if is_connected || reason == Symptom::REFUSAL { Reply::Failed(reason) } else { Reply::Silent(reason) }
         })
     }
+}
+
+/// The reply for a request that has failed for `reason`, if that is about the certificate.
+fn untrusted(reason: &str) -> Option<Reply> {
+    let (_, fault) = reason.split_once("the server's certificate ")?;
+    // The rest is advice for the settings of a check.
+    let fault = fault.split(": ").next()?;
+    Some(Reply::Untrusted { reason: format!("its certificate {fault}"), is_expired: fault == "has expired" })
 }
 
 /// Whether all addresses that were `found` for a name lead to this server, which publishes `own`.

@@ -108,6 +108,8 @@ pub struct Handlers {
     pub provider_at: Option<(usize, IpAddr)>,
     /// The tokens with which dry runs fail.
     pub revoked: BTreeSet<u32>,
+    /// Whether no grant says which requests only read, so that no dry run can verify a token.
+    pub lacks_declared_reads: bool,
     /// The machine of each dry run so far.
     pub dry_runs: Vec<usize>,
     /// The share of requests that the receiver of webhooks refuses. If there are any, it is also slow.

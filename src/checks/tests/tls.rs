@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use picored_core::config::{App, Check, CheckTls, HttpCheck, Trust};
+use picored_core::types::visit::{AddressResult, Reply, Site};
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -263,4 +264,39 @@ fn unusable_ca_files_are_named_with_their_app() {
         refusal("key.pem", Some(&std::fs::read(file("key.pem")).unwrap())),
         CheckError::Certificates { .. }
     ));
+}
+
+#[tokio::test]
+async fn certificate_fails_a_visit_only_if_another_address_has_a_valid_one() {
+    let untrusted = |fault, is_expired| Reply::Untrusted { reason: format!("its certificate {fault}"), is_expired };
+    for (first, second, expected) in [
+        ("address.pem", "expired.pem", untrusted("has expired", true)),
+        ("address.pem", "cert.pem", untrusted("is of an unknown issuer", false)),
+        ("address.pem", "address.pem", Reply::Status(200)),
+        // A private CA.
+        ("cert.pem", "cert.pem", Reply::Status(200)),
+    ] {
+        // One server stands for both addresses. The first is asked twice.
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(async move {
+            for certificate in [first, first, second] {
+                let (stream, _) = listener.accept().await.unwrap();
+                if let Ok(mut stream) = acceptor(certificate).accept(stream).await {
+                    read_head(&mut stream).await;
+                    stream.write_all(GOOD.as_bytes()).await.unwrap();
+                }
+            }
+        });
+        let check = check(address, "localhost", trusting("ca2.pem"));
+        let app = app(&check, PATIENT);
+        let prober = Prober::new(std::slice::from_ref(&app), Arc::default()).unwrap();
+        let site = Site { urls: vec![check.url], aliases: Vec::new(), trust: Trust::Anyone };
+        let mut results =
+            [(); 2].map(|()| AddressResult { address: address.ip(), is_local: true, reply: Reply::Status(200) });
+
+        prober.compare_certificates(&app, &site, &trusting("ca2.pem"), &mut results).await;
+
+        assert_eq!(results.map(|it| it.reply), [Reply::Status(200), expected], "{first} and {second}");
+    }
 }

@@ -183,3 +183,26 @@ async fn name_leads_elsewhere_unless_all_its_addresses_are_this_servers() {
         assert_eq!(prober.destination(&app, name).await, expected, "{name}");
     }
 }
+
+#[tokio::test]
+async fn only_a_redirect_that_leaves_the_site_is_reported() {
+    let server = serve(|_, _, path| match path {
+        "/page" => (200, String::new()),
+        "/down" => (502, String::new()),
+        "/relative" => (301, "/login".into()),
+        host => (301, format!("https:/{host}/")),
+    });
+    for (path, expected) in [
+        ("login.example.org", Finding::OtherSite("login.example.org".into())),
+        (WWW, Finding::Right),
+        ("example.org", Finding::Right),
+        ("relative", Finding::Right),
+        ("page", Finding::Right),
+        ("down", Finding::Unclear),
+    ] {
+        let check = configured(&format!("http = '{}/{path}'", server.origin()), "key = { env = 'KEY' }");
+        let visit =
+            Visit { number: 1, app: app(Check::Http(check), PATIENT), question: Question::Redirect(vec![WWW.into()]) };
+        assert_eq!(Prober::new(&[], Arc::default()).unwrap().visit(&visit).await, expected, "{path}");
+    }
+}

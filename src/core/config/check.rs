@@ -8,6 +8,7 @@ use std::time::Duration;
 use url::{Position, Url};
 
 use super::SecretSource;
+use crate::permissions::policy::domain::is_among;
 use crate::types::name::SecretName;
 
 /// How an application is checked.
@@ -77,6 +78,20 @@ pub struct HttpCheck {
 }
 
 impl HttpCheck {
+    /// The host in a redirect's `location`, if it is known to be another site than the check's own and the published
+    /// `names`. A leading `www` makes no difference.
+    pub fn other_site(&self, location: &str, names: &[String]) -> Option<String> {
+        let own = self.visible_url();
+        let own_name = own.domain().filter(|name| *name != "localhost");
+        let known: Vec<_> = names.iter().map(String::as_str).chain(own_name).collect();
+
+        let target = own.join(location).ok()?;
+        let host = target.domain().filter(|host| *host != "localhost")?;
+        let bare = host.trim_start_matches("www.");
+        let is_own = is_among(bare, &known) || is_among(&format!("www.{bare}"), &known);
+        (!known.is_empty() && !is_own).then(|| host.to_owned())
+    }
+
     /// Which certificates are trusted, if the check may use TLS.
     pub fn trust(&self) -> Option<&Trust> {
         self.tls.as_ref().map(|tls| &tls.trust).or(self.options.redirects.as_ref())

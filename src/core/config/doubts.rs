@@ -74,10 +74,13 @@ impl Handler {
 impl Config {
     /// The name that the check of `app` connects to, if a handler of this config publishes `app` under it.
     pub fn published_check_name<'a>(&self, app: &'a App) -> Option<&'a str> {
+        app.check.host_name().filter(|name| is_among(name, &self.published_names(app)))
+    }
+
+    /// The names that the config's handlers publish for `app`, normalized.
+    pub fn published_names(&self, app: &App) -> Vec<String> {
         let handlers = self.handlers.iter().filter(|handler| handler.writes_for(&app.name));
-        let names: Vec<_> =
-            handlers.flat_map(|handler| full_names(&handler.config)).map(|it| normalized(&it)).collect();
-        app.check.host_name().filter(|name| is_among(name, &names))
+        handlers.flat_map(|handler| full_names(&handler.config)).map(|it| normalized(&it)).collect()
     }
 
     /// A warning for each pair of `handlers` that write the same name and type at the same API.

@@ -3,7 +3,7 @@
 //! A node does so when it gets another token, and in rotation: the wall clock gives each `reconcile_every` to one follower.
 //! That takes no message, and adds as many reads as the runner sends. The periods of several handlers begin at different
 //! times, because they may share a provider's rate limit. A failure enters the node state at once, but is a problem only
-//! if it lasts.
+//! if it lasts. A node whose real run was refused is verified again too, even if it leads.
 //!
 //! After a start or a new token, the dry runs are staggered: each further node and each further handler waits 2 s
 //! longer. In the rotation, several handlers are spread evenly over `reconcile_every`.
@@ -54,10 +54,20 @@ struct Verifier {
     /// The last period of the rotation that this node has looked at.
     period: Option<u64>,
     failures: u32,
-    /// Whether the last verification has failed.
+    /// Whether the last verification has failed or a run was refused since, or no dry run can show anything.
     is_doubted: bool,
     reason: String,
     reached: Option<Wall>,
+}
+
+impl Verifier {
+    /// Tells the members that this node may not reach the provider. The next success ends that.
+    fn doubt(&mut self, out: &mut Outbox) {
+        if !self.is_doubted {
+            self.is_doubted = true;
+            out.push(Effect::Announce);
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -127,7 +137,12 @@ impl Verifiers {
     ) {
         let count = verified(known).count() as u64;
         for (position, handler @ Handler { name, .. }) in (0..).zip(verified(known)) {
+            let is_verifiable = self.is_verifiable(known, handler);
             let Some(verifier) = self.0.get_mut(name) else { continue };
+            if !is_verifiable && verifier.access.is_some() && verifier.reached.is_none() {
+                verifier.doubt(&mut scheduler.out);
+            }
+
             let is_able = verifier.running.is_none() && verifier.access.is_some_and(|it| it.has_declared_reads);
             if !(is_able && known.is_ready() && facts.has_quorum) {
                 continue;
@@ -193,6 +208,7 @@ impl Verifiers {
             return;
         }
         match result {
+            Verification::Inconclusive if verifier.reached.is_none() => verifier.doubt(out),
             Verification::Inconclusive => {}
             Verification::Reached => self.record_reached(known, now, name, out),
             Verification::Failed(reason) => {
@@ -228,7 +244,16 @@ impl Verifiers {
     /// Counts a real run as a verification.
     pub(super) fn record_live_run(&mut self, known: &Known, now: Now, key: &ScopeKey, end: &RunEnd, out: &mut Outbox) {
         let handler = known.handler(key).filter(|it| needs_proof(known, it) && !it.dry_run);
-        let (Some(Handler { name, .. }), RunEnd::Done { changed, .. }) = (handler, end) else { return };
+        let Some(Handler { name, .. }) = handler else { return };
+        if matches!(end, RunEnd::Permanent(_))
+            && let Some(verifier) = self.0.get_mut(name).filter(|it| it.access.is_some())
+        {
+            // Only dry runs count as failures, because they wait until another node's run has succeeded.
+            verifier.due.get_or_insert(now.at + STAGGER);
+            verifier.doubt(out);
+        }
+
+        let RunEnd::Done { changed, .. } = end else { return };
         // A run without an application, or for another one than that of its record, sends nothing.
         if *changed || key.app.is_some() && end.attribute("dns-record") != Some("") {
             self.record_reached(known, now, name, out);
@@ -265,7 +290,8 @@ impl Verifiers {
         written.is_none() || self.token(handler).is_some_and(|token| Some(token) != written)
     }
 
-    fn is_verifiable(&self, known: &Known, handler: &Handler) -> bool {
+    /// Whether a dry run can show that a node reaches the provider of `handler`.
+    pub(crate) fn is_verifiable(&self, known: &Known, handler: &Handler) -> bool {
         known.mode(handler).reconciles && self.access(&handler.name).is_none_or(|it| it.has_declared_reads)
     }
 

@@ -2,6 +2,7 @@
 //! carries that out when the owner has returned.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -285,11 +286,15 @@ pub(crate) struct AppPublisher {
     /// The digest of its name. `None` if each node runs it for itself, so that no other one must take over.
     pub(crate) tag: Option<ShortDigest>,
     pub(crate) is_dns: bool,
+    /// Whether visitors connect to the published addresses themselves, and not through a proxy.
+    pub(crate) is_direct: bool,
     pub(crate) is_failing: bool,
     /// Whether its `on` leaves out a run that a failover needs.
     pub(crate) misses_runs: bool,
     /// Whether a run has succeeded, as far as its runs say so.
     pub(crate) is_confirmed: bool,
+    /// Whether the provider has refused its last change, and none was needed since.
+    pub(crate) is_unproven: bool,
     /// The members that it cannot publish.
     pub(crate) unusable: Vec<NodeName>,
 }
@@ -316,11 +321,19 @@ pub(crate) struct Unprotected {
     pub(crate) handler: Option<HandlerName>,
 }
 
-/// What the test visits of an application have found.
+/// What the test visits of an application, its handlers or the lookups of its names have found.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Doubt {
     /// This node's check tests another site or server.
     Check,
+    /// This node's check gets only a redirect to this other site.
+    Redirect(String),
+    /// This name has an address that picored does not control.
+    Foreign(String, IpAddr),
+    /// This name resolves to an address that picored has not written.
+    Stray(String, IpAddr),
+    /// This name resolves to no address.
+    Unresolved(String),
     /// The site has not answered at an address of this member.
     Address(NodeName),
 }

@@ -13,6 +13,7 @@ const REVIEW_EVERY: Duration = Duration::from_secs(10);
 impl Node {
     fn assess_protection<T>(&self, read: impl FnOnce(&Facts<'_>, &[Answer<'_>]) -> T) -> T {
         let Self { known, election, dispatcher, .. } = self;
+        let dns_doubts = dispatcher.records.doubts(known);
         let facts = Facts {
             has_quorum: election.has_quorum(known, known.seen.at),
             size: election.known_size(known),
@@ -23,7 +24,11 @@ impl Node {
             is_voter: &|name| election.can_vote(known, name),
             publishers: &|app| dispatcher.records.publishers(known, app),
             provider_location: &|handler| dispatcher.verifiers.provider_location(handler),
-            doubt: &|app| self.visits.doubt(known, app),
+            is_verifiable: &|handler| dispatcher.verifiers.is_verifiable(known, handler),
+            doubt: &|app| {
+                let of_dns = dns_doubts.iter().filter(|(of, _)| of == app.as_str()).map(|(_, doubt)| doubt.clone());
+                of_dns.chain(self.visits.doubt(known, app)).min()
+            },
             can_run: &|handler, running| crate::dispatcher::can_run(known, handler, running),
         };
         read(&facts, &protection::assess(known, &facts))

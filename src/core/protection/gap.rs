@@ -57,6 +57,8 @@ pub(super) enum Gap<'a> {
         handler: Option<HandlerName>,
         is_only_one: bool,
     },
+    /// Only servers without IPv4 would be left.
+    NoIpv4Spare(&'a NodeName),
     Gate(&'a NodeName, Gate),
     FewObservers(&'a NodeName),
     NoPublisher,
@@ -75,8 +77,12 @@ pub(super) enum Gap<'a> {
     OlderRelease(&'a NodeName),
     /// No run of a publisher has succeeded yet.
     Unconfirmed(Option<HandlerName>),
-    /// The last dry run of a publisher has failed on all other servers.
+    /// The provider has refused a publisher's last change.
+    Unproven(Option<HandlerName>),
+    /// The last run or dry run of a publisher has not succeeded on any other server.
     Unverified(&'a NodeName, Option<HandlerName>),
+    /// A publisher has no dry runs, and has not run on a second server.
+    Unverifiable(Option<HandlerName>),
     /// A publisher writes to the loopback address of whichever server runs it.
     LocalProvider(Option<HandlerName>),
     Doubt(Doubt),
@@ -94,7 +100,9 @@ impl Gap<'_> {
             Self::OnlySite(_)
             | Self::OlderRelease(_)
             | Self::Unconfirmed(_)
+            | Self::Unproven(_)
             | Self::Unverified(..)
+            | Self::Unverifiable(_)
             | Self::LocalProvider(_)
             | Self::Doubt(_) => Protection::Unknown,
             _ => Protection::Unprotected,
@@ -122,6 +130,7 @@ impl Gap<'_> {
     pub(super) fn kind(&self, known: &Known, app: &AppName) -> Option<(ProblemKind, String)> {
         Some(match self {
             _ if self.has_own_notice() => return None,
+            Self::Unproven(_) | Self::Doubt(Doubt::Unresolved(_)) => return None,
             Self::LastMajority { .. } => (ProblemKind::LastMajority, known.settings.cluster.to_string()),
             Self::NoWriter { handler: Some(handler), is_only_one: true, .. } => {
                 (ProblemKind::OneHandler, handler.to_string())
@@ -164,8 +173,19 @@ impl Gap<'_> {
             ),
             Self::MissedRuns(handler) => format!("{} does not run after each failure", describe(handler)),
             Self::Unverified(server, handler) => {
-                format!("the last dry run of {} has failed on all servers but {server}", describe(handler))
+                format!("the last run or dry run of {} has succeeded on no server but {server}", describe(handler))
             }
+            Self::Unverifiable(handler) => {
+                format!("no second server has shown that {} reaches its provider", describe(handler))
+            }
+            Self::Unproven(handler) => format!("the provider has refused the last change of {}", describe(handler)),
+            Self::NoIpv4Spare(server) => format!("if {server} fails, no server with an IPv4 address takes over"),
+            Self::Doubt(Doubt::Foreign(name, address)) => format!("{name} has {address}, which picored never removes"),
+            Self::Doubt(Doubt::Stray(name, address)) => {
+                format!("{name} resolves to {address}, which picored has not written")
+            }
+            Self::Doubt(Doubt::Unresolved(name)) => format!("{name} resolves to no address"),
+            Self::Doubt(Doubt::Redirect(host)) => format!("this server's check gets only a redirect to {host}"),
             Self::Doubt(Doubt::Check) => "this server's check may pass while the site is down".to_owned(),
             Self::Doubt(Doubt::Address(server)) => format!("a test visit has not found the site on {server}"),
             Self::NoWriter { server, handler, is_only_one } => {
@@ -219,6 +239,20 @@ impl Gap<'_> {
                  run `picored reload`."
                     .to_owned()
             }
+            Self::NoIpv4Spare(_) => {
+                "Many visitors have no IPv6. Repair a server that has IPv4, or add an IPv4 address to `publish` on the \
+                 server that would take over."
+                    .to_owned()
+            }
+            Self::Doubt(Doubt::Foreign(..)) => {
+                "If one of your servers has that address, add it to `publish` there. Otherwise delete it at the provider."
+                    .to_owned()
+            }
+            Self::Doubt(Doubt::Stray(name, _)) => format!(
+                "If that lasts longer than the old TTL, check with `dig +trace {name}` that the domain is delegated to the \
+                 provider that picored updates. If visitors get other answers than this server, set `resolver` in [cluster]."
+            ),
+            Self::Doubt(Doubt::Redirect(_)) => "Check a URL that the application itself answers, such as its own port.".to_owned(),
             Self::NoSpare(_) | Self::Gate(..) => "Repair the other servers.".to_owned(),
             Self::TwoServers { .. } => {
                 "Add a third server, which needs no site. Or set `witness = \"HOST:PORT\"` in [cluster] on both servers, \

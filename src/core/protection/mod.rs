@@ -51,6 +51,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) can_run: &'a dyn Fn(ShortDigest, &Running<'_>) -> Option<bool>,
     /// Where this node's connections for this handler lead.
     pub(crate) provider_location: &'a dyn Fn(&HandlerName) -> ProviderLocation,
+    /// Whether dry runs can verify this handler.
+    pub(crate) is_verifiable: &'a dyn Fn(&Handler) -> bool,
     pub(crate) doubt: &'a dyn Fn(&AppName) -> Option<Doubt>,
 }
 
@@ -129,8 +131,9 @@ impl<'a> Question<'_, 'a> {
         let planned = present.and(planned).map(|(server, absence)| Gap::Planned(server, absence));
         let unconfirmed = publishers.iter().find(|it| !it.is_confirmed).map(|it| Gap::Unconfirmed(it.name.clone()));
         let missed = publishers.iter().find(|it| it.misses_runs).map(|it| Gap::MissedRuns(it.name.clone()));
+        let unproven = publishers.iter().find(|it| it.is_unproven).map(|it| Gap::Unproven(it.name.clone()));
         let doubt = (facts.doubt)(app).map(Gap::Doubt);
-        [lasting, planned, missed, unconfirmed, self.provider_gap(), doubt].into_iter().flatten().min()
+        [lasting, planned, missed, unconfirmed, unproven, self.provider_gap(), doubt].into_iter().flatten().min()
     }
 
     /// A server that is away on purpose, as a whole or with this application.
@@ -172,7 +175,8 @@ impl<'a> Question<'_, 'a> {
         let is_new_kind = |name: &&NodeName| {
             let (member, priority) = (&members[*name], governor.policy(app).map(|it| it.priority(name)));
             let rules = ((facts.is_voter)(name), claims[*name].is_held, member.apps[app].observers, priority);
-            facts.size <= 2 || kinds.insert((rules, member.ready, &member.handlers, &member.failing))
+            facts.size <= 2
+                || kinds.insert((rules, self.has_ipv4(name), member.ready, &member.handlers, &member.failing))
         };
         let servers: Vec<_> = holders(known, app).filter(is_served).filter(is_new_kind).collect();
         let gaps = servers.iter().flat_map(|server| {
@@ -218,9 +222,13 @@ impl<'a> Question<'_, 'a> {
         let gaps = shared.filter_map(|(tag, handler)| {
             let has_it = |it: &Member| !it.is_gone() && it.handlers.iter().flatten().any(|it| it.name == tag);
             let is_only_one = || self.known.view.members().iter().all(|(name, it)| has_it(it) == (name == server));
+            let own = self.known.settings.handlers.iter().find(|it| Some(&it.name) == handler.as_ref());
             match (self.facts.can_run)(tag, others) {
                 Some(true) => None,
                 Some(false) => Some(Gap::NoWriter { server, handler: handler.clone(), is_only_one: is_only_one() }),
+                None if own.is_some_and(|it| !(self.facts.is_verifiable)(it)) => {
+                    Some(Gap::Unverifiable(handler.clone()))
+                }
                 None => Some(Gap::Unverified(server, handler.clone())),
             }
         });
@@ -266,16 +274,23 @@ impl<'a> Question<'_, 'a> {
             (claim.standing, claim.is_running) = (standing, standing != AppCondition::MemberDown);
             let after = governor.what_if(self.known.settings.governor, self.app, &claims);
             let serves = |claim: &AppHealth| claim.standing == AppCondition::Up && !claim.is_unusable;
-            let has_spare = after.published(self.app).any(|name| claims.get(name).is_some_and(serves));
+            let spares = || after.published(self.app).filter(|name| claims.get(*name).is_some_and(serves));
+            let has_spare = spares().next().is_some();
+            let needs_ipv4 = self.has_ipv4(server) && self.publishers.iter().any(|it| it.is_direct);
             match after.delays(self.app).find(|(name, _)| *name == server).map(|(_, gate)| gate) {
                 _ if claims[server].is_held && claims.values().any(serves) => Some(Gap::Held(server)),
                 None | Some(Gate::NeverEmpty) if !has_spare => Some(Gap::NoSpare(server)),
+                None if needs_ipv4 && !spares().any(|name| self.has_ipv4(name)) => Some(Gap::NoIpv4Spare(server)),
                 gate => gate.map(|gate| Gap::Gate(server, gate)),
             }
         };
         // Only the application can choose another primary.
         let failures = [AppCondition::MemberDown, AppCondition::CheckFailed];
         failures.into_iter().filter(|_| !governor.follows_primary(self.app)).filter_map(gap).min()
+    }
+
+    fn has_ipv4(&self, server: &NodeName) -> bool {
+        self.known.view.members()[server].apps[self.app].publish.iter().any(IpAddr::is_ipv4)
     }
 
     /// Would enough of the `others` see that visitors cannot reach `server`?
@@ -324,7 +339,8 @@ fn missing<'a>(known: &'a Known, facts: &Facts<'a>) -> Vec<&'a NodeName> {
 pub(crate) fn news(known: &Known, facts: &Facts<'_>, answers: &[Answer<'_>]) -> ProtectionNews {
     // Only this node knows its test visits, and behind a CDN they never succeed.
     let is_settled = |it: &Answer<'_>| {
-        matches!(it.gap, None | Some(Gap::Doubt(_) | Gap::LocalProvider(_))) || it.state() == Protection::ByChoice
+        matches!(it.gap, None | Some(Gap::Doubt(_) | Gap::LocalProvider(_) | Gap::Unverifiable(_)))
+            || it.state() == Protection::ByChoice
     };
     let unprotected = answers.iter().filter(|it| it.state() == Protection::Unprotected && !facts.is_first_setup);
     let unprotected = unprotected.filter_map(|answer| {

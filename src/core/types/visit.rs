@@ -38,6 +38,8 @@ pub enum Question {
     },
     /// Whether this name, which the check connects to, can lead to another server.
     Destination(String),
+    /// Whether the check gets a redirect to another site than that of these published names.
+    Redirect(Vec<String>),
 }
 
 /// How visitors ask for a site. A redirect to HTTPS under the same name is followed.
@@ -47,7 +49,7 @@ pub struct Site {
     pub urls: Vec<Url>,
     /// Further published names. An address that answers must serve each one that another address serves.
     pub aliases: Vec<String>,
-    /// Which certificates are trusted.
+    /// Which certificates are trusted. If any is, those of several addresses are still compared by the system's roots.
     pub trust: Trust,
 }
 
@@ -64,6 +66,8 @@ pub enum Finding {
     OtherPage(OtherPage),
     /// The check's name can lead to another server.
     OtherServer,
+    /// The check gets a redirect to this host of another site.
+    OtherSite(String),
 }
 
 /// What one address has answered.
@@ -88,6 +92,13 @@ pub enum Reply {
     Failed(String),
     /// The site answers, but not under one of its [aliases](Site::aliases), which this text names.
     LacksName(String),
+    /// The site answers, but browsers refuse its certificate, unlike that at another address.
+    Untrusted {
+        /// What is wrong with the certificate.
+        reason: String,
+        /// Whether it has expired. A CDN may trust one that has not.
+        is_expired: bool,
+    },
     /// A response with this status.
     Status(u16),
 }
@@ -118,7 +129,9 @@ impl std::fmt::Display for Reply {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::NoRoute => f.write_str("no route"),
-            Self::Silent(reason) | Self::Failed(reason) | Self::LacksName(reason) => f.write_str(reason),
+            Self::Silent(reason) | Self::Failed(reason) | Self::LacksName(reason) | Self::Untrusted { reason, .. } => {
+                f.write_str(reason)
+            }
             Self::Status(status) => write!(f, "status {status}"),
         }
     }

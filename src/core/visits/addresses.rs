@@ -103,6 +103,8 @@ fn judge(visit: &Visit<'_>, target: &Target, result: &AddressResult) -> Option<V
     if target.is_own && (!result.is_local || is_silent(result)) {
         // Many NATs do not lead back inside. The other members test this address.
         (of_all == Grade::Bad).then_some(Verdict::Untested)
+    } else if let Reply::Untrusted { is_expired, .. } = result.reply {
+        Some(if is_expired { Verdict::Fault } else { Verdict::Untested })
     } else if result.reply == Reply::NoRoute {
         Some(Verdict::NoFamily)
     } else if expected == Grade::Bad || (!target.is_own && target.is_near && family().any(fails_at_nat)) {
@@ -257,7 +259,19 @@ impl Addresses {
             true => " If visitors use another port, set `port` in [[app]].",
             false => "",
         };
+        let is_untrusted = matches!(failed[0].1.reply, Reply::Untrusted { .. });
         Some(match verdict {
+            Verdict::Fault if is_untrusted => {
+                let text = format!("{node} finds that browsers refuse {name} at {places}");
+                let remedy = "Renew the certificate there: see `picored help certificates`.";
+                ProblemKind::UnreachableAddress.about(&app.name, text, remedy)
+            }
+            Verdict::Untested if is_untrusted => {
+                let text = format!("{node} cannot confirm that visitors accept {name} at {places}");
+                let remedy =
+                    "That is expected with a CDN's origin certificate. Otherwise see `picored help certificates`.";
+                ProblemKind::UntestedAddress.about(&app.name, text, remedy)
+            }
             Verdict::Fault if matches!(failed[0].1.reply, Reply::LacksName(_)) => {
                 let text = format!("{node} does not find all names of {} at {places}", app.name);
                 let remedy = "Let the web server there serve every published name, with a certificate that covers it.";

@@ -79,6 +79,7 @@ struct Visited {
     app: AppName,
     addresses: Option<Addresses>,
     check: Option<OwnCheck>,
+    redirect: Option<OwnCheck>,
 }
 
 #[derive(Debug, Default)]
@@ -115,6 +116,7 @@ impl Visits {
         let (later, sooner) = self.apps.split_at_mut(first as usize);
         let visit = sooner.iter_mut().chain(later).find_map(|visited| {
             let question = visited.check.as_mut().and_then(|it| it.start(now.at, number));
+            let question = question.or_else(|| visited.redirect.as_mut()?.start(now.at, number));
             let question = question.or_else(|| visited.addresses.as_mut()?.start(now.at, number))?;
             let app = known.settings.apps.iter().find(|app| app.name == visited.app)?;
             Some((app, question))
@@ -164,7 +166,7 @@ impl Visits {
         self.planned = None;
         for visited in &mut self.apps {
             visited.addresses.iter_mut().for_each(|it| it.schedule.hurry());
-            visited.check.iter_mut().for_each(|it| it.schedule.hurry());
+            visited.check.iter_mut().chain(&mut visited.redirect).for_each(|it| it.schedule.hurry());
         }
     }
 
@@ -174,15 +176,19 @@ impl Visits {
         for app in &known.settings.apps {
             let names = plan::names_of(app, names);
             let old = before.iter_mut().find(|it| it.app == app.name);
-            let (addresses, check) = old.map(|it| (it.addresses.take(), it.check.take())).unwrap_or_default();
+            let (addresses, check, redirect) =
+                old.map(|it| (it.addresses.take(), it.check.take(), it.redirect.take())).unwrap_or_default();
             let is_trial = known.membership.identity().address.ip().is_loopback();
             let site = plan::site(app, &names, is_trial).filter(|_| known.settings.test_visits);
             let is_alone = known.view.claims(&app.name).len() < 2;
             let check = plan::check_question(app, &names, site.as_ref(), is_alone)
                 .map(|question| OwnCheck::update(check, known, app, question));
+            let redirect = plan::redirect_question(app, &names)
+                .filter(|_| site.is_some())
+                .map(|question| OwnCheck::update(redirect, known, app, question));
             let addresses = site.map(|site| Addresses::update(addresses, known, app, site, is_trial));
             if addresses.is_some() || check.is_some() {
-                self.apps.push(Visited { app: app.name.clone(), addresses, check });
+                self.apps.push(Visited { app: app.name.clone(), addresses, check, redirect });
             }
         }
     }
@@ -193,7 +199,9 @@ impl Visits {
         for visited in &mut self.apps {
             if let Some(addresses) = visited.addresses.as_mut().filter(|it| it.schedule.running == Some(number)) {
                 addresses.finish(now.at, if let Finding::Addresses(results) = finding { results } else { &[] });
-            } else if let Some(check) = visited.check.as_mut().filter(|it| it.schedule.running == Some(number)) {
+            } else if let Some(check) =
+                visited.check.iter_mut().chain(&mut visited.redirect).find(|it| it.schedule.running == Some(number))
+            {
                 check.finish(now.at, finding);
             }
         }
@@ -215,7 +223,9 @@ impl Visits {
         let visited = self.apps.iter().find(|it| it.app == *app)?;
         let app = known.settings.apps.iter().find(|it| it.name == *app)?;
         let check = visited.check.as_ref().and_then(|it| it.problem(app)).map(|_| Doubt::Check);
-        check.or_else(|| Some(Doubt::Address(visited.addresses.as_ref()?.unanswered()?.clone())))
+        let redirect =
+            visited.redirect.as_ref().and_then(OwnCheck::other_site).map(|host| Doubt::Redirect(host.into()));
+        check.or(redirect).or_else(|| Some(Doubt::Address(visited.addresses.as_ref()?.unanswered()?.clone())))
     }
 
     /// The notes for a cluster of two servers that may each act alone.

@@ -1,4 +1,4 @@
-//! Judges whether this node's check tests the site on this server. Such a check keeps its behaviour, and gets a warning.
+//! Judges whether this node's check tests the site on this server. Such a check keeps its behaviour, and is reported.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const LOOKUP_INTERVAL: Duration = Duration::from_secs(60);
 pub(super) struct OwnCheck {
     question: Question,
     pub(super) schedule: Schedule,
-    /// Pages are compared only while the check passes.
+    /// Its page is requested only while the check passes.
     is_paused: bool,
     last: Finding,
     /// How many visits in a row have found `last`.
@@ -30,7 +30,7 @@ impl OwnCheck {
     pub(super) fn update(before: Option<Self>, known: &Known, app: &App, question: Question) -> Self {
         let own = known.view.members().get(&known.settings.name).and_then(|member| member.apps.get(&app.name));
         let is_up = own.is_some_and(|it| it.state == AppState::Up);
-        let is_paused = !is_up && matches!(question, Question::SamePage { .. });
+        let is_paused = !is_up && !matches!(question, Question::Destination(_));
         let Some(mut same) = before.filter(|it| it.question == question) else {
             return Self { question, schedule: Schedule::default(), is_paused, last: Finding::Unclear, repeats: 0 };
         };
@@ -59,10 +59,16 @@ impl OwnCheck {
         (self.last, self.repeats) = (finding.clone(), if is_repeated { self.repeats.saturating_add(1) } else { 1 });
         match finding {
             Finding::Right => self.schedule.finish(now, INTERVAL),
+            Finding::OtherSite(_) => self.schedule.finish(now, RECHECK),
             Finding::OtherPage(_) if self.repeats >= REPEATS => self.schedule.finish(now, RECHECK),
             Finding::OtherPage(_) if is_repeated => self.schedule.finish(now, RETRY),
             _ => self.schedule.back_off(now),
         }
+    }
+
+    /// The other site to which the check is redirected.
+    pub(super) fn other_site(&self) -> Option<&str> {
+        if let Finding::OtherSite(host) = &self.last { Some(host) } else { None }
     }
 
     pub(super) fn problem(&self, app: &App) -> Option<ProblemStatus> {

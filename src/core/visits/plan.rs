@@ -63,7 +63,7 @@ pub(super) fn site(app: &App, names: &[&str], is_trial: bool) -> Option<Site> {
         _ => return None,
     };
     let urls = origins.into_iter().map(|(scheme, port)| Url::parse(&format!("{scheme}://{name}:{port}/")).ok());
-    // The system's roots take much memory, so they are used only if the check has loaded them.
+    // The site may have a private CA, unless the check shows that the system's roots accept it.
     let tls = check.and_then(|check| check.tls.as_ref());
     let verifies = tls.is_some_and(|tls| tls.trust == Trust::Platform && tls.server_name.to_string() == name);
     let trust = if verifies { Trust::Platform } else { Trust::Anyone };
@@ -83,6 +83,16 @@ pub(super) fn check_question(app: &App, names: &[&str], site: Option<&Site>, is_
     let names: Vec<_> = names.iter().filter(|name| !name.starts_with('*')).map(|name| (*name).to_owned()).collect();
     let is_comparable = is_read && check.options.socket.is_none() && (1..=MAX_COMPARED_NAMES).contains(&names.len());
     (is_at_site && is_comparable && !is_named).then(|| Question::SamePage { check: check.clone(), names })
+}
+
+/// The question for a check that would pass with a redirect, although it does not ask for one.
+pub(super) fn redirect_question(app: &App, names: &[&str]) -> Option<Question> {
+    let check = page_check(app).filter(|check| check.options.redirects.is_none())?;
+    let is_read = matches!(check.method, CheckMethod::Get | CheckMethod::Head);
+    let accepts = |low, high| check.expect_status.iter().any(|(from, to)| *from <= high && *to >= low);
+
+    let is_doubtful = is_read && accepts(200, 299) && accepts(300, 399) && !names.is_empty();
+    is_doubtful.then(|| Question::Redirect(names.iter().map(|name| (*name).to_owned()).collect()))
 }
 
 #[cfg(test)]

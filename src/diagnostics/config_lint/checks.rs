@@ -20,16 +20,18 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Requests each URL as the daemon would. URLs that do not respond are ignored here. A redirect is doubtful, since a web
 /// server may redirect even when its application is down.
-pub(super) async fn warnings(apps: &[App]) -> Vec<String> {
+pub(super) async fn warnings(config: &Config) -> Vec<String> {
+    let apps = &config.apps;
     let asked = apps.iter().filter(|app| matches!(&app.check, Check::Http(check) if !wants(check)));
     let Ok(prober) = Prober::new(apps, Arc::default()) else { return Vec::new() };
     let mut asking = JoinSet::new();
     for (place, app) in asked.enumerate() {
+        let names = config.published_names(app);
         let (prober, app) = (prober.clone(), app.clone());
         asking.spawn(async move {
             let Check::Http(check) = &app.check else { return None };
             let warning = match prober.diagnose(&app).await? {
-                Mistake::Redirect(to) => redirected(app.name.as_str(), check, &to),
+                Mistake::Redirect(to) => redirected(app.name.as_str(), check, &to, &names),
                 Mistake::Setting { reason, remedy } => {
                     format!("the check of app {} fails ({reason}), but passes if you {remedy}", app.name)
                 }
@@ -94,15 +96,16 @@ fn wants(check: &HttpCheck) -> bool {
     check.expect_status.iter().all(|(from, to)| (300..400).contains(from) && (300..400).contains(to))
 }
 
-fn redirected(app: &str, check: &HttpCheck, to: &str) -> String {
+fn redirected(app: &str, check: &HttpCheck, to: &str, names: &[String]) -> String {
     let counts = check.expect_status.iter().any(|(from, to)| (*from..=*to).contains(&301));
     let effect = if counts {
         "which counts as good even where the application behind it is down"
     } else {
         "which `expect_status` does not accept"
     };
-    let remedy =
-        instead(&check.url, &check.headers, to).unwrap_or_else(|| "a URL that the application itself answers".into());
+    // Another site, such as a login service, says nothing about the application.
+    let target = instead(&check.url, &check.headers, to).filter(|_| check.other_site(to, names).is_none());
+    let remedy = target.unwrap_or_else(|| "a URL that the application itself answers".into());
     format!("the check of app {app} only gets a redirect to {}, {effect}: check {remedy}", printable(to))
 }
 
@@ -145,6 +148,17 @@ mod tests {
             let remedy = instead(&url.parse().unwrap(), &[], to);
             assert_eq!(remedy, Some(format!("http = \"{expected}\"{header}")), "{url} to {to}");
         }
+    }
+
+    #[test]
+    fn another_site_is_never_suggested() {
+        let text = "[node]\nname = 'a'\nbind = '127.0.0.1:1'\n[cluster]\nname = 'b'\n\
+                    [[app]]\nname = 'www'\npublish = ['192.0.2.1']\ncheck.http = 'http://127.0.0.1/'";
+        let Check::Http(check) = Config::parse(text).unwrap().apps.remove(0).check else { panic!("another check") };
+        let advice = |to| redirected("www", &check, to, &["example.org".into()]);
+
+        assert!(advice("https://login.example.org/").ends_with("check a URL that the application itself answers"));
+        assert!(advice("https://www.example.org/").ends_with("{ Host = \"www.example.org\" }"));
     }
 
     #[test]

@@ -55,7 +55,7 @@ pub(crate) async fn of_node(config: &Config, known: Option<usize>) -> Vec<String
     };
     let mut doubts = without_asking(config, Some(size));
     let (checks, names, witness) =
-        tokio::join!(checks::warnings(&config.apps), checks::published_names(config, size), witness(config));
+        tokio::join!(checks::warnings(config), checks::published_names(config, size), witness(config));
     doubts.extend(checks.into_iter().chain(names).chain(witness));
     doubts.iter().map(|doubt| without_passwords(doubt)).collect()
 }

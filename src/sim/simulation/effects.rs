@@ -47,7 +47,8 @@ impl Simulation {
                         Some((_, address)) => ProviderLocation::At(address),
                         None => ProviderLocation::Unknown,
                     };
-                    let access = ProviderAccess { token: Some(*token), has_declared_reads: true, location };
+                    let has_declared_reads = !self.handlers.lacks_declared_reads;
+                    let access = ProviderAccess { token: Some(*token), has_declared_reads, location };
                     self.schedule_input(machine, Duration::ZERO, Input::Access(handler, access));
                 }
             }

@@ -24,6 +24,8 @@ pub struct Visits {
     pub behind_nat: BTreeSet<usize>,
     /// What a machine finds out about its own check, if that is not right.
     pub own_checks: BTreeMap<usize, Finding>,
+    /// The other site to which a machine's check is redirected.
+    pub redirects: BTreeMap<usize, String>,
     /// How long a visit takes.
     pub takes: Duration,
     /// Whether a visit to a silent address takes its timeout instead.
@@ -39,6 +41,8 @@ impl Simulation {
         let finding = if let Question::Addresses { addresses, .. } = &visit.question {
             self.visits.requests += addresses.len();
             Finding::Addresses(addresses.iter().map(|address| self.visit_address(visitor, *address)).collect())
+        } else if matches!(visit.question, Question::Redirect(_)) {
+            self.visits.redirects.get(&visitor).cloned().map_or(Finding::Right, Finding::OtherSite)
         } else {
             self.visits.questions += 1;
             self.visits.own_checks.get(&visitor).cloned().unwrap_or(Finding::Right)

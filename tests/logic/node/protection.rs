@@ -1,9 +1,9 @@
 //! What `status` and the chat say about the next failure. `cluster::protection` tests that the answer is true.
 
-use picored_core::config::TwoNode;
+use picored_core::config::{Handler, Pattern, RunOn, Source, TwoNode};
 use picored_core::permissions::policy::DnsGrant;
 use picored_core::protocol::message::MaintenanceOrder;
-use picored_core::types::event::EventKind;
+use picored_core::types::event::{EventKind, RunEnd};
 use picored_core::types::status::{ProblemKind, Protection};
 use picored_sim::{Simulation, Template};
 
@@ -110,7 +110,7 @@ fn the_last_majority_depends_on_the_size_of_the_cluster() {
 fn a_dead_third_node_is_reported_to_a_chat_for_applications() {
     let mut net = Net::new(1);
     let on = vec![EventKind::AppUp, EventKind::AppDown];
-    net.configure(|it| it.handlers.push(picored_core::config::Handler { on, ..chat() }));
+    net.configure(|it| it.handlers.push(Handler { on, ..chat() }));
     net.without_apps.insert(2);
     (0..3).for_each(|machine| net.start(machine));
     net.run(MINUTE);
@@ -319,4 +319,78 @@ fn planned_work_stays_planned_through_a_power_cut() {
         net.run(3 * MINUTE);
         assert_eq!(pages(&net), usize::from(!is_maintained), "{:?}", messages(&net));
     }
+}
+
+#[test]
+fn a_refused_leader_is_verified_again_and_only_repeated_refusals_warn() {
+    for is_lasting in [true, false] {
+        let mut net = site(2, |it| it.two_node = TwoNode::TrustSurvivor);
+        let leader = net.leader();
+        net.handlers.tokens = [(leader, 1), (1 - leader, 2)].into();
+        net.run(2 * MINUTE);
+
+        net.run_ends.insert(leader, RunEnd::Permanent("status 401".into()));
+        net.handlers.revoked.insert(1);
+        net.run_until("the refusal counts", 6 * MINUTE, |net| answer(net, 1 - leader).0 == Protection::Unknown);
+        if !is_lasting {
+            net.run_ends.clear();
+            net.handlers.revoked.clear();
+        }
+        net.run(4 * MINUTE);
+
+        let (state, warnings) = answer(&net, 1 - leader);
+        assert_eq!(state, if is_lasting { Protection::Unprotected } else { Protection::Protected });
+        assert_eq!(warnings.contains(&ProblemKind::Takeover), is_lasting);
+    }
+}
+
+#[test]
+fn a_handler_without_dry_runs_counts_once_it_has_run_on_a_second_server() {
+    let mut net = site(3, |_| {});
+    net.handlers.lacks_declared_reads = true;
+    net.handlers.tokens = (0..3).map(|machine| (machine, 7)).collect();
+    net.run(12 * MINUTE);
+    assert_eq!((answer(&net, 0), messages(&net)), ((Protection::Unknown, vec![]), vec![]));
+    assert!(text(&net, 0).ends_with("no second server has shown that the handler dns reaches its provider"));
+
+    let leader = net.leader();
+    net.run_ends.insert(leader, RunEnd::Retry("status 503".into()));
+    net.run(6 * MINUTE);
+    assert_eq!(answer(&net, 0).0, Protection::Protected);
+}
+
+#[test]
+fn the_last_server_with_ipv4_needs_a_spare_with_ipv4() {
+    let lost = "not protected: if web3 fails, no server with an IPv4 address takes over";
+    for (with_ipv4, expected) in [(&[2][..], lost), (&[1, 2], "protected against"), (&[], "protected against")] {
+        let mut net = Net::new(1);
+        net.configure(|it| {
+            it.apps[0].publish = picored_sim::published(0, 0).into();
+            it.handlers[0].config.insert("record".into(), "www.example.org".into());
+        });
+        for machine in 0..3 {
+            let has_ipv4 = with_ipv4.contains(&machine);
+            net.start_with(machine, |it| it.apps[0].publish.retain(|address| has_ipv4 || address.is_ipv6()));
+        }
+        net.run(MINUTE);
+        assert!(text(&net, 0).starts_with(expected), "{with_ipv4:?}: {}", text(&net, 0));
+    }
+}
+
+#[test]
+fn a_file_counts_only_if_this_server_cannot_see_that_it_is_for_another_application() {
+    let template = Handler {
+        source: Source::Builtin("template".into()),
+        files: vec!["backends".parse().unwrap()],
+        apps: vec![Pattern::new("shop")],
+        on: EventKind::ALL.to_vec(),
+        run_on: RunOn::Every,
+        ..chat().without_grants()
+    };
+    let mut net = Net::new(1);
+    for machine in 0..3 {
+        net.start_with(machine, |it| it.handlers = Vec::from_iter((machine < 2).then(|| template.clone())));
+    }
+    net.run(MINUTE);
+    assert_eq!([0, 2].map(|machine| answer(&net, machine).0), [Protection::ByChoice, Protection::Protected]);
 }

@@ -318,3 +318,35 @@ fn check_of_the_published_name_is_a_warning_if_that_leads_to_other_servers() {
     net.run(2000);
     assert_eq!(showing(&net, &WrongCheck), [1]);
 }
+
+#[test]
+fn expired_certificate_is_a_warning_on_both_servers_and_another_untrusted_one_a_note() {
+    for (is_expired, kind) in [(true, UnreachableAddress), (false, UntestedAddress)] {
+        let mut net = site(1, |_| {});
+        net.visits.replies.insert(v4(1), Reply::Untrusted { reason: "its certificate is bad".into(), is_expired });
+        let net = run(net, 2, 150);
+
+        assert_eq!(showing(&net, &kind), [0, 1]);
+        assert!(found(&net, 0, &kind).unwrap().text.ends_with("(web2: its certificate is bad)"));
+        if !is_expired {
+            assert_never_warned(&net);
+        }
+    }
+}
+
+#[test]
+fn check_that_is_redirected_to_another_site_is_no_protection_and_no_warning() {
+    let mut net = site(1, |template| template.apps[0].check = http("http://127.0.0.1/"));
+    net.visits.redirects.insert(0, "login.example.net".into());
+    let mut net = run(net, 3, 60);
+    let note = found(&net, 0, &ProblemKind::Protection).unwrap();
+    assert_eq!(
+        note.text,
+        "www is not known to be protected: this server's check gets only a redirect to login.example.net"
+    );
+
+    net.visits.redirects.clear();
+    net.run(35_000);
+    assert_eq!(net.node(0).status().protection[0].state, "protected");
+    assert_never_warned(&net);
+}

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::RecordStore;
+use super::{RecordStore, Records};
 use crate::cluster::known::Known;
+use crate::cluster::view::Member;
 use crate::dispatcher::scope::handler_of;
-use crate::node::effect::AppPublisher;
+use crate::node::effect::{AppPublisher, Doubt};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Scope;
 use crate::types::event::EventKind;
@@ -21,14 +22,29 @@ impl RecordStore {
         let remote = written.filter(|scope| scope.1 == *app && known.is_published_by(scope) && is_somewhere(scope.0));
         let scopes: BTreeSet<_> = own.map(|it| (ShortDigest::of_name(&it.name), app.clone())).chain(remote).collect();
         let mut publishers: Vec<_> = scopes.into_iter().filter_map(|scope| self.publisher(known, scope)).collect();
-        // Nodes do not say for which applications they maintain files.
-        let has_files = |name: &NodeName| {
-            *name != known.settings.name && known.node_states.get(name).is_some_and(|it| it.has_files)
+        // Nodes do not say for which applications they maintain files. So any handler that this node lacks may do it.
+        let is_own = |tag| known.settings.handlers.iter().any(|it| ShortDigest::of_name(&it.name) == tag);
+        let may_publish = |(name, member): (&NodeName, &Member)| {
+            let has_files = known.node_states.get(name).is_some_and(|it| it.has_files);
+            has_files && member.handlers.iter().flatten().any(|it| !is_own(it.name))
         };
-        if publishers.is_empty() && members().any(|(name, _)| has_files(name)) {
+        if publishers.is_empty() && members().any(may_publish) {
             publishers.push(AppPublisher { is_confirmed: true, ..AppPublisher::default() });
         }
         publishers
+    }
+
+    /// The applications whose visitors get other addresses than those that picored controls, each with the evidence.
+    pub(crate) fn doubts(&self, known: &Known) -> Vec<(String, Doubt)> {
+        let mut doubts = Vec::new();
+        for foreign in self.foreign_status(known) {
+            let name = foreign.record.as_deref().unwrap_or("its record").trim_end_matches('.');
+            doubts.push((foreign.app, Doubt::Foreign(name.to_owned(), foreign.addresses[0])));
+        }
+        for watched in &self.served.names {
+            doubts.extend(watched.doubt().map(|doubt| (watched.app.to_string(), doubt)));
+        }
+        doubts
     }
 
     /// `None` for a DNS handler that sees the application, but has records only for others.
@@ -42,11 +58,13 @@ impl RecordStore {
             name: own.map(|it| &it.name).or_else(|| Some(&known.handlers.remote.get(&scope.0)?.name)).cloned(),
             tag: own.is_none_or(|it| !known.mode(it).is_per_node()).then_some(scope.0),
             is_dns: has_names(&scope),
+            is_direct: records.as_ref().is_some_and(|it| it.names.iter().any(|name| !it.proxied().contains(name))),
             // The leader may decide after the event's run, and then only a `reconcile` brings the new set.
             misses_runs: own.is_some_and(|it| {
                 !known.mode(it).reconciles && (has_names(&scope) || !it.on.contains(&EventKind::AppDown))
             }),
             is_failing: records.as_ref().is_some_and(|it| it.failure.is_some()),
+            is_unproven: records.as_ref().is_some_and(Records::is_unproven),
             is_confirmed: records.is_none_or(|it| !it.has_receipts || it.receipt.is_some() || it.success.is_some()),
             unusable: self.unusable(known, &scope).into_iter().cloned().collect(),
         })

@@ -1,20 +1,24 @@
 //! Compares what a resolver serves with what the handlers have written. Each node does that for itself, without gossip.
 //! The result is only reported: no decision reads it.
 //!
-//! Only the addresses that picored has removed count, so the answers for a proxied record never do. Such an address is
+//! Only an address that picored has removed is a problem, so the answer for a proxied record never is. Such an address is
 //! looked up well after the TTL. If it is still served, it is looked up again when that answer has expired, because the
 //! resolver may have cached the record with an earlier, longer TTL. Only the second answer makes it a problem.
+//!
+//! An address that picored has never written is a *stray* one. It only keeps the site from being called protected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::RecordStore;
+use super::{RecordStore, Records};
 use crate::cluster::known::Known;
+use crate::config::Source;
 use crate::dispatcher::facts::Facts;
 use crate::dispatcher::rendezvous;
+use crate::dispatcher::scope::handler_of;
 use crate::node::boundary::{Notice, Output};
-use crate::node::effect::{Outbox, Tick};
+use crate::node::effect::{Doubt, Outbox, Tick};
 use crate::permissions::policy::domain;
 use crate::types::lookup::LookupResult;
 use crate::types::name::AppName;
@@ -63,6 +67,9 @@ pub(crate) struct Watched {
     paused_until: Instant,
     /// When the last lookup started.
     asked: Instant,
+    /// The last answer, until it has been found to have no stray address.
+    answer: Vec<IpAddr>,
+    stray: Option<IpAddr>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,6 +107,27 @@ struct Written {
     claimed: BTreeSet<IpAddr>,
     ttl: Duration,
     is_confirmed: bool,
+    may_be_proxied: bool,
+}
+
+impl Written {
+    fn has(&self, address: &IpAddr) -> bool {
+        self.wanted.contains(address) || self.claimed.contains(address)
+    }
+
+    /// An address in `answer` that belongs neither to a member nor to a proxy.
+    fn stray(&self, answer: &[IpAddr]) -> Option<IpAddr> {
+        if self.may_be_proxied && !answer.iter().any(|address| self.has(address)) {
+            return None;
+        }
+
+        // A resolver with DNS64 makes up an IPv6 address that ends with the IPv4 address.
+        let is_synthesized = |address: &IpAddr| match address {
+            IpAddr::V6(address) => self.has(&(address.to_bits() as u32).to_be_bytes().into()),
+            IpAddr::V4(_) => false,
+        };
+        answer.iter().copied().filter(|address| !self.has(address) && !is_synthesized(address)).min()
+    }
 }
 
 impl Watched {
@@ -115,6 +143,8 @@ impl Watched {
             failed_since: None,
             paused_until,
             asked: now,
+            answer: Vec::new(),
+            stray: None,
         }
     }
 
@@ -127,10 +157,34 @@ impl Watched {
         (self.removed, self.is_confirmed) = (removed.collect(), *is_confirmed);
     }
 
+    /// Looks for a stray address in the last answer. While there is one, the lookups are repeated.
+    fn judge_answer(&mut self, written: &Written) {
+        self.stray = written.stray(&self.answer);
+        if self.stray.is_some() {
+            self.paused_until = self.asked + RETRY;
+        } else {
+            self.answer = Vec::new();
+        }
+    }
+
+    fn has_unjudged_answer(&self) -> bool {
+        !self.answer.is_empty() && self.stray.is_none()
+    }
+
+    /// Why the lookups do not show that visitors get the written addresses.
+    pub(super) fn doubt(&self) -> Option<Doubt> {
+        match self.resolution {
+            Resolution::Resolved => Some(Doubt::Stray(self.name.clone(), self.stray?)),
+            Resolution::NeverResolved => Some(Doubt::Unresolved(self.name.clone())),
+            Resolution::Unknown | Resolution::Skipped => None,
+        }
+    }
+
     fn is_due(&self, now: Instant) -> bool {
         // A lookup also shows that the comparison was turned off.
         let is_open = self.resolution != Resolution::Resolved
             || self.failed_lookups > 0
+            || self.stray.is_some()
             || self.failed_since.is_some()
             || self.removed.iter().any(|(_, it)| it.is_due(now));
         self.is_confirmed && self.paused_until <= now && is_open
@@ -139,6 +193,7 @@ impl Watched {
     fn record_answer(&mut self, now: Now, answer: &[(IpAddr, Duration)]) {
         let has_resolved = self.resolution == Resolution::Resolved || !answer.is_empty();
         self.resolution = if has_resolved { Resolution::Resolved } else { Resolution::NeverResolved };
+        self.answer = answer.iter().map(|(address, _)| *address).collect();
         let mut has_effect = false;
         for (address, removal) in self.removed.iter_mut().filter(|(_, it)| it.is_due(self.asked)) {
             *removal = match (answer.iter().find(|(served, _)| served == address), *removal) {
@@ -236,7 +291,8 @@ impl RecordStore {
             return;
         }
         let basis = (known.view.revision(), known.receipts.next_epoch(Wall::default()));
-        let is_urgent = basis != old_basis || self.served.names.iter().any(|it| it.is_due(now) || !it.is_confirmed);
+        let is_open = |it: &Watched| it.is_due(now) || !it.is_confirmed || it.has_unjudged_answer();
+        let is_urgent = basis != old_basis || self.served.names.iter().any(is_open);
         if now.since(examined) < if is_urgent { MIN_PAUSE } else { RETRY } {
             return;
         }
@@ -251,6 +307,7 @@ impl RecordStore {
             }
             let watched = &mut names[index];
             watched.update(now, &written);
+            watched.judge_answer(&written);
             if watched.is_due(now) {
                 (watched.asked, watched.paused_until) = (now, now + RETRY);
                 out.output(Output::LookUpRecord(watched.name.clone()));
@@ -283,7 +340,9 @@ impl RecordStore {
                     claimed: BTreeSet::new(),
                     ttl: Duration::ZERO,
                     is_confirmed: true,
+                    may_be_proxied: false,
                 });
+                written.may_be_proxied |= self.may_be_proxied(known, &records, &name);
                 written.wanted.extend(wanted.iter().map(|endpoint| endpoint.address));
                 written.claimed.extend(claimed.iter().filter(|address| !foreign.contains(address)));
                 written.ttl = written.ttl.max(records.ttl.unwrap_or(records.cache_time() * UNKNOWN_TTL_MARGIN));
@@ -291,6 +350,16 @@ impl RecordStore {
             }
         }
         all
+    }
+
+    /// Only the stock handlers of this release are certain to report a proxy.
+    fn may_be_proxied(&self, known: &Known, records: &Records<'_>, name: &str) -> bool {
+        let scope = &records.scope;
+        let is_stock = handler_of(known, scope).is_some_and(|handler| matches!(handler.source, Source::Builtin(_)));
+        let component = known.node_states.get(&known.settings.name).and_then(|own| own.handler(scope.0)?.component);
+        let has_reported = self.reports.get(scope).is_some_and(|it| it.success.is_some() && it.component == component);
+
+        !is_stock || !has_reported || records.proxied().iter().any(|it| it.eq_ignore_ascii_case(name))
     }
 
     pub(crate) fn on_lookup(&mut self, now: Now, name: &str, result: LookupResult, out: &mut Outbox) {
