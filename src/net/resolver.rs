@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
-use hickory_proto::rr::{Name, RecordType};
+use hickory_proto::rr::{Name, RData, RecordType};
 use picored_core::config::Resolver;
 use picored_core::types::lookup::LookupResult;
 use ring::rand::SystemRandom;
@@ -33,12 +33,10 @@ pub(crate) async fn look_up(resolver: Resolver, name: &str) -> LookupResult {
 
 /// Like [`look_up`], but asks the system's resolver even for a name that cannot be public.
 pub(crate) async fn look_up_any(resolver: Resolver, name: &str) -> LookupResult {
-    let servers = match resolver {
-        Resolver::Off => return LookupResult::Skipped,
-        Resolver::At(address) => vec![address],
-        Resolver::System => name_servers(&small_file::read(Path::new("/etc/resolv.conf")).unwrap_or_default()),
-    };
-    for server in servers {
+    if resolver == Resolver::Off {
+        return LookupResult::Skipped;
+    }
+    for server in servers(resolver) {
         let both =
             async { Some([ask(server, name, RecordType::A).await?, ask(server, name, RecordType::AAAA).await?]) };
         if let Ok(Some(addresses)) = tokio::time::timeout(TIMEOUT, both).await {
@@ -49,6 +47,42 @@ pub(crate) async fn look_up_any(resolver: Resolver, name: &str) -> LookupResult 
     LookupResult::Failed
 }
 
+/// The NS records of the zone that has `name`, without their final dots. Empty if the resolver does not tell.
+pub(crate) async fn authorities(resolver: Resolver, name: &str) -> Vec<String> {
+    for server in servers(resolver) {
+        if let Ok(Some(found)) = tokio::time::timeout(TIMEOUT, ask_for_authorities(server, name)).await {
+            return found;
+        }
+    }
+    Vec::new()
+}
+
+async fn ask_for_authorities(server: SocketAddr, mut name: &str) -> Option<Vec<String>> {
+    let mut found = Vec::new();
+    while let Some((_, parent)) = name.split_once('.').filter(|_| found.is_empty()) {
+        let (query, response) = exchange(server, name, RecordType::NS).await?;
+        if response.metadata.id != query.metadata.id {
+            return None;
+        }
+
+        for record in &response.answers {
+            if let RData::NS(authority) = &record.data {
+                found.push(authority.0.to_ascii().trim_end_matches('.').to_owned());
+            }
+        }
+        name = parent;
+    }
+    Some(found)
+}
+
+fn servers(resolver: Resolver) -> Vec<SocketAddr> {
+    match resolver {
+        Resolver::Off => Vec::new(),
+        Resolver::At(address) => vec![address],
+        Resolver::System => name_servers(&small_file::read(Path::new("/etc/resolv.conf")).unwrap_or_default()),
+    }
+}
+
 fn name_servers(resolv_conf: &[u8]) -> Vec<SocketAddr> {
     let address = |line: &str| line.strip_prefix("nameserver")?.split_whitespace().next()?.parse::<IpAddr>().ok();
     let text = String::from_utf8_lossy(resolv_conf);
@@ -56,6 +90,12 @@ fn name_servers(resolv_conf: &[u8]) -> Vec<SocketAddr> {
 }
 
 async fn ask(server: SocketAddr, name: &str, kind: RecordType) -> Option<Addresses> {
+    let (query, response) = exchange(server, name, kind).await?;
+    addresses(&query, &response)
+}
+
+/// Returns the query and its response.
+async fn exchange(server: SocketAddr, name: &str, kind: RecordType) -> Option<(Message, Message)> {
     let id: [u8; 4] = ring::rand::generate(&SystemRandom::new()).ok()?.expose();
     let mut query = Message::new(u16::from_be_bytes([id[0], id[1]]), MessageType::Query, OpCode::Query);
     query.metadata.recursion_desired = true;
@@ -66,7 +106,7 @@ async fn ask(server: SocketAddr, name: &str, kind: RecordType) -> Option<Address
         Some(response) => response,
         None => Message::from_vec(&over_tcp(server, &bytes).await.ok()?).ok()?,
     };
-    addresses(&query, &response)
+    Some((query, response))
 }
 
 /// The addresses in `response`. `None` unless it says what DNS has for `query`.

@@ -59,19 +59,21 @@ impl Lab {
         self.site.path(&format!("dead{number}"))
     }
 
-    /// Starts a web server whose cache has the home page, whatever the query.
+    /// Starts a web server whose cache has the home page, whatever the query. The file `redirect` can give it a header.
     fn serve(&self, number: u8) {
-        let dead = self.dead(number);
+        let (dead, redirect) = (self.dead(number), self.site.path("redirect"));
         Listener::at((address(number), self.port)).serve(move |mut stream| {
             let is_dead = dead.exists();
+            let location = fs::read_to_string(&redirect).unwrap_or_default();
             async move {
                 let status = match path(&read(&mut stream).await?) {
+                    CACHED if !location.is_empty() => 301,
                     CACHED => 200,
                     _ if is_dead => 502,
                     HEALTH => 200,
                     _ => 404,
                 };
-                stream.write_all(response(status, "", "<title>Shop</title>").as_bytes()).await.ok()
+                stream.write_all(response(status, &location, "<title>Shop</title>").as_bytes()).await.ok()
             }
         });
     }
@@ -280,6 +282,21 @@ async fn visitors_move_to_a_backup_only_with_consent() {
 
     let lines = lab.drill(backup, &[], "partial").await;
     assert!(lines.contains("web2 is on standby again"), "{lines}");
+}
+
+#[tokio::test]
+async fn redirect_to_a_name_that_is_fixed_on_this_server_is_refused() {
+    let lab = Lab::new().await;
+    let [web1, web2] = &lab.start(HEALTH, ["", ""]).await;
+    let set = NewSet { ttl: 1, records: vec![(address(1).to_string(), false)] };
+    lab.zone.apply(&[Edit { name: "shop.example.org.".into(), kind: "A".into(), set: Some(set) }]).unwrap();
+    fs::write(lab.site.path("redirect"), "location: http://shop.example.org/\r\n").unwrap();
+
+    let lines = lab.drill(web1, &[], "refused").await;
+    assert!(lines.contains("visitors also need shop.example.org"), "{lines}");
+
+    let lines = lab.drill(web2, &[], "partial").await;
+    assert!(lines.contains("the site to which www redirects"), "{lines}");
 }
 
 #[tokio::test]

@@ -139,6 +139,8 @@ impl<'a> Failover<'a> {
         let limit = self.dns_limit().await?;
         let deadline = Instant::now() + limit;
         self.report.wait("waiting for the answer to change", deadline);
+        self.await_sources(deadline).await?;
+
         loop {
             let answers = self.look_up().await?;
             let Some(difference) = answers.difference else {
@@ -152,6 +154,24 @@ impl<'a> Failover<'a> {
             }
             sleep(LOOKUP_INTERVAL).await;
         }
+    }
+
+    async fn await_sources(&mut self, deadline: Instant) -> Result<(), Abort> {
+        for source in &self.plan.sources {
+            loop {
+                match names::look_up(source.resolver, &source.name).await {
+                    Some(answer) if !self.plan.has_own(&answer.addresses) => break,
+                    Some(answer) => self.expiry.on_old_answer(Instant::now(), answer.ttl),
+                    None => {}
+                }
+
+                if Instant::now() >= deadline {
+                    return Err(Abort::failed(&source.failure, source.remedy));
+                }
+                sleep(LOOKUP_INTERVAL).await;
+            }
+        }
+        Ok(())
     }
 
     /// By when DNS must serve a change.
@@ -170,7 +190,7 @@ impl<'a> Failover<'a> {
         let answers = names::compare(self.drill.config.cluster.resolver, &self.plan.compared, &status).await;
         if answers.difference.is_none() {
             self.expiry.on_new_answer(Instant::now(), answers.ttl.max(self.plan.reported_ttl(&status)));
-        } else if self.plan.sites.iter().any(|site| !site.own.is_disjoint(&answers.addresses)) {
+        } else if self.plan.has_own(&answers.addresses) {
             self.expiry.on_old_answer(Instant::now(), answers.ttl);
         }
         Ok(answers)

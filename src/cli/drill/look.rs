@@ -14,7 +14,7 @@ use super::names::{self, Addresses, LOOKUP_INTERVAL, MAX_LISTED, spoken};
 use super::plan::{self, Plan, Site};
 use super::report::{Abort, Report};
 use super::survey::Survey;
-use super::{Drill, POLL_INTERVAL};
+use super::{Drill, POLL_INTERVAL, sources};
 use crate::admin::client;
 
 /// For how long the drill waits for a server that has just joined, and for DNS to catch up beyond the TTL.
@@ -45,6 +45,8 @@ pub(super) async fn look(drill: &Drill, report: &mut Report) -> Result<Plan, Abo
     plan.compared = look.compared;
     plan.risks.extend(look.risks);
     plan.served_ttl = await_current_answers(drill, &plan, &status, report).await?;
+    report.wait("asking the name servers", Instant::now());
+    plan.sources = sources::find(drill.config.cluster.resolver, &plan, report).await?;
 
     let records = Vec::from_iter(plan.dns(&status).into_iter().flat_map(|dns| &dns.records));
     let visited = Addresses::from_iter(plan.sites.iter().flat_map(|it| &it.watched).map(|it| it.request.address));

@@ -19,6 +19,7 @@ mod plan;
 mod printer;
 mod report;
 mod restore;
+mod sources;
 mod survey;
 mod turn;
 mod visitor;

@@ -8,6 +8,7 @@ use picored_core::types::status::{AppStatus, DnsStatus, Status, TurnPhase, all, 
 
 use super::names::{Addresses, addresses_of, instances, receipt};
 use super::report::Abort;
+use super::sources::Source;
 use super::visitor::Target;
 
 #[derive(Default)]
@@ -23,6 +24,7 @@ pub(super) struct Plan {
     pub(super) compared: Vec<String>,
     /// The longest TTL in their answers before the drill.
     pub(super) served_ttl: Duration,
+    pub(super) sources: Vec<Source>,
 }
 
 /// An application that the drill tests.
@@ -91,6 +93,11 @@ impl Plan {
                 self.risks.push(format!("Only this server has {app}, so the stop command must not affect it."));
             }
         }
+    }
+
+    /// Whether one of `addresses` is this server's.
+    pub(super) fn has_own(&self, addresses: &Addresses) -> bool {
+        self.sites.iter().any(|site| !site.own.is_disjoint(addresses))
     }
 
     /// The DNS handlers of the tested applications.

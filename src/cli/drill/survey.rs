@@ -41,6 +41,10 @@ impl Survey<'_> {
         if unserved.len() == names.len() {
             return Err(Abort::refused(unserved.join("; "), REPAIR));
         }
+        let mut home_pages = self.site.watched.iter().filter(|it| !matches!(it.request.entrance, Entrance::Missing(_)));
+        if !self.site.watched.is_empty() && home_pages.all(|it| it.usual.samples[0].other_site().is_some()) {
+            self.gap(format!("the site to which {} redirects its visitors", self.site.app.name));
+        }
         for reason in unserved {
             self.report.limit(format!("a name that no server serves: {reason}"));
         }

@@ -56,6 +56,12 @@ impl Seen {
         if let Self::Page(page) = self { Some(page.status) } else { None }
     }
 
+    /// The name of another site, if the visit has ended with a redirect to it.
+    pub(super) fn other_site(&self) -> Option<&str> {
+        let Self::Page(page) = self else { return None };
+        (!page.place.starts_with('/')).then_some(page.place.as_str())
+    }
+
     /// Whether a healthy site can answer so.
     pub(super) const fn is_alive(&self) -> bool {
         matches!(self, Self::Connection | Self::Page(Page { status: ..500, .. }))
@@ -69,7 +75,7 @@ impl std::fmt::Display for Seen {
             Self::Connection => return f.write_str("a connection"),
             Self::Nothing(reply) => return write!(f, "no answer ({reply})"),
         };
-        if !place.starts_with('/') {
+        if self.other_site().is_some() {
             return write!(f, "a redirect to {}", shorten(place, MAX_QUOTE));
         }
 
