@@ -337,7 +337,7 @@ impl Verifiers {
         }
         if !handler.dry_run && self.token(name).is_some() && self.lacks_write(known, name) {
             let text = format!("{name} has not written with this server's token yet");
-            let remedy = "For a harmless drill, run `picored maintenance run -- true` on a published server.";
+            let remedy = "To test that, run `picored drill` on a published server.";
             found.push(ProblemKind::Unverified.about(name, text, remedy));
         }
         found
