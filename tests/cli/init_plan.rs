@@ -73,6 +73,7 @@ fn six_answers_take_over_a_site_whose_name_is_a_cname() {
     for text in ["www.example.org is left out", "mail and ssh to example.org", "example.org keeps 203.0.113.5"] {
         assert!(ended.shown.contains(text), "{text} in {}", ended.shown);
     }
+    assert!(ended.shown.contains("stays behind the proxy") && !ended.shown.contains("TTL"), "{}", ended.shown);
     assert_eq!(record(dir.path()), "example.org");
     assert_eq!(written(dir.path()).handlers[0].config["zone_id"], ZONE_ID);
     assert!(ended.result.ends_with("picored drill --config p.toml\n"), "{}", ended.result);
