@@ -209,6 +209,7 @@ impl Report {
     pub(super) fn finish(mut self) -> anyhow::Result<ExitCode> {
         let best = if self.gaps.is_empty() { Outcome::Passed } else { Outcome::Partial };
         let result = self.worst_step().result.max(best);
+        self.limit("whether the other servers have the same data, files and further pages");
         self.limit("a dead machine, the chat, other networks and resolvers, and the full load");
 
         self.note("");
