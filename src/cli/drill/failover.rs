@@ -291,7 +291,7 @@ impl<'a> Failover<'a> {
                       it. Then run `picored reload`.";
         match (has_failed, broken) {
             (true, Some(Seen::Nothing(_))) if is_website && is_at_entrance => {
-                let text = format!("an application behind port {port}, because the stop command closed that port");
+                let text = format!("an application behind port {port}, because the port itself stopped answering");
                 self.report.gap(Some(app), text);
             }
             (true, _) if is_website && !is_at_entrance => {
