@@ -132,6 +132,7 @@ fn status_json_has_everything() {
         "compiling",
         "datagrams",
         "dns",
+        "drills",
         "failed_updates",
         "faults",
         "foreign",
