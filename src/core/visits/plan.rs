@@ -28,6 +28,14 @@ fn checked_name(check: &HttpCheck, names: &[&str]) -> Option<String> {
 
 /// The name under which the site is visited.
 fn site_name(app: &App, names: &[&str]) -> Option<String> {
+    // If `www` is a CNAME, only the bare domain is published, although that may just redirect to `www`.
+    if let Some(check) = page_check(app)
+        && let Some(name) = check.visible_url().domain()
+        && name.strip_prefix("www.").is_some_and(|bare| names.contains(&bare))
+    {
+        return Some(name.to_owned());
+    }
+
     let checked = page_check(app).and_then(|check| checked_name(check, names));
     let exact = names.iter().find(|name| !name.starts_with('*'));
     match (checked, exact) {
@@ -113,6 +121,14 @@ mod tests {
     fn urls(keys: &str, names: &[&str], is_trial: bool) -> String {
         let urls = site(&app(keys), names, is_trial).into_iter().flat_map(|site| site.urls);
         urls.map(String::from).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn checked_www_is_visited_although_only_its_bare_domain_is_published() {
+        for (checked, visited) in [("www.example.org", "www.example.org"), ("www.example.net", "example.org")] {
+            let keys = format!("check = {{ http = 'http://127.0.0.1/', headers = {{ Host = '{checked}' }} }}");
+            assert_eq!(urls(&keys, &["example.org"], false), format!("http://{visited}/ https://{visited}/"));
+        }
     }
 
     #[test]
