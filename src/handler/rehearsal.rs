@@ -58,9 +58,18 @@ fn is_withheld(request: &RecordedRequest) -> bool {
     !request.sent && request.has_status()
 }
 
+/// Whether the server has answered without an error. A DNS query has records instead of a status, or else `KIND: REASON`.
+fn is_good(request: &RecordedRequest) -> bool {
+    if request.has_status() {
+        return !request.answer.starts_with(['4', '5']);
+    }
+
+    let has_records = request.answer.split_once(' ').is_some_and(|(first, _)| !first.ends_with(':'));
+    request.method == "QUERY" && has_records
+}
+
 /// What a dry run proves. After a withheld request, a failure may be due to its stubbed reply.
 fn judge(end: &RunEnd, requests: &[RecordedRequest]) -> Verification {
-    let is_good = |it: &RecordedRequest| it.has_status() && !it.answer.starts_with(['4', '5']);
     let has_read = requests.iter().any(|it| it.sent && is_good(it));
     let has_passed = matches!(end, RunEnd::Done { .. }) || requests.iter().any(is_withheld);
     match end {
@@ -134,10 +143,14 @@ mod tests {
     #[test]
     fn only_real_replies_prove_or_disprove_anything() {
         let request = |sent, answer: &str| RecordedRequest { sent, answer: answer.into(), ..Default::default() };
+        let query = |answer| RecordedRequest { method: "QUERY".into(), ..request(true, answer) };
         let done = RunEnd::Done { changed: false, text: String::new(), attributes: Vec::new() };
         let (failure, failed) = (RunEnd::Retry("no".into()), Verification::Failed("no".into()));
         for (end, requests, expected) in [
             (&done, vec![request(true, "200")], Verification::Reached),
+            (&done, vec![query("60 A 192.0.2.1")], Verification::Reached),
+            (&done, vec![query("no records")], Verification::Reached),
+            (&done, vec![query("refused: no such key"), query("cancelled")], Verification::Inconclusive),
             (&done, vec![], Verification::Inconclusive),
             (&done, vec![request(true, "401")], Verification::Inconclusive),
             (&failure, vec![request(true, "401")], failed.clone()),
