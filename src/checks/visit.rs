@@ -6,7 +6,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use picored_core::config::{App, Check, CheckMethod, CheckTls, HttpCheck, HttpOptions, Reach, Trust};
+use picored_core::config::{App, CheckMethod, CheckTls, HttpCheck, HttpOptions, Reach, Trust};
 use picored_core::permissions::policy::closed_range;
 use picored_core::protocol::node_state::Symptom;
 use picored_core::types::visit::{AddressResult, Finding, Grade, Question, Reply, Site, Visit};
@@ -144,8 +144,15 @@ impl Prober {
         for url in &site.urls {
             let check = request_at(url, address, &site.trust);
             let answer = self.fetch(app, &check, kept_bytes).await;
-            if let Some(next) = answer.as_ref().ok().and_then(|answer| next_request(app, &check, answer)) {
-                return self.ask_after_redirect(app, next, kept_bytes).await;
+            let next = answer.as_ref().ok().and_then(|answer| answer.redirect.as_ref()?.follow(&check, &check).ok());
+            let is_upgrade = |next: &HttpCheck| next.tls.is_some() && next.visible_url().host() == url.host();
+            if let Some(next) = next.map(|hop| hop.check).filter(|next| check.tls.is_none() && is_upgrade(next)) {
+                let reply = match self.fetch(app, &next, kept_bytes).await {
+                    Ok(answer) => return (Reply::Status(answer.status), answer.body),
+                    Err(Reply::Silent(reason)) => Reply::Silent(format!("after the redirect to HTTPS, {reason}")),
+                    Err(other) => Reply::Failed(format!("after the redirect to HTTPS, {other}")),
+                };
+                return (reply, Vec::new());
             }
             let (reply, body) =
                 answer.map_or_else(|failure| (failure, Vec::new()), |it| (Reply::Status(it.status), it.body));
@@ -155,24 +162,6 @@ impl Prober {
             best = best.filter(|best| rank(best) >= rank(&reply)).or(Some(reply));
         }
         (best.unwrap_or(Reply::NoRoute), Vec::new())
-    }
-
-    /// Sends `request`, and follows one more redirect, because a site may change its scheme and its name in two steps.
-    async fn ask_after_redirect(&self, app: &App, mut request: HttpCheck, kept_bytes: usize) -> (Reply, Vec<u8>) {
-        let mut answer = self.fetch(app, &request, kept_bytes).await;
-        let next = answer.as_ref().ok().and_then(|answer| next_request(app, &request, answer));
-        if let Some(next) = next {
-            request = next;
-            answer = self.fetch(app, &request, kept_bytes).await;
-        }
-
-        let target = if request.tls.is_some() { "HTTPS" } else { "the check's name" };
-        let reply = match answer {
-            Ok(answer) => return (Reply::Status(answer.status), answer.body),
-            Err(Reply::Silent(reason)) => Reply::Silent(format!("after the redirect to {target}, {reason}")),
-            Err(other) => Reply::Failed(format!("after the redirect to {target}, {other}")),
-        };
-        (reply, Vec::new())
     }
 
     /// Sends one request without secrets, and keeps up to `kept_bytes` of the body.
@@ -198,21 +187,6 @@ impl Prober {
             if is_connected || reason == Symptom::REFUSAL { Reply::Failed(reason) } else { Reply::Silent(reason) }
         })
     }
-}
-
-/// The request for a redirect to HTTPS, or to the same page at the origin that the check of `app` asks for. If `www` is a
-/// CNAME, only the bare domain is published, and often just redirects there.
-fn next_request(app: &App, request: &HttpCheck, answer: &Answer) -> Option<HttpCheck> {
-    let next = answer.redirect.as_ref()?.follow(request, request).ok()?.check;
-    let (from, to) = (request.visible_url(), next.visible_url());
-    if from.host() == to.host() {
-        let is_upgrade = request.tls.is_none() && next.tls.is_some();
-        return is_upgrade.then_some(next);
-    }
-
-    let Check::Http(check) = &app.check else { return None };
-    let is_checked = to.domain().is_some() && to.origin() == check.visible_url().origin();
-    (is_checked && to.path() == from.path()).then_some(next)
 }
 
 /// The reply for a request that has failed for `reason`, if that is about the certificate.

@@ -206,27 +206,3 @@ async fn only_a_redirect_that_leaves_the_site_is_reported() {
         assert_eq!(Prober::new(&[], Arc::default()).unwrap().visit(&visit).await, expected, "{path}");
     }
 }
-
-#[tokio::test]
-async fn redirect_to_another_name_is_followed_only_to_the_same_page_of_the_checked_site() {
-    let server = serve(|_, host, _| match host {
-        "example.org" => (301, "http://www.example.org:PORT/".into()),
-        "sorry.example.org" => (301, "http://www.example.org:PORT/sorry".into()),
-        "private.example.org" => (301, "http://login.example.org:PORT/".into()),
-        _ => (200, String::new()),
-    });
-    let port = server.address().port();
-    let keys = format!("http = '{}/', headers = {{ Host = '{WWW}:{port}' }}", server.origin());
-
-    for (name, status) in [("example.org", 200), ("sorry.example.org", 301), ("private.example.org", 301)] {
-        let urls = vec![format!("http://{name}:{port}/").parse().unwrap()];
-        let site = Site { urls, aliases: Vec::new(), trust: Trust::Anyone };
-        let question = Question::Addresses { site, addresses: vec![server.address().ip()], stays_local: true };
-        let check = configured(&keys, "key = { env = 'KEY' }");
-        let visit = Visit { number: 1, app: app(Check::Http(check), PATIENT), question };
-
-        let finding = Prober::new(&[], Arc::default()).unwrap().visit(&visit).await;
-        let Finding::Addresses(results) = finding else { panic!("another finding") };
-        assert_eq!(results[0].reply, Reply::Status(status), "{name}");
-    }
-}
