@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use super::{RecordStore, Records};
 use crate::cluster::known::Known;
-use crate::cluster::view::Member;
 use crate::dispatcher::scope::handler_of;
 use crate::node::effect::{AppPublisher, Doubt};
 use crate::protocol::node_state::ShortDigest;
@@ -22,13 +21,10 @@ impl RecordStore {
         let remote = written.filter(|scope| scope.1 == *app && known.is_published_by(scope) && is_somewhere(scope.0));
         let scopes: BTreeSet<_> = own.map(|it| (ShortDigest::of_name(&it.name), app.clone())).chain(remote).collect();
         let mut publishers: Vec<_> = scopes.into_iter().filter_map(|scope| self.publisher(known, scope)).collect();
-        // Nodes do not say for which applications they maintain files. So any handler that this node lacks may do it.
-        let is_own = |tag| known.settings.handlers.iter().any(|it| ShortDigest::of_name(&it.name) == tag);
-        let may_publish = |(name, member): (&NodeName, &Member)| {
-            let has_files = known.node_states.get(name).is_some_and(|it| it.has_files);
-            has_files && member.handlers.iter().flatten().any(|it| !is_own(it.name))
-        };
-        if publishers.is_empty() && members().any(may_publish) {
+        // Nodes say that they maintain files, but not with which handlers or for which applications. A node with such
+        // handlers of its own assumes that the others have the same.
+        let has_files = |name: &NodeName| known.node_states.get(name).is_some_and(|it| it.has_files);
+        if publishers.is_empty() && !has_files(&known.settings.name) && members().any(|(name, _)| has_files(name)) {
             publishers.push(AppPublisher { is_confirmed: true, ..AppPublisher::default() });
         }
         publishers
