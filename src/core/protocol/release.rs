@@ -31,6 +31,11 @@ impl Release {
         (self.major, self.minor) >= (0, 6)
     }
 
+    /// Whether the stock handlers of this release report which names are proxied.
+    pub fn reports_proxied_names(self) -> bool {
+        (self.major, self.minor) >= (0, 7)
+    }
+
     /// Whether nodes of this release keep copies of feeds. Earlier ones each make events from their own view.
     pub fn has_feeds(self) -> bool {
         (self.major, self.minor) >= (0, 6)

@@ -331,7 +331,11 @@ fn a_refused_leader_is_verified_again_and_only_repeated_refusals_warn() {
 
         net.run_ends.insert(leader, RunEnd::Permanent("status 401".into()));
         net.handlers.revoked.insert(1);
-        net.run_until("the refusal counts", 6 * MINUTE, |net| answer(net, 1 - leader).0 == Protection::Unknown);
+        let deadline = net.ms() + 6 * MINUTE;
+        while answer(&net, 1 - leader).0 != Protection::Unknown {
+            assert!(net.ms() < deadline, "the refusal does not count: {}", text(&net, 1 - leader));
+            net.run(5000);
+        }
         if !is_lasting {
             net.run_ends.clear();
             net.handlers.revoked.clear();

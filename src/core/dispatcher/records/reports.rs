@@ -42,7 +42,7 @@ pub(super) struct Runs {
     /// Whether the newest report is this node's.
     is_own: bool,
     /// The component in that report.
-    pub(super) component: Option<ShortDigest>,
+    component: Option<ShortDigest>,
     pub(super) success: Option<Success>,
     /// The failure since that success.
     failure: Option<Failure>,

@@ -342,7 +342,7 @@ impl RecordStore {
                     is_confirmed: true,
                     may_be_proxied: false,
                 });
-                written.may_be_proxied |= self.may_be_proxied(known, &records, &name);
+                written.may_be_proxied |= Self::may_be_proxied(known, &records, &name);
                 written.wanted.extend(wanted.iter().map(|endpoint| endpoint.address));
                 written.claimed.extend(claimed.iter().filter(|address| !foreign.contains(address)));
                 written.ttl = written.ttl.max(records.ttl.unwrap_or(records.cache_time() * UNKNOWN_TTL_MARGIN));
@@ -352,12 +352,12 @@ impl RecordStore {
         all
     }
 
-    /// Only the stock handlers of this release are certain to report a proxy.
-    fn may_be_proxied(&self, known: &Known, records: &Records<'_>, name: &str) -> bool {
+    /// Only stock handlers are certain to report a proxy.
+    fn may_be_proxied(known: &Known, records: &Records<'_>, name: &str) -> bool {
         let scope = &records.scope;
         let is_stock = handler_of(known, scope).is_some_and(|handler| matches!(handler.source, Source::Builtin(_)));
-        let component = known.node_states.get(&known.settings.name).and_then(|own| own.handler(scope.0)?.component);
-        let has_reported = self.reports.get(scope).is_some_and(|it| it.success.is_some() && it.component == component);
+        let runner = records.success.and_then(|success| known.node_states.get(&success.node));
+        let has_reported = runner.is_some_and(|runner| runner.release.reports_proxied_names());
 
         !is_stock || !has_reported || records.proxied().iter().any(|it| it.eq_ignore_ascii_case(name))
     }
