@@ -315,7 +315,9 @@ fn no_storm_with_load_serves_fewer_visits_than_a_fixed_record() {
         publishes(&mut simulation, &Vec::from_iter(0..count), 700);
         let is_over = |it: &Simulation| {
             let is_end = |text: &&&str| text.contains("shared failure of") || text.contains("out again");
-            messages(it).iter().filter(is_end).count() == shared_incidents(it)
+            let said = |words: &str| messages(it).iter().filter(|text| text.contains(words)).count();
+            let is_steady = said("too seldom in a row") == said("pass steadily again") + said("fail by turns");
+            is_steady && messages(it).iter().filter(is_end).count() == shared_incidents(it)
         };
         for _ in 0..60 {
             if !is_over(&simulation) {
