@@ -12,7 +12,7 @@ use picored_sim::published;
 use crate::net::{Net, names};
 
 fn all_addresses() -> Vec<IpAddr> {
-    (0..3).flat_map(|machine| published(machine, 0)).collect()
+    (0..3).map(|machine| published(machine, 0)[0]).collect()
 }
 
 fn answer(addresses: Vec<IpAddr>) -> Option<LookupResult> {
