@@ -11,6 +11,7 @@
 
 mod bare;
 mod disk;
+mod fingerprint;
 mod handlers;
 mod machine;
 mod measure;

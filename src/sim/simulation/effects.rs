@@ -21,6 +21,10 @@ const WRITE_VALUES: Duration = Duration::from_millis(2);
 
 impl Simulation {
     pub(super) fn effect(&mut self, machine: usize, output: Output) {
+        if let Some(fingerprint) = &mut self.fingerprint {
+            fingerprint.add_output(self.now, machine, &output);
+        }
+
         match output {
             Output::Send { to, data } => {
                 let state = &self.machines[machine];

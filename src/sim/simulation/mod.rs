@@ -32,6 +32,7 @@ use picored_core::types::time::{Instant, Now, TimerQueue};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
+use crate::fingerprint::Fingerprint;
 use crate::handlers::Handlers;
 use crate::machine::{Arrival, Machine};
 use crate::measure::{Measures, Truth};
@@ -90,6 +91,7 @@ pub struct Simulation {
     violations: Vec<Violation>,
     /// What has happened.
     pub trace: Trace,
+    fingerprint: Option<Fingerprint>,
     zone: Zone,
     /// The resolver that the nodes ask for the published names.
     pub resolver: resolver::Resolver,
@@ -169,6 +171,7 @@ impl Simulation {
             measures: Measures::default(),
             violations: Vec::new(),
             trace: Trace::default(),
+            fingerprint: Fingerprint::from_env(seed),
             zone: Zone::default(),
             resolver: resolver::Resolver::default(),
             visitors: None,
@@ -211,7 +214,12 @@ impl Simulation {
         {
             self.violations.push(violation.clone());
         }
-        self.trace.push(Line { at: self.now, machine, what });
+
+        let line = Line { at: self.now, machine, what };
+        if let Some(fingerprint) = &mut self.fingerprint {
+            fingerprint.add_line(&line);
+        }
+        self.trace.push(line);
     }
 
     fn fault(&mut self, machine: Option<usize>, text: impl Into<String>) {
