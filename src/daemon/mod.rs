@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use picored_core::config::{Config, DEFAULT_ADMIN_SOCKET, Handler};
-use picored_core::node::{Node, Settings};
+use picored_core::node::{Node, Settings, Stored};
 use ring::rand::{SecureRandom, SystemRandom};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -25,7 +25,7 @@ use crate::handler::{Host, HostConfig, Limits, MAX_COMPONENT_BYTES, Managed, Sec
 use crate::net::gossip::{BindError, Socket, Streams, bind_both};
 use crate::net::tls::Tls;
 use crate::net::{http, interfaces};
-use crate::storage::state_dir::{self, SignedFiles, StateDir};
+use crate::storage::state_dir::{self, SignedFiles, StateDir, files};
 use crate::sys::children;
 use crate::sys::signals::Signals;
 use crate::sys::systemd::Service;
@@ -158,6 +158,23 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
     SystemRandom::new().fill(&mut random).map_err(|_| anyhow::anyhow!("the system gives no random numbers"))?;
     let clock = Clock::new();
     let (maintenance, holds) = (state.maintenance(), state.holds());
+    let stored = Stored {
+        remembered,
+        claimed: state.claimed(),
+        receipts: state.read_json(&files::RECEIPTS),
+        notified: state.read_json(&files::INCIDENTS),
+        feeds: state.read_json(&files::FEEDS),
+        proven: state.read_json(&files::FILE_INPUTS),
+        turns: state.read_json(&files::TURNS),
+        maintained: state.with_notes(maintenance.ends),
+        maintained_by_clock: maintenance.by_clock,
+        held: holds.ends,
+        held_by_clock: holds.by_clock,
+        values: state.read_json(&files::VALUES),
+        deliveries: stored_deliveries,
+        roles: stored_roles,
+        restart_note: state.take_note(),
+    };
     let settings = Settings {
         name: node.name.clone(),
         cluster: cluster.name.clone(),
@@ -166,12 +183,6 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         advertise,
         advertise_from: node.advertise_from.clone().map(|(source, _)| source),
         seeds: cluster.seeds.clone(),
-        remembered,
-        claimed: state.claimed(),
-        receipts: state.receipts(),
-        notified: state.notified(),
-        feeds: state.feeds(),
-        proven: state.proven(),
         profile: cluster.profile,
         expect: cluster.expect,
         two_node: cluster.two_node,
@@ -179,23 +190,14 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         test_visits: cluster.test_visits,
         governor: *governor,
         turns: config.turn_rules(),
-        stored_turns: state.turns(),
         machine_boot: boot_id(),
         tags: node.tags.clone(),
         apps: apps.clone(),
         observed: config.observed.clone(),
-        maintained: state.with_notes(maintenance.ends),
-        maintained_by_clock: maintenance.by_clock,
-        held: holds.ends,
-        held_by_clock: holds.by_clock,
         handlers: sections.apply_to(&config.handlers),
-        values: state.values(),
-        stored_deliveries,
-        stored_roles,
-        restart_note: state.take_note(),
         random,
     };
-    let mut core = Node::new(clock.now(), settings)?;
+    let mut core = Node::new(clock.now(), settings, stored)?;
     core.restore_orders(clock.now(), orders, trust);
     core.set_value_signers(clock.now(), &config);
     // For the tests of two releases side by side.

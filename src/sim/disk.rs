@@ -87,5 +87,5 @@ pub struct Disk {
     /// How long programs have run with it. The history cannot cover more.
     pub(crate) awake: Duration,
     /// The note that the last program has left for the next one.
-    pub(crate) restart_note: Option<RestartNote>,
+    pub restart_note: Option<RestartNote>,
 }

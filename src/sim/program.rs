@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::num::NonZeroU32;
 
 use picored_core::config::Seed;
-use picored_core::node::{Input, Node, Output, Settings};
+use picored_core::node::{Input, Node, Output, Settings, Stored};
 use picored_core::protocol::identity::Identity;
 use picored_core::types::time::{Instant, Now};
 use rand::SeedableRng;
@@ -31,9 +31,9 @@ pub(crate) enum Program {
 
 impl Program {
     /// Starts it in a cluster that is going to have `size` members.
-    pub(crate) fn start(system: System, now: Now, settings: Settings, size: usize) -> Self {
+    pub(crate) fn start(system: System, now: Now, settings: Settings, stored: Stored, size: usize) -> Self {
         if system == System::Picored {
-            let node = Node::new(now, settings).expect("what a machine says of itself fits into a datagram");
+            let node = Node::new(now, settings, stored).expect("what a machine says of itself fits into a datagram");
             return Self::Node(Box::new(node));
         }
         let Settings { name, boot: generation, advertise: address, profile, seeds, random, .. } = settings;

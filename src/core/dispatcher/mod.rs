@@ -45,7 +45,9 @@ mod versions;
 use rand::rngs::StdRng;
 
 use crate::cluster::known::Known;
-use crate::node::boundary::Settings;
+use crate::protocol::feed::StoredFeed;
+use crate::protocol::reports::Notified;
+use crate::types::proven::ProvenByHandler;
 use crate::types::time::{Instant, Now};
 
 pub use self::candidates::MAX_FAILING_NODES;
@@ -70,16 +72,15 @@ pub(crate) struct Dispatcher {
 }
 
 impl Dispatcher {
-    /// Takes the stored state of its parts out of `settings`.
-    pub(crate) fn new(settings: &mut Settings, rng: StdRng) -> Self {
+    pub(crate) fn new(feeds: Vec<StoredFeed>, proven: ProvenByHandler, notified: Vec<Notified>, rng: StdRng) -> Self {
         Self {
             scheduler: scheduler::Scheduler::new(rng),
             records: records::RecordStore::default(),
-            feeds: feeds::Feeds::new(std::mem::take(&mut settings.feeds)),
-            single: single::SingleScopes::new(std::mem::take(&mut settings.proven)),
+            feeds: feeds::Feeds::new(feeds),
+            single: single::SingleScopes::new(proven),
             guards: guards::Guards::default(),
             verifiers: verify::Verifiers::default(),
-            incidents: incidents::Incidents::new(std::mem::take(&mut settings.notified)),
+            incidents: incidents::Incidents::new(notified),
         }
     }
 

@@ -90,7 +90,7 @@ fn position(known: &Known, handler: &HandlerName) -> u32 {
 }
 
 fn stored<'a>(known: &'a Known, handler: &HandlerName) -> Option<&'a StoredRole> {
-    known.settings.stored_roles.get(handler)
+    known.stored_roles.get(handler)
 }
 
 /// Asks the shell to look for changed token files.

@@ -14,7 +14,6 @@ use super::{Election, Facts};
 use crate::cluster::known::{Known, MAX_SETTLE_TIME};
 use crate::config::Profile;
 use crate::election::lease::Lead;
-use crate::node::boundary::Settings;
 use crate::node::effect::Effect;
 use crate::protocol::message::Message;
 use crate::protocol::route::Route;
@@ -40,11 +39,12 @@ const fn lease(profile: Profile) -> Duration {
 }
 
 /// This node as a voter. If it was a member before, it may have granted a lease that still counts.
-pub(super) fn lead(now: Instant, settings: &Settings) -> Lead {
+pub(super) fn lead(now: Instant, known: &Known) -> Lead {
+    let settings = &known.settings;
     let lease = lease(settings.profile);
     let lead = |until| Lead::new(until, settings.name.clone(), settings.boot, lease);
-    let lead = if settings.remembered.is_empty() { lead(now).without_memory() } else { lead(now + lease) };
-    match &settings.restart_note {
+    let lead = if known.remembered.is_empty() { lead(now).without_memory() } else { lead(now + lease) };
+    match &known.restart_note {
         Some(note) => lead.bound_by(now, &note.lease),
         None => lead,
     }
@@ -119,7 +119,7 @@ impl Election {
         let leader = self.leader(known).filter(|leader| *leader != own && is_there(leader));
         let led_until = match self.follow.heard {
             Some(told) => leader.map(|_| told + self.lead.lease() * 2),
-            None if known.settings.remembered.len() < 2 || self.attempts.resigned.is_some() => None,
+            None if known.remembered.len() < 2 || self.attempts.resigned.is_some() => None,
             // A node that has restarted must not disturb a leader that it has not heard yet.
             None if leader.is_some() || !self.has_had_leader() => Some(known.started + self.lead.lease()),
             // It lets the others try first, as they know what has happened in the meantime.

@@ -42,7 +42,6 @@ use rand::rngs::StdRng;
 
 use crate::cluster::known::Known;
 use crate::election::lease::Lead;
-use crate::node::boundary::Settings;
 use crate::node::effect::Outbox;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::restart::Lease;
@@ -84,9 +83,9 @@ pub(crate) struct Election {
 }
 
 impl Election {
-    pub(crate) fn new(now: Instant, settings: &Settings, rng: StdRng) -> Self {
+    pub(crate) fn new(now: Instant, known: &Known, rng: StdRng) -> Self {
         Self {
-            lead: campaign::lead(now, settings),
+            lead: campaign::lead(now, known),
             attempts: campaign::State::default(),
             follow: follow::State::default(),
             size: size::State::default(),

@@ -66,7 +66,7 @@ impl Election {
         let Census { seen, listed, size, renamed: mut gone, unseen } = census;
         self.size.unseen = unseen;
         let counted = &mut self.size;
-        counted.has_seen_all |= listed.max(known.settings.remembered.len()) >= known.settings.expect;
+        counted.has_seen_all |= listed.max(known.remembered.len()) >= known.settings.expect;
         (counted.known_size, counted.seen, counted.at) = (size, seen, now);
         self.size.misses_old_majority = !self.has_had_leader() && self.misses_remembered(known, &gone);
         self.record_left(known, now);
@@ -97,7 +97,7 @@ impl Election {
     /// Whether at least half of the members from before this node's start are missing. In a cluster in which not all
     /// vote, they say nothing about the voters.
     fn misses_remembered(&self, known: &Known, renamed: &BTreeSet<NodeName>) -> bool {
-        let (members, remembered) = (known.view.members(), &known.settings.remembered);
+        let (members, remembered) = (known.view.members(), &known.remembered);
         if remembered.len() > MAX_VOTERS {
             return false;
         }

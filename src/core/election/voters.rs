@@ -91,7 +91,7 @@ impl Election {
         let mut unseen: BTreeSet<_> = self.size.unseen.iter().filter(|name| !is_new(name)).collect();
         if now.since(known.started) < FORGET_AFTER {
             // Also if this node's disk is newer than the voter's last appearance.
-            let is_remembered = |name: &NodeName| known.settings.remembered.iter().any(|(it, _)| it == name);
+            let is_remembered = |name: &NodeName| known.remembered.iter().any(|(it, _)| it == name);
             unseen.extend(self.unseen_voters(known).filter(|name| !is_remembered(name)));
         }
         there.extend(unseen.into_iter().map(|name| (true, true, false, name)));

@@ -40,7 +40,7 @@ impl Local {
         }
         self.answer_check_requests(known, now.at);
         let state = self.health[index].state();
-        Ok(if known.settings.maintained.contains_key(app) { AppState::Maintenance } else { state })
+        Ok(if known.maintained.contains_key(app) { AppState::Maintenance } else { state })
     }
 
     /// Finds the applications whose beat is late.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::Local;
 use crate::cluster::known::Known;
-use crate::node::boundary::{Output, Settings};
+use crate::node::boundary::{Output, Stored};
 use crate::types::name::{AppName, HoldName};
 use crate::types::time::{Now, Wall};
 
@@ -26,13 +26,13 @@ pub(crate) struct State {
 }
 
 impl State {
-    pub(crate) fn new(now: Now, settings: &Settings) -> Self {
+    pub(crate) fn new(now: Now, stored: &Stored) -> Self {
         let (mut maintained, mut held) = (BTreeSet::new(), BTreeSet::new());
-        if settings.maintained_by_clock {
-            maintained.extend(settings.maintained.keys().cloned());
+        if stored.maintained_by_clock {
+            maintained.extend(stored.maintained.keys().cloned());
         }
-        if settings.held_by_clock {
-            held.extend(settings.held.keys().cloned());
+        if stored.held_by_clock {
+            held.extend(stored.held.keys().cloned());
         }
         Self { agreed: now, maintained, held }
     }
@@ -59,10 +59,10 @@ impl Local {
         }
         *agreed = now;
         let moved = |until: Wall| until.after(ahead).before(behind);
-        let ends = known.settings.maintained.iter_mut().filter(|(app, _)| !maintained.contains(*app));
+        let ends = known.maintained.iter_mut().filter(|(app, _)| !maintained.contains(*app));
         let has_maintained =
             ends.filter_map(|(_, term)| term.until.as_mut()).map(|until| *until = moved(*until)).count() > 0;
-        let ends = known.settings.held.iter_mut().filter(|(name, _)| !held.contains(*name));
+        let ends = known.held.iter_mut().filter(|(name, _)| !held.contains(*name));
         let has_held = ends.filter_map(|(_, until)| until.as_mut()).map(|until| *until = moved(*until)).count() > 0;
         if has_maintained {
             self.maintenance_changed(known);

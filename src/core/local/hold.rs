@@ -60,19 +60,19 @@ impl Local {
         if !is_app && !is_member {
             return Err(HoldError::Unknown(name.clone()));
         }
-        let held = &known.settings.held;
+        let held = &known.held;
         if held.len() >= MAX_HOLDING && !held.contains_key(name) {
             return Err(HoldError::TooMany);
         }
         self.follow_clock(known, now);
         self.clock.counts_hold(name);
-        known.settings.held.insert(name.clone(), limit.map(|limit| now.wall.after(limit)));
+        known.held.insert(name.clone(), limit.map(|limit| now.wall.after(limit)));
         self.holds_changed(known);
         Ok(Self::held(known))
     }
 
     pub(crate) fn release(&mut self, known: &mut Known, name: &HoldName) -> Result<Vec<Held>, HoldError> {
-        if known.settings.held.remove(name).is_none() {
+        if known.held.remove(name).is_none() {
             let holders: Vec<_> = known.view.holders(name.as_str()).map(|node| node.as_str()).collect();
             return Err(match holders[..] {
                 [] => HoldError::NotHeld(name.clone()),
@@ -84,23 +84,23 @@ impl Local {
     }
 
     pub(crate) fn held(known: &Known) -> Vec<Held> {
-        known.settings.held.iter().map(|(name, until)| (name.clone(), *until)).collect()
+        known.held.iter().map(|(name, until)| (name.clone(), *until)).collect()
     }
 
     /// The holds for this node's state.
     pub(super) fn holding_tags(known: &Known) -> Vec<ShortDigest> {
-        known.settings.held.keys().take(MAX_HOLDING).map(|name| ShortDigest::of_held(name.as_str())).collect()
+        known.held.keys().take(MAX_HOLDING).map(|name| ShortDigest::of_held(name.as_str())).collect()
     }
 
     /// When the next hold ends by itself. See [`Self::maintenance_ends`].
     pub(super) fn hold_ends(known: &Known) -> Option<Instant> {
-        Self::in_at_most_a_minute(known, known.settings.held.values())
+        Self::in_at_most_a_minute(known, known.held.values())
     }
 
     pub(super) fn holds_due(&mut self, known: &mut Known, now: Now) {
-        let before = known.settings.held.len();
-        known.settings.held.retain(|_, until| until.is_none_or(|until| until > now.wall));
-        if known.settings.held.len() != before {
+        let before = known.held.len();
+        known.held.retain(|_, until| until.is_none_or(|until| until > now.wall));
+        if known.held.len() != before {
             self.holds_changed(known);
         }
     }
@@ -119,7 +119,7 @@ impl Local {
         names.dedup();
         let status = names.into_iter().flat_map(|name| {
             known.view.holders(name).map(move |node| {
-                let own = known.settings.held.iter().find(|(held, _)| held.as_str() == name);
+                let own = known.held.iter().find(|(held, _)| held.as_str() == name);
                 let until = own.filter(|_| *node == known.settings.name).and_then(|(_, until)| *until);
                 OperatorHoldStatus {
                     name: name.to_owned(),

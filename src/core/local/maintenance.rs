@@ -61,15 +61,15 @@ impl Local {
         for app in apps {
             self.clock.counts_maintenance(&app);
             match order.on {
-                true => drop(known.settings.maintained.insert(app, term.clone())),
-                false if known.settings.maintained.remove(&app).is_some() || is_held_by_turn(known, &app) => {
+                true => drop(known.maintained.insert(app, term.clone())),
+                false if known.maintained.remove(&app).is_some() || is_held_by_turn(known, &app) => {
                     self.check_before_return(known, now.at, &app);
                 }
                 false => {}
             }
         }
         self.maintenance_changed(known);
-        Ok(known.settings.maintained.clone().into_iter().collect())
+        Ok(known.maintained.clone().into_iter().collect())
     }
 
     pub(super) fn no_such_app(known: &Known, app: &AppName) -> NoSuchApp {
@@ -80,7 +80,7 @@ impl Local {
     /// When the next maintenance ends by itself, or earlier: the clock may be set until then, so it is checked again
     /// within a minute.
     pub(super) fn maintenance_ends(known: &Known) -> Option<Instant> {
-        Self::in_at_most_a_minute(known, known.settings.maintained.values().map(|term| &term.until))
+        Self::in_at_most_a_minute(known, known.maintained.values().map(|term| &term.until))
     }
 
     pub(super) fn in_at_most_a_minute<'a>(
@@ -93,7 +93,7 @@ impl Local {
 
     pub(super) fn maintenance_due(&mut self, known: &mut Known, now: Now) {
         let is_over = |_: &AppName, term: &mut Term| term.until.is_some_and(|until| until <= now.wall);
-        let ended: Vec<_> = known.settings.maintained.extract_if(.., is_over).collect();
+        let ended: Vec<_> = known.maintained.extract_if(.., is_over).collect();
         ended.iter().for_each(|(app, _)| self.check_before_return(known, now.at, app));
         if !ended.is_empty() {
             self.maintenance_changed(known);
@@ -115,7 +115,7 @@ impl Local {
     /// Ends the maintenance of applications that this node no longer has, so that they are not in maintenance if they
     /// return.
     pub(crate) fn end_foreign_maintenance(&mut self, known: &mut Known) {
-        let (apps, maintained) = (&known.settings.apps, &mut known.settings.maintained);
+        let (apps, maintained) = (&known.settings.apps, &mut known.maintained);
         let before = maintained.len();
         maintained.retain(|name, _| apps.iter().any(|app| app.name == *name));
         if maintained.len() != before {
@@ -124,7 +124,7 @@ impl Local {
     }
 
     fn persist_maintenance(&mut self, known: &Known) {
-        let maintained = known.settings.maintained.clone().into_iter().collect();
+        let maintained = known.maintained.clone().into_iter().collect();
         self.out.output(Output::Maintain(maintained));
     }
 }

@@ -32,6 +32,7 @@ use crate::types::name::AppName;
 use crate::types::time::{Instant, Now};
 
 pub use self::beat::BeatError;
+pub(crate) use self::clock::State as Clock;
 pub use self::forget::ForgetError;
 pub use self::hold::{Held, HoldError};
 pub use self::maintenance::{Maintained, Maintenance, NoSuchApp};
@@ -52,7 +53,7 @@ pub(crate) struct Local {
     witness: Option<witness::Witness>,
     /// When the claims were last written to the disk.
     claims_kept: Option<Instant>,
-    clock: clock::State,
+    clock: Clock,
     /// Whether this node was joined at the last update of its view.
     looked_joined: bool,
     remote_handlers: remote_handlers::State,
@@ -65,7 +66,7 @@ pub(crate) struct Local {
 }
 
 impl Local {
-    pub(crate) fn new(now: Now, settings: &Settings, rng: StdRng) -> Self {
+    pub(crate) fn new(now: Now, settings: &Settings, clock: Clock, rng: StdRng) -> Self {
         Self {
             health: settings.apps.iter().map(|app| Health::new(now.at, &app.check)).collect(),
             checks_started: 0,
@@ -75,7 +76,7 @@ impl Local {
             orders: remote_maintenance::State::default(),
             witness: settings.witness.clone().map(|check| witness::Witness::new(now.at, check)),
             claims_kept: None,
-            clock: clock::State::new(now, settings),
+            clock,
             looked_joined: false,
             remote_handlers: remote_handlers::State::default(),
             draining: None,

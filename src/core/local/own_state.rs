@@ -81,7 +81,7 @@ impl Local {
     ) -> NodeState {
         let before = known.node_states.get(&known.settings.name);
         let apps = known.settings.apps.iter().zip(&self.health).map(|(app, health)| {
-            let is_maintained = self.draining.is_some() || known.settings.maintained.contains_key(&app.name);
+            let is_maintained = self.draining.is_some() || known.maintained.contains_key(&app.name);
             let publish = known.addresses.published(app);
             let state =
                 if is_maintained { AppState::Maintenance } else { restrict(&app.name, verdict(known, app, health)) };
@@ -140,7 +140,7 @@ impl Local {
         for (index, app) in known.settings.apps.iter().enumerate() {
             // Any stop looks like maintenance, so a term tells the others that this one may take long.
             let is_stopping = self.draining.is_some() || self.leaving.is_some();
-            let term = known.settings.maintained.get(&app.name).filter(|term| is_stopping || **term != Term::default());
+            let term = known.maintained.get(&app.name).filter(|term| is_stopping || **term != Term::default());
             apps[index].maintenance = term.filter(|term| fits(&apps, wire::size(*term))).cloned();
             let certificate = self.certificate(app);
             if certificate != Certificate::Fine && fits(&apps, wire::size(&certificate)) {
@@ -185,7 +185,7 @@ impl Local {
 
     /// Restores the results that the checks had before a restart.
     pub(crate) fn resume_checks(&mut self, known: &Known, now: Instant) {
-        let Some(note) = &known.settings.restart_note else { return };
+        let Some(note) = &known.restart_note else { return };
         for (key, checked) in &note.observed {
             self.observe.recalled.entry(key.clone()).or_default().push(checked.clone());
         }

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use super::Local;
 use crate::cluster::known::Known;
 use crate::cluster::known::handlers::Component;
-use crate::node::boundary::{Output, Settings};
+use crate::node::boundary::Output;
 use crate::node::effect::Effect;
 use crate::protocol::message::Message;
 use crate::protocol::node_state::{HandlerTag, ShortDigest};
@@ -56,7 +56,7 @@ impl Local {
         handler: &HandlerName,
         change: impl FnOnce(&mut StoredRole),
     ) {
-        let role = known.settings.stored_roles.entry(handler.clone()).or_default();
+        let role = known.stored_roles.entry(handler.clone()).or_default();
         let before = role.clone();
         change(role);
         if *role != before {
@@ -65,11 +65,11 @@ impl Local {
     }
 
     pub(crate) fn forget_removed_handlers(&mut self, known: &mut Known) {
-        let Settings { handlers, stored_roles, .. } = &mut known.settings;
+        let handlers = &known.settings.handlers;
         let is_present = |name: &HandlerName| handlers.iter().any(|handler| handler.name == *name);
         known.handlers.notifiers.retain(is_present);
         known.handlers.components.retain(|name, _| is_present(name));
-        for (name, _) in stored_roles.extract_if(.., |name, _| !is_present(name)) {
+        for (name, _) in known.stored_roles.extract_if(.., |name, _| !is_present(name)) {
             self.out.output(Output::PersistRole(name, None));
         }
     }

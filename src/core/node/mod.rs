@@ -65,7 +65,9 @@ use crate::types::time::{Instant, Now, TimerQueue};
 use crate::values::Values;
 use crate::visits::Visits;
 
-pub use self::boundary::{Input, Invocation, JobVerdict, Notice, Output, OwnedAddresses, Settings, SettingsError};
+pub use self::boundary::{
+    Input, Invocation, JobVerdict, Notice, Output, OwnedAddresses, Settings, SettingsError, Stored,
+};
 pub use self::keys::KeyImpact;
 pub use self::reconfigure::Reconfiguration;
 pub use crate::cluster::known::cost::Cost;
@@ -103,22 +105,30 @@ pub struct Node {
 
 impl Node {
     /// Creates a node that starts to look for its cluster at once.
-    pub fn new(now: Now, mut settings: Settings) -> Result<Self, SettingsError> {
-        let stored_deliveries = std::mem::take(&mut settings.stored_deliveries);
-        let (values, turns) = (std::mem::take(&mut settings.values), std::mem::take(&mut settings.stored_turns));
-        settings.restart_note.take_if(|note| !note.is_for(&settings.name, now.wall));
+    pub fn new(now: Now, settings: Settings, stored: Stored) -> Result<Self, SettingsError> {
         let mut seeds = StdRng::from_seed(settings.random);
         let mut rng = || StdRng::from_rng(&mut seeds);
-        let mut known = Known::new(now, settings, rng());
+
+        let local_clock = crate::local::Clock::new(now, &stored);
+        let known = Known {
+            claims: stored.claimed,
+            remembered: stored.remembered,
+            stored_receipts: stored.receipts,
+            stored_roles: stored.roles,
+            restart_note: stored.restart_note.filter(|note| note.is_for(&settings.name, now.wall)),
+            maintained: stored.maintained,
+            held: stored.held,
+            ..Known::new(now, settings, rng())
+        };
         let mut node = Self {
-            peers: Peers::new(now.at, &known.settings, rng()),
-            local: Local::new(now, &known.settings, rng()),
-            election: Election::new(now.at, &known.settings, rng()),
+            peers: Peers::new(now.at, &known, rng()),
+            local: Local::new(now, &known.settings, local_clock, rng()),
+            election: Election::new(now.at, &known, rng()),
             publisher: Publisher::default(),
-            dispatcher: Dispatcher::new(&mut known.settings, rng()),
-            values: Values::new(&values, rng()),
+            dispatcher: Dispatcher::new(stored.feeds, stored.proven, stored.notified, rng()),
+            values: Values::new(&stored.values, rng()),
             rollouts: Rollouts::new(rng()),
-            turns: Turns::new(&known, turns, rng()),
+            turns: Turns::new(&known, stored.turns, rng()),
             jobs: Jobs::new(rng()),
             visits: Visits::default(),
             next_look: now.at,
@@ -128,6 +138,7 @@ impl Node {
             originals: Originals::default(),
             known,
         };
+
         node.local.resume_checks(&node.known, now.at);
         let node_state = node.own_state(1);
         crate::local::state_fits(&node_state)?;
@@ -137,7 +148,7 @@ impl Node {
         node.timers.push(now.at + PERIOD, Tick::Exchange);
         node.local(now, Local::end_foreign_maintenance);
         node.local(now, Local::forget_removed_handlers);
-        node.dispatcher(now, |it, known, _| it.start(known, now, stored_deliveries));
+        node.dispatcher(now, |it, known, _| it.start(known, now, stored.deliveries));
         Ok(node)
     }
 

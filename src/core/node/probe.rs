@@ -21,6 +21,11 @@ impl Node {
         &self.known.settings
     }
 
+    /// Whether any of this node's applications is in maintenance.
+    pub fn has_maintenance(&self) -> bool {
+        !self.known.maintained.is_empty()
+    }
+
     /// What this node has done since its start.
     pub const fn cost(&self) -> Cost {
         Cost { compared_members: self.publisher.compared_members, ..self.known.cost }

@@ -23,7 +23,7 @@ impl Node {
     pub(super) fn recall_silences(&mut self, now: Instant) {
         let known = &mut self.known;
         let is_prompt = now.since(known.started) <= known.membership.shortest_suspicion();
-        if let Some(note) = known.settings.restart_note.take().filter(|_| is_prompt) {
+        if let Some(note) = known.restart_note.take().filter(|_| is_prompt) {
             known.membership.resume(now, &note.silent);
         }
     }

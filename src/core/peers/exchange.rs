@@ -21,7 +21,7 @@ use crate::cluster::dirty::Dirty;
 use crate::cluster::known::{Known, PERIOD};
 use crate::config::{Seed, one_way_each};
 use crate::membership::ablation::Safeguard;
-use crate::node::boundary::{Notice, Output, Settings};
+use crate::node::boundary::{Notice, Output};
 use crate::node::effect::{Effect, Tick};
 use crate::protocol::identity::{Identity, Place};
 use crate::protocol::message::{Message, Rest};
@@ -101,8 +101,9 @@ pub(crate) struct State {
 }
 
 impl State {
-    pub(crate) fn new(now: Instant, settings: &Settings) -> Self {
-        let remembered: BTreeSet<_> = settings.remembered.iter().take(MAX_REMEMBERED).cloned().collect();
+    pub(crate) fn new(now: Instant, known: &Known) -> Self {
+        let settings = &known.settings;
+        let remembered: BTreeSet<_> = known.remembered.iter().take(MAX_REMEMBERED).cloned().collect();
         let mut state = Self { started: now, remembered: remembered.clone(), ..Self::default() };
         state.miss(remembered.into_iter().collect(), (&settings.name, settings.advertise));
         state.set_seeds(now, &settings.seeds, settings.advertise);

@@ -126,7 +126,7 @@ impl Peers {
     /// Adds to the `size` of the cluster the members that are not there, and are known by their names or addresses alone.
     /// `gone` are the members that have another name now.
     fn count_missing(&mut self, known: &Known, now: Instant, size: usize, gone: &BTreeSet<NodeName>) -> usize {
-        let (members, remembered) = (known.view.members(), &known.settings.remembered);
+        let (members, remembered) = (known.view.members(), &known.remembered);
         let exchange = &self.exchange;
         let mut at_seeds = BTreeMap::new();
         // A seed that leaves before this node has joined may have had a cluster, so it is still missed.

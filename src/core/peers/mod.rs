@@ -38,7 +38,6 @@ use rand::rngs::StdRng;
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::Seed;
-use crate::node::boundary::Settings;
 use crate::node::effect::Outbox;
 use crate::protocol::envelope::{Cluster, Refusal, Sealer};
 use crate::protocol::identity::{Identity, Place};
@@ -135,13 +134,14 @@ impl Peers {
         self.datagrams.iter().map(|(fate, count)| (*fate, *count))
     }
 
-    pub(crate) fn new(now: Instant, settings: &Settings, rng: StdRng) -> Self {
+    pub(crate) fn new(now: Instant, known: &Known, rng: StdRng) -> Self {
+        let settings = &known.settings;
         let keys = Cluster::new(settings.cluster.clone(), settings.keys.clone());
         Self {
             sealer: Sealer::new(&keys, &settings.name, settings.boot),
             keys,
             contacts: Contacts::default(),
-            exchange: exchange::State::new(now, settings),
+            exchange: exchange::State::new(now, known),
             hearing: last_heard::State::default(),
             heal: rejoin::State::default(),
             lacking: merge::Lacking::default(),

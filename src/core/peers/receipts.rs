@@ -20,7 +20,7 @@ use crate::types::time::Instant;
 impl Peers {
     /// Takes the receipts from when this node last ran, unless it was told newer ones, and sends them to the members.
     pub(super) fn recall_receipts(&mut self, known: &mut Known, now: Instant) {
-        let mut kept = std::mem::take(&mut known.settings.receipts);
+        let mut kept = std::mem::take(&mut known.stored_receipts);
         kept.retain(|receipt| known.receipts.is_newer(receipt));
         let members: Vec<_> = known.membership.active().map(|member| member.address).collect();
         for member in members {
@@ -58,7 +58,7 @@ impl Peers {
     /// Has the receipts kept for the next start if they say anything new. The kept ones are not overwritten before they
     /// were recalled.
     pub(crate) fn persist_receipts(&mut self, known: &mut Known) {
-        if known.settings.receipts.is_empty() && known.receipts.take_news() {
+        if known.stored_receipts.is_empty() && known.receipts.take_news() {
             self.out.output(Output::KeepReceipts(known.receipts.iter().cloned().collect()));
         }
     }

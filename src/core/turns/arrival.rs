@@ -31,7 +31,7 @@ impl Arrival {
         let has_rolling = settings.handlers.iter().any(|handler| settings.turns.is_rolling(handler));
         let has_rebooted = stored.waiting_boot.as_ref() != Some(&settings.machine_boot);
         // A quick restart changes nothing: the node is still published, or still stays out.
-        if has_rolling && (settings.restart_note.is_none() || stored.is_withheld) && stored.own.is_none() {
+        if has_rolling && (known.restart_note.is_none() || stored.is_withheld) && stored.own.is_none() {
             let is_behind = stored.is_withheld || stored.is_behind && has_rebooted;
             Self::Comparing { job: None, is_behind, has_values: false }
         } else {

@@ -45,7 +45,7 @@ pub(super) struct Done {
 impl Done {
     pub(super) fn new(known: &Known, stored: &StoredTurns) -> Self {
         // After any other absence, the cluster may have changed unseen.
-        let is_continued = stored.own.is_some() || stored.watched.is_some() || known.settings.restart_note.is_some();
+        let is_continued = stored.own.is_some() || stored.watched.is_some() || known.restart_note.is_some();
         Self { calls: stored.done.clone().filter(|_| is_continued), ..Self::default() }
     }
 

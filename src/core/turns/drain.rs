@@ -108,10 +108,8 @@ impl Turns {
     /// other server is healthy.
     fn update_must_leave(&self, known: &Known, facts: &Facts<'_>, own: &mut Own) {
         for (name, app) in facts.apps.iter().filter(|(_, app)| app.state != AppState::Down) {
-            let is_last = || {
-                !known.settings.maintained.contains_key(*name)
-                    && self.healthy_others(known, &known.settings.name, name) == 0
-            };
+            let is_last =
+                || !known.maintained.contains_key(*name) && self.healthy_others(known, &known.settings.name, name) == 0;
             if can_leave(known, facts, name)
                 && (app.is_published || app.listing.is_some_and(|it| it.is_listed) || is_last())
             {

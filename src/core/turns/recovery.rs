@@ -35,7 +35,7 @@ pub(super) fn judged<'a>(known: &Known, facts: &'a Facts<'_>) -> impl Iterator<I
     facts.apps.iter().map(|(name, app)| (*name, app)).filter(|(name, app)| {
         let is_replica =
             app.state == AppState::Down && facts.governor.follows_primary(name) && drain::can_leave(known, facts, name);
-        !is_replica && !known.settings.maintained.contains_key(*name)
+        !is_replica && !known.maintained.contains_key(*name)
     })
 }
 

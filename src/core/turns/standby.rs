@@ -113,7 +113,7 @@ impl Turns {
 pub(super) fn standby_bits(known: &Known, facts: &Facts<'_>, restrictions: &Restrictions) -> u64 {
     let is_standby = |app: &AppName| {
         restrictions.get(app) == Some(&Restriction::Standby)
-            && !known.settings.maintained.contains_key(app)
+            && !known.maintained.contains_key(app)
             && facts.apps.get(app).is_some_and(|it| it.is_healthy())
     };
     known.settings.apps.iter().zip(0..u64::BITS).map(|(app, bit)| u64::from(is_standby(&app.name)) << bit).sum()

@@ -77,7 +77,7 @@ impl Absences {
                 let has_failed = match known.view.members().get(server) {
                     Some(member) => member.apps.keys().any(|app| known.check_failure(app, server).is_some()),
                     // The stored receipts wait in the settings until the node has joined.
-                    None => known.receipts.iter().chain(&known.settings.receipts).any(names_it),
+                    None => known.receipts.iter().chain(&known.stored_receipts).any(names_it),
                 };
                 Absence { since: now, has_failed, returned: None }
             });

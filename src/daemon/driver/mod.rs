@@ -59,7 +59,7 @@ use crate::net::gossip::{Socket, Streams};
 use crate::net::resolver;
 use crate::storage::config_file;
 use crate::storage::journal::Journal;
-use crate::storage::state_dir::StateDir;
+use crate::storage::state_dir::{StateDir, files};
 use crate::sys::signals::{Asked, Signals};
 use crate::sys::systemd::Service;
 use crate::sys::uptime::uptime;
@@ -431,21 +431,21 @@ impl Driver {
                 }
                 Output::Remember(members) => self.state.remember(&members),
                 Output::KeepClaimed(claimed) => self.state.keep_claimed(&claimed),
-                Output::KeepReceipts(receipts) => self.state.keep_receipts(&receipts),
-                Output::KeepNotified(notified) => self.state.keep_notified(&notified),
-                Output::PersistFeeds(feeds) => self.state.persist_feeds(&feeds),
-                Output::PersistProven(inputs) => self.state.persist_proven(&inputs),
+                Output::KeepReceipts(receipts) => self.state.write_json(&files::RECEIPTS, &receipts),
+                Output::KeepNotified(notified) => self.state.write_json(&files::INCIDENTS, &notified),
+                Output::PersistFeeds(feeds) => self.state.write_json(&files::FEEDS, &feeds),
+                Output::PersistProven(inputs) => self.state.write_json(&files::FILE_INPUTS, &inputs),
                 Output::Maintain(apps) => self.state.keep_maintenance(&apps),
                 Output::MaintenanceDone { id, result } => self.on_maintenance_done(id, *result),
                 Output::JobVerdict { id, verdict } => self.on_job_verdict(id, &verdict),
                 Output::Hold(held) => self.state.keep_holds(&held),
                 Output::PersistValues { digest, store } => {
-                    self.state.persist_values(&store);
+                    self.state.write_json(&files::VALUES, &store);
                     let written = self.state.written();
                     self.start(async move { Input::ValuesPersisted { digest, is_saved: written.await } });
                 }
                 Output::PersistTurns(turns) => {
-                    self.state.persist_turns(&turns);
+                    self.state.write_json(&files::TURNS, &turns);
                     let written = self.state.written();
                     self.start(async move { Input::TurnsPersisted { is_saved: written.await } });
                 }

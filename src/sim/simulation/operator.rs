@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use picored_core::node::{
     ForgetError, Input, Maintenance, NoSuchApp, Reconfiguration, RemoteMaintenanceError, Settings, SettingsError,
-    ValueError,
+    Stored, ValueError,
 };
 use picored_core::protocol::keys::Keyring;
 use picored_core::protocol::message::MaintenanceOrder;
@@ -51,12 +51,6 @@ impl Simulation {
             advertise: state.address,
             advertise_from: None,
             seeds: template.seeds(),
-            remembered: disk.remembered.clone(),
-            claimed: disk.claimed.clone(),
-            receipts: disk.receipts.clone(),
-            notified: disk.notified.clone(),
-            feeds: disk.feeds.clone(),
-            proven: disk.proven.clone(),
             profile: template.profile,
             expect: template.expect,
             two_node: template.two_node,
@@ -64,21 +58,36 @@ impl Simulation {
             test_visits: true,
             governor: template.governor,
             turns: template.turns.clone(),
-            stored_turns: disk.turns.clone(),
             machine_boot: state.boots.to_string(),
             tags: Default::default(),
             apps: if self.without_apps.contains(&machine) { Vec::new() } else { template.apps_of(machine) },
             observed: if only_observes { template.observed() } else { Vec::new() },
+            handlers: if self.without_handlers.contains(&machine) { Vec::new() } else { template.handlers.clone() },
+            random: self.rng.random(),
+        }
+    }
+
+    /// The state that a program on this machine would find on its disk now.
+    pub fn stored(&self, machine: usize) -> Stored {
+        let Some(state) = self.machines.get(machine) else { return Stored::default() };
+        let disk = &state.disk;
+
+        Stored {
+            remembered: disk.remembered.clone(),
+            claimed: disk.claimed.clone(),
+            receipts: disk.receipts.clone(),
+            notified: disk.notified.clone(),
+            feeds: disk.feeds.clone(),
+            proven: disk.proven.clone(),
+            turns: disk.turns.clone(),
             maintained: disk.maintained.iter().cloned().collect(),
             maintained_by_clock: state.was_rebooted,
             held: disk.held.iter().cloned().collect(),
             held_by_clock: state.was_rebooted,
             values: disk.values.clone(),
-            stored_roles: disk.roles.clone(),
-            stored_deliveries: disk.deliveries.values().cloned().collect(),
+            deliveries: disk.deliveries.values().cloned().collect(),
+            roles: disk.roles.clone(),
             restart_note: disk.restart_note.clone(),
-            handlers: if self.without_handlers.contains(&machine) { Vec::new() } else { template.handlers.clone() },
-            random: self.rng.random(),
         }
     }
 
@@ -95,6 +104,11 @@ impl Simulation {
 
     /// The same, at an address that may differ from the advertised one.
     pub fn start_at(&mut self, machine: usize, address: SocketAddr, settings: Settings) {
+        self.start_from(machine, address, settings, self.stored(machine));
+    }
+
+    /// The same, with a state that may differ from that on the machine's disk.
+    pub fn start_from(&mut self, machine: usize, address: SocketAddr, settings: Settings, stored: Stored) {
         if machine == self.machines.len() {
             self.machines.push(Machine::new(machine));
             self.names.insert(self.machines[machine].name.clone(), machine);
@@ -116,7 +130,7 @@ impl Simulation {
         }
         (state.held, state.disk.restart_note) = (None, None);
         (state.leaves, state.is_removed, state.has_left, state.was_rebooted) = (false, false, false, false);
-        state.program = Some(Program::start(self.system, state.clock(self.now), settings, self.size));
+        state.program = Some(Program::start(self.system, state.clock(self.now), settings, stored, self.size));
         self.prepare_node(machine);
         self.measures.on_start(self.now, machine);
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };

@@ -7,46 +7,12 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-/// All of the daemon's state files, each with the consequence of losing it.
-pub(super) const FILES: [(&str, &str); 17] = [
-    (
-        "generation",
-        "the clock decides on this server's generation. If peers refuse this server, its clock is behind: set it right and \
-         start again",
-    ),
-    ("node.key", "handlers are compiled again, and the journal cannot be read without it"),
-    ("journal", "retries, dead letters and what handlers keep are lost"),
-    ("history", "`picored events --since` shows nothing from before this start"),
-    ("members", "the server looks for its cluster at the seeds alone"),
-    ("maintenance", "no application here is in maintenance any more: see `picored maintenance on`"),
-    ("maintenance-notes", "maintenance goes on without its note"),
-    ("holds", "nothing is held here any more: see `picored hold`"),
-    (
-        "claimed",
-        "if a server does not come back, nobody may know that its address was published: see `picored why`, and take it \
-         out of the record by hand",
-    ),
-    ("receipts", "what was published last is learned from the other servers"),
-    ("file-inputs", "a server that leaves cannot be taken out of a managed file until its handler has succeeded again"),
-    ("incidents", "the open incidents are learned from the other servers, or else reported again"),
-    (
-        "feeds",
-        "what handlers have been told is learned from the other servers, or else they hear the present state again",
-    ),
-    ("values", "the cluster-wide values are fetched from the other servers, if one of them has them"),
-    ("turns", "this server has no turn any more, and learns those of other servers from them"),
-    ("rollouts", "the config's handlers run until the signed orders are fetched from the other servers"),
-    (
-        "picored.lock",
-        "the components of handlers are pinned again as at their first use; what came from registries has \
-     to be installed again",
-    ),
-];
+use super::files;
 
 /// Logs what is lost with the file of this name, and why.
 pub(super) fn report(dir: &Path, name: &str, reason: &str, copy: Option<&Path>) {
-    let lost = FILES.iter().find(|(file, _)| *file == name).map_or("", |(_, lost)| lost);
-    debug_assert!(!lost.is_empty(), "{name} is not in FILES");
+    let lost = files::ALL.iter().find(|file| file.name == name).map_or("", |file| file.loss);
+    debug_assert!(!lost.is_empty(), "{name} is not in the table of files");
     let (file, copy) = (dir.join(name), copy.map(|copy| copy.display().to_string()));
     tracing::error!(
         target: "picored::store", file = %file.display(), reason, copy, lost, "a file of the state_dir cannot be used"

@@ -5,21 +5,10 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use picored_core::node::OwnedAddresses;
-use picored_core::protocol::feed::StoredFeed;
 use picored_core::protocol::identity::Place;
-use picored_core::protocol::receipt::Receipt;
-use picored_core::protocol::reports::Notified;
 use picored_core::types::name::{AppName, NodeName};
-use picored_core::types::proven::ProvenByHandler;
 
-use super::{StateDir, read_at_most, whole_lines};
-
-/// The maximum size in bytes of the file of member addresses, which has one line per member.
-const MEMBERS_LIMIT: u64 = 16 << 10;
-/// The maximum size of the file of published addresses: enough for several hundred servers with several addresses each.
-const CLAIMED_LIMIT: u64 = 1 << 20;
-/// The maximum size of the receipts file: enough for the maximum number of receipts, each of maximum length.
-const RECEIPTS_LIMIT: u64 = 16 << 20;
+use super::{StateDir, files, read_at_most, whole_lines};
 
 fn parse_members(text: &str) -> Option<Vec<Place>> {
     let place = |line: &str| {
@@ -32,18 +21,19 @@ fn parse_members(text: &str) -> Option<Vec<Place>> {
 impl StateDir {
     /// Reads the members persisted by [`Self::remember`].
     pub fn remembered(&self) -> Vec<Place> {
-        self.read_kept("members", MEMBERS_LIMIT, parse_members).map(|(places, _)| places).unwrap_or_default()
+        self.read_kept(&files::MEMBERS, parse_members).map(|(places, _)| places).unwrap_or_default()
     }
 
     /// The same from the directory of a running daemon, without locking or changing it.
     pub(crate) fn remembered_in(dir: &Path) -> Option<Vec<Place>> {
-        let bytes = read_at_most(&dir.join("members"), MEMBERS_LIMIT).ok()?;
+        let bytes = read_at_most(&dir.join(files::MEMBERS.name), files::MEMBERS.limit).ok()?;
         parse_members(std::str::from_utf8(&bytes).ok()?)
     }
 
     /// Persists the members' addresses, for a start at which no seed responds.
     pub fn remember(&self, members: &[Place]) {
-        self.writer.write("members", members.iter().map(|(name, address)| format!("{name} {address}\n")).collect());
+        self.writer
+            .write(files::MEMBERS.name, members.iter().map(|(name, address)| format!("{name} {address}\n")).collect());
     }
 
     /// Reads the addresses persisted by [`Self::keep_claimed`].
@@ -62,7 +52,7 @@ impl StateDir {
             }
             Some(claimed)
         };
-        self.read_kept("claimed", CLAIMED_LIMIT, parse).map(|(claimed, _)| claimed).unwrap_or_default()
+        self.read_kept(&files::CLAIMED, parse).map(|(claimed, _)| claimed).unwrap_or_default()
     }
 
     /// Persists the addresses that members have published.
@@ -72,51 +62,7 @@ impl StateDir {
             None => format!("{app} {address}\n"),
         };
         let lines = claimed.iter().flat_map(|(app, claims)| claims.iter().map(move |claim| line(app, claim)));
-        self.writer.write("claimed", lines.collect());
-    }
-
-    /// Reads the receipts persisted by [`Self::keep_receipts`].
-    pub fn receipts(&self) -> Vec<Receipt> {
-        let parse = |text: &str| serde_json::from_str(text).ok();
-        self.read_kept("receipts", RECEIPTS_LIMIT, parse).map(|(receipts, _)| receipts).unwrap_or_default()
-    }
-
-    /// Persists the receipts of the latest publications.
-    pub fn keep_receipts(&self, receipts: &[Receipt]) {
-        self.writer.write("receipts", serde_json::to_string(receipts).expect("plain data has a JSON form"));
-    }
-
-    /// Reads the inputs persisted by [`Self::persist_proven`]. The file exists only on a node with managed files.
-    pub fn proven(&self) -> ProvenByHandler {
-        let parse = |text: &str| serde_json::from_str(text).ok();
-        self.read_kept("file-inputs", RECEIPTS_LIMIT, parse).map(|(inputs, _)| inputs).unwrap_or_default()
-    }
-
-    /// Persists the servers, tags and values from which the managed files were written.
-    pub fn persist_proven(&self, inputs: &ProvenByHandler) {
-        self.writer.write("file-inputs", serde_json::to_string(inputs).expect("plain data has a JSON form"));
-    }
-
-    /// Reads the feeds persisted by [`Self::persist_feeds`]. The file exists only if a handler gets each event.
-    pub fn feeds(&self) -> Vec<StoredFeed> {
-        let parse = |text: &str| serde_json::from_str(text).ok();
-        self.read_kept("feeds", RECEIPTS_LIMIT, parse).map(|(feeds, _)| feeds).unwrap_or_default()
-    }
-
-    /// Persists what handlers have been told, and the events that they are owed.
-    pub fn persist_feeds(&self, feeds: &[StoredFeed]) {
-        self.writer.write("feeds", serde_json::to_string(feeds).expect("plain data has a JSON form"));
-    }
-
-    /// Reads the incidents persisted by [`Self::keep_notified`]. The file exists only once a notice was sent.
-    pub fn notified(&self) -> Vec<Notified> {
-        let parse = |text: &str| serde_json::from_str(text).ok();
-        self.read_kept("incidents", RECEIPTS_LIMIT, parse).map(|(notified, _)| notified).unwrap_or_default()
-    }
-
-    /// Persists the incidents that notifiers have reported and not resolved yet.
-    pub fn keep_notified(&self, notified: &[Notified]) {
-        self.writer.write("incidents", serde_json::to_string(notified).expect("plain data has a JSON form"));
+        self.writer.write(files::CLAIMED.name, lines.collect());
     }
 }
 
@@ -125,7 +71,7 @@ mod tests {
     use std::fs;
 
     use picored_core::protocol::node_state::ShortDigest;
-    use picored_core::protocol::receipt::Members;
+    use picored_core::protocol::receipt::{Members, Receipt};
     use picored_core::types::name::HandlerName;
 
     use super::*;
@@ -155,7 +101,7 @@ mod tests {
     async fn receipts_persist_and_a_damaged_file_is_ignored() {
         let dir = tempfile::tempdir().unwrap();
         let state = StateDir::open(dir.path()).unwrap();
-        assert_eq!(state.receipts(), []);
+        assert_eq!(state.read_json::<Vec<Receipt>>(&files::RECEIPTS), []);
         let receipt = Receipt {
             handler: ShortDigest::of_name(&HandlerName::new("dns").unwrap()),
             app: AppName::new("www").unwrap(),
@@ -165,10 +111,10 @@ mod tests {
             published: Members::These(Vec::new()),
             failures: Vec::new(),
         };
-        state.keep_receipts(std::slice::from_ref(&receipt));
+        state.write_json(&files::RECEIPTS, &[&receipt]);
         state.written().await;
-        assert_eq!(state.receipts(), [receipt]);
+        assert_eq!(state.read_json::<Vec<Receipt>>(&files::RECEIPTS), [receipt]);
         fs::write(dir.path().join("receipts"), "[{").unwrap();
-        assert_eq!(state.receipts(), []);
+        assert_eq!(state.read_json::<Vec<Receipt>>(&files::RECEIPTS), []);
     }
 }

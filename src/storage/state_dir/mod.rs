@@ -11,6 +11,7 @@
 
 mod components;
 mod damage;
+pub(crate) mod files;
 mod generation;
 mod inventory;
 mod key;
@@ -20,8 +21,6 @@ mod recordings;
 mod restart;
 mod rollouts;
 mod space;
-mod turns;
-mod values;
 mod writer;
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
@@ -31,10 +30,13 @@ use std::path::{Path, PathBuf};
 
 use picored_core::config::Handler;
 use rustix::fs::{Access, AtFlags, CWD, accessat};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::storage::journal::{self, Journal, JournalError, Values};
 use crate::telemetry::events::history;
 
+use self::files::StateFile;
 use self::inventory::{Inventory, Moment};
 pub use self::orders::Terms;
 pub use self::recordings::Recordings;
@@ -126,23 +128,6 @@ pub struct StateDir {
     _locks: Vec<Lock>,
 }
 
-/// The small files that are replaced while the daemon runs, each with its initial content.
-const KEPT: [(&str, &str); 8] = [
-    ("members", ""),
-    ("maintenance", ""),
-    (orders::NOTES, ""),
-    ("holds", ""),
-    ("claimed", ""),
-    ("receipts", "[]"),
-    (values::FILE, "{}"),
-    (turns::FILE, "{}"),
-];
-
-/// Files that an older release does not create, or that only their first use creates. They count as lost only if the
-/// inventory has them.
-const OPTIONAL: [&str; 7] =
-    [values::FILE, orders::NOTES, turns::FILE, rollouts::FILE, "file-inputs", "incidents", "feeds"];
-
 impl StateDir {
     /// Opens and locks the directory, creating it (0700) if it is missing.
     ///
@@ -177,12 +162,12 @@ impl StateDir {
         let (mut inventory, is_known) = Inventory::open(path);
         // This must happen before the key's permissions are corrected.
         let node_key = key::node_key(path, &cache, is_known);
-        for (name, _) in damage::FILES.into_iter().filter(|(name, _)| *name != key::NODE_KEY) {
+        for StateFile { name, is_optional, .. } in files::ALL.into_iter().filter(|file| file.name != key::NODE_KEY) {
             match damage::unusable(&path.join(name)) {
                 // Its pins must not be forgotten: see `retain_components`.
                 Some(_) if name == components::LOCK => {}
                 Some(reason) => damage::give_up(path, name, &reason),
-                None if OPTIONAL.contains(&name) && !inventory.has(name) => {}
+                None if is_optional && !inventory.has(name) => {}
                 None if is_known => {
                     if let Some(reason) = lost(path, name) {
                         damage::report(path, name, reason, None);
@@ -241,14 +226,21 @@ impl StateDir {
         self.writer.written()
     }
 
+    /// Reads what [`Self::write_json`] has written. A missing or damaged file gives the default.
+    pub(crate) fn read_json<T: DeserializeOwned + Default>(&self, file: &StateFile) -> T {
+        let found = self.read_kept(file, |text| serde_json::from_str(text).ok());
+        found.map(|(value, _)| value).unwrap_or_default()
+    }
+
+    /// Replaces a file. The write happens in the background and needs a tokio runtime: see [`Self::written`].
+    pub(crate) fn write_json(&self, file: &StateFile, value: &impl Serialize) {
+        self.writer.write(file.name, serde_json::to_string(value).expect("plain data has a JSON form"));
+    }
+
     /// Reads a file that the writer wrote, along with when it was written. Returns `None` if the file is missing or
     /// unreadable. Damage is logged.
-    fn read_kept<T>(
-        &self,
-        name: &str,
-        limit: u64,
-        parse: impl FnOnce(&str) -> Option<T>,
-    ) -> Option<(T, Option<Moment>)> {
+    fn read_kept<T>(&self, file: &StateFile, parse: impl FnOnce(&str) -> Option<T>) -> Option<(T, Option<Moment>)> {
+        let StateFile { name, limit, .. } = *file;
         let bytes = match read_at_most(&self.path.join(name), limit) {
             Ok(bytes) => bytes,
             // It was reported when the directory was opened.
@@ -313,7 +305,8 @@ fn make(path: &Path) -> Result<bool, StateError> {
 
 /// Creates the missing files. Any disk failure has already been logged.
 fn make_files(dir: &Path, inventory: &mut Inventory) {
-    for (name, text) in KEPT {
+    for StateFile { name, initial, .. } in files::ALL {
+        let Some(text) = initial else { continue };
         let path = dir.join(name);
         if !path.exists() {
             inventory.note(name, text.as_bytes());

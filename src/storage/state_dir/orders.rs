@@ -13,12 +13,9 @@ use picored_core::types::maintenance::{Note, Term};
 use picored_core::types::name::{AppName, HoldName};
 use picored_core::types::time::Wall;
 
+use super::files::{self, StateFile};
 use super::inventory::Moment;
-use super::{FILE_LIMIT, StateDir, whole_lines};
-
-pub(super) const NOTES: &str = "maintenance-notes";
-/// Room for the longest name and note of each application.
-const MAX_NOTES_SIZE: u64 = 32 << 10;
+use super::{StateDir, whole_lines};
 
 /// The orders and their expiry times.
 #[derive(Debug, PartialEq, Eq)]
@@ -32,15 +29,15 @@ pub struct Terms<N> {
 impl StateDir {
     /// Reads the applications and expiry times persisted by [`Self::keep_maintenance`].
     pub fn maintenance(&self) -> Terms<AppName> {
-        self.read_terms("maintenance")
+        self.read_terms(&files::MAINTENANCE)
     }
 
     /// Persists which applications are in maintenance, and until when. The write happens in the background and needs a
     /// tokio runtime: see [`Self::written`].
     pub fn keep_maintenance(&self, apps: &[Maintained]) {
         let notes = apps.iter().filter_map(|(app, term)| Some(format!("{app} {}\n", term.note.as_ref()?.as_str())));
-        self.writer.write(NOTES, notes.collect());
-        self.keep_terms("maintenance", &apps.iter().map(|(app, term)| (app, term.until)).collect::<Vec<_>>());
+        self.writer.write(files::MAINTENANCE_NOTES.name, notes.collect());
+        self.keep_terms(&files::MAINTENANCE, &apps.iter().map(|(app, term)| (app, term.until)).collect::<Vec<_>>());
     }
 
     /// Adds the persisted notes to the expiry times of [`Self::maintenance`].
@@ -50,28 +47,28 @@ impl StateDir {
             Some((app.parse().ok()?, note.parse().ok()?))
         };
         let parse = |text: &str| whole_lines(text)?.map(line).collect::<Option<BTreeMap<AppName, Note>>>();
-        let mut notes = self.read_kept(NOTES, MAX_NOTES_SIZE, parse).map(|(notes, _)| notes).unwrap_or_default();
+        let mut notes = self.read_kept(&files::MAINTENANCE_NOTES, parse).map(|(notes, _)| notes).unwrap_or_default();
         ends.into_iter().map(|(app, until)| (app.clone(), Term { until, note: notes.remove(&app) })).collect()
     }
 
     /// Reads the holds persisted by [`Self::keep_holds`].
     pub fn holds(&self) -> Terms<HoldName> {
-        self.read_terms("holds")
+        self.read_terms(&files::HOLDS)
     }
 
     /// Persists the holds and their expiry times.
     pub fn keep_holds(&self, held: &[Held]) {
-        self.keep_terms("holds", held);
+        self.keep_terms(&files::HOLDS, held);
     }
 
-    fn read_terms<N: FromStr + Ord>(&self, name: &str) -> Terms<N> {
+    fn read_terms<N: FromStr + Ord>(&self, file: &StateFile) -> Terms<N> {
         let line = |line: &str| {
             let (name, until) = line.split_once(' ')?;
             let until = if until == "-" { None } else { Some(Wall(until.parse().ok()?)) };
             Some((name.parse().ok()?, until))
         };
         let parse = |text: &str| whole_lines(text)?.map(line).collect::<Option<BTreeMap<N, _>>>();
-        let Some((mut ends, written)) = self.read_kept(name, FILE_LIMIT, parse) else {
+        let Some((mut ends, written)) = self.read_kept(file, parse) else {
             return Terms { ends: BTreeMap::new(), by_clock: false };
         };
         let clocks = written.zip(Moment::now());
@@ -83,9 +80,9 @@ impl StateDir {
         Terms { ends, by_clock }
     }
 
-    fn keep_terms(&self, name: &'static str, terms: &[(impl Display, Option<Wall>)]) {
+    fn keep_terms(&self, file: &StateFile, terms: &[(impl Display, Option<Wall>)]) {
         let until = |until: &Option<Wall>| until.map_or_else(|| "-".to_owned(), |until| until.0.to_string());
-        self.writer.write(name, terms.iter().map(|(name, end)| format!("{name} {}\n", until(end))).collect());
+        self.writer.write(file.name, terms.iter().map(|(name, end)| format!("{name} {}\n", until(end))).collect());
     }
 }
 

@@ -13,24 +13,21 @@ use picored_core::types::digest::Digest;
 use picored_core::types::rollout::Store;
 use ring::digest::{Context, SHA256};
 
-use super::StateDir;
+use super::{StateDir, files};
 
-pub(super) const FILE: &str = "rollouts";
 const FOLDER: &str = "signed";
-/// The maximum size of the list in bytes: enough for the most orders.
-const LIMIT: u64 = 1 << 20;
 /// The extension of a file that is being fetched.
 const PARTIAL: &str = "part";
 
 impl StateDir {
     /// Reads the orders persisted by [`Self::persist_orders`].
     pub fn orders(&self) -> Store {
-        self.read_kept(FILE, LIMIT, |text| serde_json::from_str(text).ok()).map(|(store, _)| store).unwrap_or_default()
+        self.read_json(&files::ROLLOUTS)
     }
 
     /// Persists the orders. The write happens in the background and needs a tokio runtime: see [`Self::written`].
     pub fn persist_orders(&self, store: &Store) {
-        self.writer.write(FILE, serde_json::to_string(store).expect("plain data has a JSON form"));
+        self.write_json(&files::ROLLOUTS, store);
     }
 }
 

@@ -120,9 +120,9 @@ async fn filled(path: &Path) -> [u8; 32] {
     state.keep_maintenance(&[("www".parse().unwrap(), Default::default())]);
     state.keep_holds(&[("www".parse().unwrap(), None), ("web2".parse().unwrap(), None)]);
     state.persist_orders(&Default::default());
-    state.persist_proven(&Default::default());
-    state.keep_notified(&[]);
-    state.persist_feeds(&[]);
+    state.write_json(&files::FILE_INPUTS, &serde_json::json!({}));
+    state.write_json(&files::INCIDENTS, &serde_json::json!([]));
+    state.write_json(&files::FEEDS, &serde_json::json!([]));
     state.written().await;
     let (journal, _) = state.journal().unwrap();
     journal.write("a".into(), Some(b"owed".to_vec())).wait().await;
@@ -150,7 +150,7 @@ fn damage_it(file: &Path, how: &str) {
 async fn no_damaged_file_keeps_a_daemon_from_starting() {
     let (_dir, whole) = place();
     let key = filled(&whole).await;
-    for name in damage::FILES.map(|(name, _)| name).into_iter().chain([inventory::FILE, "lock", "cache", "uploads"]) {
+    for name in files::ALL.map(|file| file.name).into_iter().chain([inventory::FILE, "lock", "cache", "uploads"]) {
         for how in ["missing", "empty", "cut short", "random", "a folder", "open to others"] {
             let (_dir, path) = place();
             DirBuilder::new().recursive(true).mode(0o700).create(&path).unwrap();
@@ -180,7 +180,8 @@ async fn no_damaged_file_keeps_a_daemon_from_starting() {
             drop(state);
             let state = StateDir::open(&path).unwrap();
             state.retain_components(&[]).unwrap();
-            let left = damage::FILES.iter().find(|(file, _)| damage::unusable(&path.join(file)).is_some());
+            let left =
+                files::ALL.iter().map(|file| file.name).find(|file| damage::unusable(&path.join(file)).is_some());
             assert_eq!(left, None, "{name} {how}");
         }
     }
@@ -194,7 +195,7 @@ async fn each_file_names_its_loss_and_a_missing_optional_one_is_expected_only_on
     assert!(!is_expected("file-inputs"), "a server without managed files has lost nothing");
     filled(&path).await;
     for name in fs::read_dir(&path).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap()) {
-        assert!(!is_expected(&name) || damage::FILES.iter().any(|(file, _)| *file == name), "{name}");
+        assert!(!is_expected(&name) || files::ALL.iter().any(|file| file.name == name), "{name}");
     }
     fs::remove_file(path.join("file-inputs")).unwrap();
     assert!(is_expected("file-inputs"));

@@ -134,9 +134,8 @@ fn a_note_that_is_old_or_foreign_is_ignored() {
     let state_after = |change: fn(&mut RestartNote)| {
         let mut simulation = nodes(1, 3);
         simulation.stop_for_restart(0);
-        let mut settings = simulation.settings(0);
-        change(settings.restart_note.as_mut().unwrap());
-        simulation.start_as(0, settings);
+        change(simulation.disk_mut(0).restart_note.as_mut().unwrap());
+        simulation.start(0);
         simulation.run(AWAY);
         simulation.node(0).unwrap().status().members[0].apps[0].state.clone()
     };

@@ -111,7 +111,7 @@ fn all_servers_persist_the_same_receipts_and_keep_them_while_idle() {
     for seed in seeds(3) {
         let (mut simulation, ..) = site(seed);
         let on_disks = |simulation: &mut Simulation| -> Vec<_> {
-            (0..simulation.len()).map(|machine| simulation.settings(machine).receipts).collect()
+            (0..simulation.len()).map(|machine| simulation.stored(machine).receipts).collect()
         };
         let before = on_disks(&mut simulation);
         assert!(before.iter().all(|it| it.len() == 2 && *it == before[0]), "a choice and a run: {before:?}");

@@ -124,12 +124,6 @@ fn settings(text: &str, port: u16) -> Settings {
         advertise: address(port),
         advertise_from: None,
         seeds: vec![Seed::Address(address(1))],
-        remembered: Vec::new(),
-        claimed: Default::default(),
-        receipts: Vec::new(),
-        notified: Vec::new(),
-        feeds: Vec::new(),
-        proven: Default::default(),
         profile: Profile::Lan,
         expect: 1,
         two_node: TwoNode::Hold,
@@ -137,19 +131,10 @@ fn settings(text: &str, port: u16) -> Settings {
         test_visits: true,
         governor: GovernorRules::default(),
         turns: Default::default(),
-        stored_turns: Default::default(),
         machine_boot: String::new(),
         tags: BTreeMap::new(),
         apps: vec![app],
         observed: Vec::new(),
-        maintained: BTreeMap::new(),
-        held: BTreeMap::new(),
-        maintained_by_clock: false,
-        held_by_clock: false,
-        values: Default::default(),
-        stored_deliveries: Vec::new(),
-        stored_roles: Default::default(),
-        restart_note: None,
         handlers: vec![handler],
         random: [port as u8; 32],
     }
@@ -174,7 +159,7 @@ impl Fuzz {
 
     fn new(seed: u64) -> Self {
         let start = Now { at: Instant::from_origin(Duration::ZERO), wall: Wall(1_700_000_000_000) };
-        let node = |text, port| Node::new(start, settings(text, port)).unwrap();
+        let node = |text, port| Node::new(start, settings(text, port), Default::default()).unwrap();
         let cluster = Cluster::new(ClusterName::new("fuzzed").unwrap(), ClusterKey::new([7; 32]));
         let evil = Sealer::new(&cluster, &name("evil"), 1);
         let (overheard, gossip) = (Vec::new(), Vec::new());

@@ -106,10 +106,8 @@ fn an_observers_restart_does_not_bring_a_broken_family_back() {
     let now = net.now();
     let note = net.node_mut(1).end_for_restart(now);
     net.kill(1);
-    net.start_with(1, |settings| {
-        both_families(1, settings);
-        settings.restart_note = Some(note);
-    });
+    net.disk_mut(1).restart_note = Some(note);
+    net.start_with(1, |settings| both_families(1, settings));
     net.run(60_000);
     assert_eq!(missing(&net), [of(2, IPV6)]);
     assert!(net.runs().iter().all(|(_, _, run)| run.snapshot.apps.values().all(|set| set.endpoints.len() == 5)));

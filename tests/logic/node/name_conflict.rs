@@ -23,7 +23,8 @@ const YEAR_MS: u64 = 365 * 24 * 3600 * 1000;
 /// Starts a copy of a server on another machine: the same name and `advertise`, and a later boot.
 fn start_copy(net: &mut Net) {
     let settings = Settings { boot: net.settings(ORIGINAL).boot + 5000, ..net.settings(ORIGINAL) };
-    net.start_at(COPY, address(COPY), settings);
+    let stored = net.stored(ORIGINAL);
+    net.start_from(COPY, address(COPY), settings, stored);
 }
 
 /// Whether the other servers know the original by its name, and all three see all applications up.
@@ -171,7 +172,8 @@ fn the_older_of_two_namesakes_keeps_its_name() {
         // Unlike the other copies here it advertises its own address.
         let boot = net.settings(ORIGINAL).boot + 5000;
         let settings = Settings { boot, advertise: address(COPY), ..net.settings(ORIGINAL) };
-        net.start_at(COPY, address(COPY), settings);
+        let stored = net.stored(ORIGINAL);
+        net.start_from(COPY, address(COPY), settings, stored);
         net.run_until("the copy has the name on its side", 15_000, |net| net.node(COPY).is_joined());
         net.run(20_000);
         net.mend_all();
@@ -199,7 +201,8 @@ fn the_others_report_a_replaced_machine_that_returns() {
         net.run(15_000);
         let boot = net.settings(ORIGINAL).boot + 5000;
         let settings = Settings { boot, advertise: address(COPY), ..net.settings(ORIGINAL) };
-        net.start_at(COPY, address(COPY), settings);
+        let stored = net.stored(ORIGINAL);
+        net.start_from(COPY, address(COPY), settings, stored);
         net.run_until("the replacement has the name", 15_000, |net| net.node(COPY).is_joined());
         net.run(20_000);
         assert_eq!(reporting(&net), [false; 2]);

@@ -339,10 +339,10 @@ fn unclaimed_addresses_make_room_for_new_ones() {
     let mut settings = net.settings(0);
     let own = settings.apps[0].publish[0];
     settings.seeds.clear();
-    settings
-        .claimed
-        .insert(www(), (0..4096_u32).map(|last| (Ipv4Addr::from((10 << 24) + last).into(), None)).collect());
-    net.start_as(0, settings);
+    let mut stored = net.stored(0);
+    stored.claimed.insert(www(), (0..4096_u32).map(|last| (Ipv4Addr::from((10 << 24) + last).into(), None)).collect());
+    net.start_from(0, settings.advertise, settings, stored);
+    net.set_apps(0, true);
     net.run(30_000);
     assert_eq!(net.disk(0).claimed[&www()], [(own, Some(node_name(0)))].into());
 }

@@ -47,7 +47,8 @@ fn the_old_address_of_a_rebuilt_server_is_known() {
         net.run(60_000);
         let mut settings = net.settings(0);
         (settings.advertise, settings.apps[0].publish) = (address(20), vec!["192.0.2.99".parse().unwrap()]);
-        (settings.remembered, settings.receipts, settings.claimed) = Default::default();
+        let disk = net.disk_mut(0);
+        (disk.remembered, disk.receipts, disk.claimed) = Default::default();
         net.start_as(0, settings);
         net.run(300_000);
         assert!(net.node(0).claimed(&www()).contains(&old), "a run on the new server removes it");

@@ -94,9 +94,9 @@ fn a_newcomer_does_not_publish_members_only_reported_back() {
         net.run(35_000);
         net.network.conditions.loss = 0.17;
         net.run(16_000);
-        let mut settings = net.settings(0);
-        (settings.remembered, settings.receipts, settings.claimed) = Default::default();
-        net.start_as(0, settings);
+        let disk = net.disk_mut(0);
+        (disk.remembered, disk.receipts, disk.claimed) = Default::default();
+        net.start(0);
         for _ in 0..100 {
             net.run(100);
             assert!(!net.record().contains(&names([2])[0]), "{:?} at {}", net.record(), net.ms());
@@ -117,9 +117,9 @@ fn a_newcomer_does_not_publish_members_it_has_not_heard() {
         while net.ms() < 90_000 {
             net.run(1000);
         }
-        let mut settings = net.settings(0);
-        (settings.remembered, settings.receipts, settings.claimed) = Default::default();
-        net.start_as(0, settings);
+        let disk = net.disk_mut(0);
+        (disk.remembered, disk.receipts, disk.claimed) = Default::default();
+        net.start(0);
         for _ in 0..100 {
             net.run(100);
             assert!(!net.record().contains(&names([2])[0]), "{:?} at {}", net.record(), net.ms());

@@ -72,7 +72,7 @@ fn a_late_copy_does_not_undo_a_later_order() {
     for (id, order) in [(1, on()), (2, MaintenanceOrder::default()), (1, on())] {
         assert!(node.take_maintenance_request(now, id, &order));
     }
-    assert!(node.settings().maintained.is_empty());
+    assert!(!node.has_maintenance());
 }
 
 #[test]

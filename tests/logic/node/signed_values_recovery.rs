@@ -230,10 +230,8 @@ fn upgrade(net: &mut Net, operator: &Operator, more: &str) {
     let mut file = serde_json::to_value(&net.disk(STRICT).values).unwrap();
     file["accepted"]["release"].as_object_mut().unwrap().remove("signers").unwrap();
     net.kill(STRICT);
-    net.start_with(STRICT, |settings| {
-        with_file_handler(settings);
-        settings.values = serde_json::from_value(file).unwrap();
-    });
+    net.disk_mut(STRICT).values = serde_json::from_value(file).unwrap();
+    net.start_with(STRICT, with_file_handler);
     configure(net, STRICT, &[operator], &format!("{DEMAND}\n{more}"));
     net.run(30_000);
 }

@@ -68,7 +68,7 @@ impl Known {
     }
 
     fn has_earned_role(&self, handler: &Handler) -> bool {
-        self.settings.stored_roles.get(&handler.name).is_some_and(|it| it.has_reported)
+        self.stored_roles.get(&handler.name).is_some_and(|it| it.has_reported)
     }
 
     /// Whether `handler` is loaded, and neither its section nor its component says whether it publishes.

@@ -6,7 +6,7 @@ pub(crate) mod handlers;
 mod observers;
 mod published;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rand::rngs::StdRng;
@@ -21,17 +21,20 @@ use crate::membership::Membership;
 use crate::membership::ablation::Safeguards;
 use crate::node::boundary::{OwnedAddresses, Settings};
 use crate::protocol::envelope::{self, MAX_DATAGRAM, MAX_FRAME};
-use crate::protocol::identity::Identity;
+use crate::protocol::identity::{Identity, Place};
 use crate::protocol::node_state::{NodeState, NodeStates, ShortDigest};
-use crate::protocol::receipt::Receipts;
+use crate::protocol::receipt::{Receipt, Receipts};
+use crate::protocol::restart::RestartNote;
 use crate::protocol::route::{Connection, Route};
 use crate::protocol::turn::{Turn, WorkReport};
 use crate::protocol::verdicts::Verdicts;
 use crate::protocol::wire::Later;
-use crate::types::name::{AppName, NodeName};
+use crate::types::maintenance::Term;
+use crate::types::name::{AppName, HoldName, NodeName};
+use crate::types::role::StoredRoles;
 use crate::types::snapshot::Departure;
 use crate::types::status::TurnPhase;
-use crate::types::time::{Instant, Now};
+use crate::types::time::{Instant, Now, Wall};
 
 /// How many bytes a message's tag and length add to a packet of foca's.
 const MESSAGE_OVERHEAD: usize = 4;
@@ -64,6 +67,17 @@ pub(crate) struct Known {
     pub(crate) handlers: handlers::Handlers,
     /// The addresses that members have published, also before this node's start.
     pub(crate) claims: OwnedAddresses,
+    /// The members when this node last ran.
+    pub(crate) remembered: Vec<Place>,
+    /// The receipts of that time, until this node has joined and merged them into `receipts`.
+    pub(crate) stored_receipts: Vec<Receipt>,
+    pub(crate) stored_roles: StoredRoles,
+    /// The note of the life right before this one, until this node has joined.
+    pub(crate) restart_note: Option<RestartNote>,
+    /// This node's applications in maintenance.
+    pub(crate) maintained: BTreeMap<AppName, Term>,
+    /// The holds of operators on this node, and when each ends by itself.
+    pub(crate) held: BTreeMap<HoldName, Option<Wall>>,
     /// The time of the last call.
     pub(crate) seen: Now,
     pub(crate) started: Instant,
@@ -98,7 +112,8 @@ pub(crate) struct Census {
 }
 
 impl Known {
-    pub(crate) fn new(now: Now, mut settings: Settings, rng: StdRng) -> Self {
+    /// What a node knows at its first start.
+    pub(crate) fn new(now: Now, settings: Settings, rng: StdRng) -> Self {
         let identity = Identity { name: settings.name.clone(), generation: settings.boot, address: settings.advertise };
         let max_packet = MAX_DATAGRAM - envelope::overhead(&settings.name) - MESSAGE_OVERHEAD;
         let mut addresses = DynamicAddresses::default();
@@ -117,7 +132,13 @@ impl Known {
             verdicts: Verdicts::default(),
             has_cut_decision: false,
             handlers: handlers::Handlers::default(),
-            claims: std::mem::take(&mut settings.claimed),
+            claims: OwnedAddresses::new(),
+            remembered: Vec::new(),
+            stored_receipts: Vec::new(),
+            stored_roles: StoredRoles::new(),
+            restart_note: None,
+            maintained: BTreeMap::new(),
+            held: BTreeMap::new(),
             seen: now,
             started: now.at,
             joined_at: None,

@@ -187,7 +187,7 @@ impl Scope {
     /// Starts a mixed feed if this node was a member before its start but has none: an earlier release may have sent events.
     /// It outranks only a feed from the view, so a runner that has lost its disk learns what the site was like.
     fn inherit(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) {
-        if self.feed.is_none() && !pass.known.settings.remembered.is_empty() {
+        if self.feed.is_none() && !pass.known.remembered.is_empty() {
             let mut feed =
                 Feed { is_mixed: true, stamp: Stamp { step: 1, ..Stamp::default() }, ..self.empty_feed(pass) };
             include_site(pass, &mut feed, site, scheduler);
@@ -352,7 +352,7 @@ impl Feeds {
         // The state in which several servers found a cluster is no event.
         let is_founding = has_majority
             && !std::mem::replace(&mut self.has_had_majority, true)
-            && known.settings.remembered.is_empty()
+            && known.remembered.is_empty()
             && known.view.members().len() > 1
             && !earlier::is_mixed(known);
         (self.is_timed, self.site.is_waiting) = (false, false);

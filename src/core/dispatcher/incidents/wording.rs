@@ -181,7 +181,7 @@ pub(super) fn contents(known: &Known, records: &[&Records<'_>]) -> String {
 pub(super) fn last_known(known: &Known, records: &[&Records<'_>], candidates: &[&NodeName]) -> String {
     let content = |records: &&Records<'_>| {
         // The receipts from before a restart stay in the settings until the node has joined.
-        let stored = known.settings.receipts.iter().find(|receipt| receipt.scope() == records.scope);
+        let stored = known.stored_receipts.iter().find(|receipt| receipt.scope() == records.scope);
         let published = records.published().or(stored.map(|receipt| &receipt.published))?;
         let listed: Vec<_> = candidates.iter().copied().filter(|name| published.contains(name)).collect();
         (!listed.is_empty()).then(|| format!("{} had {}", names(&[records]), servers(&listed)))

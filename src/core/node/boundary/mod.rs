@@ -5,6 +5,7 @@
 
 mod notice;
 mod settings;
+mod stored;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -40,6 +41,7 @@ use crate::types::visit::{Finding, Visit};
 
 pub use self::notice::Notice;
 pub use self::settings::{Settings, SettingsError};
+pub use self::stored::Stored;
 
 /// Addresses that members have published, by application, each with its member if that is known. Several members may
 /// have published the same address.
