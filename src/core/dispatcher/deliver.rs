@@ -3,7 +3,7 @@
 //! A handler that writes the whole state gets the view's events directly, on the node that runs it. For all others the view's
 //! events only mark the moment: `feeds` and `incidents` compare states.
 
-use super::{Dispatcher, Facts, Quorum, scope};
+use super::{Context, Dispatcher, Quorum, scope};
 use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::ledger::ScopeKey;
@@ -17,7 +17,8 @@ use crate::types::time::Now;
 
 /// The queues of `handler` that an event goes to, and the event as each of them gets it. A handler for certain applications
 /// hears of the members that have them. An application that was never up has nothing to publish, so its events are skipped.
-fn scopes_of(known: &Known, facts: &Facts<'_>, handler: &Handler, event: &Event) -> Vec<(ScopeKey, Event)> {
+fn scopes_of(cx: Context<'_>, handler: &Handler, event: &Event) -> Vec<(ScopeKey, Event)> {
+    let Context { known, facts, .. } = cx;
     let apps: Vec<AppName> = match (&event.app, &event.member) {
         (Some(app), _) => vec![app.clone()],
         (None, Some(member)) => {
@@ -44,8 +45,8 @@ fn scopes_of(known: &Known, facts: &Facts<'_>, handler: &Handler, event: &Event)
 
 impl Dispatcher {
     /// Determines the scopes that this node runs, and returns those that it did not run before.
-    pub(crate) fn claim_scopes(&mut self, known: &Known, facts: &Facts<'_>) -> Vec<ScopeKey> {
-        self.scheduler.runners.claim_scopes(known, facts, &self.scheduler.versions)
+    pub(crate) fn claim_scopes(&mut self, cx: Context<'_>) -> Vec<ScopeKey> {
+        self.scheduler.runners.claim_scopes(cx, &self.scheduler.versions)
     }
 
     /// Gives all scopes up, because other nodes may have run them. The next update reclaims them.
@@ -57,15 +58,8 @@ impl Dispatcher {
 
     /// Hands the events to the handlers, and has the applications reconciled whose published set has changed. That may
     /// happen without an event: an address moves while its application stays up, or a gate opens.
-    pub(crate) fn deliver(
-        &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        now: Now,
-        events: &[Event],
-        new_scopes: &[ScopeKey],
-        changed: &[AppName],
-    ) {
+    pub(crate) fn deliver(&mut self, cx: Context<'_>, events: &[Event], new_scopes: &[ScopeKey], changed: &[AppName]) {
+        let Context { known, now, .. } = cx;
         self.incidents.record_events(known, now.at, events);
         self.feeds.record(known, events);
         for event in events {
@@ -74,27 +68,28 @@ impl Dispatcher {
                 self.scheduler.out.notice(Notice::Verdict { member: member.clone(), evidence: Box::new(evidence) });
             }
             self.scheduler.out.notice(Notice::Event(event.clone()));
-            self.offer(known, facts, now, event);
+            self.offer(cx, event);
         }
         self.scheduler.versions.follow_rollbacks(known, now, &mut self.scheduler.out);
         if known.is_ready() {
             self.scheduler.runners.report_mismatches(known, &self.scheduler.versions, &mut self.scheduler.out);
         }
-        new_scopes.iter().for_each(|key| self.take_over(known, facts, now, key));
-        self.reconcile_apps(known, facts, now, changed);
+        new_scopes.iter().for_each(|key| self.take_over(cx, key));
+        self.reconcile_apps(cx, changed);
         if !events.is_empty() {
-            self.scheduler.reconcile_where(known, facts, now, |key| scope::needs_first_read(known, facts, key));
+            self.scheduler.reconcile_where(cx, |key| scope::needs_first_read(cx, key));
         }
     }
 
-    fn offer(&mut self, known: &Known, facts: &Facts<'_>, now: Now, event: &Event) {
+    fn offer(&mut self, cx: Context<'_>, event: &Event) {
+        let Context { known, now, .. } = cx;
         for handler in known.settings.handlers.iter().filter(|handler| handler.on.contains(&event.kind)) {
             let mode = known.mode(handler);
             if mode.is_notifier || mode.queues_events {
                 continue;
             }
-            for (key, event) in scopes_of(known, facts, handler, event) {
-                if self.scheduler.runs(known, facts, &key, event.member.as_ref()) {
+            for (key, event) in scopes_of(cx, handler, event) {
+                if self.scheduler.runs(cx, &key, event.member.as_ref()) {
                     self.scheduler.enqueue(known, now, key, event);
                 }
             }
@@ -102,26 +97,25 @@ impl Dispatcher {
     }
 
     /// Reconciles a scope that this node takes over, as it does not know what became of its deliveries.
-    fn take_over(&mut self, known: &Known, facts: &Facts<'_>, now: Now, key: &ScopeKey) {
+    fn take_over(&mut self, cx: Context<'_>, key: &ScopeKey) {
         // `single` queues the first run of a single scope.
-        if known.scope_mode(key).is_some_and(|mode| !mode.has_single_scope()) {
-            self.scheduler.reconcile_scope(known, facts, now, key);
+        if cx.known.scope_mode(key).is_some_and(|mode| !mode.has_single_scope()) {
+            self.scheduler.reconcile_scope(cx, key);
         }
-        super::guards::await_report(known, facts, &mut self.scheduler, now.at, key);
-        self.records.take_over(known, now.at, key);
+        super::guards::await_report(cx, &mut self.scheduler, key);
+        self.records.take_over(cx.known, cx.now.at, key);
     }
 
     /// Queues a `reconcile` for these applications, in the scopes that this node runs.
-    pub(crate) fn reconcile_apps(&mut self, known: &Known, facts: &Facts<'_>, now: Now, apps: &[AppName]) {
-        self.scheduler.reconcile_where(known, facts, now, |key| key.app.as_ref().is_some_and(|app| apps.contains(app)));
+    pub(crate) fn reconcile_apps(&mut self, cx: Context<'_>, apps: &[AppName]) {
+        self.scheduler.reconcile_where(cx, |key| key.app.as_ref().is_some_and(|app| apps.contains(app)));
         self.incidents.mark_changed();
     }
 
     /// Makes, copies and queues the events of all feeds.
-    pub(crate) fn advance_feeds(&mut self, known: &Known, facts: &Facts<'_>, quorum: &Quorum<'_>, now: Now) {
-        let describe =
-            |event: &Event, is_past_death| self.incidents.cause_attributes(known, facts, event, is_past_death);
-        self.feeds.advance(known, (facts, quorum), now, &mut self.scheduler, &describe);
+    pub(crate) fn advance_feeds(&mut self, cx: Context<'_>, quorum: &Quorum<'_>) {
+        let describe = |event: &Event, is_past_death| self.incidents.cause_attributes(cx, event, is_past_death);
+        self.feeds.advance(cx, quorum, &mut self.scheduler, &describe);
     }
 
     /// Handles the report of a run on `node`, which may be this one.
@@ -139,18 +133,18 @@ impl Dispatcher {
         self.incidents.mark_changed();
     }
 
-    pub(crate) fn on_turns(&mut self, known: &Known, facts: &Facts<'_>, now: Now, news: TurnNews) {
-        self.single.on_turns(known, facts, &mut self.scheduler, now, news);
+    pub(crate) fn on_turns(&mut self, cx: Context<'_>, news: TurnNews) {
+        self.single.on_turns(cx, &mut self.scheduler, news);
         self.incidents.mark_changed();
     }
 
     /// Where this node is published, in records or in the files of proxies.
-    pub(crate) fn listing(&self, known: &Known, facts: &Facts<'_>) -> Listing {
-        self.records.listing(known, &|| self.single.own_listed_apps(known, facts))
+    pub(crate) fn listing(&self, cx: Context<'_>) -> Listing {
+        self.records.listing(cx.known, &|| self.single.own_listed_apps(cx))
     }
 
     /// Follows until when resolvers may have this node's addresses.
-    pub(crate) fn update_exposures(&mut self, known: &Known, facts: &Facts<'_>, needs_all: bool) {
-        self.records.update_exposures(known, facts, needs_all, &|| self.single.own_listed_apps(known, facts));
+    pub(crate) fn update_exposures(&mut self, cx: Context<'_>, needs_all: bool) {
+        self.records.update_exposures(cx, needs_all, &|| self.single.own_listed_apps(cx));
     }
 }

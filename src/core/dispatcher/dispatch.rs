@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::guards::{self, Read};
 use super::incidents::{self, Sources};
 use super::scope::backoff_of;
-use super::{Dispatcher, Facts, snapshot};
+use super::{Context, Dispatcher, snapshot};
 use crate::cluster::known::Known;
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
 use crate::lifecycle::Run;
@@ -23,14 +23,15 @@ impl Dispatcher {
     /// The scopes whose runs need not wait. A handler that follows the state waits for the leader's decisions. Every
     /// handler waits for its component: the snapshot would be old when that is compiled. After a start, it also
     /// waits for the cluster's signed orders.
-    fn may_start(&self, known: &Known, facts: &Facts<'_>) -> impl Fn(&ScopeKey) -> bool + use<> {
+    fn may_start(&self, cx: Context<'_>) -> impl Fn(&ScopeKey) -> bool + use<> {
+        let Context { known, facts, .. } = cx;
         let (versions, ledger) = (&self.scheduler.versions, &self.scheduler.ledger);
         let waiting = known.settings.handlers.iter().filter(|it| match known.mode(it) {
             _ if self.incidents.has_majority_notice(&it.name) => false,
             _ if versions.is_loading(&it.name) => true,
             // It would give up one event after the other.
             mode if mode.queues_events && versions.awaits_rollback(&it.name) => true,
-            mode if mode.has_single_scope() => !self.single.may_start(known, facts, it),
+            mode if mode.has_single_scope() => !self.single.may_start(cx, it),
             _ if !facts.may_start => true,
             mode if mode.follows_state() => !facts.is_decided,
             // No later run would show it the set without the server that its `app-down` is about.
@@ -39,50 +40,49 @@ impl Dispatcher {
         let waiting: BTreeSet<_> = waiting.map(|it| &it.name).chain(&versions.rollouts().paused).cloned().collect();
         let publishes = |key: &ScopeKey| known.scope_mode(key).is_some_and(|it| it.publishes && it.has_one_runner());
         let mut held = ledger.behind_rate_limit(publishes);
-        held.extend(self.guards.awaiting_probe(known, facts, &self.scheduler));
+        held.extend(self.guards.awaiting_probe(cx, &self.scheduler));
         held.extend(ledger.first_waiting().filter(|it| self.feeds.holds(known, it)).map(|it| it.key.clone()));
         move |key| !waiting.contains(&key.handler) && !held.contains(key)
     }
 
     /// When the next run can start.
-    pub(crate) fn next_delivery(&self, known: &Known, facts: &Facts<'_>) -> Option<Instant> {
-        self.scheduler.ledger.poll_timeout(self.may_start(known, facts))
+    pub(crate) fn next_delivery(&self, cx: Context<'_>) -> Option<Instant> {
+        self.scheduler.ledger.poll_timeout(self.may_start(cx))
     }
 
     /// Queues a delivery for each idle notifier that has something to report.
-    pub(crate) fn queue_notices(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
-        let sources = Sources { known, facts, records: &self.records, turns: self.single.turns() };
-        self.incidents.queue_notices(sources, &mut self.scheduler, now);
+    pub(crate) fn queue_notices(&mut self, cx: Context<'_>) {
+        let sources = Sources { cx, records: &self.records, turns: self.single.turns() };
+        self.incidents.queue_notices(sources, &mut self.scheduler);
     }
 
     /// Starts the runs that are due.
-    pub(crate) fn dispatch(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
-        while self.next_delivery(known, facts).is_some_and(|at| at <= now.at) {
-            let may_start = self.may_start(known, facts);
-            let Some(mut delivery) = self.scheduler.ledger.start(now.at, may_start) else { return };
-            if let Err(outcome) = self.prepare(known, facts, now, &mut delivery) {
+    pub(crate) fn dispatch(&mut self, cx: Context<'_>) {
+        while self.next_delivery(cx).is_some_and(|at| at <= cx.now.at) {
+            let may_start = self.may_start(cx);
+            let Some(mut delivery) = self.scheduler.ledger.start(cx.now.at, may_start) else { return };
+            if let Err(outcome) = self.prepare(cx, &mut delivery) {
                 self.scheduler.ledger.hand_over(&delivery);
                 self.scheduler.end(delivery, outcome, None, Duration::ZERO);
             } else {
-                self.invoke(known, facts, now, delivery);
+                self.invoke(cx, delivery);
             }
         }
     }
 
     /// Completes the event of a delivery that starts now, or returns the outcome with which it ends instead.
-    fn prepare(&mut self, known: &Known, facts: &Facts<'_>, now: Now, delivery: &mut Delivery) -> Result<(), Outcome> {
-        let (key, sources) =
-            (&delivery.key, Sources { known, facts, records: &self.records, turns: self.single.turns() });
+    fn prepare(&mut self, cx: Context<'_>, delivery: &mut Delivery) -> Result<(), Outcome> {
+        let (key, sources) = (&delivery.key, Sources { cx, records: &self.records, turns: self.single.turns() });
         // The members may have changed since the delivery was queued.
         let must_be_own = !delivery.is_queued
-            && known.scope_mode(key).is_none_or(|mode| mode.rechecks_runner(delivery.attempt))
+            && cx.known.scope_mode(key).is_none_or(|mode| mode.rechecks_runner(delivery.attempt))
             && !self.incidents.has_majority_notice(&key.handler);
-        if must_be_own && !self.scheduler.runs(known, facts, key, delivery.event.member.as_ref()) {
+        if must_be_own && !self.scheduler.runs(cx, key, delivery.event.member.as_ref()) {
             return Err(Outcome::HandedOver);
         }
-        if incidents::is_notice(known, delivery) {
+        if incidents::is_notice(cx.known, delivery) {
             delivery.event =
-                self.incidents.draft_notice(sources, &mut self.scheduler, now, key).ok_or(Outcome::Superseded)?;
+                self.incidents.draft_notice(sources, &mut self.scheduler, key).ok_or(Outcome::Superseded)?;
         } else if delivery.event.attributes.is_empty() || delivery.is_of_feed() && delivery.is_untried() {
             let is_about_it =
                 |it: &&Delivery| (it.event.kind, &it.event.member) == (delivery.event.kind, &delivery.event.member);
@@ -94,26 +94,27 @@ impl Dispatcher {
         Ok(())
     }
 
-    fn invoke(&mut self, known: &Known, facts: &Facts<'_>, now: Now, delivery: Delivery) {
+    fn invoke(&mut self, cx: Context<'_>, delivery: Delivery) {
+        let Context { known, now, .. } = cx;
         let Some(handler) = known.handler(&delivery.key) else { return };
         let (mode, scheduler) = (known.mode(handler), &mut self.scheduler);
         scheduler.ledger.update_event(&delivery);
         if delivery.attempt > 1 && !mode.publishes {
             scheduler.ledger.space_retries(now.at, &delivery.key.handler);
         }
-        self.records.draft_receipt(known, facts, now, &delivery);
-        let read = self.guards.start_read(known, facts, &mut self.records, now, &delivery);
+        self.records.draft_receipt(cx, &delivery);
+        let read = self.guards.start_read(cx, &mut self.records, &delivery);
         let (mut snapshot, is_recovery) = match mode.has_single_scope() {
-            true => self.single.start(known, facts, &scheduler.versions, handler),
-            false => (Arc::new(snapshot(known, facts, handler, delivery.key.app.as_ref())), false),
+            true => self.single.start(cx, &scheduler.versions, handler),
+            false => (Arc::new(snapshot(cx, handler, delivery.key.app.as_ref())), false),
         };
         match (read, &delivery.key.app) {
             (Some(Read::Record), Some(app)) => guards::narrow_to_own(known, app, Arc::make_mut(&mut snapshot)),
             (Some(Read::Unwritten), Some(app)) => guards::claim_nothing(known, app, Arc::make_mut(&mut snapshot)),
             _ => {}
         }
-        let has_turn = self.single.start_rolling(known, facts, handler, &mut scheduler.out);
-        let done_calls = self.single.done_calls(known, facts, handler);
+        let has_turn = self.single.start_rolling(cx, handler, &mut scheduler.out);
+        let done_calls = self.single.done_calls(cx, handler);
         let (queued, is_read_only) = (now.at.since(delivery.since), read.is_some());
         let invocation = Invocation { delivery, snapshot, queued, has_turn, done_calls, is_recovery, is_read_only };
         scheduler.out.output(Output::Invoke(Box::new(invocation)));
@@ -122,24 +123,25 @@ impl Dispatcher {
     /// Acts on the end of a run. With the `version` that ran comes whether it has crashed.
     pub(crate) fn on_run_done(
         &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        now: Now,
+        cx: Context<'_>,
         id: &DeliveryId,
-        (mut end, took, contact): (RunEnd, Duration, Contact),
+        mut end: RunEnd,
+        took: Duration,
+        contact: Contact,
         version: Option<(Digest, bool)>,
     ) {
+        let Context { known, now, .. } = cx;
         let (read, mut draft) = (self.guards.take_read(id), self.records.take_draft(id));
         match &read {
             Some((_, Read::Provider)) if matches!(end, RunEnd::Done { .. }) || contact != Contact::Failed => {
                 return self.end_offline(known, now, id, draft.as_ref(), took);
             }
             Some((key, Read::Unwritten)) => {
-                self.guards.end_first_read(known, facts, key, &end, &mut self.scheduler.out);
+                self.guards.end_first_read(cx, key, &end, &mut self.scheduler.out);
                 return self.end_unwritten(known, now, id, &end, took);
             }
             Some((key, Read::Record)) => {
-                self.guards.end_read(known, facts, key, (&mut end, contact), &mut draft, &mut self.scheduler.out);
+                self.guards.end_read(cx, key, &mut end, contact, &mut draft, &mut self.scheduler.out);
             }
             _ => {}
         }
@@ -152,7 +154,7 @@ impl Dispatcher {
         scheduler.keep(now, &delivery, outcome, &end);
         self.records.issue_receipt(known, draft.as_ref(), &end, &mut scheduler.out);
         if let Some(draft) = draft.as_ref().filter(|_| read.is_none())
-            && let Some(app) = self.guards.record_try(known, facts, now, (&delivery.key, draft), &end)
+            && let Some(app) = self.guards.record_try(cx, &delivery.key, draft, &end)
         {
             self.incidents.record_switch(known, app);
         }

@@ -2,13 +2,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::cluster::known::Known;
 use crate::protocol::identity::Place;
 use crate::protocol::values::Store;
 use crate::publisher::governor::Governor;
 use crate::types::name::NodeName;
-use crate::types::time::Instant;
+use crate::types::time::{Instant, Now};
 
-/// What every call gets.
+/// What every call gets. Nothing in it is mutable, so a signature still shows what a function changes.
+#[derive(Clone, Copy)]
+pub(crate) struct Context<'a> {
+    pub(crate) known: &'a Known,
+    pub(crate) facts: &'a Facts<'a>,
+    /// The time of this call. While the node takes an input, `known.seen` is still that of the previous one.
+    pub(crate) now: Now,
+}
+
+/// What the other owners have decided.
 pub(crate) struct Facts<'a> {
     /// The published sets.
     pub(crate) governor: &'a Governor,

@@ -4,8 +4,7 @@
 use std::sync::Arc;
 
 use super::incidents::Sources;
-use super::{Dispatcher, Facts, snapshot};
-use crate::cluster::known::Known;
+use super::{Context, Dispatcher, snapshot};
 use crate::config::Handler;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::stored_delivery::StoredDelivery;
@@ -13,7 +12,6 @@ use crate::node::boundary::Output;
 use crate::types::event::{DeliveryId, Event, EventKind, Origin};
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::snapshot::Snapshot;
-use crate::types::time::Now;
 
 /// The event that an operator orders.
 #[derive(Clone, Debug)]
@@ -84,38 +82,32 @@ fn run_command(letter: &StoredDelivery) -> String {
 impl Dispatcher {
     pub(crate) fn run_now(
         &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        now: Now,
+        cx: Context<'_>,
         handler: &HandlerName,
         event: ManualEvent,
         app: Option<&AppName>,
     ) -> Result<DeliveryId, ManualError> {
-        let key = Self::manual_scope(known, facts, handler, app)?;
-        self.may_run_now(known, facts, &key, None)?;
-        let event = self.manual_event(known, facts, now, event, &key)?;
-        let is_queued = event.kind != EventKind::Reconcile && known.scope_mode(&key).is_some_and(|it| it.queues_events);
-        let (id, before) = self.scheduler.ledger.offer_at_once(now.at, key.clone(), event);
+        let key = Self::manual_scope(cx, handler, app)?;
+        self.may_run_now(cx, &key, None)?;
+        let event = self.manual_event(cx, event, &key)?;
+        let is_queued =
+            event.kind != EventKind::Reconcile && cx.known.scope_mode(&key).is_some_and(|it| it.queues_events);
+        let (id, before) = self.scheduler.ledger.offer_at_once(cx.now.at, key.clone(), event);
         if is_queued {
             self.scheduler.ledger.protect_waiting(&key);
         }
         if let Some(before) = before {
-            self.scheduler.supersede(now, before);
+            self.scheduler.supersede(cx.now, before);
         }
         Ok(id)
     }
 
-    pub(crate) fn redeliver(
-        &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        now: Now,
-        id: &DeliveryId,
-    ) -> Result<ScopeKey, ManualError> {
+    pub(crate) fn redeliver(&mut self, cx: Context<'_>, id: &DeliveryId) -> Result<ScopeKey, ManualError> {
+        let Context { known, now, .. } = cx;
         let letter = self.scheduler.ledger.dead().iter().find(|letter| letter.id() == *id).cloned();
         let letter = letter.ok_or_else(|| ManualError::NotDead(id.clone()))?;
         let key = match &letter.app {
-            Some(app) => Self::manual_scope(known, facts, &letter.handler, Some(app))?,
+            Some(app) => Self::manual_scope(cx, &letter.handler, Some(app))?,
             None => ScopeKey { handler: letter.handler.clone(), app: None },
         };
         if known.handler(&key).is_none() {
@@ -125,7 +117,7 @@ impl Dispatcher {
             self.feeds.mark_due();
             return Ok(key);
         }
-        self.may_run_now(known, facts, &key, letter.member.as_ref()).map_err(|error| match error {
+        self.may_run_now(cx, &key, letter.member.as_ref()).map_err(|error| match error {
             ManualError::Elsewhere(_, runner) => ManualError::HandedOver(runner, run_command(&letter)),
             other => other,
         })?;
@@ -139,30 +131,24 @@ impl Dispatcher {
     }
 
     /// Whether this node knows what is published.
-    fn knows_enough(known: &Known, facts: &Facts<'_>) -> Result<(), ManualError> {
-        if !known.is_ready() {
+    fn knows_enough(cx: Context<'_>) -> Result<(), ManualError> {
+        if !cx.known.is_ready() {
             return Err(ManualError::NotReady("does not know the state of the cluster's applications yet"));
         }
-        if !facts.has_quorum {
+        if !cx.facts.has_quorum {
             return Err(ManualError::NotReady("sees no majority of its cluster"));
         }
         Ok(())
     }
 
     /// Whether this node would run a delivery of this scope about `member`.
-    fn may_run_now(
-        &self,
-        known: &Known,
-        facts: &Facts<'_>,
-        key: &ScopeKey,
-        member: Option<&NodeName>,
-    ) -> Result<(), ManualError> {
-        Self::knows_enough(known, facts)?;
-        if member.is_some() && self.scheduler.runs(known, facts, key, member) {
+    fn may_run_now(&self, cx: Context<'_>, key: &ScopeKey, member: Option<&NodeName>) -> Result<(), ManualError> {
+        Self::knows_enough(cx)?;
+        if member.is_some() && self.scheduler.runs(cx, key, member) {
             return Ok(());
         }
-        match self.scheduler.runner(known, facts, key).cloned() {
-            Some(runner) if runner == known.settings.name => Ok(()),
+        match self.scheduler.runner(cx, key).cloned() {
+            Some(runner) if runner == cx.known.settings.name => Ok(()),
             Some(runner) => Err(ManualError::Elsewhere(key.scope().to_owned(), runner)),
             None => Err(ManualError::Nowhere(key.scope().to_owned())),
         }
@@ -170,25 +156,19 @@ impl Dispatcher {
 
     pub(crate) fn dry_run(
         &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        now: Now,
+        cx: Context<'_>,
         handler: &HandlerName,
         event: ManualEvent,
         app: Option<&AppName>,
     ) -> Result<(Event, Arc<Snapshot>), ManualError> {
-        let key = Self::manual_scope(known, facts, handler, app)?;
-        let event = self.manual_event(known, facts, now, event, &key)?;
-        let handler = known.handler(&key).ok_or_else(|| ManualError::NoHandler(handler.clone()))?;
-        Ok((event, Arc::new(snapshot(known, facts, handler, key.app.as_ref()))))
+        let key = Self::manual_scope(cx, handler, app)?;
+        let event = self.manual_event(cx, event, &key)?;
+        let handler = cx.known.handler(&key).ok_or_else(|| ManualError::NoHandler(handler.clone()))?;
+        Ok((event, Arc::new(snapshot(cx, handler, key.app.as_ref()))))
     }
 
-    fn manual_scope(
-        known: &Known,
-        facts: &Facts<'_>,
-        handler: &HandlerName,
-        app: Option<&AppName>,
-    ) -> Result<ScopeKey, ManualError> {
+    fn manual_scope(cx: Context<'_>, handler: &HandlerName, app: Option<&AppName>) -> Result<ScopeKey, ManualError> {
+        let Context { known, facts, .. } = cx;
         if !known.is_member() {
             let why = if known.is_leaving { "is leaving the cluster" } else { "has not found its cluster yet" };
             return Err(ManualError::NotReady(why));
@@ -210,20 +190,14 @@ impl Dispatcher {
             (None, _) => return Err(ManualError::WhichApp(listed())),
         };
         match app.filter(|app| facts.governor.wanted(app).is_none()) {
-            Some(app) => Self::knows_enough(known, facts).and(Err(ManualError::NeverUp(app.clone()))),
+            Some(app) => Self::knows_enough(cx).and(Err(ManualError::NeverUp(app.clone()))),
             None => Ok(ScopeKey { handler: handler.clone(), app: app.cloned() }),
         }
     }
 
     /// An event with the member and the attributes that a real one of its kind would have.
-    fn manual_event(
-        &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        now: Now,
-        order: ManualEvent,
-        key: &ScopeKey,
-    ) -> Result<Event, ManualError> {
+    fn manual_event(&mut self, cx: Context<'_>, order: ManualEvent, key: &ScopeKey) -> Result<Event, ManualError> {
+        let Context { known, now, .. } = cx;
         let member = match (order.kind, order.member) {
             (EventKind::Reconcile, None) => None,
             (EventKind::Reconcile, Some(_)) => return Err(ManualError::ReconcileOfMember),
@@ -234,7 +208,7 @@ impl Dispatcher {
         };
         let id = format!("{}{}/{}", Origin::MANUAL_PREFIX, known.settings.name, self.scheduler.next_event_number());
         let event = Event::new(id, order.kind, key.app.clone(), member, now.wall);
-        let sources = Sources { known, facts, records: &self.records, turns: self.single.turns() };
+        let sources = Sources { cx, records: &self.records, turns: self.single.turns() };
         let mut attributes = self.incidents.assumed_attributes(sources, &event);
         attributes.extend(order.is_replay.then(|| ("replay".to_owned(), "true".to_owned())));
         Ok(Event { attributes, origin: Origin::Manual, ..event })

@@ -44,15 +44,14 @@ mod versions;
 
 use rand::rngs::StdRng;
 
-use crate::cluster::known::Known;
 use crate::protocol::feed::StoredFeed;
 use crate::protocol::reports::Notified;
 use crate::types::proven::ProvenByHandler;
-use crate::types::time::{Instant, Now};
+use crate::types::time::Instant;
 
 pub use self::candidates::MAX_FAILING_NODES;
 pub(crate) use self::candidates::can_run;
-pub(crate) use self::facts::{Facts, Quorum};
+pub(crate) use self::facts::{Context, Facts, Quorum};
 pub(crate) use self::incidents::{sends_notices, test_notice};
 pub use self::manual::{ManualError, ManualEvent};
 pub(crate) use self::records::Shares;
@@ -85,11 +84,12 @@ impl Dispatcher {
     }
 
     /// Acts on the deadlines that have passed.
-    pub(crate) fn handle_timeout(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
-        self.scheduler.handle_timeout(known, facts, now);
+    pub(crate) fn handle_timeout(&mut self, cx: Context<'_>) {
+        let Context { known, now, .. } = cx;
+        self.scheduler.handle_timeout(cx);
         self.single.ask_proxies(known, &mut self.scheduler, now.at);
         for key in self.records.take_due(known, now.at, |key| self.scheduler.runners.is_own(key)) {
-            self.scheduler.reconcile_scope(known, facts, now, &key);
+            self.scheduler.reconcile_scope(cx, &key);
         }
     }
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::scope::backoff_of;
-use super::{Dispatcher, Facts, snapshot, test_notice};
+use super::{Context, Dispatcher, snapshot, test_notice};
 use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::ledger::Backoff;
@@ -33,7 +33,8 @@ impl Dispatcher {
     }
 
     /// Follows a change of the handlers from `old`. Handlers are matched by name.
-    pub(crate) fn replace_handlers(&mut self, known: &Known, facts: &Facts<'_>, now: Now, old: &[Handler]) {
+    pub(crate) fn replace_handlers(&mut self, cx: Context<'_>, old: &[Handler]) {
+        let Context { known, now, .. } = cx;
         self.follow_config(known, now);
         for handler in &known.settings.handlers {
             let before = old.iter().find(|before| before.name == handler.name);
@@ -49,7 +50,7 @@ impl Dispatcher {
                 self.single.start_over(&handler.name);
                 // `single` queues the run of a single scope.
                 if !known.mode(handler).has_single_scope() {
-                    self.scheduler.reconcile(known, facts, now, &handler.name);
+                    self.scheduler.reconcile(cx, &handler.name);
                 }
             }
         }
@@ -67,28 +68,29 @@ impl Dispatcher {
     }
 
     /// Gives work to a version that has just taken over.
-    pub(crate) fn start_version(&mut self, known: &Known, facts: &Facts<'_>, now: Now, handler: &HandlerName) {
-        if backoff_of(known, handler) == Backoff::OfScope {
-            self.scheduler.ledger.reset(now.at, handler);
+    pub(crate) fn start_version(&mut self, cx: Context<'_>, handler: &HandlerName) {
+        if backoff_of(cx.known, handler) == Backoff::OfScope {
+            self.scheduler.ledger.reset(cx.now.at, handler);
         }
-        self.scheduler.reconcile(known, facts, now, handler);
-        self.repeat_given_up(known, facts, now);
+        self.scheduler.reconcile(cx, handler);
+        self.repeat_given_up(cx);
     }
 
-    pub(crate) fn on_rollouts(&mut self, known: &Known, facts: &Facts<'_>, now: Now, news: RolloutNews) {
-        self.scheduler.versions.on_rollouts(known, now, news, &mut self.scheduler.out);
+    pub(crate) fn on_rollouts(&mut self, cx: Context<'_>, news: RolloutNews) {
+        self.scheduler.versions.on_rollouts(cx.known, cx.now, news, &mut self.scheduler.out);
         self.incidents.mark_changed();
-        self.repeat_given_up(known, facts, now);
+        self.repeat_given_up(cx);
     }
 
     /// Queues the dead letters of failed versions again, once all nodes have gone back. A `reconcile` does their work
     /// for a handler that writes the whole state.
-    fn repeat_given_up(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+    fn repeat_given_up(&mut self, cx: Context<'_>) {
+        let Context { known, now, .. } = cx;
         for handler in &known.settings.handlers {
             for id in &self.scheduler.versions.take_given_up(&handler.name) {
                 if !self.scheduler.requeue(known, now, id) && !known.mode(handler).follows_state() {
                     // If this node no longer runs the scope, the dead letter stays for the operator.
-                    let _ = self.redeliver(known, facts, now, id);
+                    let _ = self.redeliver(cx, id);
                 }
                 self.feeds.mark_due();
             }
@@ -96,13 +98,8 @@ impl Dispatcher {
     }
 
     /// What a dry run of a new version gets: a `reconcile` if it takes one, otherwise an event about this node.
-    pub(crate) fn trial(
-        known: &Known,
-        facts: &Facts<'_>,
-        now: Now,
-        handler: &Handler,
-        is_notifier: bool,
-    ) -> (Event, Arc<Snapshot>) {
+    pub(crate) fn trial(cx: Context<'_>, handler: &Handler, is_notifier: bool) -> (Event, Arc<Snapshot>) {
+        let Context { known, facts, now } = cx;
         let kind = handler.on.first().filter(|_| !known.mode(handler).reconciles);
         let member = kind.map(|_| known.settings.name.clone());
         let mut apps = known.view.apps().filter(|app| handler.sees(app) && facts.governor.wanted(app).is_some());
@@ -113,6 +110,6 @@ impl Dispatcher {
             let id = format!("trial/{}/{}", known.settings.name, now.wall.0);
             Event::new(id, kind.copied().unwrap_or(EventKind::Reconcile), app.cloned(), member, now.wall)
         };
-        (event, Arc::new(snapshot(known, facts, handler, None)))
+        (event, Arc::new(snapshot(cx, handler, None)))
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use crate::cluster::known::Known;
 use crate::config::Handler;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::{Backoff, ScopeKey};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Scope;
@@ -26,7 +26,8 @@ pub(super) fn has_place(known: &Known, key: &ScopeKey) -> bool {
 }
 
 /// Whether `key` is the scope of a publisher, for an application that the cluster has never published.
-pub(super) fn is_unwritten(known: &Known, facts: &Facts<'_>, key: &ScopeKey) -> bool {
+pub(super) fn is_unwritten(cx: Context<'_>, key: &ScopeKey) -> bool {
+    let Context { known, facts, .. } = cx;
     let Some(app) = &key.app else { return false };
     facts.governor.wanted(app).is_none()
         && known.scope_mode(key).is_some_and(|mode| mode.publishes && mode.has_receipts())
@@ -34,10 +35,11 @@ pub(super) fn is_unwritten(known: &Known, facts: &Facts<'_>, key: &ScopeKey) -> 
 }
 
 /// Whether this node must find out who is in the record of such a scope: one server is off, and another could replace it.
-pub(super) fn needs_first_read(known: &Known, facts: &Facts<'_>, key: &ScopeKey) -> bool {
+pub(super) fn needs_first_read(cx: Context<'_>, key: &ScopeKey) -> bool {
+    let Context { known, facts, .. } = cx;
     let Some(app) = &key.app else { return false };
     facts.leader == Some(&known.settings.name)
-        && is_unwritten(known, facts, key)
+        && is_unwritten(cx, key)
         && known.view.claims(app).values().any(|claim| !claim.is_running)
         && known.view.claims(app).values().any(|claim| claim.standing.fails_check())
 }

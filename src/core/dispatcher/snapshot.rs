@@ -6,7 +6,7 @@ use crate::cluster::app_health::AppCondition;
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::Handler;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::{Context, Facts};
 use crate::dispatcher::rendezvous;
 use crate::types::name::{AppName, NodeName, ValueKey};
 use crate::types::snapshot::{Departure, Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot, Unpublished, Value};
@@ -14,12 +14,13 @@ use crate::types::tag::Tags;
 
 /// What a run of `handler` reads: the applications that it sees, and the one that the run is about even if no
 /// member has it any more.
-pub(crate) fn snapshot(known: &Known, facts: &Facts<'_>, handler: &Handler, about: Option<&AppName>) -> Snapshot {
+pub(crate) fn snapshot(cx: Context<'_>, handler: &Handler, about: Option<&AppName>) -> Snapshot {
+    let Context { known, facts, .. } = cx;
     let gone = about.filter(|about| !known.view.apps().any(|app| app == *about));
     let sets = known.view.apps().chain(gone).filter(|app| handler.sees(app)).filter_map(|app| {
         let endpoints = facts.governor.wanted(app).map(<[_]>::to_vec).or_else(|| taken_out(known, handler, app))?;
         let revision = rendezvous::revision(&endpoints);
-        let unpublished = unpublished(known, facts, handler, app, &endpoints);
+        let unpublished = unpublished(cx, handler, app, &endpoints);
         Some((app.clone(), EndpointSet { revision, endpoints, claimed: known.claimed(app), unpublished }))
     });
     let apps: BTreeMap<_, _> = sets.collect();
@@ -64,12 +65,12 @@ fn taken_out(known: &Known, handler: &Handler, app: &AppName) -> Option<Vec<Endp
 
 /// The endpoints of `app` that are not `published`, except those of members that are gone for good.
 fn unpublished(
-    known: &Known,
-    facts: &Facts<'_>,
+    cx: Context<'_>,
     handler: &Handler,
     app: &AppName,
     published: &[Endpoint],
 ) -> BTreeMap<Endpoint, Unpublished> {
+    let Context { known, facts, .. } = cx;
     let mut endpoints = BTreeMap::new();
     if !known.mode(handler).changes_machine {
         return endpoints;

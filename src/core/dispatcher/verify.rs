@@ -19,7 +19,7 @@ use std::time::Duration;
 use crate::cluster::known::Known;
 use crate::config::{Access, Handler};
 use crate::dispatcher::candidates::{possible_runners, refused};
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::records::RecordStore;
 use crate::dispatcher::scheduler::Scheduler;
@@ -127,14 +127,8 @@ impl Verifiers {
     }
 
     /// Starts the dry runs that are due.
-    pub(crate) fn verify_due(
-        &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        records: &RecordStore,
-        scheduler: &mut Scheduler,
-        now: Now,
-    ) {
+    pub(crate) fn verify_due(&mut self, cx: Context<'_>, records: &RecordStore, scheduler: &mut Scheduler) {
+        let Context { known, facts, now } = cx;
         let count = verified(known).count() as u64;
         for (position, handler @ Handler { name, .. }) in (0..).zip(verified(known)) {
             let is_verifiable = self.is_verifiable(known, handler);
@@ -152,28 +146,22 @@ impl Verifiers {
             let is_new_period = verifier.period.replace(period).is_some_and(|last| last != period);
             let is_due = match verifier.due {
                 Some(due) => due <= now.at,
-                None => is_new_period && Self::has_period(known, facts, name, period),
+                None => is_new_period && Self::has_period(cx, name, period),
             };
             if is_due {
-                self.verify(known, facts, (records, scheduler), now, handler);
+                self.verify(cx, (records, scheduler), handler);
             }
         }
     }
 
-    fn has_period(known: &Known, facts: &Facts<'_>, handler: &HandlerName, period: u64) -> bool {
-        let mut followers = possible_runners(known, handler);
-        followers.retain(|node| Some(*node) != facts.leader);
-        period.checked_rem(followers.len() as u64).is_some_and(|at| *followers[at as usize] == known.settings.name)
+    fn has_period(cx: Context<'_>, handler: &HandlerName, period: u64) -> bool {
+        let mut followers = possible_runners(cx.known, handler);
+        followers.retain(|node| Some(*node) != cx.facts.leader);
+        period.checked_rem(followers.len() as u64).is_some_and(|at| *followers[at as usize] == cx.known.settings.name)
     }
 
-    fn verify(
-        &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        (records, scheduler): (&RecordStore, &mut Scheduler),
-        now: Now,
-        handler: &Handler,
-    ) {
+    fn verify(&mut self, cx: Context<'_>, (records, scheduler): (&RecordStore, &mut Scheduler), handler: &Handler) {
+        let Context { known, facts, now } = cx;
         let tag = ShortDigest::of_name(&handler.name);
         // While the runner fails too, a dry run says nothing about this node, and only adds to the provider's load.
         let is_failing = records.failing(known).any(|scope| scope.0 == tag);
@@ -186,7 +174,7 @@ impl Verifiers {
         }
         let keys = apps.into_iter().map(|app| ScopeKey { handler: handler.name.clone(), app });
         let events = keys.map(|key| scheduler.reconcile_event(known, now, &key)).collect();
-        let snapshot = Arc::new(snapshot(known, facts, handler, None));
+        let snapshot = Arc::new(snapshot(cx, handler, None));
         scheduler.out.output(Output::Verify(handler.name.clone(), events, snapshot));
         if let Some(verifier) = self.0.get_mut(&handler.name) {
             (verifier.running, verifier.due) = (verifier.access, None);

@@ -148,7 +148,7 @@ impl Node {
         node.timers.push(now.at + PERIOD, Tick::Exchange);
         node.local(now, Local::end_foreign_maintenance);
         node.local(now, Local::forget_removed_handlers);
-        node.dispatcher(now, |it, known, _| it.start(known, now, stored.deliveries));
+        node.dispatcher(now, |it, cx| it.start(cx.known, now, stored.deliveries));
         Ok(node)
     }
 
@@ -233,7 +233,7 @@ impl Node {
             }),
             Input::Closed { connection } => self.peers(now, |it, known| it.on_closed(known, now.at, connection)),
             Input::RecordLookedUp(name, result) => {
-                self.dispatcher(now, |it, _, _| it.records.on_lookup(now, &name, result, &mut it.scheduler.out));
+                self.dispatcher(now, |it, _| it.records.on_lookup(now, &name, result, &mut it.scheduler.out));
             }
             Input::Resolved { name, port, addresses } => {
                 self.peers(now, |it, known| it.on_resolved(known, now.at, name, port, addresses));
@@ -246,40 +246,40 @@ impl Node {
             Input::Certificate(app, seen) => self.local(now, |it, known| it.on_certificate(known, &app, seen)),
             Input::RunDone { id, end, took, version, is_crash, contact } => {
                 let version = version.map(|version| (version, is_crash));
-                self.dispatcher(now, |it, known, facts| {
-                    it.on_run_done(known, facts, now, &id, (end, took, contact), version);
+                self.dispatcher(now, |it, cx| {
+                    it.on_run_done(cx, &id, end, took, contact, version);
                 });
                 self.turns.on_run_done(&self.known, &id.handler);
             }
             Input::LoadHandlers => {
-                self.dispatcher(now, |it, known, _| it.scheduler.versions.load_next(known, now, &mut it.scheduler.out));
+                self.dispatcher(now, |it, cx| it.scheduler.versions.load_next(cx.known, now, &mut it.scheduler.out));
             }
             Input::Version(handler, event) => {
-                self.dispatcher(now, |it, known, _| {
-                    it.scheduler.versions.on_version(known, now, &handler, *event, &mut it.scheduler.out);
+                self.dispatcher(now, |it, cx| {
+                    it.scheduler.versions.on_version(cx.known, now, &handler, *event, &mut it.scheduler.out);
                 });
             }
             Input::HandlerAsks { handler, missing } => {
-                self.dispatcher(now, |it, _, _| it.scheduler.versions.on_handler_asks(&handler, missing));
+                self.dispatcher(now, |it, _| it.scheduler.versions.on_handler_asks(&handler, missing));
             }
             Input::Access(handler, access) => {
                 self.dispatcher.verifiers.on_access(&self.known, now.at, &handler, access);
             }
             Input::Verified(handler, result) => {
-                self.dispatcher(now, |it, known, _| {
-                    it.verifiers.on_verified(known, now, &handler, result, &mut it.scheduler.out);
+                self.dispatcher(now, |it, cx| {
+                    it.verifiers.on_verified(cx.known, now, &handler, result, &mut it.scheduler.out);
                 });
             }
             Input::HandlerLock { handler, pinned, held, lock } => {
-                self.dispatcher(now, |it, _, _| {
+                self.dispatcher(now, |it, _| {
                     it.scheduler.versions.on_lock(&handler, pinned, held, *lock, &mut it.scheduler.out);
                 });
             }
             Input::RollingCallsDone { handler, calls } => self.turns.on_calls(&self.known, handler, calls),
             Input::HandlerTargetsChanged { handler } => {
                 self.turns.on_order(&self.known, &handler);
-                self.dispatcher(now, |it, known, facts| {
-                    it.single.on_targets_changed(known, facts, &mut it.scheduler, now, &handler);
+                self.dispatcher(now, |it, cx| {
+                    it.single.on_targets_changed(cx, &mut it.scheduler, &handler);
                 });
             }
             Input::ValuesPersisted { digest, is_saved } => self.values.on_persisted(digest, is_saved),
@@ -308,7 +308,7 @@ impl Node {
         self.local(now, |it, known| it.handle_timeout(known, now));
         self.peers(now, |it, known| it.handle_timeout(known, now.at));
         if self.dispatcher.poll_timeout().is_some_and(|at| at <= now.at) {
-            self.dispatcher(now, |it, known, facts| it.handle_timeout(known, facts, now));
+            self.dispatcher(now, |it, cx| it.handle_timeout(cx));
         }
         self.election(now, |it, known, facts| it.handle_timeout(known, facts, now));
         self.values(now, |it, known| it.handle_timeout(known, now.at));
@@ -322,9 +322,9 @@ impl Node {
                     Local::forget_the_long_gone(&mut self.known, now.at);
                     self.refresh_reasons(now.at);
                     self.local.recheck_remote_handlers();
-                    self.dispatcher(now, |it, known, _| it.records.repeat_failures(known, &mut it.scheduler.out));
-                    self.dispatcher(now, |it, known, _| dispatcher::watch_tokens(known, &mut it.scheduler.out));
-                    self.dispatcher(now, |it, _, _| it.scheduler.expire_dead_letters(now.wall));
+                    self.dispatcher(now, |it, cx| it.records.repeat_failures(cx.known, &mut it.scheduler.out));
+                    self.dispatcher(now, |it, cx| dispatcher::watch_tokens(cx.known, &mut it.scheduler.out));
+                    self.dispatcher(now, |it, _| it.scheduler.expire_dead_letters(now.wall));
                     self.values(now, |it, known| it.resync(known, now));
                     self.advance_rollouts(now);
                 }
@@ -347,15 +347,15 @@ impl Node {
     fn housekeeping(&mut self, now: Now) {
         self.peers(now, |it, known| it.housekeeping(known, now));
         self.peers(now, |it, known| it.ask_silent(known, now.at));
-        self.dispatcher(now, |it, known, _| it.scheduler.runners.retry_after_all_failed(known, now.at));
-        self.dispatcher(now, |it, known, facts| {
-            it.verifiers.verify_due(known, facts, &it.records, &mut it.scheduler, now);
+        self.dispatcher(now, |it, cx| it.scheduler.runners.retry_after_all_failed(cx.known, now.at));
+        self.dispatcher(now, |it, cx| {
+            it.verifiers.verify_due(cx, &it.records, &mut it.scheduler);
         });
         self.review_protection(now);
-        self.dispatcher(now, |it, known, facts| it.incidents.tick(known, facts, &mut it.scheduler));
+        self.dispatcher(now, |it, cx| it.incidents.tick(cx, &mut it.scheduler));
         self.dispatcher.feeds.tick();
         self.update_exposures(now);
-        self.dispatcher(now, |it, known, facts| it.records.compare_served(known, facts, &mut it.scheduler.out));
+        self.dispatcher(now, |it, cx| it.records.compare_served(cx, &mut it.scheduler.out));
         self.tick_visits(now);
         self.local(now, Local::update_remote_handlers);
         self.election(now, |it, known, _| it.update_voters(known, now));
@@ -392,7 +392,7 @@ impl Node {
     pub fn poll_timeout(&self) -> Option<Instant> {
         let Self { known, peers, local, election, publisher, dispatcher, values, .. } = self;
         let now = known.seen.at;
-        let next_delivery = || dispatcher.next_delivery(known, &self.dispatcher_facts());
+        let next_delivery = || dispatcher.next_delivery(self.context(&self.dispatcher_facts()));
         let owners = [
             peers.poll_timeout(known),
             local.poll_timeout(known),

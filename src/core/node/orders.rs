@@ -77,9 +77,9 @@ impl Node {
     /// Repeats the orders for other members, and reports those that are over.
     pub(super) fn advance_orders(&mut self, now: Now) {
         for (id, member, result) in self.local(now, |it, known| it.advance_orders(known, now.at)) {
-            self.dispatcher(now, |it, known, _| {
+            self.dispatcher(now, |it, cx| {
                 it.single.inquire_about(member.clone());
-                it.single.ask_proxies(known, &mut it.scheduler, now.at);
+                it.single.ask_proxies(cx.known, &mut it.scheduler, now.at);
             });
             let is_kept =
                 |app: &&AppName| self.publisher.governor().delays(app).any(|it| it == (&member, Gate::NeverEmpty));
@@ -171,8 +171,7 @@ impl Node {
     /// Each node's result for the latest write of `key`, as far as it is known. Nodes that have not finished are asked,
     /// so a later call knows more. `None` if this node knows no write of `key`.
     pub fn value_results(&mut self, now: Now, key: &ValueKey) -> Option<ValueResults> {
-        let handlers =
-            self.dispatcher(now, |it, known, facts| it.single.value_result(known, facts, &it.scheduler, key));
+        let handlers = self.dispatcher(now, |it, cx| it.single.value_result(cx, &it.scheduler, key));
         let unseen = self.unseen().into_iter().cloned().collect();
         self.values(now, |it, known| it.results(known, now.at, key, handlers, &unseen))
     }
@@ -186,22 +185,21 @@ impl Node {
         event: impl Into<ManualEvent>,
         app: Option<&AppName>,
     ) -> Result<DeliveryId, ManualError> {
-        self.dispatcher(now, |it, known, facts| it.run_now(known, facts, now, handler, event.into(), app))
+        self.dispatcher(now, |it, cx| it.run_now(cx, handler, event.into(), app))
             .inspect(|_| self.order_work(now, handler))
     }
 
     /// Queues a dead letter again, as on its first try. Returns its scope.
     pub fn redeliver(&mut self, now: Now, id: &DeliveryId) -> Result<ScopeKey, ManualError> {
-        self.dispatcher(now, |it, known, facts| it.redeliver(known, facts, now, id))
-            .inspect(|_| self.order_work(now, &id.handler))
+        self.dispatcher(now, |it, cx| it.redeliver(cx, id)).inspect(|_| self.order_work(now, &id.handler))
     }
 
     /// The event and the snapshot of a test message for `handler`. This is no delivery, and needs no majority.
     pub fn test_notice(&mut self, now: Now, handler: &HandlerName) -> Result<(Event, Arc<Snapshot>), ManualError> {
-        self.dispatcher(now, |_, known, facts| {
-            let config = known.settings.handlers.iter().find(|it| it.name == *handler);
+        self.dispatcher(now, |_, cx| {
+            let config = cx.known.settings.handlers.iter().find(|it| it.name == *handler);
             let config = config.ok_or_else(|| ManualError::NoHandler(handler.clone()))?;
-            Ok((dispatcher::test_notice(known, now), Arc::new(dispatcher::snapshot(known, facts, config, None))))
+            Ok((dispatcher::test_notice(cx.known, now), Arc::new(dispatcher::snapshot(cx, config, None))))
         })
     }
 
@@ -214,11 +212,11 @@ impl Node {
         event: impl Into<ManualEvent>,
         app: Option<&AppName>,
     ) -> Result<(Event, Arc<Snapshot>), ManualError> {
-        self.dispatcher(now, |it, known, facts| it.dry_run(known, facts, now, handler, event.into(), app))
+        self.dispatcher(now, |it, cx| it.dry_run(cx, handler, event.into(), app))
     }
 
     /// What a run would read now if `handler` had this section, which need not be in force.
     pub fn snapshot_for(&mut self, now: Now, handler: &crate::config::Handler) -> Snapshot {
-        self.dispatcher(now, |_, known, facts| dispatcher::snapshot(known, facts, handler, None))
+        self.dispatcher(now, |_, cx| dispatcher::snapshot(cx, handler, None))
     }
 }

@@ -48,7 +48,7 @@ impl Node {
         }
         self.next_review = now.at + REVIEW_EVERY;
         let is_sender =
-            crate::dispatcher::sends_notices(&self.known, &self.dispatcher_facts(), &self.dispatcher.scheduler);
+            crate::dispatcher::sends_notices(self.context(&self.dispatcher_facts()), &self.dispatcher.scheduler);
         let news =
             is_sender.then(|| self.assess_protection(|facts, answers| protection::news(&self.known, facts, answers)));
         self.dispatcher.incidents.set_protection(news);

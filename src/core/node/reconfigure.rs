@@ -74,7 +74,7 @@ impl Node {
         let handlers = self.originals.carry_over(&self.known.settings.handlers, handlers);
         let old = std::mem::replace(&mut self.known.settings.handlers, handlers);
         self.local(now, Local::forget_removed_handlers);
-        self.dispatcher(now, |it, known, facts| it.replace_handlers(known, facts, now, &old));
+        self.dispatcher(now, |it, cx| it.replace_handlers(cx, &old));
         if seeds != self.known.settings.seeds {
             self.peers.set_seeds(now.at, &seeds, self.known.settings.advertise);
             self.known.settings.seeds = seeds;

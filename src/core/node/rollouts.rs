@@ -53,9 +53,7 @@ impl Node {
 
     /// The event and the snapshot for a dry run of `handler`, which need not be one of this node's handlers.
     pub fn trial(&mut self, now: Now, handler: &Handler, is_notifier: bool) -> (Event, Arc<Snapshot>) {
-        self.dispatcher(now, |_, known, facts| {
-            crate::dispatcher::Dispatcher::trial(known, facts, now, handler, is_notifier)
-        })
+        self.dispatcher(now, |_, cx| crate::dispatcher::Dispatcher::trial(cx, handler, is_notifier))
     }
 
     pub(super) fn advance_rollouts(&mut self, now: Now) {

@@ -57,25 +57,25 @@ impl Node {
         }
         has_changed |= self.values.take_change(&self.known);
         if has_changed {
-            self.dispatcher(now, |it, known, facts| it.single.offer_changes(known, facts, &mut it.scheduler, now));
+            self.dispatcher(now, |it, cx| it.single.offer_changes(cx, &mut it.scheduler));
         }
         if has_changed || self.turns.is_due(now.at) {
             self.update_exposures(now);
             self.turns(now, Turns::advance);
             // A turn puts this node's applications into maintenance, or takes them out.
             if self.follow_changes(now) {
-                self.dispatcher(now, |it, known, facts| it.single.offer_changes(known, facts, &mut it.scheduler, now));
+                self.dispatcher(now, |it, cx| it.single.offer_changes(cx, &mut it.scheduler));
             }
-            self.dispatcher(now, |it, known, _| it.single.ask_proxies(known, &mut it.scheduler, now.at));
+            self.dispatcher(now, |it, cx| it.single.ask_proxies(cx.known, &mut it.scheduler, now.at));
         }
         if self.dispatcher.feeds.take_due(&self.known, &self.dispatcher.scheduler) {
             self.advance_feeds(now);
         }
         if self.dispatcher.incidents.has_news(&self.known) {
-            self.dispatcher(now, |it, known, facts| it.queue_notices(known, facts, now));
+            self.dispatcher(now, |it, cx| it.queue_notices(cx));
         }
         if !self.dispatcher.scheduler.is_idle() {
-            self.dispatcher(now, |it, known, facts| it.dispatch(known, facts, now));
+            self.dispatcher(now, |it, cx| it.dispatch(cx));
         }
         self.advance_orders(now);
         if self.jobs.poll_timeout().is_some_and(|at| at <= now.at) {
@@ -100,12 +100,12 @@ impl Node {
 
     /// Where this node is published.
     pub(super) fn own_listing(&self) -> Listing {
-        self.dispatcher.listing(&self.known, &self.dispatcher_facts())
+        self.dispatcher.listing(self.context(&self.dispatcher_facts()))
     }
 
     pub(super) fn update_exposures(&mut self, now: Now) {
         let needs_all = self.turns.is_open();
-        self.dispatcher(now, |it, known, facts| it.update_exposures(known, facts, needs_all));
+        self.dispatcher(now, |it, cx| it.update_exposures(cx, needs_all));
     }
 
     pub(super) fn is_govern_due(&self, now: Now) -> bool {
@@ -139,8 +139,8 @@ impl Node {
         let events = self.local.look(&mut self.known, now, &dirty, |member| self.peers.is_degraded(member));
         self.local.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
         let has_had_leader = self.election.has_had_leader();
-        self.dispatcher(now, |it, known, _| {
-            it.scheduler.runners.record_releases(known, has_had_leader, &mut it.scheduler.out);
+        self.dispatcher(now, |it, cx| {
+            it.scheduler.runners.record_releases(cx.known, has_had_leader, &mut it.scheduler.out);
         });
         events
     }
@@ -172,9 +172,9 @@ impl Node {
     /// Queues the events and the changed sets for the handlers.
     fn deliver(&mut self, now: Now, events: &[Event], changed: &[AppName]) {
         if self.known.is_member() {
-            let new_scopes = self.dispatcher(now, |it, known, facts| it.claim_scopes(known, facts));
+            let new_scopes = self.dispatcher(now, |it, cx| it.claim_scopes(cx));
             self.settle_in(now);
-            self.dispatcher(now, |it, known, facts| it.deliver(known, facts, now, events, &new_scopes, changed));
+            self.dispatcher(now, |it, cx| it.deliver(cx, events, &new_scopes, changed));
         }
     }
 

@@ -97,7 +97,7 @@ impl Node {
             failed_updates: self.dispatcher.records.failed_updates(&self.known),
             update_warnings: self.dispatcher.records.update_warnings(&self.known),
             faults: self.faults(),
-            listed: self.dispatcher.single.listed_status(&self.known, &self.dispatcher_facts()),
+            listed: self.dispatcher.single.listed_status(self.context(&self.dispatcher_facts())),
             turns,
             deploys,
             absent_handlers: self.known.absent_handlers(),

@@ -39,7 +39,7 @@ impl Node {
         let absent = self.absent_member().cloned();
         if absent != self.known.absent {
             self.known.absent = absent;
-            self.dispatcher(now, |it, known, facts| it.guards.follow_absence(known, facts, &mut it.scheduler.out));
+            self.dispatcher(now, |it, cx| it.guards.follow_absence(cx, &mut it.scheduler.out));
         } else if absent.is_none() {
             return;
         }

@@ -25,15 +25,16 @@ struct Sources<'a> {
 }
 
 impl<'a> Sources<'a> {
-    fn facts(&self, turns: &Turns, facts: &dispatcher::Facts<'a>) -> turns::Facts<'a> {
+    fn facts(&self, turns: &Turns, facts: &'a dispatcher::Facts<'a>) -> turns::Facts<'a> {
         let Self { known, peers, election, dispatcher, .. } = *self;
+        let cx = dispatcher::Context { known, facts, now: known.seen };
         turns::Facts {
             leader: facts.leader.filter(|_| facts.has_quorum && known.is_ready()),
             voters: election.voters().collect(),
             unseen: peers.unseen().iter().map(|(name, _)| name).collect(),
             is_one_of_two: facts.is_one_of_two,
             governor: facts.governor,
-            rolling: dispatcher.single.rolling(known, facts, &dispatcher.scheduler),
+            rolling: dispatcher.single.rolling(cx, &dispatcher.scheduler),
             are_values_settled: facts.are_values_settled,
             is_stable: facts.is_stable,
             values: facts.values,
@@ -103,7 +104,8 @@ impl Node {
 
     pub(super) fn turn_status(&self) -> (Vec<TurnStatus>, Vec<DeployStatus>) {
         let Self { known, peers, local, election, dispatcher, turns, .. } = self;
-        let facts = Sources { known, peers, local, election, dispatcher }.facts(turns, &self.dispatcher_facts());
+        let facts = self.dispatcher_facts();
+        let facts = Sources { known, peers, local, election, dispatcher }.facts(turns, &facts);
         (turns.status(known, &facts), turns.deploy_status(known, &facts))
     }
 }

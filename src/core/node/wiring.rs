@@ -5,7 +5,7 @@ use super::{Node, Notice, Output};
 use crate::cluster::dirty::Dirty;
 use crate::cluster::known::Known;
 use crate::config::TwoNode;
-use crate::dispatcher::Dispatcher;
+use crate::dispatcher::{Context, Dispatcher};
 use crate::election::Election;
 use crate::local::Local;
 use crate::peers::Peers;
@@ -77,6 +77,11 @@ impl Node {
         dispatcher_facts(self.known.seen.at, &self.known, &self.peers, &self.election, &self.publisher, &self.values)
     }
 
+    /// The context for a question to the dispatcher, with those facts.
+    pub(super) const fn context<'a>(&'a self, facts: &'a dispatcher::Facts<'a>) -> Context<'a> {
+        Context { known: &self.known, facts, now: self.known.seen }
+    }
+
     /// Calls the owner `peers`, and carries out its effects. The next four do the same for other owners.
     pub(super) fn peers<T>(&mut self, now: Now, call: impl FnOnce(&mut Peers, &mut Known) -> T) -> T {
         let result = call(&mut self.peers, &mut self.known);
@@ -101,13 +106,9 @@ impl Node {
         result
     }
 
-    pub(super) fn dispatcher<T>(
-        &mut self,
-        now: Now,
-        call: impl FnOnce(&mut Dispatcher, &Known, &dispatcher::Facts<'_>) -> T,
-    ) -> T {
+    pub(super) fn dispatcher<T>(&mut self, now: Now, call: impl FnOnce(&mut Dispatcher, Context<'_>) -> T) -> T {
         let facts = dispatcher_facts(now.at, &self.known, &self.peers, &self.election, &self.publisher, &self.values);
-        let result = call(&mut self.dispatcher, &self.known, &facts);
+        let result = call(&mut self.dispatcher, Context { known: &self.known, facts: &facts, now });
         self.dispatcher.scheduler.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
         result
     }
@@ -125,12 +126,8 @@ impl Node {
             given_up: publisher.given_up(),
             doubted: publisher.unconfirmed().collect(),
         };
-        dispatcher.advance_feeds(
-            known,
-            &dispatcher_facts(now.at, known, peers, election, publisher, values),
-            &quorum,
-            now,
-        );
+        let facts = dispatcher_facts(now.at, known, peers, election, publisher, values);
+        dispatcher.advance_feeds(Context { known, facts: &facts, now }, &quorum);
         self.dispatcher.scheduler.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
     }
 
@@ -184,8 +181,8 @@ impl Node {
             Effect::Received(from, sender, message) => self.receive(now, from, sender, message),
             Effect::Heard(member) => self.publisher.record_heard(&member),
             Effect::Met(member) => {
-                self.dispatcher(now, |it, known, _| {
-                    it.records.send_reports(known, &member.name, &mut it.scheduler.out);
+                self.dispatcher(now, |it, cx| {
+                    it.records.send_reports(cx.known, &member.name, &mut it.scheduler.out);
                 });
                 if let Some(message) = self.turns.absent_turns(&self.known) {
                     self.carry_out(now, Effect::Tell(member.name, message));
@@ -217,7 +214,7 @@ impl Node {
                 self.election(now, |it, known, _| it.decide(known, now, out, &given_up, is_unconfirmed));
             }
             Effect::Reconcile(apps) => {
-                self.dispatcher(now, |it, known, facts| it.reconcile_apps(known, facts, now, &apps));
+                self.dispatcher(now, |it, cx| it.reconcile_apps(cx, &apps));
             }
             Effect::Reported(handler) => self.local(now, |it, known| it.record_publisher(known, handler)),
             Effect::Refused(handler, is_refused) => {
@@ -228,18 +225,18 @@ impl Node {
                 self.local(now, |it, known| it.update_role(known, &handler, |role| role.written_with = Some(token)));
             }
             Effect::TookOver { handler, component, reconciles } => {
-                self.dispatcher(now, |it, _, _| it.on_took_over(&handler));
+                self.dispatcher(now, |it, _| it.on_took_over(&handler));
                 self.local(now, |it, known| it.set_component(known, &handler, component));
                 if reconciles {
-                    self.dispatcher(now, |it, known, facts| it.start_version(known, facts, now, &handler));
+                    self.dispatcher(now, |it, cx| it.start_version(cx, &handler));
                 }
             }
             Effect::Judged(handler, judgement) => self.rollouts.on_judgement(now.at, handler, judgement),
             Effect::Rollouts(news) => {
-                self.dispatcher(now, |it, known, facts| it.on_rollouts(known, facts, now, news));
+                self.dispatcher(now, |it, cx| it.on_rollouts(cx, news));
                 self.known.dirty = Dirty::All;
             }
-            Effect::Turns(news) => self.dispatcher(now, |it, known, facts| it.on_turns(known, facts, now, *news)),
+            Effect::Turns(news) => self.dispatcher(now, |it, cx| it.on_turns(cx, *news)),
             Effect::CheckSoon(apps) => self.local.check_soon(&self.known, &apps),
             Effect::ActionStarted => self.turns.on_work_started(),
             Effect::Leave => {
@@ -295,20 +292,19 @@ impl Node {
             }
             Message::ValuesPage(page) => self.values(now, |it, known| it.on_page(known, now.at, from, &sender, page)),
             Message::ResultRequest(key) => {
-                let handlers =
-                    self.dispatcher(now, |it, known, facts| it.single.value_result(known, facts, &it.scheduler, &key));
+                let handlers = self.dispatcher(now, |it, cx| it.single.value_result(cx, &it.scheduler, &key));
                 self.values(now, |it, _| it.on_result_request(now.wall, from, key, handlers));
             }
             Message::ResultResponse { key, revision, result } => {
                 self.values(now, |it, known| it.on_result(known, (from, sender), &key, &revision, &result));
             }
             Message::FilesRequest { id, member } => {
-                self.dispatcher(now, |it, known, facts| {
-                    it.single.on_files_request(known, facts, from, id, &member, &mut it.scheduler.out);
+                self.dispatcher(now, |it, cx| {
+                    it.single.on_files_request(cx, from, id, &member, &mut it.scheduler.out);
                 });
             }
             Message::FilesResponse { id, listed } => {
-                self.dispatcher(now, |it, _, _| {
+                self.dispatcher(now, |it, _| {
                     it.single.on_files_response((from, sender), id, listed, &mut it.scheduler.out);
                 });
             }
@@ -333,31 +329,31 @@ impl Node {
                 self.rollouts(now, |it, known, _| it.on_chunk(known, now.at, from, &sender, chunk));
             }
             Message::RunReport(report) => {
-                self.dispatcher(now, |it, known, _| it.on_report(known, now, sender, *report));
+                self.dispatcher(now, |it, cx| it.on_report(cx.known, now, sender, *report));
             }
             Message::WrittenWith { handler, token } => {
-                self.dispatcher(now, |it, known, _| {
-                    it.verifiers.on_written_with(known, handler, token, &mut it.scheduler.out);
+                self.dispatcher(now, |it, cx| {
+                    it.verifiers.on_written_with(cx.known, handler, token, &mut it.scheduler.out);
                 });
             }
             Message::QueueReport(report) => {
-                self.dispatcher(now, |it, known, _| it.feeds.on_queue_report(known, &mut it.scheduler, &report));
+                self.dispatcher(now, |it, cx| it.feeds.on_queue_report(cx.known, &mut it.scheduler, &report));
             }
             Message::Feed(message) => {
-                self.dispatcher(now, |it, known, _| {
-                    it.feeds.on_message(known, &mut it.scheduler, (from, sender), *message);
+                self.dispatcher(now, |it, cx| {
+                    it.feeds.on_message(cx.known, &mut it.scheduler, (from, sender), *message);
                 });
             }
             Message::DescribeHandlers(tags) => self.local(now, |it, known| it.describe_handlers(known, from, &tags)),
             Message::Handlers(infos) => self.local(now, |it, known| it.on_handlers(known, &sender, infos)),
             Message::Notified(notified) => {
-                self.dispatcher(now, |it, known, _| {
-                    it.incidents.on_notified(known, (from, &sender), &notified, &mut it.scheduler.out);
+                self.dispatcher(now, |it, cx| {
+                    it.incidents.on_notified(cx.known, (from, &sender), &notified, &mut it.scheduler.out);
                 });
             }
             Message::ExchangeNotified(notified) => {
-                self.dispatcher(now, |it, known, _| {
-                    it.incidents.on_exchange_notified(known, from, notified, &mut it.scheduler.out);
+                self.dispatcher(now, |it, cx| {
+                    it.incidents.on_exchange_notified(cx.known, from, notified, &mut it.scheduler.out);
                 });
             }
             // `peers` keeps all others.

@@ -60,14 +60,14 @@ impl Scope {
         let Some(feed) = &mut self.feed else { return false };
         let before = (feed.delivered.clone(), feed.owed.len(), feed.retry);
         self.deaths.retain(|(death, _)| !report_missed(pass, feed, findings, death));
-        let (is_retry_due, pending) = (advance_retry(feed, pass.now.wall), feed.pending());
+        let (is_retry_due, pending) = (advance_retry(feed, pass.cx.now.wall), feed.pending());
         for (finding, kind) in findings.iter().filter_map(|it| Some((it, it.kind?))) {
             let (told, queued) = (feed.told(finding.subject), pending.get(&finding.subject).copied());
             let (belief, present) = (queued.unwrap_or(told.belief), belief_after(kind));
             let is_given_up = told.fate == Fate::GivenUp && queued.is_none();
             match (belief, present) {
                 // A node's own start is no event.
-                (Belief::Untold, _) if finding.app.is_none() && *finding.member == pass.known.settings.name => {
+                (Belief::Untold, _) if finding.app.is_none() && *finding.member == pass.cx.known.settings.name => {
                     feed.told_mut(finding.subject).belief = Belief::Up;
                 }
                 // Nor is the failure of something that was never up.
@@ -132,7 +132,7 @@ fn report_missed(pass: &Pass<'_>, feed: &mut Feed, findings: &[Finding<'_>], dea
     if feed.expected(ShortDigest::of_node(member)).belief != Belief::Up || subjects().any(is_told) {
         return true;
     }
-    if !(has_restarted(pass.known, death) && subjects().any(|it| it.kind == Some(EventKind::MemberUp))) {
+    if !(has_restarted(pass.cx.known, death) && subjects().any(|it| it.kind == Some(EventKind::MemberUp))) {
         return false;
     }
     for Finding { subject, app, .. } in subjects() {

@@ -24,7 +24,7 @@ use self::replicate::Lead;
 use self::site::Site;
 use crate::cluster::known::Known;
 use crate::config::Handler;
-use crate::dispatcher::facts::{Facts, Quorum};
+use crate::dispatcher::facts::{Context, Quorum};
 use crate::dispatcher::ledger::{Delivery, MAX_ATTEMPTS, ScopeKey};
 use crate::dispatcher::mode::Mode;
 use crate::dispatcher::scheduler::Scheduler;
@@ -35,7 +35,7 @@ use crate::protocol::node_state::ShortDigest;
 use crate::protocol::vote::MAX_VOTERS;
 use crate::types::event::{Event, EventKind, Outcome};
 use crate::types::name::{AppName, HandlerName, NodeName};
-use crate::types::time::{Instant, Now};
+use crate::types::time::Instant;
 
 /// Gives an event its cause. The flag marks a death that is over by now.
 pub(super) type Describe<'a> = &'a dyn Fn(&Event, bool) -> Vec<(String, String)>;
@@ -43,11 +43,9 @@ pub(super) type Describe<'a> = &'a dyn Fn(&Event, bool) -> Vec<(String, String)>
 /// All that a pass over one scope reads.
 #[derive(Clone, Copy)]
 struct Pass<'a> {
-    known: &'a Known,
-    facts: &'a Facts<'a>,
+    cx: Context<'a>,
     quorum: &'a Quorum<'a>,
     describe: Describe<'a>,
-    now: Now,
     handler: &'a Handler,
     mode: Mode,
     key: &'a ScopeKey,
@@ -56,7 +54,7 @@ struct Pass<'a> {
 impl Pass<'_> {
     /// Whether the handler may run for `app`. A publisher has nothing to publish for one that was never up.
     fn has_set(&self, app: &AppName) -> bool {
-        !self.mode.has_role || self.facts.governor.wanted(app).is_some()
+        !self.mode.has_role || self.cx.facts.governor.wanted(app).is_some()
     }
 }
 
@@ -153,7 +151,7 @@ impl Scope {
     }
 
     fn empty_feed(&self, pass: &Pass<'_>) -> Feed {
-        let handler = is_shared(pass.known, pass.mode).then(|| ShortDigest::of_name(&pass.handler.name));
+        let handler = is_shared(pass.cx.known, pass.mode).then(|| ShortDigest::of_name(&pass.handler.name));
         Feed { scope: self.tag, handler, ..Feed::default() }
     }
 
@@ -177,7 +175,7 @@ impl Scope {
     fn start_own(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) {
         let belief = if self.feed.is_some() { Belief::Unknown } else { Belief::Untold };
         self.start_from_view(pass, site, scheduler, false);
-        let settings = &pass.known.settings;
+        let settings = &pass.cx.known.settings;
         let is_own =
             |subject| settings.apps.iter().any(|app| ShortDigest::of_sight(&app.name, &settings.name) == subject);
         let own = self.feed.iter_mut().flat_map(|feed| &mut feed.delivered).filter(|it| is_own(it.subject));
@@ -187,7 +185,7 @@ impl Scope {
     /// Starts a mixed feed if this node was a member before its start but has none: an earlier release may have sent events.
     /// It outranks only a feed from the view, so a runner that has lost its disk learns what the site was like.
     fn inherit(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) {
-        if self.feed.is_none() && !pass.known.remembered.is_empty() {
+        if self.feed.is_none() && !pass.cx.known.remembered.is_empty() {
             let mut feed =
                 Feed { is_mixed: true, stamp: Stamp { step: 1, ..Stamp::default() }, ..self.empty_feed(pass) };
             include_site(pass, &mut feed, site, scheduler);
@@ -197,7 +195,7 @@ impl Scope {
 
     /// The feed that a new runner continues.
     fn take_feed(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) -> Feed {
-        let is_mixed = is_shared(pass.known, pass.mode) && earlier::is_mixed(pass.known);
+        let is_mixed = is_shared(pass.cx.known, pass.mode) && earlier::is_mixed(pass.cx.known);
         let mut feed = self.feed.take().unwrap_or_else(|| Feed { is_mixed, ..self.empty_feed(pass) });
         if feed.is_mixed && feed.stamp.term == Term::default() {
             include_site(pass, &mut feed, site, scheduler);
@@ -207,12 +205,12 @@ impl Scope {
 
     /// Does the runner's work. Returns whether time alone may bring more.
     fn lead(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) -> bool {
-        let is_shared = is_shared(pass.known, pass.mode);
+        let is_shared = is_shared(pass.cx.known, pass.mode);
         self.claim(pass);
         let may_begin = self.lead.as_ref().is_some_and(|it| !it.is_active) && (!is_shared || self.has_caught_up(pass));
         if may_begin {
             let mut feed = self.take_feed(pass, site, scheduler);
-            queue::drop_expired(&mut feed, pass.now);
+            queue::drop_expired(&mut feed, pass.cx.now);
             feed.stamp.term = self.promised;
             self.lead.iter_mut().for_each(|lead| (lead.is_active, lead.head_step) = (true, feed.stamp.step + 1));
             (self.feed, self.has_changed) = (Some(feed), true);
@@ -225,7 +223,7 @@ impl Scope {
     }
 
     fn make_events(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) {
-        let Pass { known, quorum, key, now, .. } = *pass;
+        let Pass { cx: Context { known, now, .. }, quorum, key, .. } = *pass;
         let (Some(feed), Some(lead)) = (&mut self.feed, &mut self.lead) else { return };
         debug_assert!(feed.stamp.term == lead.term && lead.term == self.promised, "only the runner changes a feed");
         if let Some(fork) = lead.fork.take() {
@@ -247,7 +245,7 @@ impl Scope {
             let is_settled = now.at.since(lead.since) >= known.failover_time();
             let findings = site.findings(pass, feed, &mut scheduler.out);
             // The other one of two servers may have acted alone too, and have called this one down.
-            let is_alone = feed.handler.is_some() && quorum.heard.is_empty() && pass.known.is_survivor;
+            let is_alone = feed.handler.is_some() && quorum.heard.is_empty() && pass.cx.known.is_survivor;
             if !std::mem::replace(&mut self.has_reported_itself, is_alone) && is_alone {
                 let own = findings.iter().filter(|it| it.belongs && *it.member == known.settings.name);
                 own.for_each(|it| feed.told_mut(it.subject).belief = Belief::Unknown);
@@ -341,12 +339,12 @@ impl Feeds {
     /// Brings all feeds of this node up to date.
     pub(super) fn advance(
         &mut self,
-        known: &Known,
-        (facts, quorum): (&Facts<'_>, &Quorum<'_>),
-        now: Now,
+        cx: Context<'_>,
+        quorum: &Quorum<'_>,
         scheduler: &mut Scheduler,
         describe: Describe<'_>,
     ) {
+        let Context { known, facts, now } = cx;
         let (added, has_joined) = (std::mem::take(&mut self.added), std::mem::replace(&mut self.has_joined, true));
         let has_majority = known.is_ready() && facts.has_quorum;
         // The state in which several servers found a cluster is no event.
@@ -363,7 +361,7 @@ impl Feeds {
             let mode = known.mode(handler);
             let seen = apps(known).into_iter().filter(|app| !mode.has_single_scope() && handler.sees(app));
             for key in seen.map(Some).chain([None]).map(|app| scope::key(handler, app)) {
-                let pass = Pass { known, facts, quorum, describe, now, handler, mode, key: &key };
+                let pass = Pass { cx, quorum, describe, handler, mode, key: &key };
                 let tag = tag(known, &key);
                 let scope = self.scopes.entry(tag).or_insert_with(|| Scope::new(tag));
                 used.insert(tag);
@@ -376,7 +374,7 @@ impl Feeds {
                 }
                 // A component may turn out to be a notifier.
                 let may_lead = has_majority && !scheduler.versions.is_loading(&handler.name);
-                let runner = scheduler.runner(known, facts, &key).filter(|_| may_lead);
+                let runner = scheduler.runner(cx, &key).filter(|_| may_lead);
                 if runner == Some(&known.settings.name) {
                     self.is_timed |= scope.lead(&pass, &mut self.site, scheduler);
                 } else {

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::Pass;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::{DEAD_LETTER_AGE, Delivery, MAX_ATTEMPTS, ScopeKey};
 use crate::dispatcher::runners::QUEUE_MOVES_AFTER;
 use crate::dispatcher::scheduler::Scheduler;
@@ -52,7 +53,7 @@ pub(super) fn adopt_strays(scheduler: &Scheduler, key: &ScopeKey, feed: &mut Fee
 
 /// Queues the feed's events that the ledger lacks. Returns whether that has changed the feed.
 pub(super) fn enqueue(pass: &Pass<'_>, scheduler: &mut Scheduler, feed: &mut Feed) -> bool {
-    let (Pass { known, key, now, .. }, length) = (*pass, feed.owed.len());
+    let (Pass { cx: Context { known, now, .. }, key, .. }, length) = (*pass, feed.owed.len());
     if scheduler.is_halted(known, key) {
         scheduler.end_queued(now.at, key, Outcome::Cancelled, Delivery::is_of_feed);
         feed.owed.iter_mut().for_each(|it| it.is_silent = true);

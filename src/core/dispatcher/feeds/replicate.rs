@@ -13,6 +13,7 @@ use std::time::Duration;
 use super::queue::{self, queued};
 use super::{Feeds, Pass, Scope, earlier, shared_tag};
 use crate::cluster::known::Known;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::replicas::{self, Replicas};
 use crate::dispatcher::scheduler::Scheduler;
@@ -65,7 +66,7 @@ impl Lead {
     }
 
     /// Whether a majority has this step. A node of an earlier release cannot answer, and is not awaited.
-    fn has_majority(&self, Pass { known, quorum, .. }: &Pass<'_>, step: u64) -> bool {
+    fn has_majority(&self, Pass { cx: Context { known, .. }, quorum, .. }: &Pass<'_>, step: u64) -> bool {
         quorum.is_majority(|name| {
             *name == known.settings.name
                 || self.replicas.answered(name) >= Some(step)
@@ -106,7 +107,7 @@ impl Scope {
     }
 
     /// Begins a new term, unless this node has one or was just refused.
-    pub(super) fn claim(&mut self, Pass { known, now, .. }: &Pass<'_>) {
+    pub(super) fn claim(&mut self, Pass { cx: Context { known, now, .. }, .. }: &Pass<'_>) {
         if self.lead.is_none() && self.claim_at <= now.at {
             let time = now.wall.0.max(self.promised.time + 1);
             self.promised = Term { time, node: ShortDigest::of_node(&known.settings.name) };
@@ -116,7 +117,7 @@ impl Scope {
 
     /// Whether the new runner has the newest feed of a majority, and the previous runner has ended its run.
     pub(super) fn has_caught_up(&self, pass: &Pass<'_>) -> bool {
-        let (known, Some(lead)) = (pass.known, &self.lead) else { return false };
+        let (known, Some(lead)) = (pass.cx.known, &self.lead) else { return false };
         let author = lead.newest.max(self.version()).0.term.node;
         let is_awaited = |name: &NodeName| {
             replicas::is_live(known, name)
@@ -125,12 +126,12 @@ impl Scope {
         };
         let is_complete = lead.newest <= self.version() && !known.view.members().keys().any(is_awaited);
         lead.has_majority(pass, 0)
-            && (is_complete || pass.now.at.since(lead.since) >= replicas::handover_time(pass.handler))
+            && (is_complete || pass.cx.now.at.since(lead.since) >= replicas::handover_time(pass.handler))
     }
 
     /// Sends the question or the feed to the members that lack it. Returns whether that may have to be repeated.
     pub(super) fn replicate(&mut self, pass: &Pass<'_>, out: &mut Outbox) -> bool {
-        let (Pass { known, quorum, now, .. }, step) = (*pass, self.version().0.step);
+        let (Pass { cx: Context { known, now, .. }, quorum, .. }, step) = (*pass, self.version().0.step);
         let Some(lead) = &mut self.lead else { return false };
         let is_small = known.view.members().len() <= MAX_VOTERS;
         lead.replicas.follow(known, |it| (is_small || quorum.voters.contains(it)) && !earlier::lacks_feeds(known, it));

@@ -9,6 +9,7 @@ use super::Pass;
 use super::state::subject;
 use crate::cluster::known::Known;
 use crate::cluster::view::{self, Member};
+use crate::dispatcher::facts::Context;
 use crate::node::effect::{Effect, Outbox};
 use crate::protocol::feed::{Belief, Feed};
 use crate::protocol::node_state::{AppState, ShortDigest};
@@ -54,7 +55,7 @@ impl Site {
 
     /// The subjects of a scope, each member before its applications.
     pub(super) fn findings<'a>(&mut self, pass: &Pass<'a>, feed: &Feed, out: &mut Outbox) -> Vec<Finding<'a>> {
-        let Pass { known, facts, handler, key, mode, .. } = *pass;
+        let Pass { cx: Context { known, facts, .. }, handler, key, mode, .. } = *pass;
         let members = known.view.members();
         let unseen = facts.unseen.iter().map(|(name, _)| name).filter(|name| !members.contains_key(*name));
         let mut all: BTreeMap<_, _> = BTreeMap::new();
@@ -109,7 +110,7 @@ impl Site {
         belief: Belief,
         out: &mut Outbox,
     ) -> Option<EventKind> {
-        let known = pass.known;
+        let known = pass.cx.known;
         let (kind, is_certain) = match member.map(|it| it.state) {
             None => (EventKind::MemberDown, !known.awaits_returns),
             Some(MemberState::Down) => (EventKind::MemberDown, is_dead(pass, name)),
@@ -127,7 +128,7 @@ impl Site {
 
     /// A node that was cut off forgets its verdicts, so a dead member may look alive for a while.
     fn is_back(&mut self, pass: &Pass<'_>, name: &NodeName, out: &mut Outbox) -> bool {
-        let (now, period) = (pass.now.at, pass.known.membership.probe_period());
+        let (now, period) = (pass.cx.now.at, pass.cx.known.membership.probe_period());
         let (since, ask_at) = self.returns.entry(name.clone()).or_insert((now, now));
         let is_heard = pass.quorum.heard.get(name).is_some_and(|heard| *heard + period >= *since);
         if !is_heard && *ask_at <= now {
@@ -144,7 +145,7 @@ impl Site {
 
     /// The event that gives `finding` this `kind`. It has the id of the view's event, if this node has seen one.
     pub(super) fn event(&self, pass: &Pass<'_>, finding: &Finding<'_>, kind: EventKind, step: u64) -> Event {
-        let (known, member, app) = (pass.known, finding.member, finding.app);
+        let (known, member, app) = (pass.cx.known, finding.member, finding.app);
         let event = self.latest.get(&finding.subject).filter(|it| it.kind == kind).cloned().unwrap_or_else(|| {
             let seen = known.view.members().get(member);
             // The generation of a member that has not returned from a restart of all nodes is not known.
@@ -155,7 +156,7 @@ impl Site {
                 (Some(app), Some(MemberState::Left), _) => format!("{}/{app}", of_member(EventKind::MemberLeft)),
                 (Some(app), ..) => format!("{}/{app}", of_member(EventKind::MemberDown)),
             };
-            Event::new(id, kind, None, Some(member.clone()), pass.now.wall)
+            Event::new(id, kind, None, Some(member.clone()), pass.cx.now.wall)
         });
         Event { app: app.or(pass.key.app.as_ref()).cloned(), ..event }
     }
@@ -174,7 +175,7 @@ fn health(member: &Member, app: &AppName) -> Option<EventKind> {
 }
 
 /// Whether a member that is down in the view is dead. The leader has asked the voters about a published one.
-fn is_dead(Pass { known, quorum, now, .. }: &Pass<'_>, name: &NodeName) -> bool {
+fn is_dead(Pass { cx: Context { known, now, .. }, quorum, .. }: &Pass<'_>, name: &NodeName) -> bool {
     let is_after_verdict = |at| known.membership.verdict(name).is_none_or(|verdict| verdict.since <= at);
     quorum.given_up.contains(name)
         || !quorum.doubted.contains(name)

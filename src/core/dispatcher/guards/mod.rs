@@ -10,8 +10,7 @@ mod unwritten;
 
 use std::collections::BTreeMap;
 
-use crate::cluster::known::Known;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
 use crate::dispatcher::records::RecordStore;
 use crate::dispatcher::scope::is_unwritten;
@@ -20,7 +19,6 @@ use crate::protocol::receipt::Receipt;
 use crate::types::dns_report::DnsReport;
 use crate::types::event::{DeliveryId, EventKind, Origin, RunEnd};
 use crate::types::role::Contact;
-use crate::types::time::Now;
 
 pub(super) use self::offline::await_report;
 pub(super) use self::survivor::narrow_to_own;
@@ -50,22 +48,20 @@ impl Guards {
     /// Decides whether the run that starts now only reads.
     pub(super) fn start_read(
         &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
+        cx: Context<'_>,
         records: &mut RecordStore,
-        now: Now,
         delivery: &Delivery,
     ) -> Option<Read> {
         let Delivery { id, key, event, .. } = delivery;
-        let writes_state = known.scope_mode(key).is_some_and(|mode| mode.publishes && mode.has_receipts());
+        let writes_state = cx.known.scope_mode(key).is_some_and(|mode| mode.publishes && mode.has_receipts());
         let read = if !writes_state || event.origin == Origin::Manual {
             None
-        } else if event.kind == EventKind::Reconcile && is_unwritten(known, facts, key) {
+        } else if event.kind == EventKind::Reconcile && is_unwritten(cx, key) {
             Some(Read::Unwritten)
-        } else if self.may_be_offline(known, facts, records, key) {
+        } else if self.may_be_offline(cx, records, key) {
             Some(Read::Provider)
         } else {
-            self.yields_record(known, facts, records, now.at, key).then_some(Read::Record)
+            self.yields_record(cx, records, key).then_some(Read::Record)
         };
         self.probes.after.remove(key);
         self.reads.extend(read.map(|read| (id.clone(), (key.clone(), read))));
@@ -80,10 +76,10 @@ impl Guards {
     /// Turns the success of a run that has read the record into that of an ordinary run which has changed nothing.
     pub(super) fn end_read(
         &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
+        cx: Context<'_>,
         key: &ScopeKey,
-        (end, contact): (&mut RunEnd, Contact),
+        end: &mut RunEnd,
+        contact: Contact,
         draft: &mut Option<Receipt>,
         out: &mut Outbox,
     ) {
@@ -91,7 +87,7 @@ impl Guards {
         // A handler without declared reads has sent nothing.
         let asked = draft.take().filter(|_| contact == Contact::Connected);
         let found = (std::mem::take(changed), DnsReport::from_attributes(attributes));
-        *draft = asked.and_then(|asked| self.as_read(known, facts, key, asked, found, out));
+        *draft = asked.and_then(|asked| self.as_read(cx, key, asked, found, out));
         "only read, because the other server may be running".clone_into(text);
     }
 }

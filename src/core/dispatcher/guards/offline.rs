@@ -10,9 +10,8 @@
 use std::collections::BTreeMap;
 
 use super::Guards;
-use crate::cluster::known::Known;
 use crate::dispatcher::candidates::include;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::records::RecordStore;
 use crate::dispatcher::scheduler::Scheduler;
@@ -32,7 +31,8 @@ pub(super) struct Probes {
 }
 
 /// The scope of `key`, if its next run would remove a member for being silent.
-fn writing_death(known: &Known, facts: &Facts<'_>, key: &ScopeKey) -> Option<Scope> {
+fn writing_death(cx: Context<'_>, key: &ScopeKey) -> Option<Scope> {
+    let Context { known, facts, .. } = cx;
     let app = key.app.as_ref().filter(|_| known.safeguards.has(Safeguard::SecondProbe))?;
     let scope = (ShortDigest::of_name(&key.handler), app.clone());
     // The other one of two servers may have restored itself since the last receipt.
@@ -45,25 +45,19 @@ fn writing_death(known: &Known, facts: &Facts<'_>, key: &ScopeKey) -> Option<Sco
 }
 
 /// Lets a stand-in wait for the report of the failed run, which may arrive after the node state that hands `key` over.
-pub(crate) fn await_report(known: &Known, facts: &Facts<'_>, scheduler: &mut Scheduler, now: Instant, key: &ScopeKey) {
-    let has_failed = known.view.members().values().any(|it| it.state.is_active() && include(&it.failing, key));
-    if has_failed && writing_death(known, facts, key).is_some() {
-        scheduler.ledger.pause(key, now + known.membership.probe_timeout());
+pub(crate) fn await_report(cx: Context<'_>, scheduler: &mut Scheduler, key: &ScopeKey) {
+    let has_failed = cx.known.view.members().values().any(|it| it.state.is_active() && include(&it.failing, key));
+    if has_failed && writing_death(cx, key).is_some() {
+        scheduler.ledger.pause(key, cx.now.at + cx.known.membership.probe_timeout());
     }
 }
 
 impl Guards {
     /// Whether the next run in `key` would write a death, while the provider was last found unreachable.
-    pub(super) fn may_be_offline(
-        &self,
-        known: &Known,
-        facts: &Facts<'_>,
-        records: &RecordStore,
-        key: &ScopeKey,
-    ) -> bool {
-        let Some(scope) = writing_death(known, facts, key) else { return false };
+    pub(super) fn may_be_offline(&self, cx: Context<'_>, records: &RecordStore, key: &ScopeKey) -> bool {
+        let Some(scope) = writing_death(cx, key) else { return false };
         self.probes.after.get(key) != Some(&records.epoch(&scope))
-            && records.failure(known, &scope).is_some_and(|failure| failure.is_unreached)
+            && records.failure(cx.known, &scope).is_some_and(|failure| failure.is_unreached)
     }
 
     /// Records that a read has connected after the failure with this epoch.
@@ -76,7 +70,8 @@ impl Guards {
     }
 
     /// The scopes that would write a death while its probe is open. A member that answers gets the time to rejoin.
-    pub(crate) fn awaiting_probe(&self, known: &Known, facts: &Facts<'_>, scheduler: &Scheduler) -> Vec<ScopeKey> {
+    pub(crate) fn awaiting_probe(&self, cx: Context<'_>, scheduler: &Scheduler) -> Vec<ScopeKey> {
+        let Context { known, facts, .. } = cx;
         let now = known.seen.at;
         let is_open = self.probes.began.is_some_and(|began| {
             let may_rejoin =
@@ -85,6 +80,6 @@ impl Guards {
         });
         let own =
             scheduler.runners.own().filter(|key| is_open && known.scope_mode(key).is_some_and(|mode| mode.publishes));
-        own.filter(|key| writing_death(known, facts, key).is_some()).cloned().collect()
+        own.filter(|key| writing_death(cx, key).is_some()).cloned().collect()
     }
 }

@@ -19,7 +19,7 @@ use super::Guards;
 use crate::cluster::app_health::AppCondition;
 use crate::cluster::known::Known;
 use crate::config::Mode;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::records::RecordStore;
 use crate::dispatcher::rendezvous;
@@ -32,7 +32,7 @@ use crate::types::event::RunEnd;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::Snapshot;
 use crate::types::status::{ProblemKind, ProblemStatus};
-use crate::types::time::{Instant, Now};
+use crate::types::time::Instant;
 use crate::types::uptime::length;
 
 /// The longest time between two tries of the second server.
@@ -80,16 +80,16 @@ fn contest<'a>(known: &'a Known, key: &'a ScopeKey) -> Option<(&'a AppName, &'a 
 }
 
 /// The priorities of this node and of `other`, unless both are published together. An unknown one counts as the best.
-fn exclusive_priorities(known: &Known, facts: &Facts<'_>, app: &AppName, other: &NodeName) -> Option<(Mode, [u8; 2])> {
-    let policy = facts.governor.policy(app)?;
-    let priorities = [&known.settings.name, other].map(|it| policy.priorities.get(it).copied().unwrap_or(1));
+fn exclusive_priorities(cx: Context<'_>, app: &AppName, other: &NodeName) -> Option<(Mode, [u8; 2])> {
+    let policy = cx.facts.governor.policy(app)?;
+    let priorities = [&cx.known.settings.name, other].map(|it| policy.priorities.get(it).copied().unwrap_or(1));
     policy.is_exclusive(priorities).then_some((policy.mode, priorities))
 }
 
 impl Survivor {
-    fn rank(&self, known: &Known, facts: &Facts<'_>, app: &AppName, other: &NodeName) -> Rank {
-        let own = known.view.claims(app).get(&known.settings.name);
-        match exclusive_priorities(known, facts, app, other) {
+    fn rank(&self, cx: Context<'_>, app: &AppName, other: &NodeName) -> Rank {
+        let own = cx.known.view.claims(app).get(&cx.known.settings.name);
+        match exclusive_priorities(cx, app, other) {
             _ if own.is_none_or(|claim| claim.standing != AppCondition::Up) => Rank::Second,
             None => Rank::Equal,
             Some((Mode::All, [own, other])) if own < other => Rank::First,
@@ -112,31 +112,25 @@ pub(crate) fn narrow_to_own(known: &Known, app: &AppName, snapshot: &mut Snapsho
 
 impl Guards {
     /// Starts over, because the other one of two servers has gone missing or is back.
-    pub(crate) fn follow_absence(&mut self, known: &Known, facts: &Facts<'_>, out: &mut Outbox) {
-        let chosen = known.view.apps().filter(|app| facts.governor.is_published(app, &known.settings.name));
+    pub(crate) fn follow_absence(&mut self, cx: Context<'_>, out: &mut Outbox) {
+        let chosen = cx.known.view.apps().filter(|app| cx.facts.governor.is_published(app, &cx.known.settings.name));
         let new = Survivor { chosen: chosen.cloned().collect(), tries: BTreeMap::new() };
         let tries = std::mem::replace(&mut self.survivor, new).tries.into_iter();
         out.push(Effect::Reconcile(tries.filter(|(_, it)| it.differs).filter_map(|(key, _)| key.app).collect()));
     }
 
     /// Whether the run that starts now in `key` must leave the record to the other server.
-    pub(super) fn yields_record(
-        &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        records: &mut RecordStore,
-        now: Instant,
-        key: &ScopeKey,
-    ) -> bool {
+    pub(super) fn yields_record(&mut self, cx: Context<'_>, records: &mut RecordStore, key: &ScopeKey) -> bool {
+        let Context { known, facts, now } = cx;
         let Some((app, other)) = contest(known, key) else { return false };
         if !self.survivor.tries.contains_key(key) {
             let receipt = known.receipts.get(&(ShortDigest::of_name(&key.handler), app.clone()));
             let written = receipt.map(|it| it.revision.clone()).unwrap_or_default();
             self.survivor.tries.insert(key.clone(), Tries { written, ..Tries::default() });
             // If the other server runs, it is about to write too.
-            records.await_late_writes(known, now, key);
+            records.await_late_writes(known, now.at, key);
         }
-        let (rank, answers) = (self.survivor.rank(known, facts, app, other), known.site_answers(app, other));
+        let (rank, answers) = (self.survivor.rank(cx, app, other), known.site_answers(app, other));
         let tries = self.survivor.tries.entry(key.clone()).or_default();
         let is_repeat = tries.written == rendezvous::revision(facts.governor.wanted(app).unwrap_or_default());
         tries.has_answered |= answers;
@@ -147,20 +141,20 @@ impl Guards {
             _ if tries.has_room => false,
             _ if answers => is_repeat || !facts.governor.is_published(app, other),
             Rank::Equal => false,
-            Rank::Second => is_repeat && !tries.has_answered && now < tries.next,
+            Rank::Second => is_repeat && !tries.has_answered && now.at < tries.next,
         }
     }
 
     /// Corrects the `draft` of such a run to what it has read. `None` if the record has neither server.
     pub(super) fn as_read(
         &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
+        cx: Context<'_>,
         key: &ScopeKey,
         draft: Receipt,
         (lacks_own, report): (bool, Option<DnsReport>),
         out: &mut Outbox,
     ) -> Option<Receipt> {
+        let Context { known, facts, .. } = cx;
         let ((app, other), own) = (contest(known, key)?, &known.settings.name);
         let claims = known.view.claims(app);
         let mine = claims.get(own).filter(|it| !it.endpoints.is_empty())?;
@@ -189,13 +183,12 @@ impl Guards {
     /// Records the end of a run that was allowed to write `draft`. Returns the application if the run has switched it back.
     pub(crate) fn record_try<'a>(
         &mut self,
-        known: &'a Known,
-        facts: &Facts<'_>,
-        now: Now,
-        (key, draft): (&'a ScopeKey, &Receipt),
+        cx: Context<'a>,
+        key: &'a ScopeKey,
+        draft: &Receipt,
         end: &RunEnd,
     ) -> Option<&'a AppName> {
-        let (Some((app, other)), Some(handler)) = (contest(known, key), known.handler(key)) else { return None };
+        let (Some((app, other)), Some(handler)) = (contest(cx.known, key), cx.known.handler(key)) else { return None };
         let (Some(tries), RunEnd::Done { changed, .. }) = (self.survivor.tries.get_mut(key), end) else { return None };
         if tries.is_early {
             *tries = Tries::default();
@@ -206,8 +199,8 @@ impl Guards {
         // The try comes with the first regular reconcile after the pause.
         let (every, doublings) = (handler.reconcile_every, switches.min(16));
         let pause = every.saturating_mul((1 << doublings) - 1).min(MAX_PAUSE.saturating_sub(every.mul_f64(1.1)));
-        *tries = Tries { written: draft.revision.clone(), switches, next: now.at + pause, ..Tries::default() };
-        (is_switch && exclusive_priorities(known, facts, app, other).is_some()).then_some(app)
+        *tries = Tries { written: draft.revision.clone(), switches, next: cx.now.at + pause, ..Tries::default() };
+        (is_switch && exclusive_priorities(cx, app, other).is_some()).then_some(app)
     }
 
     /// The applications for which the missing server is known to be alive.

@@ -10,7 +10,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::Guards;
 use crate::cluster::known::Known;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::{rendezvous, scope};
 use crate::node::effect::{Effect, Outbox};
@@ -63,38 +63,31 @@ fn servers_by_name(known: &Known, app: &AppName, end: &RunEnd) -> Option<Vec<BTr
 
 impl Guards {
     /// Records the end of such a read. The published set is taken over once all publishers have found a server that is off.
-    pub(crate) fn end_first_read(
-        &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        key: &ScopeKey,
-        end: &RunEnd,
-        out: &mut Outbox,
-    ) {
+    pub(crate) fn end_first_read(&mut self, cx: Context<'_>, key: &ScopeKey, end: &RunEnd, out: &mut Outbox) {
         let Some(app) = &key.app else { return };
-        match servers_by_name(known, app, end) {
+        match servers_by_name(cx.known, app, end) {
             Some(servers) => self.found.insert(key.clone(), servers),
             None => self.found.remove(key),
         };
-        self.found.retain(|key, _| scope::needs_first_read(known, facts, key));
+        self.found.retain(|key, _| scope::needs_first_read(cx, key));
 
-        let Some(servers) = self.agreed_servers(known, facts, app) else { return };
-        if known.view.claims(app).iter().any(|(server, claim)| !claim.is_running && servers.contains(server)) {
+        let Some(servers) = self.agreed_servers(cx, app) else { return };
+        if cx.known.view.claims(app).iter().any(|(server, claim)| !claim.is_running && servers.contains(server)) {
             out.push(Effect::AdoptRecord(app.clone(), servers.clone()));
         }
     }
 
     /// The servers of `app`, if all names have the same. Otherwise a write would add a failing server to one of them.
-    fn agreed_servers(&self, known: &Known, facts: &Facts<'_>, app: &AppName) -> Option<&BTreeSet<NodeName>> {
+    fn agreed_servers(&self, cx: Context<'_>, app: &AppName) -> Option<&BTreeSet<NodeName>> {
         // This node cannot read the records of a handler that it lacks.
-        if !known.remote_handlers().is_empty() {
+        if !cx.known.remote_handlers().is_empty() {
             return None;
         }
 
         let mut sets = BTreeSet::new();
-        for handler in known.settings.handlers.iter().filter(|it| it.sees(app)) {
+        for handler in cx.known.settings.handlers.iter().filter(|it| it.sees(app)) {
             let key = scope::key(handler, Some(app));
-            if scope::is_unwritten(known, facts, &key) {
+            if scope::is_unwritten(cx, &key) {
                 sets.extend(self.found.get(&key)?);
             }
         }

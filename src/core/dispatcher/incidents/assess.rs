@@ -7,10 +7,9 @@ use super::condition::{Cause, Condition, Health, Obstacle, lasting_failure};
 use super::outages::Outages;
 use super::turns::is_part_of_turn;
 use super::wording::{self, Attributes};
-use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::Handler;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::records::Records;
 use crate::dispatcher::rendezvous;
 use crate::node::effect::FailedRollout;
@@ -46,8 +45,7 @@ pub(super) struct Notice {
 
 /// What an assessment reads, and the waits that it finds.
 pub(super) struct Assessment<'a> {
-    pub(super) known: &'a Known,
-    pub(super) facts: &'a Facts<'a>,
+    pub(super) cx: Context<'a>,
     pub(super) handler: &'a Handler,
     pub(super) records: &'a [Records<'a>],
     pub(super) open: BTreeMap<ShortDigest, Reported>,
@@ -91,7 +89,7 @@ fn key(condition: &Condition<'_>) -> ShortDigest {
 impl<'a> Assessment<'a> {
     /// How long a notice about `subject` has waited. Each call continues that wait.
     pub(super) fn waited(&mut self, subject: Subject) -> Duration {
-        let now = self.known.seen.at;
+        let now = self.cx.known.seen.at;
         let since = self.waited.get(&subject).copied().unwrap_or(now);
         self.waiting.insert(subject, since);
         now.since(since)
@@ -105,12 +103,12 @@ impl<'a> Assessment<'a> {
     /// Whether a change of `records` is under way, or its receipt has not arrived yet.
     pub(super) fn is_changing(&self, records: &Records<'_>) -> bool {
         if !records.states.is_empty() {
-            let wanted: BTreeSet<_> = self.facts.governor.published(&records.scope.1).collect();
+            let wanted: BTreeSet<_> = self.cx.facts.governor.published(&records.scope.1).collect();
             let differs = |member| records.published().is_some_and(|it| it.contains(member) != wanted.contains(member));
-            let members = self.known.view.members().iter().filter(|(_, it)| it.apps.contains_key(&records.scope.1));
+            let members = self.cx.known.view.members().iter().filter(|(_, it)| it.apps.contains_key(&records.scope.1));
             return records.failure.is_none() && members.map(|(name, _)| name).any(differs);
         }
-        let wanted = rendezvous::revision(self.facts.governor.wanted(&records.scope.1).unwrap_or_default());
+        let wanted = rendezvous::revision(self.cx.facts.governor.wanted(&records.scope.1).unwrap_or_default());
         records.failure.is_none() && records.receipt.is_some_and(|receipt| receipt.revision != wanted)
     }
 
@@ -123,7 +121,7 @@ impl<'a> Assessment<'a> {
 
     /// The next notice about one server. It is no `member` if this node has not seen it since it started.
     pub(super) fn server(&mut self, server: &'a NodeName, member: Option<&'a Member>) -> Option<Notice> {
-        let known = self.known;
+        let known = self.cx.known;
         let apps: Vec<_> = match member {
             Some(member) => member.apps.keys().collect(),
             None => known.view.all_apps().filter(|app| known.has_claimed(server, app)).collect(),
@@ -133,7 +131,7 @@ impl<'a> Assessment<'a> {
         let apps = apps.into_iter().filter(|app| self.handler.sees(app)).map(Some);
         // A sender that lacked the server's node state has reported the server itself.
         let itself = (is_subject || self.open.contains_key(&subject(server, None))).then_some(None);
-        let of = |app| Condition::of(self.known, self.facts, (self.records, self.dead), (server, member), app);
+        let of = |app| Condition::of(self.cx, (self.records, self.dead), (server, member), app);
         let conditions: Vec<_> = apps.chain(itself).map(of).collect();
         let failure = self.failure(server, &conditions);
         failure.or_else(|| self.dns_update(server, &conditions)).or_else(|| self.recovery(server, &conditions))
@@ -156,7 +154,7 @@ impl<'a> Assessment<'a> {
         let of = |app| self.open.get(&subject(condition.server, app)).copied();
         let of_server = || match condition.app {
             Some(_) => of(None),
-            None => self.known.view.all_apps().find_map(|app| of(Some(app))),
+            None => self.cx.known.view.all_apps().find_map(|app| of(Some(app))),
         };
         of(condition.app).or_else(|| of_server().filter(|it| it.is_server_wide && cause.is_server_wide()))
     }
@@ -164,16 +162,17 @@ impl<'a> Assessment<'a> {
     /// New failures. Their notice waits until it can say what has happened to DNS.
     fn failure(&mut self, server: &NodeName, conditions: &[Condition<'_>]) -> Option<Notice> {
         let (mut new, mut changes, mut kind, mut is_unsettled) = (Vec::new(), Changes::new(), None, false);
-        let is_unseen = !self.known.view.members().contains_key(server);
+        let is_unseen = !self.cx.known.view.members().contains_key(server);
         for condition in conditions {
             let Health::Down(cause) = condition.health else { continue };
             let before = self.reported(condition, cause);
             let is_new = match before {
                 _ if self.is_covered(condition, before) => false,
-                _ if is_part_of_turn(self.known, server, cause) => false,
+                _ if is_part_of_turn(self.cx.known, server, cause) => false,
                 // After a restart of all nodes, only the last notice says why a server is away.
                 Some(before) if before.is_planned && is_unseen => {
-                    before.is_server_wide && self.known.outlasts_reboot(server, self.known.started, self.known.seen)
+                    before.is_server_wide
+                        && self.cx.known.outlasts_reboot(server, self.cx.known.started, self.cx.known.seen)
                 }
                 // A server that left long ago is no news.
                 None => !cause.is_planned() || self.recent.contains(server),
@@ -194,7 +193,7 @@ impl<'a> Assessment<'a> {
         let kind = kind.filter(|_| !(is_unsettled && self.may_wait(Some(server))))?;
         // A notifier may ignore planned work, so a failure among it decides the attributes.
         let failed = new.iter().find(|it| matches!(it.health, Health::Down(cause) if !cause.is_planned()));
-        Some(Self::notice(kind, "open", &wording::conditions(self.known, &new), failed.unwrap_or(&new[0]), changes))
+        Some(Self::notice(kind, "open", &wording::conditions(self.cx.known, &new), failed.unwrap_or(&new[0]), changes))
     }
 
     /// Failed applications that have left DNS since their last notice, or have returned because no server is healthy.
@@ -217,7 +216,7 @@ impl<'a> Assessment<'a> {
         }
         let kind =
             kind.filter(|_| !(conditions.iter().any(|it| self.is_unsettled(it)) && self.may_wait(Some(server))))?;
-        let text = format!("Update: {}", wording::dns_update(self.known, &moved));
+        let text = format!("Update: {}", wording::dns_update(self.cx.known, &moved));
         Some(Self::notice(kind, "update", &text, moved[0], changes))
     }
 
@@ -242,10 +241,10 @@ impl<'a> Assessment<'a> {
         let changes = over.iter().map(|it| (key(it), None)).collect();
         let is_clear = left.is_empty() && over.iter().all(|it| it.obstacle.is_none());
         let state = if left.is_empty() { "resolved" } else { "update" };
-        let mut text = wording::conditions(self.known, &[&over[..], &left].concat());
+        let mut text = wording::conditions(self.cx.known, &[&over[..], &left].concat());
         if left.is_empty() {
             // The time as a replica would count as an outage.
-            let timed = over.iter().filter(|it| it.app.is_some_and(|app| !self.facts.governor.follows_primary(app)));
+            let timed = over.iter().filter(|it| it.app.is_some_and(|app| !self.cx.facts.governor.follows_primary(app)));
             text += &self.outages.sentence(timed.map(|it| key(it)));
         }
         Some(Self::notice(
@@ -267,7 +266,7 @@ impl<'a> Assessment<'a> {
     /// The next notice about a new version of a handler that has failed. The rollback has resolved it already.
     pub(super) fn rollback(&self, failed: &[FailedRollout]) -> Option<Notice> {
         let key = |it: &FailedRollout| ShortDigest::of_scope(&it.handler, &format!("order {}", it.sequence));
-        let is_recent = |it: &FailedRollout| self.known.seen.wall.since(it.time) < RECENT_ROLLBACK;
+        let is_recent = |it: &FailedRollout| self.cx.known.seen.wall.since(it.time) < RECENT_ROLLBACK;
         let failed = failed.iter().find(|it| is_recent(it) && !self.open.contains_key(&key(it)))?;
         let FailedRollout { handler, reason, .. } = failed;
         let text = format!(
@@ -286,7 +285,7 @@ impl<'a> Assessment<'a> {
 
     /// The next notice about a fallback that has come into force or ended.
     pub(super) fn fallback(&mut self) -> Option<Notice> {
-        let (known, governor, all) = (self.known, self.facts.governor, self.records);
+        let (known, governor, all) = (self.cx.known, self.cx.facts.governor, self.records);
         let is_open = |app: &AppName| !self.open.is_empty() && self.open.contains_key(&ShortDigest::of_choice(app));
         // A node that has just started does not know yet whether it has ended.
         let has_changed =
@@ -324,13 +323,14 @@ impl<'a> Assessment<'a> {
         let failing: Vec<_> = others.into_iter().filter(|records| records.failure.is_some()).collect();
         let (working, left): (Vec<_>, Vec<_>) = open.into_iter().partition(|records| records.works);
         let is_unsettled = !left.is_empty() || working.iter().any(|records| self.is_changing(records));
-        let (state, text, records, reported) = if failing.iter().any(|it| lasting_failure(self.known, it).is_some()) {
-            ("open", wording::update_failure(self.known, self.facts, &failing), failing, Some(Reported::default()))
+        let (state, text, records, reported) = if failing.iter().any(|it| lasting_failure(self.cx.known, it).is_some())
+        {
+            ("open", wording::update_failure(self.cx, &failing), failing, Some(Reported::default()))
         } else if working.is_empty() || is_unsettled && self.may_wait(None) {
             return None;
         } else {
             let state = if left.is_empty() { "resolved" } else { "update" };
-            (state, wording::update_recovery(self.known, &working, &left), working, None)
+            (state, wording::update_recovery(self.cx.known, &working, &left), working, None)
         };
         let change = |it: &&Records<'_>| (key(it), reported.map(|open| Reported { is_in_dns: is_partial(it), ..open }));
         let changes: BTreeMap<_, _> = records.iter().map(change).collect();

@@ -4,7 +4,7 @@ use super::condition::{Cause, Condition, Health};
 use super::wording::{self, Attributes};
 use super::{Incidents, Sources};
 use crate::cluster::known::Known;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::records::Records;
 use crate::types::event::{Event, EventKind, Origin};
 use crate::types::time::Now;
@@ -15,20 +15,14 @@ fn cause(attributes: &Attributes) -> Option<&str> {
 
 impl Incidents {
     /// The attributes of an event that is made now, without those about DNS. A death that is over has no other trace.
-    pub(crate) fn cause_attributes(
-        &self,
-        known: &Known,
-        facts: &Facts<'_>,
-        event: &Event,
-        is_past_death: bool,
-    ) -> Attributes {
+    pub(crate) fn cause_attributes(&self, cx: Context<'_>, event: &Event, is_past_death: bool) -> Attributes {
         let unreachable = Some(Health::Down(Cause::Unreachable)).filter(|_| is_past_death);
-        self.attributes(known, facts, &[], event, |current| unreachable.or(current))
+        self.attributes(cx, &[], event, |current| unreachable.or(current))
     }
 
     /// Gives an event at its first try the present condition of its subject, unless that has another cause by now.
     pub(in crate::dispatcher) fn complete_attributes(&self, sources: Sources<'_>, event: &mut Event) {
-        let present = self.attributes(sources.known, sources.facts, &records(sources), event, |current| current);
+        let present = self.attributes(sources.cx, &records(sources), event, |current| current);
         if event.attributes.is_empty() || !present.is_empty() && cause(&present) == cause(&event.attributes) {
             event.attributes = present;
         }
@@ -42,22 +36,21 @@ impl Incidents {
             EventKind::MemberLeft => Health::Down(Cause::Stop),
             EventKind::AppUp | EventKind::MemberUp | EventKind::Reconcile => Health::Up,
         };
-        self.attributes(sources.known, sources.facts, &records(sources), event, |current| current.or(Some(assumed)))
+        self.attributes(sources.cx, &records(sources), event, |current| current.or(Some(assumed)))
     }
 
     /// `choose` gets the subject's health if that matches the event, and returns the health to describe.
     fn attributes<'a>(
         &self,
-        known: &'a Known,
-        facts: &Facts<'_>,
+        cx: Context<'a>,
         records: &'a [Records<'a>],
         event: &'a Event,
         choose: impl FnOnce(Option<Health<'a>>) -> Option<Health<'a>>,
     ) -> Attributes {
         let Some(server) = &event.member else { return Vec::new() };
-        let member = known.view.members().get(server);
+        let member = cx.known.view.members().get(server);
         let app = event.app.as_ref().filter(|app| member.is_none_or(|it| it.apps.contains_key(*app)));
-        let mut condition = Condition::of(known, facts, (records, &self.dead), (server, member), app);
+        let mut condition = Condition::of(cx, (records, &self.dead), (server, member), app);
         let is_current = match event.kind {
             EventKind::AppUp | EventKind::MemberUp => condition.health == Health::Up,
             _ => matches!(condition.health, Health::Down(_) | Health::Standby),
@@ -65,13 +58,13 @@ impl Incidents {
         let Some(health) = choose(is_current.then_some(condition.health)) else { return Vec::new() };
         condition.health = health;
         let mut attributes = wording::attributes(&condition);
-        attributes.push(wording::message(&wording::conditions(known, &[&condition])));
+        attributes.push(wording::message(&wording::conditions(cx.known, &[&condition])));
         attributes
     }
 }
 
 fn records(sources: Sources<'_>) -> Vec<Records<'_>> {
-    sources.records.records(sources.known).into_iter().flat_map(Records::by_state).collect()
+    sources.records.records(sources.cx.known).into_iter().flat_map(Records::by_state).collect()
 }
 
 /// The event of `picored notify test`.

@@ -22,7 +22,7 @@ type Place<'a> = (&'a AppName, &'a NodeName);
 impl Assessment<'_> {
     /// The next notice about the certificates of the servers that `concerns` accepts.
     pub(super) fn certificates(&mut self, concerns: impl Fn(&NodeName) -> bool) -> Option<Notice> {
-        let known = self.known;
+        let known = self.cx.known;
         let key = |(app, server): Place<'_>| ShortDigest::of_certificate(app, server);
         let is_open = |place: Place<'_>| !self.open.is_empty() && self.open.contains_key(&key(place));
         let (mut new, mut over, mut open, mut first) = (Vec::new(), Vec::new(), Vec::new(), None);
@@ -43,7 +43,7 @@ impl Assessment<'_> {
             }
         }
         // A server that has not been seen since this node started may still have its old certificate.
-        for (server, _) in self.facts.unseen {
+        for (server, _) in self.cx.facts.unseen {
             open.extend(known.view.apps().map(|app| (app, server)).filter(|place| is_open(*place)));
         }
         if new.is_empty() && over.is_empty() || self.waited(Subject::Certificates) < GATHER {

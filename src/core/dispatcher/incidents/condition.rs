@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::records::Failure;
 use crate::dispatcher::records::Records;
 use crate::protocol::node_state::AppState;
@@ -80,12 +80,12 @@ impl Cause<'_> {
 impl<'a> Condition<'a> {
     /// The condition of `app` on a server, given all records and the servers that have died.
     pub(super) fn of(
-        known: &'a Known,
-        facts: &Facts<'_>,
+        cx: Context<'a>,
         (all, dead): (&'a [Records<'a>], &BTreeSet<NodeName>),
         (server, member): (&'a NodeName, Option<&Member>),
         app: Option<&'a AppName>,
     ) -> Self {
+        let Context { known, facts, .. } = cx;
         let member = member.filter(|_| !dead.contains(server) && !known.is_overdue(server));
         let health = member.map_or(Health::Down(Cause::Unreachable), |member| health(known, server, member, app));
         let answers =

@@ -62,13 +62,13 @@ impl Assessment<'_> {
     /// Whether the handler wants to hear of failed checks, and no other incident covers those of `app` on `server`.
     fn needs_own_notice(&self, server: &NodeName, app: &AppName) -> bool {
         self.handler.on.contains(&EventKind::AppDown)
-            && !self.facts.governor.has_shared_failure(app)
+            && !self.cx.facts.governor.has_shared_failure(app)
             && !self.open.contains_key(&assess::subject(server, Some(app)))
     }
 
     /// How long the all-clear waits. Intervals are not gossiped, so this node's stand in for those of the server.
     fn steady_time(&self) -> Duration {
-        let apps = self.known.settings.apps.iter().filter(|app| self.handler.sees(&app.name));
+        let apps = self.cx.known.settings.apps.iter().filter(|app| self.handler.sees(&app.name));
         match apps.map(|app| app.interval).max() {
             Some(interval) => (interval * STEADY_CHECKS).clamp(MIN_STEADY_TIME, MAX_STEADY_TIME),
             None => MAX_STEADY_TIME,

@@ -16,7 +16,7 @@ const GATHER: Duration = Duration::from_secs(3);
 impl Assessment<'_> {
     /// The next notice about the files and actions of the servers that `concerns` accepts.
     pub(super) fn local_work(&mut self, concerns: impl Fn(&NodeName) -> bool) -> Option<Notice> {
-        let known = self.known;
+        let known = self.cx.known;
         let (mut new, mut over, mut open) = (Vec::new(), Vec::new(), Vec::new());
         for (server, member) in known.view.members().iter().filter(|(server, _)| concerns(server)) {
             let before = (!self.open.is_empty()).then(|| self.open.get(&ShortDigest::of_fault(server))).flatten();
@@ -36,7 +36,7 @@ impl Assessment<'_> {
             }
         }
         // A server that has not been seen since this node started has not recovered either.
-        let unseen = self.facts.unseen.iter().map(|(server, _)| server);
+        let unseen = self.cx.facts.unseen.iter().map(|(server, _)| server);
         open.extend(unseen.filter(|it| !self.open.is_empty() && self.open.contains_key(&ShortDigest::of_fault(it))));
         if new.is_empty() && over.is_empty() || self.waited(Subject::LocalWork) < GATHER {
             return None;

@@ -11,7 +11,7 @@ use super::{Incidents, Sources, wording};
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::Handler;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::records::Records;
 use crate::dispatcher::scheduler::Scheduler;
 use crate::node::effect::Outbox;
@@ -75,19 +75,19 @@ struct Sides<'a> {
 }
 
 impl<'a> Sides<'a> {
-    fn of(known: &'a Known, facts: &Facts<'a>) -> Self {
-        let (own, members) = (&known.settings.name, known.view.members());
+    fn of(cx: Context<'a>) -> Self {
+        let (own, members) = (&cx.known.settings.name, cx.known.view.members());
         let counted = members.iter().filter(|(_, member)| member.counts()).map(|(name, _)| name);
-        let all: BTreeSet<_> = counted.chain(facts.unseen.iter().map(|(name, _)| name)).chain([own]).collect();
+        let all: BTreeSet<_> = counted.chain(cx.facts.unseen.iter().map(|(name, _)| name)).chain([own]).collect();
         let is_reached = |name: &&NodeName| *name == own || members.get(*name).is_some_and(answers);
         let (reached, missing) = all.into_iter().partition(is_reached);
         Self { reached, missing }
     }
 
     /// Whether missing servers explain the lack of a leader. A broken link to a live leader does not.
-    fn has_lost_majority(&self, known: &Known, facts: &Facts<'_>) -> bool {
+    fn has_lost_majority(&self, cx: Context<'_>) -> bool {
         let has_live_leader =
-            facts.leader.is_some_and(|leader| *leader != known.settings.name && self.reached.contains(&leader));
+            cx.facts.leader.is_some_and(|leader| *leader != cx.known.settings.name && self.reached.contains(&leader));
         self.missing.len() >= self.reached.len() || !self.missing.is_empty() && !has_live_leader
     }
 
@@ -106,7 +106,8 @@ impl<'a> Sides<'a> {
 
 impl Incidents {
     /// Records whether there is a majority, and has the notices assessed while one about it may become due.
-    pub(super) fn track_majority(&mut self, known: &Known, facts: &Facts<'_>) {
+    pub(super) fn track_majority(&mut self, cx: Context<'_>) {
+        let Context { known, facts, .. } = cx;
         let Incidents { majority, is_changed, notifiers, .. } = self;
         if majority.state.is_none_or(|(had_quorum, _)| had_quorum != facts.has_quorum) {
             majority.state = Some((facts.has_quorum, known.seen.at));
@@ -129,7 +130,8 @@ impl Incidents {
         scheduler: &Scheduler,
         handler: &Handler,
     ) -> Option<Event> {
-        let Sources { known, facts, .. } = sources;
+        let cx = sources.cx;
+        let Context { known, facts, .. } = cx;
         let is_open = self.notified.contains_key(&list_key(handler));
         // Without a leader, a handler must not get the chance to change DNS or this machine.
         if is_open != facts.has_quorum || known.mode(handler).has_single_scope() || handler.is_publisher() {
@@ -157,15 +159,16 @@ impl Incidents {
     }
 
     fn describe_loss(&self, sources: Sources<'_>, handler: &Handler) -> Option<String> {
-        let Sources { known, facts, records, turns } = sources;
+        let Sources { cx, records, turns } = sources;
+        let Context { known, facts, .. } = cx;
         let is_first_setup =
             !self.majority.has_existed && facts.unseen.is_empty() && known.receipts.iter().next().is_none();
         // A node that has lost many members finds them one by one, and takes minutes to declare them down.
-        let (sides, (count, since)) = (Sides::of(known, facts), self.majority.reached);
+        let (sides, (count, since)) = (Sides::of(cx), self.majority.reached);
         let has_suspects = known.view.members().values().any(|member| member.state == MemberState::Suspect);
         let wait = if has_suspects { known.membership.probe_period() * STEADY_PROBES } else { STEADY_TIME };
         let is_settled = count == reached_count(known) && known.seen.at.since(since) >= wait;
-        if is_first_setup || !is_settled || !sides.has_lost_majority(known, facts) || !sides.is_sender(known, handler) {
+        if is_first_setup || !is_settled || !sides.has_lost_majority(cx) || !sides.is_sender(known, handler) {
             return None;
         }
         // One of two servers reboots in its turn. That fails if it takes too long.

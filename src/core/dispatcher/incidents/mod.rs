@@ -29,7 +29,7 @@ use std::time::Duration;
 use self::assess::{Assessment, Changes, Notice, Subject};
 use crate::cluster::known::Known;
 use crate::config::Handler;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
 use crate::dispatcher::records::{RecordStore, Records};
 use crate::dispatcher::scheduler::Scheduler;
@@ -52,8 +52,7 @@ const PAUSE: Duration = Duration::from_secs(60);
 /// What an assessment reads of the other parts.
 #[derive(Clone, Copy)]
 pub(super) struct Sources<'a> {
-    pub(super) known: &'a Known,
-    pub(super) facts: &'a Facts<'a>,
+    pub(super) cx: Context<'a>,
     pub(super) records: &'a RecordStore,
     pub(super) turns: &'a TurnNews,
 }
@@ -165,18 +164,19 @@ impl Incidents {
     }
 
     /// Queues a delivery for each idle notifier that has something to report.
-    pub(super) fn queue_notices(&mut self, sources: Sources<'_>, scheduler: &mut Scheduler, now: Now) {
-        let Sources { known, facts, .. } = sources;
+    pub(super) fn queue_notices(&mut self, sources: Sources<'_>, scheduler: &mut Scheduler) {
+        let cx = sources.cx;
+        let Context { known, now, .. } = cx;
         (self.is_changed, self.is_timed) = (false, false);
         for handler in known.settings.handlers.iter().filter(|it| known.mode(it).is_notifier) {
-            self.update_replication(known, facts, scheduler, handler);
+            self.update_replication(cx, scheduler, handler);
             // A delivery that waits already may start for this notice too.
             self.update_majority_notice(sources, scheduler, handler);
             let is_paused = self.notifiers.get(&handler.name).is_some_and(|it| now.at < it.paused_until);
             self.is_timed |= is_paused;
             if !is_paused
                 && scheduler.ledger.pending(&handler.name) == 0
-                && let Some((event, _)) = self.next_notice(sources, scheduler, now, handler)
+                && let Some((event, _)) = self.next_notice(sources, scheduler, handler)
             {
                 scheduler.ledger.offer(now.at, ScopeKey { handler: handler.name.clone(), app: None }, event);
             }
@@ -188,13 +188,13 @@ impl Incidents {
         &mut self,
         sources: Sources<'_>,
         scheduler: &mut Scheduler,
-        now: Now,
         key: &ScopeKey,
     ) -> Option<Event> {
         // Events that were queued before the component was known are in the scopes of applications. An upgrade may have
         // turned a notifier into another kind of handler.
-        let handler = sources.known.handler(key).filter(|it| key.app.is_none() && sources.known.mode(it).is_notifier);
-        let Some((event, draft)) = handler.and_then(|it| self.next_notice(sources, scheduler, now, it)) else {
+        let handler =
+            sources.cx.known.handler(key).filter(|it| key.app.is_none() && sources.cx.known.mode(it).is_notifier);
+        let Some((event, draft)) = handler.and_then(|it| self.next_notice(sources, scheduler, it)) else {
             self.is_timed = true;
             return None;
         };
@@ -218,7 +218,6 @@ impl Incidents {
         &mut self,
         sources: Sources<'_>,
         scheduler: &mut Scheduler,
-        now: Now,
         handler: &Handler,
     ) -> Option<(Event, Draft)> {
         if let Some(event) = self.update_majority_notice(sources, scheduler, handler) {
@@ -228,7 +227,13 @@ impl Incidents {
             let Notice { kind, app, server, incident, state, mut attributes, changes } =
                 self.assess(sources, scheduler, handler)?;
             if server.is_some() && !handler.on.contains(&kind) {
-                self.record_notified(sources.known, sources.records, now, (handler, changes), &mut scheduler.out);
+                self.record_notified(
+                    sources.cx.known,
+                    sources.records,
+                    sources.cx.now,
+                    (handler, changes),
+                    &mut scheduler.out,
+                );
                 continue;
             }
             let epoch = self.notified.get(&ShortDigest::of_name(&handler.name)).map_or(0, |it| it.epoch);
@@ -238,17 +243,18 @@ impl Incidents {
             let draft = app.clone().filter(|_| changes.is_empty()).map_or(Draft::Changes(changes), Draft::Switch);
             attributes.extend([("incident".into(), incident), ("incident-state".into(), state.into())]);
             return Some((
-                Event { attributes, origin: Origin::Notice, ..Event::new(id, kind, app, server, now.wall) },
+                Event { attributes, origin: Origin::Notice, ..Event::new(id, kind, app, server, sources.cx.now.wall) },
                 draft,
             ));
         }
     }
 
     fn assess(&mut self, sources: Sources<'_>, scheduler: &Scheduler, handler: &Handler) -> Option<Notice> {
-        let Sources { known, facts, records: store, turns } = sources;
+        let Sources { cx, records: store, turns } = sources;
+        let Context { known, facts, .. } = cx;
         let key = ScopeKey { handler: handler.name.clone(), app: None };
         let waited = std::mem::take(&mut self.notifiers.entry(handler.name.clone()).or_default().waiting);
-        if scheduler.runner(known, facts, &key) != Some(&known.settings.name) {
+        if scheduler.runner(cx, &key) != Some(&known.settings.name) {
             return None;
         }
         let replication = self.notifiers.get(&handler.name).and_then(|it| it.replication.as_ref());
@@ -262,8 +268,7 @@ impl Incidents {
         let (records, others): (Vec<_>, Vec<_>) = maintained.partition(Records::is_dns);
         let notified = self.notified.get(&ShortDigest::of_name(&handler.name));
         let mut assessment = Assessment {
-            known,
-            facts,
+            cx,
             handler,
             records: &records,
             open: notified.into_iter().flat_map(|it| it.open.iter().copied()).collect(),
@@ -382,15 +387,15 @@ impl Incidents {
     }
 
     /// Called about once a second.
-    pub(crate) fn tick(&mut self, known: &Known, facts: &Facts<'_>, scheduler: &mut Scheduler) {
+    pub(crate) fn tick(&mut self, cx: Context<'_>, scheduler: &mut Scheduler) {
         self.is_changed |= self.is_timed;
-        self.track_majority(known, facts);
+        self.track_majority(cx);
         // A reload or an upgrade may have ended a notifier.
-        self.notifiers.retain(|name, it| known.handlers.notifiers.contains(name) || it.draft.is_some());
-        for handler in &known.settings.handlers {
+        self.notifiers.retain(|name, it| cx.known.handlers.notifiers.contains(name) || it.draft.is_some());
+        for handler in &cx.known.settings.handlers {
             if self.notifiers.get(&handler.name).is_some_and(|it| it.replication.is_some()) {
-                self.update_replication(known, facts, scheduler, handler);
-                self.replicate(known, handler, &mut scheduler.out);
+                self.update_replication(cx, scheduler, handler);
+                self.replicate(cx.known, handler, &mut scheduler.out);
             }
         }
     }
@@ -406,9 +411,9 @@ pub(super) fn is_notice(known: &Known, delivery: &Delivery) -> bool {
 }
 
 /// Whether this node is the runner of a notifier.
-pub(crate) fn sends_notices(known: &Known, facts: &Facts<'_>, scheduler: &Scheduler) -> bool {
-    let mut keys = known.handlers.notifiers.iter().map(|name| ScopeKey { handler: name.clone(), app: None });
-    keys.any(|key| scheduler.runner(known, facts, &key) == Some(&known.settings.name))
+pub(crate) fn sends_notices(cx: Context<'_>, scheduler: &Scheduler) -> bool {
+    let mut keys = cx.known.handlers.notifiers.iter().map(|name| ScopeKey { handler: name.clone(), app: None });
+    keys.any(|key| scheduler.runner(cx, &key) == Some(&cx.known.settings.name))
 }
 
 /// The incidents that cover a kind of problem, the most urgent first.

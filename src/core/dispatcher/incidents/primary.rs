@@ -19,7 +19,7 @@ const MAX_SWITCHOVER: Duration = Duration::from_secs(30);
 impl Assessment<'_> {
     /// The next notice about the primary of `app`.
     pub(super) fn primary(&mut self, app: &AppName) -> Option<Notice> {
-        let (known, follows_primary) = (self.known, self.facts.governor.follows_primary(app));
+        let (known, follows_primary) = (self.cx.known, self.cx.facts.governor.follows_primary(app));
         let open = (!self.open.is_empty()).then(|| self.open.get(&ShortDigest::of_primary(app)).copied()).flatten();
         if !follows_primary && open.is_none() {
             return None;
@@ -30,7 +30,7 @@ impl Assessment<'_> {
         let records: Vec<_> = self.records.iter().filter(|it| it.scope.1 == *app && it.has_receipts).collect();
         let (names, are_several) = (wording::servers(&passing), passing.len() > 1);
         let (state, text) = if claims.is_empty() {
-            open.filter(|_| self.facts.unseen.is_empty())?;
+            open.filter(|_| self.cx.facts.unseen.is_empty())?;
             ("resolved", format!("All clear: no server has {app} any more."))
         } else if !follows_primary {
             ("resolved", format!("All clear: {app} no longer has the primary mode."))
@@ -38,7 +38,7 @@ impl Assessment<'_> {
             open?;
             // A server that has not been checked yet may be a second primary.
             let is_unsettled = claims.values().any(|claim| claim.standing == AppCondition::Unknown)
-                || !self.facts.governor.published(app).eq(passing)
+                || !self.cx.facts.governor.published(app).eq(passing)
                 || records.iter().any(|it| self.is_changing(it));
             if is_unsettled && self.may_wait(None) {
                 return None;

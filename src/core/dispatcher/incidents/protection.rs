@@ -55,7 +55,7 @@ impl Assessment<'_> {
     fn is_reported(&self, gap: &Unprotected) -> bool {
         let is_open = |key| self.open.get(&key).is_some_and(|it| !it.is_planned);
         let has_incident = |server: &NodeName| {
-            self.known.view.all_apps().map(Some).chain([None]).any(|app| is_open(assess::subject(server, app)))
+            self.cx.known.view.all_apps().map(Some).chain([None]).any(|app| is_open(assess::subject(server, app)))
                 || is_open(ShortDigest::of_turn(server))
         };
         gap.failed_servers.iter().any(has_incident) || gap.handler.iter().any(|it| is_open(ShortDigest::of_refusal(it)))

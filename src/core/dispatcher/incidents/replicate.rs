@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::Incidents;
 use crate::cluster::known::Known;
 use crate::config::Handler;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::replicas::{self, Replicas};
 use crate::dispatcher::scheduler::Scheduler;
 use crate::dispatcher::scope;
@@ -43,18 +43,13 @@ fn answers(known: &Known, member: &NodeName) -> bool {
 
 impl Incidents {
     /// Starts or ends the replication for `handler` as this node becomes its runner or ceases to be.
-    pub(super) fn update_replication(
-        &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        scheduler: &mut Scheduler,
-        handler: &Handler,
-    ) {
+    pub(super) fn update_replication(&mut self, cx: Context<'_>, scheduler: &mut Scheduler, handler: &Handler) {
+        let Context { known, facts, .. } = cx;
         let (now, key) = (known.seen.at, scope::key(handler, None));
         let is_runner = known.mode(handler).has_one_runner()
             && known.is_ready()
             && facts.has_quorum
-            && scheduler.runner(known, facts, &key) == Some(&known.settings.name);
+            && scheduler.runner(cx, &key) == Some(&known.settings.name);
         let notifier = self.notifiers.entry(handler.name.clone()).or_default();
         match &mut notifier.replication {
             replication if !is_runner => {

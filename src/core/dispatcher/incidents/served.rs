@@ -31,7 +31,7 @@ impl Assessment<'_> {
             let problem = names.find_map(Watched::problem)?;
             format!(
                 "Failover may have no effect: on {}, {}. {}",
-                self.known.settings.name, problem.text, problem.remedy
+                self.cx.known.settings.name, problem.text, problem.remedy
             )
         };
         Some(Notice {

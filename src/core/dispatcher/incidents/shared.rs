@@ -22,8 +22,8 @@ impl Assessment<'_> {
         match condition.health {
             // A server that fails alone is named at once.
             Health::Down(Cause::Check(_) | Cause::Observers(_)) => {
-                let may_share = |server| self.facts.governor.may_share_failure(self.known.seen.at, app, server);
-                let mut others = self.known.view.claims(app).keys().filter(|server| *server != condition.server);
+                let may_share = |server| self.cx.facts.governor.may_share_failure(self.cx.known.seen.at, app, server);
+                let mut others = self.cx.known.view.claims(app).keys().filter(|server| *server != condition.server);
                 may_share(condition.server) && others.any(may_share)
             }
             // A passing check is no all-clear yet.
@@ -35,15 +35,15 @@ impl Assessment<'_> {
     /// Whether checks come and go on another server, so that this failed check may soon be part of a shared failure.
     pub(super) fn may_become_shared(&self, condition: &Condition<'_>) -> bool {
         let (Some(app), Health::Down(Cause::Check(_))) = (condition.app, condition.health) else { return false };
-        let members = self.known.view.members().iter();
+        let members = self.cx.known.view.members().iter();
         let mut others = members.filter(|(name, member)| *name != condition.server && member.state.is_active());
-        self.facts.governor.may_share_failure(self.known.seen.at, app, condition.server)
+        self.cx.facts.governor.may_share_failure(self.cx.known.seen.at, app, condition.server)
             && others.any(|(_, member)| member.apps.get(app).is_some_and(|it| it.symptom == Symptom::Intermittent))
     }
 
     /// The next notice about a shared failure of `app`.
     pub(super) fn shared_failure(&self, app: &AppName) -> Option<Notice> {
-        let (known, governor) = (self.known, self.facts.governor);
+        let (known, governor) = (self.cx.known, self.cx.facts.governor);
         let is_shared = governor.has_shared_failure(app);
         // One failure that follows a removal may be chance. If the retest moves it again, it comes with the visitors.
         let is_overload = is_shared && governor.episode(app).is_some_and(|episode| episode.is_overload());

@@ -8,7 +8,7 @@ use crate::types::name::AppName;
 impl Assessment<'_> {
     /// The notice that this node has taken `app` back from the missing server.
     pub(super) fn switch(&self, app: &AppName) -> Option<Notice> {
-        let (known, own) = (self.known, &self.known.settings.name);
+        let (known, own) = (self.cx.known, &self.cx.known.settings.name);
         let other = known.absent.as_ref().filter(|_| self.handler.sees(app))?;
         let records: Vec<_> = self.records.iter().filter(|it| it.scope.1 == *app && it.has_receipts).collect();
         let contents =

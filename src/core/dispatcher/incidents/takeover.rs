@@ -11,7 +11,7 @@ use crate::types::text::list;
 impl Assessment<'_> {
     /// The next notice about failed verifications.
     pub(super) fn takeover(&self) -> Option<Notice> {
-        let known = self.known;
+        let known = self.cx.known;
         let is_shared =
             |handler: &&crate::config::Handler| known.view.apps().any(|it| handler.sees(it) && self.handler.sees(it));
         known.settings.handlers.iter().filter(is_shared).find_map(|handler| {
@@ -26,7 +26,7 @@ impl Assessment<'_> {
                     );
                     ("open", text, Some(Reported::default()))
                 }
-                (None, true) if self.facts.unseen.is_empty() => {
+                (None, true) if self.cx.facts.unseen.is_empty() => {
                     ("resolved", format!("All clear: no server reports failed dry runs of the handler {name}."), None)
                 }
                 _ => return None,

@@ -43,7 +43,7 @@ impl Assessment<'_> {
             let remedy = remedy.as_deref().unwrap_or_default();
             (server, "open", format!("The turn of {server} for {} is stuck: {server} {reason}. {remedy}", work.noun()))
         } else {
-            let mut servers = self.known.node_states.iter().map(|state| &state.node);
+            let mut servers = self.cx.known.node_states.iter().map(|state| &state.node);
             let server = servers.find(|server| is_open(server) && !turns.holders.contains_key(*server))?;
             let end = if reported(server)?.is_planned { "is no longer stuck" } else { "has ended" };
             (server, "resolved", format!("All clear: the turn of {server} {end}."))
@@ -62,8 +62,9 @@ impl Assessment<'_> {
     }
 
     fn failed_turn(&self, server: &NodeName, TurnStatus { work, failure, remedy, .. }: &TurnStatus) -> String {
-        let is_waiting = |name: &&NodeName| self.known.turn(name).is_some_and(|turn| turn.phase == TurnPhase::Waiting);
-        let waiting: Vec<_> = self.known.view.members().keys().filter(is_waiting).map(NodeName::as_str).collect();
+        let is_waiting =
+            |name: &&NodeName| self.cx.known.turn(name).is_some_and(|turn| turn.phase == TurnPhase::Waiting);
+        let waiting: Vec<_> = self.cx.known.view.members().keys().filter(is_waiting).map(NodeName::as_str).collect();
         let waiting =
             if waiting.is_empty() { String::new() } else { format!(" Waiting: {}.", list(&waiting, MAX_NAMES)) };
         let [failure, remedy] = [failure, remedy].map(|text| text.as_deref().unwrap_or_default());

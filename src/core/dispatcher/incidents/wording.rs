@@ -2,7 +2,7 @@
 
 use super::condition::{Cause, Condition, Health, Obstacle};
 use crate::cluster::known::Known;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::records::Records;
 use crate::dispatcher::records::UNPROVEN;
 use crate::protocol::receipt::Members;
@@ -180,7 +180,7 @@ pub(super) fn contents(known: &Known, records: &[&Records<'_>]) -> String {
 /// A sentence that says which of `candidates` the records had when they were last confirmed, to be appended to another.
 pub(super) fn last_known(known: &Known, records: &[&Records<'_>], candidates: &[&NodeName]) -> String {
     let content = |records: &&Records<'_>| {
-        // The receipts from before a restart stay in the settings until the node has joined.
+        // The receipts from before a restart are kept apart until the node has joined.
         let stored = known.stored_receipts.iter().find(|receipt| receipt.scope() == records.scope);
         let published = records.published().or(stored.map(|receipt| &receipt.published))?;
         let listed: Vec<_> = candidates.iter().copied().filter(|name| published.contains(name)).collect();
@@ -195,9 +195,9 @@ pub(super) fn last_known(known: &Known, records: &[&Records<'_>], candidates: &[
 }
 
 /// Describes handlers that fail.
-pub(super) fn update_failure(known: &Known, facts: &Facts<'_>, failing: &[&Records<'_>]) -> String {
+pub(super) fn update_failure(cx: Context<'_>, failing: &[&Records<'_>]) -> String {
     let (dns, others): (Vec<&Records<'_>>, Vec<_>) = failing.iter().copied().partition(|it| it.is_dns());
-    let of_dns = (!dns.is_empty()).then(|| dns_failure(known, facts, &dns));
+    let of_dns = (!dns.is_empty()).then(|| dns_failure(cx, &dns));
     let of_others = (!others.is_empty())
         .then(|| format!("Updates fail for {}, so a failover has no effect there.{}", names(&others), error(&others)));
     of_dns.into_iter().chain(of_others).collect::<Vec<_>>().join(" ")
@@ -213,15 +213,15 @@ fn error(records: &[&Records<'_>]) -> String {
 }
 
 /// Describes records whose handlers fail, and how they differ from the published sets.
-fn dns_failure(known: &Known, facts: &Facts<'_>, records: &[&Records<'_>]) -> String {
+fn dns_failure(cx: Context<'_>, records: &[&Records<'_>]) -> String {
     let (mut stale, mut missing, mut is_known) = (Vec::new(), Vec::new(), true);
     for records in records {
-        let wanted: Vec<_> = facts.governor.published(&records.scope.1).collect();
-        let Some(confirmed) = confirmed(known, records) else {
+        let wanted: Vec<_> = cx.facts.governor.published(&records.scope.1).collect();
+        let Some(confirmed) = confirmed(cx.known, records) else {
             is_known = false;
             continue;
         };
-        let mut members = known.view.members().iter().filter(|(_, it)| it.apps.contains_key(&records.scope.1));
+        let mut members = cx.known.view.members().iter().filter(|(_, it)| it.apps.contains_key(&records.scope.1));
         is_known &= !members.any(|(name, _)| records.is_unconfirmed(name) && !wanted.contains(&name));
         stale.extend(confirmed.iter().filter(|name| !wanted.contains(name)));
         missing.extend(wanted.iter().filter(|name| !confirmed.contains(name)));

@@ -9,7 +9,7 @@ use super::late_writes::timeout;
 use super::listing::Proxied;
 use crate::cluster::known::Known;
 use crate::config::Drain;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::node::effect::Listing;
 use crate::protocol::node_state::{NodeState, Version};
 use crate::types::name::AppName;
@@ -46,7 +46,8 @@ pub(super) struct Exposures {
 
 impl RecordStore {
     /// Follows the applications that are not published here. With `needs_all`, as in a turn, it follows the others too.
-    pub(crate) fn update_exposures(&mut self, known: &Known, facts: &Facts<'_>, needs_all: bool, proxied: Proxied<'_>) {
+    pub(crate) fn update_exposures(&mut self, cx: Context<'_>, needs_all: bool, proxied: Proxied<'_>) {
+        let Context { known, facts, .. } = cx;
         let (now, own) = (known.seen.at, &known.settings.name);
         let rules = known.settings.turns.drain;
         let inputs = (known.node_states.get(own).map(NodeState::version), rules);

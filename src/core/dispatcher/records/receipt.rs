@@ -7,18 +7,18 @@ use std::collections::BTreeSet;
 
 use super::{RecordStore, unusable};
 use crate::cluster::known::Known;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::Delivery;
 use crate::dispatcher::rendezvous;
 use crate::node::effect::{Effect, Outbox};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Receipt;
 use crate::types::event::{DeliveryId, RunEnd};
-use crate::types::time::Now;
 
 impl RecordStore {
     /// Prepares the receipt that is gossiped if a run that starts now succeeds.
-    pub(crate) fn draft_receipt(&mut self, known: &Known, facts: &Facts<'_>, now: Now, delivery: &Delivery) {
+    pub(crate) fn draft_receipt(&mut self, cx: Context<'_>, delivery: &Delivery) {
+        let Context { known, facts, now } = cx;
         let Some(app) = &delivery.key.app else { return };
         let Some(handler) = known.handler(&delivery.key).filter(|it| known.mode(it).has_receipts() && !it.dry_run)
         else {

@@ -14,7 +14,7 @@ use std::time::Duration;
 use super::{RecordStore, Records};
 use crate::cluster::known::Known;
 use crate::config::Source;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::rendezvous;
 use crate::dispatcher::scope::handler_of;
 use crate::node::boundary::{Notice, Output};
@@ -280,7 +280,8 @@ impl Served {
 
 impl RecordStore {
     /// Follows the written records, and starts the lookups that are due. Called about once a second.
-    pub(crate) fn compare_served(&mut self, known: &Known, facts: &Facts<'_>, out: &mut Outbox) {
+    pub(crate) fn compare_served(&mut self, cx: Context<'_>, out: &mut Outbox) {
+        let Context { known, facts, .. } = cx;
         let (now, (examined, old_basis)) = (known.seen.at, self.served.examined);
         if !(known.is_ready() && facts.has_quorum) {
             // Other nodes may publish these addresses meanwhile.
@@ -297,7 +298,7 @@ impl RecordStore {
             return;
         }
         self.served.examined = (now, basis);
-        let (before, written) = (self.served.warnings(), self.written(known, facts));
+        let (before, written) = (self.served.warnings(), self.written(cx));
         let names = &mut self.served.names;
         names.retain(|watched| written.contains_key(&watched.name));
         names.reserve_exact(written.len() - names.len());
@@ -327,7 +328,8 @@ impl RecordStore {
         all
     }
 
-    fn written(&self, known: &Known, facts: &Facts<'_>) -> BTreeMap<String, Written> {
+    fn written(&self, cx: Context<'_>) -> BTreeMap<String, Written> {
+        let Context { known, facts, .. } = cx;
         let mut all = BTreeMap::new();
         for records in self.records(known) {
             let (app, Some(receipt)) = (&records.scope.1, records.receipt) else { continue };

@@ -13,7 +13,7 @@ use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::agreement::Difference;
 use crate::dispatcher::candidates::{Candidate, MAX_FAILING_NODES, agreed_among, claims, find_mismatches, include};
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::mode::{Mode, RunsOn};
 use crate::dispatcher::rendezvous;
@@ -69,13 +69,14 @@ impl Runners {
     }
 
     /// Determines the scopes that this node runs, and returns those that it did not run before.
-    pub(super) fn claim_scopes(&mut self, known: &Known, facts: &Facts<'_>, versions: &Versions) -> Vec<ScopeKey> {
+    pub(super) fn claim_scopes(&mut self, cx: Context<'_>, versions: &Versions) -> Vec<ScopeKey> {
+        let known = cx.known;
         let keys = known.settings.handlers.iter().filter(|_| known.is_ready()).flat_map(|handler| {
             let is_per_app = !known.mode(handler).has_single_scope();
             let apps = known.view.apps().filter(move |app| is_per_app && handler.sees(app));
             apps.map(Some).chain([None]).map(|app| scope::key(handler, app))
         });
-        let own: BTreeSet<_> = keys.filter(|key| self.runs(known, facts, versions, key, None)).collect();
+        let own: BTreeSet<_> = keys.filter(|key| self.runs(cx, versions, key, None)).collect();
         let new = own.difference(&self.own).cloned().collect();
         self.own = own;
         new
@@ -90,14 +91,9 @@ impl Runners {
     /// A node that differs from the majority runs nothing, whatever its mode. Even where each node runs the
     /// handler, a node that writes something else does as much harm as a second runner of one scope. The exception is
     /// a handler that works for its own node alone.
-    pub(super) fn runner<'a>(
-        &self,
-        known: &'a Known,
-        facts: &Facts<'_>,
-        versions: &Versions,
-        key: &ScopeKey,
-    ) -> Option<&'a NodeName> {
-        let choose = || self::choose(known, facts, versions, key);
+    pub(super) fn runner<'a>(&self, cx: Context<'a>, versions: &Versions, key: &ScopeKey) -> Option<&'a NodeName> {
+        let Context { known, facts, .. } = cx;
+        let choose = || self::choose(cx, versions, key);
         if !known.scope_mode(key).is_some_and(Mode::has_one_runner) {
             return choose();
         }
@@ -117,22 +113,15 @@ impl Runners {
 
     /// Whether this node runs `key` for an event about `member`. An event about no member, such as `reconcile`,
     /// concerns all members that have the application.
-    pub(crate) fn runs(
-        &self,
-        known: &Known,
-        facts: &Facts<'_>,
-        versions: &Versions,
-        key: &ScopeKey,
-        member: Option<&NodeName>,
-    ) -> bool {
-        let own = &known.settings.name;
+    pub(crate) fn runs(&self, cx: Context<'_>, versions: &Versions, key: &ScopeKey, member: Option<&NodeName>) -> bool {
+        let own = &cx.known.settings.name;
         let is_subject = || match (member, &key.app) {
             (Some(member), _) => member == own,
-            (None, Some(app)) => known.view.members().get(own).is_some_and(|own| own.apps.contains_key(app)),
+            (None, Some(app)) => cx.known.view.members().get(own).is_some_and(|own| own.apps.contains_key(app)),
             (None, None) => true,
         };
-        let concerns = known.scope_mode(key).is_some_and(|mode| !mode.is_for_subject || is_subject());
-        concerns && self.runner(known, facts, versions, key) == Some(own)
+        let concerns = cx.known.scope_mode(key).is_some_and(|mode| !mode.is_for_subject || is_subject());
+        concerns && self.runner(cx, versions, key) == Some(own)
     }
 
     /// Records whether nodes of an earlier release are members. They follow no leader.
@@ -176,7 +165,8 @@ impl Runners {
     }
 }
 
-fn choose<'a>(known: &'a Known, facts: &Facts<'_>, versions: &Versions, key: &ScopeKey) -> Option<&'a NodeName> {
+fn choose<'a>(cx: Context<'a>, versions: &Versions, key: &ScopeKey) -> Option<&'a NodeName> {
+    let Context { known, facts, .. } = cx;
     let handler = known.handler(key)?;
     let mode = known.mode(handler);
     if mode.is_per_node() {

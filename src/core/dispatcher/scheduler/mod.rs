@@ -14,7 +14,7 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 
 use crate::cluster::known::Known;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::{Delivery, Ledger, MAX_QUEUED, Pending, ScopeKey};
 use crate::dispatcher::mode::Mode;
 use crate::dispatcher::runners::Runners;
@@ -73,13 +73,13 @@ impl Scheduler {
     }
 
     /// The node that runs a scope. If several do, this node is named if it is one of them.
-    pub(super) fn runner<'a>(&self, known: &'a Known, facts: &Facts<'_>, key: &ScopeKey) -> Option<&'a NodeName> {
-        self.runners.runner(known, facts, &self.versions, key)
+    pub(super) fn runner<'a>(&self, cx: Context<'a>, key: &ScopeKey) -> Option<&'a NodeName> {
+        self.runners.runner(cx, &self.versions, key)
     }
 
     /// Whether this node runs `key` for an event about `member`.
-    pub(super) fn runs(&self, known: &Known, facts: &Facts<'_>, key: &ScopeKey, member: Option<&NodeName>) -> bool {
-        self.runners.runs(known, facts, &self.versions, key, member)
+    pub(super) fn runs(&self, cx: Context<'_>, key: &ScopeKey, member: Option<&NodeName>) -> bool {
+        self.runners.runs(cx, &self.versions, key, member)
     }
 
     /// Whether nothing waits and nothing runs, as nearly always.

@@ -6,7 +6,7 @@ use rand::RngExt;
 use super::Scheduler;
 use crate::cluster::known::Known;
 use crate::config::Handler;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::scope::needs_first_read;
 use crate::lifecycle::{self, Request};
@@ -15,7 +15,8 @@ use crate::types::name::HandlerName;
 use crate::types::time::{Instant, Now};
 
 impl Scheduler {
-    pub(crate) fn reconcile_scope(&mut self, known: &Known, facts: &Facts<'_>, now: Now, key: &ScopeKey) {
+    pub(crate) fn reconcile_scope(&mut self, cx: Context<'_>, key: &ScopeKey) {
+        let Context { known, facts, now } = cx;
         let Some(handler) = known.handler(key) else { return };
         let mode = known.mode(handler);
         if !mode.reconciles || mode.is_notifier {
@@ -24,7 +25,7 @@ impl Scheduler {
         // An application that was never up has nothing to write. The handler's own queue is reconciled only if the
         // handler sees no application.
         let wanted = match &key.app {
-            Some(app) => facts.governor.wanted(app).is_some() || needs_first_read(known, facts, key),
+            Some(app) => facts.governor.wanted(app).is_some() || needs_first_read(cx, key),
             None => mode.has_single_scope() || !known.view.apps().any(|app| handler.sees(app)),
         };
         if wanted {
@@ -49,7 +50,8 @@ impl Scheduler {
     }
 
     /// Queues a `reconcile` for each handler whose interval has elapsed.
-    pub(crate) fn handle_timeout(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+    pub(crate) fn handle_timeout(&mut self, cx: Context<'_>) {
+        let Context { known, now, .. } = cx;
         let is_due = |handler: &Handler| self.activity.get(&handler.name).is_some_and(|it| it.reconcile_at <= now.at);
         let due: Vec<_> = known.settings.handlers.iter().filter(|handler| is_due(handler)).cloned().collect();
         for handler in due {
@@ -62,28 +64,22 @@ impl Scheduler {
                 lifecycle::Event::Request(Request::Load),
                 &mut self.out,
             );
-            self.reconcile(known, facts, now, &handler.name);
+            self.reconcile(cx, &handler.name);
         }
         self.runners.handle_timeout(now.at, &mut self.out);
     }
 
     /// Queues a `reconcile` in each of the handler's scopes that this node runs.
-    pub(crate) fn reconcile(&mut self, known: &Known, facts: &Facts<'_>, now: Now, handler: &HandlerName) {
-        if known.is_member() {
-            self.reconcile_where(known, facts, now, |key| key.handler == *handler);
+    pub(crate) fn reconcile(&mut self, cx: Context<'_>, handler: &HandlerName) {
+        if cx.known.is_member() {
+            self.reconcile_where(cx, |key| key.handler == *handler);
         }
     }
 
     /// The same for the scopes that `is_one` accepts.
-    pub(crate) fn reconcile_where(
-        &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        now: Now,
-        is_one: impl Fn(&ScopeKey) -> bool,
-    ) {
+    pub(crate) fn reconcile_where(&mut self, cx: Context<'_>, is_one: impl Fn(&ScopeKey) -> bool) {
         for key in Vec::from_iter(self.runners.own().filter(|key| is_one(key)).cloned()) {
-            self.reconcile_scope(known, facts, now, &key);
+            self.reconcile_scope(cx, &key);
         }
     }
 }

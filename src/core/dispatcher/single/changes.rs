@@ -7,16 +7,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Book, SingleScopes};
-use crate::cluster::known::Known;
 use crate::config::Handler;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
 use crate::dispatcher::scheduler::Scheduler;
 use crate::dispatcher::snapshot::snapshot;
 use crate::types::event::{Event, EventKind};
 use crate::types::name::HandlerName;
 use crate::types::snapshot::Snapshot;
-use crate::types::time::Now;
 
 /// Why a handler reconciles: the `cause` attribute of the event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,50 +87,37 @@ impl SingleScopes {
     }
 
     /// Queues the runs for everything that has changed since the last call.
-    pub(crate) fn offer_changes(&mut self, known: &Known, facts: &Facts<'_>, scheduler: &mut Scheduler, now: Now) {
-        for handler in &known.settings.handlers {
-            if known.mode(handler).has_single_scope() {
-                self.offer_to_single(known, facts, scheduler, now, handler);
+    pub(crate) fn offer_changes(&mut self, cx: Context<'_>, scheduler: &mut Scheduler) {
+        for handler in &cx.known.settings.handlers {
+            if cx.known.mode(handler).has_single_scope() {
+                self.offer_to_single(cx, scheduler, handler);
             } else if !handler.tags.is_empty() {
-                self.offer_tags(known, facts, scheduler, now, handler);
+                self.offer_tags(cx, scheduler, handler);
             }
         }
     }
 
     /// Runs a handler as at its start, because the config of its files or actions has changed.
-    pub(crate) fn on_targets_changed(
-        &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        scheduler: &mut Scheduler,
-        now: Now,
-        handler: &HandlerName,
-    ) {
+    pub(crate) fn on_targets_changed(&mut self, cx: Context<'_>, scheduler: &mut Scheduler, handler: &HandlerName) {
         if let Some(book) = self.books.get_mut(handler) {
             book.watch.seen = None;
         }
-        scheduler.ledger.reset(now.at, handler);
-        self.offer_changes(known, facts, scheduler, now);
+        scheduler.ledger.reset(cx.now.at, handler);
+        self.offer_changes(cx, scheduler);
     }
 
-    fn offer_tags(&mut self, known: &Known, facts: &Facts<'_>, scheduler: &mut Scheduler, now: Now, handler: &Handler) {
-        let snapshot = Arc::new(snapshot(known, facts, handler, None));
+    fn offer_tags(&mut self, cx: Context<'_>, scheduler: &mut Scheduler, handler: &Handler) {
+        let snapshot = Arc::new(snapshot(cx, handler, None));
         let Some(book) = self.books.get_mut(&handler.name) else { return };
         if book.watch.seen.replace(snapshot.clone()).is_some_and(|old| tags_differ(&old, &snapshot)) {
-            scheduler.reconcile(known, facts, now, &handler.name);
+            scheduler.reconcile(cx, &handler.name);
         }
     }
 
-    fn offer_to_single(
-        &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        scheduler: &mut Scheduler,
-        now: Now,
-        handler: &Handler,
-    ) {
+    fn offer_to_single(&mut self, cx: Context<'_>, scheduler: &mut Scheduler, handler: &Handler) {
+        let Context { known, facts, now } = cx;
         let key = ScopeKey { handler: handler.name.clone(), app: None };
-        let snapshot = scheduler.runners.is_own(&key).then(|| Arc::new(self.current_snapshot(known, facts, handler)));
+        let snapshot = scheduler.runners.is_own(&key).then(|| Arc::new(self.current_snapshot(cx, handler)));
         let Some(Book { watch, runs, .. }) = self.books.get_mut(&handler.name) else { return };
         if !known.sees_majority() {
             watch.lose_majority();
@@ -153,12 +138,13 @@ impl SingleScopes {
         let may_be_values =
             !handler.values.is_empty() && matches!(cause, Cause::Start | Cause::Majority | Cause::Values);
         if known.mode(handler).reconciles || may_be_values {
-            Self::offer_cause(known, facts, scheduler, now, key, cause);
+            Self::offer_cause(cx, scheduler, key, cause);
             self.hurry_recovery(scheduler, now.at, handler);
         }
     }
 
-    fn offer_cause(known: &Known, facts: &Facts<'_>, scheduler: &mut Scheduler, now: Now, key: ScopeKey, cause: Cause) {
+    fn offer_cause(cx: Context<'_>, scheduler: &mut Scheduler, key: ScopeKey, cause: Cause) {
+        let Context { known, facts, now } = cx;
         if scheduler.is_halted(known, &key) {
             return;
         }

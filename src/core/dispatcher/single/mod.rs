@@ -24,7 +24,7 @@ use self::proxies::{Listed, listed_in};
 use self::recovery::Recovery;
 use crate::cluster::known::Known;
 use crate::config::{Access, Handler};
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::{Backoff, Delivery, ScopeKey};
 use crate::dispatcher::scheduler::Scheduler;
 use crate::dispatcher::scope::{backoff_of, follow_config};
@@ -136,7 +136,8 @@ impl SingleScopes {
     }
 
     /// Whether a run of a handler with a single scope may start now.
-    pub(super) fn may_start(&self, known: &Known, facts: &Facts<'_>, handler: &Handler) -> bool {
+    pub(super) fn may_start(&self, cx: Context<'_>, handler: &Handler) -> bool {
+        let Context { known, facts, .. } = cx;
         if !(handler.values.is_empty() || facts.are_values_settled) {
             return false;
         }
@@ -157,29 +158,23 @@ impl SingleScopes {
     }
 
     /// What a run of `handler` would read now.
-    fn current_snapshot(&self, known: &Known, facts: &Facts<'_>, handler: &Handler) -> Snapshot {
+    fn current_snapshot(&self, cx: Context<'_>, handler: &Handler) -> Snapshot {
         match self.books.get(&handler.name).and_then(|book| book.runs.started.as_deref()) {
-            Some(previous) if !facts.has_quorum || self.has_frozen_view(known, handler) => {
-                with_revision(Snapshot { values: granted_values(facts, handler), ..previous.clone() })
+            Some(previous) if !cx.facts.has_quorum || self.has_frozen_view(cx.known, handler) => {
+                with_revision(Snapshot { values: granted_values(cx.facts, handler), ..previous.clone() })
             }
-            _ => snapshot(known, facts, handler, None),
+            _ => snapshot(cx, handler, None),
         }
     }
 
     /// Returns the snapshot for a run of a handler with a single scope that starts now, and whether it is a recovery.
-    pub(super) fn start(
-        &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        versions: &Versions,
-        handler: &Handler,
-    ) -> (Arc<Snapshot>, bool) {
-        let snapshot = Arc::new(self.current_snapshot(known, facts, handler));
+    pub(super) fn start(&mut self, cx: Context<'_>, versions: &Versions, handler: &Handler) -> (Arc<Snapshot>, bool) {
+        let snapshot = Arc::new(self.current_snapshot(cx, handler));
         if let Some(book) = self.books.get_mut(&handler.name) {
             book.watch.seen = Some(snapshot.clone());
         }
-        debug_assert!(known.mode(handler).has_single_scope(), "other handlers read a snapshot for each scope");
-        let restricted = self.start_recovery(known, versions, handler);
+        debug_assert!(cx.known.mode(handler).has_single_scope(), "other handlers read a snapshot for each scope");
+        let restricted = self.start_recovery(cx.known, versions, handler);
         if let Some(book) = self.books.get_mut(&handler.name) {
             book.runs.started = Some(snapshot.clone());
             book.runs.listed.iter_mut().for_each(|listed| listed.extend(listed_in(&snapshot)));

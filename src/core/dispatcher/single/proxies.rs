@@ -11,7 +11,7 @@ use rand::RngExt;
 use super::SingleScopes;
 use crate::cluster::known::Known;
 use crate::config::Handler;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::scheduler::Scheduler;
 use crate::node::effect::{Effect, Outbox};
 use crate::protocol::message::Message;
@@ -100,7 +100,8 @@ impl SingleScopes {
     }
 
     /// Whether a file of this node may list `app` on `member`, or is about to.
-    fn may_list(&self, known: &Known, facts: &Facts<'_>, app: &AppName, member: &NodeName) -> bool {
+    fn may_list(&self, cx: Context<'_>, app: &AppName, member: &NodeName) -> bool {
+        let Context { known, facts, .. } = cx;
         let is_wanted = facts.governor.published(app).any(|it| it == member);
         let is_last = facts.governor.delays(app).any(|it| it == (member, Gate::NeverEmpty));
         // A handler sees all applications by default, even for a hosts file. Such a handler is not held against the last
@@ -112,17 +113,9 @@ impl SingleScopes {
         })
     }
 
-    pub(crate) fn on_files_request(
-        &self,
-        known: &Known,
-        facts: &Facts<'_>,
-        from: Route,
-        id: u64,
-        member: &NodeName,
-        out: &mut Outbox,
-    ) {
-        if let Some(seen) = known.view.members().get(member) {
-            let listed = seen.apps.keys().filter(|app| self.may_list(known, facts, app, member));
+    pub(crate) fn on_files_request(&self, cx: Context<'_>, from: Route, id: u64, member: &NodeName, out: &mut Outbox) {
+        if let Some(seen) = cx.known.view.members().get(member) {
+            let listed = seen.apps.keys().filter(|app| self.may_list(cx, app, member));
             let listed = listed.map(|app| ShortDigest::of_sight(app, member)).collect();
             out.send(from, Message::FilesResponse { id, listed });
         }
@@ -142,35 +135,30 @@ impl SingleScopes {
     }
 
     /// The applications of `member` that are in maintenance, each with a proxy that has not confirmed its removal.
-    fn listed_by_proxies<'a>(
-        &self,
-        known: &'a Known,
-        facts: &Facts<'_>,
-        member: &NodeName,
-    ) -> Vec<(AppName, &'a NodeName)> {
-        let maintained = maintained(known, member);
+    fn listed_by_proxies<'a>(&self, cx: Context<'a>, member: &NodeName) -> Vec<(AppName, &'a NodeName)> {
+        let maintained = maintained(cx.known, member);
         let inquiry = self.inquiries.get(member).filter(|inquiry| inquiry.maintained == maintained);
-        let is_listed = |(app, proxy): &(&AppName, &NodeName)| match **proxy == known.settings.name {
-            true => self.may_list(known, facts, app, member),
+        let is_listed = |(app, proxy): &(&AppName, &NodeName)| match **proxy == cx.known.settings.name {
+            true => self.may_list(cx, app, member),
             false => inquiry.is_none_or(|inquiry| inquiry.listed_by(member, proxy).any(|listed| listed == *app)),
         };
-        let pairs = maintained.iter().flat_map(|(app, _)| proxies(known).map(move |proxy| (app, proxy)));
+        let pairs = maintained.iter().flat_map(|(app, _)| proxies(cx.known).map(move |proxy| (app, proxy)));
         pairs.filter(is_listed).map(|(app, proxy)| (app.clone(), proxy)).collect()
     }
 
     /// This node's applications that are in maintenance and may still be in a file. `None` if there is no proxy.
-    pub(crate) fn own_listed_apps(&self, known: &Known, facts: &Facts<'_>) -> Option<BTreeSet<AppName>> {
-        proxies(known).next()?;
-        Some(self.listed_by_proxies(known, facts, &known.settings.name).into_iter().map(|(app, _)| app).collect())
+    pub(crate) fn own_listed_apps(&self, cx: Context<'_>) -> Option<BTreeSet<AppName>> {
+        proxies(cx.known).next()?;
+        Some(self.listed_by_proxies(cx, &cx.known.settings.name).into_iter().map(|(app, _)| app).collect())
     }
 
-    pub(crate) fn listed_status(&self, known: &Known, facts: &Facts<'_>) -> Vec<ListedStatus> {
+    pub(crate) fn listed_status(&self, cx: Context<'_>) -> Vec<ListedStatus> {
         let listed = self.inquiries.iter().flat_map(|(member, inquiry)| {
-            self.listed_by_proxies(known, facts, member).into_iter().map(move |(app, proxy)| ListedStatus {
+            self.listed_by_proxies(cx, member).into_iter().map(move |(app, proxy)| ListedStatus {
                 member: member.to_string(),
                 app: app.to_string(),
                 node: proxy.to_string(),
-                has_answered: *proxy == known.settings.name || inquiry.answers.contains_key(proxy),
+                has_answered: *proxy == cx.known.settings.name || inquiry.answers.contains_key(proxy),
             })
         });
         listed.collect()

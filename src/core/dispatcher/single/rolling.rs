@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::{Book, SingleScopes};
 use crate::cluster::known::Known;
 use crate::config::{Access, Handler};
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::scheduler::Scheduler;
 use crate::dispatcher::snapshot::granted_values;
@@ -15,15 +15,16 @@ use crate::protocol::node_state::ShortDigest;
 use crate::types::event::{RunEnd, StopReason};
 use crate::types::name::{HandlerName, ValueKey};
 use crate::types::tag::Text;
-use crate::types::time::{Instant, Now};
+use crate::types::time::Instant;
 
 fn rolling_handlers(known: &Known) -> impl Iterator<Item = &Handler> {
     known.settings.handlers.iter().filter(|handler| known.settings.turns.is_rolling(handler))
 }
 
 /// Identifies the values that the rolling handlers read.
-fn job(known: &Known, facts: &Facts<'_>) -> ShortDigest {
-    let values: BTreeMap<_, _> = rolling_handlers(known).flat_map(|handler| granted_values(facts, handler)).collect();
+fn job(cx: Context<'_>) -> ShortDigest {
+    let values: BTreeMap<_, _> =
+        rolling_handlers(cx.known).flat_map(|handler| granted_values(cx.facts, handler)).collect();
     ShortDigest::of_job(
         &values.iter().flat_map(|(key, it)| [key.as_str(), " ", &it.revision, "\n"]).collect::<String>(),
     )
@@ -31,9 +32,10 @@ fn job(known: &Known, facts: &Facts<'_>) -> ShortDigest {
 
 impl SingleScopes {
     /// The state of this node's rolling handlers.
-    pub(crate) fn rolling(&self, known: &Known, facts: &Facts<'_>, scheduler: &Scheduler) -> Rolling {
+    pub(crate) fn rolling(&self, cx: Context<'_>, scheduler: &Scheduler) -> Rolling {
+        let Context { known, facts, .. } = cx;
         let mut rolling = Rolling {
-            job: job(known, facts),
+            job: job(cx),
             is_wanted: false,
             is_running: false,
             is_settled: true,
@@ -78,9 +80,9 @@ impl SingleScopes {
     }
 
     /// The calls of `handler` that need no turn, because they are done.
-    pub(crate) fn done_calls(&self, known: &Known, facts: &Facts<'_>, handler: &Handler) -> Vec<ShortDigest> {
+    pub(crate) fn done_calls(&self, cx: Context<'_>, handler: &Handler) -> Vec<ShortDigest> {
         let done = self.turns.done.as_ref().and_then(|done| Some((done.job, done.calls.get(&handler.name)?)));
-        done.filter(|(done, _)| *done == job(known, facts)).map(|(_, calls)| calls.clone()).unwrap_or_default()
+        done.filter(|(done, _)| *done == job(cx)).map(|(_, calls)| calls.clone()).unwrap_or_default()
     }
 
     /// Whether `handler` sees the cluster as it was before this node's turn. One that may publish the cluster must
@@ -92,35 +94,21 @@ impl SingleScopes {
             && known.settings.turns.is_rolling(handler)
     }
 
-    pub(crate) fn on_turns(
-        &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        scheduler: &mut Scheduler,
-        time: Now,
-        news: TurnNews,
-    ) {
-        let now = time.at;
+    pub(crate) fn on_turns(&mut self, cx: Context<'_>, scheduler: &mut Scheduler, news: TurnNews) {
+        let now = cx.now.at;
         if news.job.is_some() && news.job != self.turns.job {
-            rolling_handlers(known).for_each(|handler| scheduler.ledger.hurry(now, &handler.name));
+            rolling_handlers(cx.known).for_each(|handler| scheduler.ledger.hurry(now, &handler.name));
         }
         let before = std::mem::replace(&mut self.turns, news);
         if before.is_view_frozen && !self.turns.is_view_frozen {
-            self.offer_changes(known, facts, scheduler, time);
+            self.offer_changes(cx, scheduler);
         }
     }
 
     /// Decides whether a run of `handler` that starts now may use rolling actions.
-    pub(crate) fn start_rolling(
-        &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        handler: &Handler,
-        out: &mut Outbox,
-    ) -> bool {
+    pub(crate) fn start_rolling(&mut self, cx: Context<'_>, handler: &Handler, out: &mut Outbox) -> bool {
         let Some(book) = self.books.get_mut(&handler.name) else { return false };
-        book.runs.has_turn =
-            book.runs.is_deferred && self.turns.job.is_some_and(|granted| granted == job(known, facts));
+        book.runs.has_turn = book.runs.is_deferred && self.turns.job.is_some_and(|granted| granted == job(cx));
         if book.runs.has_turn {
             out.push(Effect::ActionStarted);
         }

@@ -1,9 +1,8 @@
 //! The results of this node's handlers for the current value of a key, for `picored set --wait`.
 
 use super::{Ended, SingleScopes};
-use crate::cluster::known::Known;
 use crate::config::Handler;
-use crate::dispatcher::facts::Facts;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::scheduler::Scheduler;
 use crate::types::name::ValueKey;
@@ -11,16 +10,10 @@ use crate::types::value_status::{ResultState, ValueResult};
 
 impl SingleScopes {
     /// The worst result among the handlers that may read `key`.
-    pub(crate) fn value_result(
-        &self,
-        known: &Known,
-        facts: &Facts<'_>,
-        scheduler: &Scheduler,
-        key: &ValueKey,
-    ) -> ValueResult {
-        let readers = known.settings.handlers.iter().filter(|handler| handler.values.contains(key));
+    pub(crate) fn value_result(&self, cx: Context<'_>, scheduler: &Scheduler, key: &ValueKey) -> ValueResult {
+        let readers = cx.known.settings.handlers.iter().filter(|handler| handler.values.contains(key));
         let results = readers.map(|handler| {
-            let (state, text) = self.handler_result(known, facts, scheduler, handler, key);
+            let (state, text) = self.handler_result(cx, scheduler, handler, key);
             let separator = if text.is_empty() { "" } else { ": " };
             ValueResult::new(state, &format!("{}{separator}{text}", handler.name))
         });
@@ -30,12 +23,12 @@ impl SingleScopes {
 
     fn handler_result<'a>(
         &'a self,
-        known: &Known,
-        facts: &Facts<'_>,
+        cx: Context<'_>,
         scheduler: &Scheduler,
         handler: &Handler,
         key: &ValueKey,
     ) -> (ResultState, &'a str) {
+        let Context { known, facts, .. } = cx;
         let value = facts.values.value(key);
         let has_read = |run: &&Ended| run.values.get(key) == value.as_ref();
         let runs = self.books.get(&handler.name).map(|book| &book.runs);
@@ -60,7 +53,7 @@ impl SingleScopes {
         if is_running {
             return (ResultState::Pending, "still running");
         }
-        match scheduler.runner(known, facts, &scope) {
+        match scheduler.runner(cx, &scope) {
             Some(runner) if *runner != known.settings.name => (ResultState::NoHandler, "runs on another server"),
             _ if !facts.has_quorum => (ResultState::Pending, "waits for a majority of the servers"),
             _ => (ResultState::Pending, "has not started yet"),
