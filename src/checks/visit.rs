@@ -9,17 +9,21 @@ use std::time::Duration;
 use picored_core::config::{App, CheckMethod, CheckTls, HttpCheck, HttpOptions, Reach, Trust};
 use picored_core::permissions::policy::closed_range;
 use picored_core::protocol::node_state::Symptom;
-use picored_core::types::visit::{AddressResult, Finding, Grade, Question, Reply, Site, Visit};
+use picored_core::types::visit::{AddressResult, Finding, Grade, Page, Question, Reply, Site, Visit};
 use tokio::time::{Instant, timeout, timeout_at};
 use url::{Position, Url};
 
 use super::compare::{READ_BYTES, title};
 use super::http::{self, Answer, Request, Transport};
-use super::{Prober, connect};
+use super::request::MAX_REDIRECTS;
+use super::{Prober, connect, witness};
 use crate::net::tls;
 
 /// The shortest timeout of a request. A home page on another server can take longer than a local health endpoint.
 pub(super) const MIN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A response, with the URL that a visitor would have asked for.
+type Response = (Url, Answer);
 
 impl Prober {
     /// Answers the question of `visit`.
@@ -33,9 +37,13 @@ impl Prober {
                     if !is_local && (*stays_local || !may_ask(address, source, &app.publish)) {
                         continue;
                     }
-                    let mut reply = match source {
-                        Some(_) => self.ask_site(app, site, address, 0).await.0,
-                        None => Reply::NoRoute,
+                    let (mut reply, response) = match source {
+                        Some(_) => self.ask_site(app, site, address, 0).await,
+                        None => (Reply::NoRoute, None),
+                    };
+                    let page = match response {
+                        Some(response) => self.follow_redirects(app, site, address, response).await,
+                        None => None,
                     };
                     if is_local && reply.grade() == Grade::Good && app.publish.contains(&address) {
                         let first = *first_own.get_or_insert(address);
@@ -43,7 +51,7 @@ impl Prober {
                             reply = Reply::Failed(format!("it has another site than {first}, perhaps a default one"));
                         }
                     }
-                    results.push(AddressResult { address, is_local, reply });
+                    results.push(AddressResult { address, is_local, reply, page });
                 }
                 for alias in &site.aliases {
                     self.compare_alias(app, site, alias, &mut results).await;
@@ -55,6 +63,8 @@ impl Prober {
             }
             Question::SamePage { check, names } => self.compare(app, check, names).await.unwrap_or(Finding::Unclear),
             Question::Redirect(names) => self.find_redirect(app, names).await.unwrap_or(Finding::Unclear),
+            Question::Port(address) => Finding::Connection(witness::try_port(*address).await),
+            Question::Witness(check, family) => Finding::Connection(witness::try_family(check, *family).await),
             Question::Destination(name) => self.destination(app, name).await,
         }
     }
@@ -127,7 +137,9 @@ impl Prober {
     pub(super) async fn have_other_titles(&self, app: &App, site: &Site, addresses: [IpAddr; 2]) -> bool {
         let mut titles = Vec::new();
         for address in [addresses, addresses].concat() {
-            let page = String::from_utf8_lossy(&self.ask_site(app, site, address, READ_BYTES).await.1).to_lowercase();
+            let (reply, response) = self.ask_site(app, site, address, READ_BYTES).await;
+            let body = response.filter(|_| reply.grade() == Grade::Good).map(|(_, answer)| answer.body);
+            let page = String::from_utf8_lossy(&body.unwrap_or_default()).to_lowercase();
             titles.push(title(&page).map(|it| it.replace(&address.to_string(), "")));
             if titles.len() == 2 && titles[0] == titles[1] {
                 return false;
@@ -136,8 +148,8 @@ impl Prober {
         titles[..2] == titles[2..]
     }
 
-    /// Asks for `site` at `address`. Returns the best reply to its URLs, and up to `kept_bytes` of a good one's body.
-    async fn ask_site(&self, app: &App, site: &Site, address: IpAddr, kept_bytes: usize) -> (Reply, Vec<u8>) {
+    /// Asks for `site` at `address`. Returns the best reply to its URLs, and its response with up to `kept_bytes` of the body.
+    async fn ask_site(&self, app: &App, site: &Site, address: IpAddr, kept_bytes: usize) -> (Reply, Option<Response>) {
         let rank =
             |reply: &Reply| (reply.grade(), matches!(reply, Reply::Status(_)), matches!(reply, Reply::Failed(_)));
         let mut best = None;
@@ -148,20 +160,43 @@ impl Prober {
             let is_upgrade = |next: &HttpCheck| next.tls.is_some() && next.visible_url().host() == url.host();
             if let Some(next) = next.map(|hop| hop.check).filter(|next| check.tls.is_none() && is_upgrade(next)) {
                 let reply = match self.fetch(app, &next, kept_bytes).await {
-                    Ok(answer) => return (Reply::Status(answer.status), answer.body),
+                    Ok(answer) => return (Reply::Status(answer.status), Some((next.visible_url(), answer))),
                     Err(Reply::Silent(reason)) => Reply::Silent(format!("after the redirect to HTTPS, {reason}")),
                     Err(other) => Reply::Failed(format!("after the redirect to HTTPS, {other}")),
                 };
-                return (reply, Vec::new());
+                return (reply, None);
             }
-            let (reply, body) =
-                answer.map_or_else(|failure| (failure, Vec::new()), |it| (Reply::Status(it.status), it.body));
+            let (reply, response) = match answer {
+                Ok(answer) => (Reply::Status(answer.status), Some((url.clone(), answer))),
+                Err(failure) => (failure, None),
+            };
             if reply.grade() == Grade::Good {
-                return (reply, body);
+                return (reply, response);
             }
-            best = best.filter(|best| rank(best) >= rank(&reply)).or(Some(reply));
+            best = best.filter(|(best, _)| rank(best) >= rank(&reply)).or(Some((reply, response)));
         }
-        (best.unwrap_or(Reply::NoRoute), Vec::new())
+        best.unwrap_or((Reply::NoRoute, None))
+    }
+
+    /// Follows the redirects among the site's names, with or without `www`. Each request goes to `address` again.
+    async fn follow_redirects(&self, app: &App, site: &Site, address: IpAddr, first: Response) -> Option<Page> {
+        let is_within_site = |next: &Url| {
+            let mut names = site.urls.iter().filter_map(Url::host_str).chain(site.aliases.iter().map(String::as_str));
+            let host = next.host_str().unwrap_or_default().trim_start_matches("www.");
+            matches!(next.scheme(), "http" | "https") && names.any(|name| name.trim_start_matches("www.") == host)
+        };
+
+        let (mut url, mut answer) = first;
+        for _ in 0..MAX_REDIRECTS {
+            let next = answer.redirect.as_ref().and_then(|redirect| url.join(&redirect.location).ok());
+            let Some(next) = next.filter(is_within_site) else { break };
+            let Ok(found) = self.fetch(app, &request_at(&next, address, &site.trust), 0).await else { break };
+            (url, answer) = (next, found);
+        }
+
+        // Java's servers append a session to the path.
+        let path = url.path().split(';').next()?.to_owned();
+        Some(Page { port: url.port_or_known_default()?, path, status: answer.status })
     }
 
     /// Sends one request without secrets, and keeps up to `kept_bytes` of the body.

@@ -106,6 +106,8 @@ pub struct Handlers {
     /// The machine that the provider runs on, if it is one of the cluster, and its address there. Only a node with a token
     /// connects to it.
     pub provider_at: Option<(usize, IpAddr)>,
+    /// Whether no machine can connect to the provider.
+    pub is_provider_down: bool,
     /// The tokens with which dry runs fail.
     pub revoked: BTreeSet<u32>,
     /// Whether no grant says which requests only read, so that no dry run can verify a token.

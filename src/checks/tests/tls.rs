@@ -292,8 +292,12 @@ async fn certificate_fails_a_visit_only_if_another_address_has_a_valid_one() {
         let app = app(&check, PATIENT);
         let prober = Prober::new(std::slice::from_ref(&app), Arc::default()).unwrap();
         let site = Site { urls: vec![check.url], aliases: Vec::new(), trust: Trust::Anyone };
-        let mut results =
-            [(); 2].map(|()| AddressResult { address: address.ip(), is_local: true, reply: Reply::Status(200) });
+        let mut results = [(); 2].map(|()| AddressResult {
+            address: address.ip(),
+            is_local: true,
+            reply: Reply::Status(200),
+            page: None,
+        });
 
         prober.compare_certificates(&app, &site, &trusting("ca2.pem"), &mut results).await;
 

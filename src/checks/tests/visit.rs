@@ -4,8 +4,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use picored_core::config::{Check, Trust};
-use picored_core::types::visit::{Finding, Question, Reply, Site, Visit};
+use picored_core::config::{Check, TcpCheck, Trust};
+use picored_core::types::address::Family;
+use picored_core::types::visit::{Connection, Finding, Question, Reply, Site, Visit};
 use picored_testkit::http::{Recorder, path, response};
 
 use super::{PATIENT, app, closed_port, configured};
@@ -204,5 +205,44 @@ async fn only_a_redirect_that_leaves_the_site_is_reported() {
         let visit =
             Visit { number: 1, app: app(Check::Http(check), PATIENT), question: Question::Redirect(vec![WWW.into()]) };
         assert_eq!(Prober::new(&[], Arc::default()).unwrap().visit(&visit).await, expected, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn page_is_found_through_the_redirects_among_the_names_of_the_site() {
+    let server = serve(|_, _, path| match path {
+        "/relative" => (301, "/login;session=1?next=2".into()),
+        "/loop" => (301, "/loop".into()),
+        _ if path.starts_with("/login") => (200, String::new()),
+        host => (301, format!("http:/{host}:PORT/login")),
+    });
+    for (start, expected) in [
+        ("relative", ("/login", 200)),
+        ("example.org", ("/login", 200)),
+        ("shop.example.org", ("/login", 200)),
+        ("sso.example.org", ("/sso.example.org", 301)),
+        ("loop", ("/loop", 301)),
+    ] {
+        let url = format!("http://{WWW}:{}/{start}", server.address().port()).parse().unwrap();
+        let site = Site { urls: vec![url], aliases: vec!["shop.example.org".into()], trust: Trust::Anyone };
+        let question = Question::Addresses { site, addresses: vec![server.address().ip()], stays_local: true };
+
+        let Finding::Addresses(mut results) = ask(question).await else { panic!("another finding") };
+        let page = results.remove(0).page.unwrap();
+        assert_eq!(((page.path.as_str(), page.status), page.port), (expected, server.address().port()));
+    }
+}
+
+#[tokio::test]
+async fn connection_is_tried_only_over_the_given_family() {
+    let (server, (closed, _socket)) = (Recorder::start(|_| response(200, "", "")), closed_port());
+    let witness = TcpCheck { host: server.address().ip().to_string(), port: server.address().port() };
+    for (question, expected) in [
+        (Question::Port(server.address()), Connection::Accepted),
+        (Question::Port(closed), Connection::Refused),
+        (Question::Witness(witness.clone(), Family::Ipv4), Connection::Accepted),
+        (Question::Witness(witness, Family::Ipv6), Connection::NoAddress),
+    ] {
+        assert_eq!(ask(question).await, Finding::Connection(expected));
     }
 }

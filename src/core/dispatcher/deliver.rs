@@ -115,11 +115,12 @@ impl Dispatcher {
     /// Makes, copies and queues the events of all feeds.
     pub(crate) fn advance_feeds(&mut self, cx: Context<'_>, quorum: &Quorum<'_>) {
         let describe = |event: &Event, is_past_death| self.incidents.cause_attributes(cx, event, is_past_death);
-        self.feeds.advance(cx, quorum, &mut self.scheduler, &describe);
+        self.feeds.advance(cx, quorum, self.guards.is_probing(cx), &mut self.scheduler, &describe);
     }
 
     /// Handles the report of a run on `node`, which may be this one.
     pub(crate) fn on_report(&mut self, known: &Known, now: Now, node: NodeName, report: RunReport) {
+        self.guards.record_report(known, &node, &report, &mut self.scheduler.out);
         if self.records.is_new(&report) {
             self.scheduler.versions.judge_report(known, now, (&node, &report), &mut self.scheduler.out);
         }

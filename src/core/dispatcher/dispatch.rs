@@ -76,7 +76,7 @@ impl Dispatcher {
         // The members may have changed since the delivery was queued.
         let must_be_own = !delivery.is_queued
             && cx.known.scope_mode(key).is_none_or(|mode| mode.rechecks_runner(delivery.attempt))
-            && !self.incidents.has_majority_notice(&key.handler);
+            && !self.incidents.has_own_notice(cx, &key.handler);
         if must_be_own && !self.scheduler.runs(cx, key, delivery.event.member.as_ref()) {
             return Err(Outcome::HandedOver);
         }
@@ -103,7 +103,8 @@ impl Dispatcher {
             scheduler.ledger.space_retries(now.at, &delivery.key.handler);
         }
         self.records.draft_receipt(cx, &delivery);
-        let read = self.guards.start_read(cx, &mut self.records, &delivery);
+        let is_doubted = self.feeds.is_doubted(known, &delivery.key);
+        let read = self.guards.start_read(cx, &mut self.records, &delivery, is_doubted);
         let (mut snapshot, is_recovery) = match mode.has_single_scope() {
             true => self.single.start(cx, &scheduler.versions, handler),
             false => (Arc::new(snapshot(cx, handler, delivery.key.app.as_ref())), false),
@@ -115,8 +116,11 @@ impl Dispatcher {
         }
         let has_turn = self.single.start_rolling(cx, handler, &mut scheduler.out);
         let done_calls = self.single.done_calls(cx, handler);
-        let (queued, is_read_only) = (now.at.since(delivery.since), read.is_some());
-        let invocation = Invocation { delivery, snapshot, queued, has_turn, done_calls, is_recovery, is_read_only };
+        let queued = now.at.since(delivery.since);
+        let is_connect_only = read == Some(Read::Receiver);
+        let is_read_only = read.is_some() && !is_connect_only;
+        let invocation =
+            Invocation { delivery, snapshot, queued, has_turn, done_calls, is_recovery, is_read_only, is_connect_only };
         scheduler.out.output(Output::Invoke(Box::new(invocation)));
     }
 
@@ -154,12 +158,16 @@ impl Dispatcher {
         scheduler.keep(now, &delivery, outcome, &end);
         self.records.issue_receipt(known, draft.as_ref(), &end, &mut scheduler.out);
         if let Some(draft) = draft.as_ref().filter(|_| read.is_none())
-            && let Some(app) = self.guards.record_try(cx, &delivery.key, draft, &end)
+            && let Some(app) = self.guards.record_try(cx, &delivery.key, draft, &end, &mut scheduler.out)
         {
             self.incidents.record_switch(known, app);
         }
         scheduler.runners.record_end(known, now.at, &delivery, &end, &mut scheduler.out);
-        self.feeds.on_outcome(known, scheduler, &delivery, outcome);
+        if known.scope_mode(&delivery.key).is_some_and(|mode| mode.is_receiver()) && contact != Contact::Untried {
+            let is_connect_only = matches!(read, Some((_, Read::Receiver)));
+            self.record_receiver_run(cx, &delivery, contact, is_connect_only);
+        }
+        self.feeds.on_outcome(known, &mut self.scheduler, &delivery, outcome);
         self.records.record_end(known, now.at, &delivery, &end, outcome);
         if let Some(draft) = &draft {
             self.records.retry_if_refused(known, now.at, &delivery.key, draft, &end);
@@ -177,6 +185,24 @@ impl Dispatcher {
         }
     }
 
+    /// Follows what a receiver's run has shown about this node's own network.
+    fn record_receiver_run(&mut self, cx: Context<'_>, delivery: &Delivery, contact: Contact, is_connect_only: bool) {
+        let handler = &delivery.key.handler;
+        self.guards.record_contact(cx, handler, contact, is_connect_only, &mut self.scheduler.out);
+        if is_connect_only && contact == Contact::Connected {
+            self.scheduler.ledger.hurry(cx.now.at, handler);
+        }
+
+        // The site of a silent member may stop answering long after the time of the event.
+        let since = delivery.event.time.max(cx.now.wall.before(cx.known.failover_time()));
+        let may_be_offline = match contact {
+            Contact::Failed => !self.records.is_online_since(cx.known, since),
+            _ if is_connect_only => self.feeds.is_doubted(cx.known, &delivery.key) || delivery.attempt == 1,
+            _ => false,
+        };
+        self.feeds.record_try(cx.known, delivery, may_be_offline);
+    }
+
     /// Stores and sends the report of a run on this node, if its handler maintains DNS records or has receipts.
     fn report_run(
         &mut self,
@@ -190,6 +216,9 @@ impl Dispatcher {
             self.records.record_ignored_report(handler, end);
         }
         self.records.report_run(known, now, (key, draft), (end, contact), &mut self.scheduler.out);
+        if known.lost_peer().is_some() && matches!(end, RunEnd::Done { .. }) {
+            self.guards.keep_reports(self.records.own_messages(known));
+        }
         self.incidents.mark_changed();
     }
 

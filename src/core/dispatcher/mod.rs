@@ -10,7 +10,7 @@
 //! | `records` | what the runs have published, and until when a late write may change that |
 //! | `feeds` | the events of handlers that must get each one |
 //! | `single` | when a handler with files, actions or values runs, and what it reads |
-//! | `guards` | when a publisher's run must only read |
+//! | `guards` | when a run must only read or connect |
 //! | `verify` | whether this node could take a publisher over |
 //! | `incidents` | the notices of notifiers |
 //!

@@ -97,6 +97,11 @@ impl Mode {
         !self.has_one_runner() && !self.is_for_subject
     }
 
+    /// Whether it only tells the outside world what has happened.
+    pub(crate) const fn is_receiver(self) -> bool {
+        !self.has_role && !self.changes_machine
+    }
+
     /// Whether a drain waits for its files.
     pub(crate) const fn is_proxy(self) -> bool {
         self.maintains_files && self.publishes

@@ -49,13 +49,15 @@ pub enum Safeguard {
     SiteAnswers,
     /// The survivor of two servers repeats its write.
     SurvivorRetries,
-    /// A node that was offline probes a silent member again before it removes it.
+    /// A node that was offline probes a silent member again before it removes or reports it.
     SecondProbe,
+    /// The incidents that two servers have opened while they were apart all outlast their meeting.
+    LoneIncidents,
 }
 
 impl Safeguard {
     /// All defences.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 23] = [
         Self::DownNoticeFilter,
         Self::BuddyNotice,
         Self::Confirmations,
@@ -78,6 +80,7 @@ impl Safeguard {
         Self::SiteAnswers,
         Self::SurvivorRetries,
         Self::SecondProbe,
+        Self::LoneIncidents,
     ];
 }
 

@@ -167,6 +167,12 @@ pub(crate) enum Effect {
     Challenge(NodeName),
     /// Probes the silent members once more, because this node may have been offline itself.
     ProbeAgain,
+    /// The removal of the other one of two servers for its silence counts towards `flap`, or no longer does.
+    WeighSilence {
+        app: AppName,
+        member: NodeName,
+        counts: bool,
+    },
     /// Ends a conversation.
     Close(Route),
     /// Gossips the receipt of a run.
@@ -337,3 +343,20 @@ pub(crate) enum Doubt {
     /// The site has not answered at an address of this member.
     Address(NodeName),
 }
+
+/// What one of two servers finds at the other's published addresses, the least important first.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum AddressState {
+    Answering,
+    /// Some have not answered since the last start or reload.
+    Unwatched,
+    Unknown,
+    /// One has answered, and no longer does.
+    Lost {
+        text: String,
+        remedy: String,
+    },
+}
+
+/// That state for each application that is watched.
+pub(crate) type AddressNews = Vec<(AppName, AddressState)>;

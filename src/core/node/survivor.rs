@@ -47,6 +47,11 @@ impl Node {
             self.visits.ask_absent(&self.known, now.at, || self.dispatcher.records.published_names(&self.known));
         self.visits.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
         answering.retain(|_| self.known.safeguards.has(Safeguard::SiteAnswers));
+        let lacked_ipv4 = std::mem::replace(&mut self.known.lacks_ipv4, self.visits.lacks_ipv4());
+        if lacked_ipv4 && !self.known.lacks_ipv4 {
+            self.carry_out(now, Effect::Reconcile(answering.iter().cloned().collect()));
+        }
+
         let before = std::mem::replace(&mut self.known.answering, answering);
         let changed = Vec::from_iter(&before ^ &self.known.answering);
         let Some(member) = self.known.absent.clone().filter(|_| !changed.is_empty()) else { return };

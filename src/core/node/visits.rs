@@ -11,8 +11,13 @@ impl Node {
     }
 
     pub(super) fn tick_visits(&mut self, now: Now) {
-        self.visits.tick(&self.known, now, || self.dispatcher.records.published_names(&self.known));
+        let is_pair = self.election.known_size(&self.known) == 2;
+        self.visits.tick(&self.known, now, is_pair, || self.dispatcher.records.published_names(&self.known));
         self.visits.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
+
+        if let Some(news) = self.visits.address_news(&self.known) {
+            self.dispatcher.incidents.set_addresses(now.wall, news);
+        }
     }
 
     pub(super) fn on_visited(&mut self, now: Now, number: u64, finding: &Finding) {

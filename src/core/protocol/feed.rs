@@ -126,6 +126,9 @@ pub struct Feed {
     pub is_mixed: bool,
     /// Whether its author has changed it as a majority of one, and no other node has a copy of that.
     pub is_alone: bool,
+    /// Whether the deaths in `owed` have never been sent, and their runner may have been offline itself.
+    #[serde(default)]
+    pub is_doubted: bool,
 }
 
 /// A feed in a message.

@@ -91,11 +91,14 @@ impl Publisher {
         let timeout = Self::decided_within(known);
         let published: BTreeSet<_> = self.governor.published(app).cloned().collect();
         let is_unchecked = |member: &NodeName| known.view.members()[member].apps[app].state == AppState::Unknown;
-        // An answer of its site keeps a member where the handlers last found it, and never adds it.
+        // An answer of its site keeps a member where the handlers last found it.
         let is_in_dns = |member: &NodeName| {
             let receipts = known.published_last().filter(|(receipt, _)| receipt.app == *app);
             receipts.map(|(receipt, _)| receipt.has_published(member)).max().unwrap_or(published.contains(member))
         };
+        // It adds the member only in place of this node. With one server at a time, that would be a switch for good.
+        let needs_other = claims.get(&known.settings.name).is_some_and(|own| own.standing == AppCondition::CheckFailed)
+            && self.governor.policy(app).is_none_or(|policy| policy.mode == Mode::All);
         for (member, claim) in &mut claims {
             match claim.standing {
                 // The view keeps it up through a restart or a pause. That is enough to stay, but not to enter.
@@ -119,7 +122,7 @@ impl Publisher {
                         }
                     }
                 }
-                AppCondition::MemberDown if known.site_answers(app, member) && is_in_dns(member) => {
+                AppCondition::MemberDown if known.site_answers(app, member) && (needs_other || is_in_dns(member)) => {
                     (claim.standing, claim.is_answering) = (AppCondition::Up, true);
                 }
                 AppCondition::MemberDown if published.contains(member) && !self.given_up.contains(member) => {

@@ -114,6 +114,12 @@ impl Publisher {
         self.has_news = true;
     }
 
+    /// Lets the last removal of `member` count towards `flap`, or takes that back.
+    pub(crate) fn weigh_silence(&mut self, app: &AppName, member: &NodeName, counts: bool) {
+        self.governor.weigh_removal(app, member, counts);
+        self.look_again();
+    }
+
     /// A member that was not heard since it failed is heard.
     pub(crate) fn record_heard(&mut self, member: &NodeName) {
         // The next look drops the entry unless the member is still suspected. A new entry would ask it again at once.

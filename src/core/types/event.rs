@@ -11,9 +11,10 @@ use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::time::Wall;
 
 /// What the attribute `incident` of a notice can be. A slash and the name of its subject may follow.
-pub const INCIDENT_KINDS: [&str; 15] = [
+pub const INCIDENT_KINDS: [&str; 16] = [
     "server",
     "intermittent",
+    "address",
     "dns",
     "majority",
     "shared",

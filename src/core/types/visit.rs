@@ -1,10 +1,11 @@
 //! Test visits: what the node asks the shell to find out about a site, and the answers. `visits` interprets them.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use url::Url;
 
-use crate::config::{App, HttpCheck, Trust};
+use crate::config::{App, HttpCheck, TcpCheck, Trust};
+use crate::types::address::Family;
 
 /// One task for the shell.
 #[derive(Clone, Debug)]
@@ -40,6 +41,10 @@ pub enum Question {
     Destination(String),
     /// Whether the check gets a redirect to another site than that of these published names.
     Redirect(Vec<String>),
+    /// Whether a connection is accepted where the site has answered before.
+    Port(SocketAddr),
+    /// Whether the witness accepts a connection over this family.
+    Witness(TcpCheck, Family),
 }
 
 /// How visitors ask for a site. A redirect to HTTPS under the same name is followed.
@@ -68,6 +73,32 @@ pub enum Finding {
     OtherServer,
     /// The check gets a redirect to this host of another site.
     OtherSite(String),
+    /// What became of a connection.
+    Connection(Connection),
+}
+
+/// The result of an attempt to connect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Connection {
+    /// The host has accepted it.
+    Accepted,
+    /// The host has refused it.
+    Refused,
+    /// Nothing came back from the host.
+    Silent,
+    /// The host has no known address of that family.
+    NoAddress,
+}
+
+/// Where a visitor arrives who follows the redirects among the site's names, at one address.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Page {
+    /// The port of the last request that got a response.
+    pub port: u16,
+    /// Its path, without the query.
+    pub path: String,
+    /// The status of that response.
+    pub status: u16,
 }
 
 /// What one address has answered.
@@ -79,6 +110,8 @@ pub struct AddressResult {
     pub is_local: bool,
     /// The reply.
     pub reply: Reply,
+    /// The page behind it, if there was a response.
+    pub page: Option<Page>,
 }
 
 /// The reply to a request for a site.

@@ -10,13 +10,16 @@ use std::time::Duration;
 
 use url::Url;
 
-use super::plan;
+use super::addresses::Addresses;
+use super::ipv4::OwnIpv4;
+use super::{Visited, plan};
 use crate::cluster::known::Known;
 use crate::config::{App, Mode};
 use crate::protocol::node_state::AppState;
+use crate::types::address::Family;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
-use crate::types::visit::{AddressResult, Finding, Question, Reply, Site};
+use crate::types::visit::{Finding, Question, Site};
 
 /// The pause between two rounds of questions, in probe periods.
 const PERIODS: u32 = 2;
@@ -30,8 +33,11 @@ pub(super) struct Absent {
     /// When the next round is due. `None` while no member is missing.
     due: Option<Instant>,
     running: BTreeMap<u64, (AppName, Target)>,
-    /// The last answer of each site.
-    answers: BTreeMap<AppName, (Instant, Target)>,
+    /// The last answer of each site over each family.
+    answers: BTreeMap<(AppName, Family), (Instant, Target)>,
+    /// The applications that answer only over IPv6, although both servers publish IPv4.
+    without_ipv4: BTreeSet<AppName>,
+    own_ipv4: OwnIpv4,
 }
 
 fn period(known: &Known) -> Duration {
@@ -54,6 +60,19 @@ fn addresses(known: &Known, app: &App, member: &NodeName) -> Vec<IpAddr> {
     addresses
 }
 
+/// What the visits for `app` have found while the other server was there.
+fn earlier<'a>(visited: &'a [Visited], app: &AppName) -> Option<&'a Addresses> {
+    visited.iter().find(|it| it.app == *app)?.addresses.as_ref()
+}
+
+/// Whether `app` should answer over IPv4. It need not if this node has only ever reached `addresses` over IPv6, as behind a NAT.
+fn expects_ipv4(known: &Known, app: &App, addresses: &[IpAddr], earlier: Option<&Addresses>) -> bool {
+    let answered =
+        Vec::from_iter(addresses.iter().copied().filter(|it| earlier.is_some_and(|all| all.has_answered(it))));
+    let usable = if answered.is_empty() { addresses } else { &answered };
+    usable.iter().any(IpAddr::is_ipv4) && known.addresses.published(app).iter().any(IpAddr::is_ipv4)
+}
+
 impl Absent {
     /// Forgets the answers that are too old, or all if no member is missing.
     pub(super) fn update(&mut self, known: &Known, now: Instant) {
@@ -72,6 +91,7 @@ impl Absent {
     /// Asks at once, without waiting for the visits in progress.
     pub(super) fn hurry(&mut self, now: Instant) {
         self.running.clear();
+        self.own_ipv4 = OwnIpv4::default();
         self.due = self.due.and(Some(now));
     }
 
@@ -81,6 +101,7 @@ impl Absent {
         known: &'a Known,
         now: Instant,
         names: &[(AppName, String)],
+        visited: &[Visited],
         first: u64,
     ) -> Vec<(&'a App, Question)> {
         self.due = Some(now + period(known));
@@ -90,46 +111,91 @@ impl Absent {
         let Some(member) = known.absent.as_ref().filter(|_| known.settings.test_visits && !is_trial) else {
             return questions;
         };
+
+        let mut without_ipv4 = Vec::new();
         for app in known.settings.apps.iter().filter(|app| app.selection.mode != Mode::Primary) {
-            let Some(Site { urls, trust, .. }) = plan::site(app, &plan::names_of(app, names), false) else { continue };
-            let answer = self.answers.get(&app.name);
-            let targets = match answer.filter(|(at, _)| now.since(*at) <= period(known)) {
-                Some((_, target)) => vec![target.clone()],
-                None => {
-                    let addresses = addresses(known, app, member).into_iter();
-                    addresses.flat_map(|address| urls.iter().map(move |url| (address, url.clone()))).collect()
-                }
-            };
-            for target in targets {
-                // A request that hangs must not use up the time of the last answer.
-                if answer.is_none() && self.running.values().any(|it| it.0 == app.name && it.1 == target) {
-                    continue;
-                }
-                let site = Site { urls: vec![target.1.clone()], aliases: Vec::new(), trust: trust.clone() };
+            let Some(site) = plan::site(app, &plan::names_of(app, names), false) else { continue };
+            let addresses = addresses(known, app, member);
+            for target in self.due_targets(known, now, &app.name, &addresses, &site.urls) {
+                let site = Site { urls: vec![target.1.clone()], ..site.clone() };
                 let question = Question::Addresses { site, addresses: vec![target.0], stays_local: false };
                 self.running.insert(first + questions.len() as u64, (app.name.clone(), target));
                 questions.push((app, question));
             }
+
+            let [has_ipv4, has_ipv6] = Family::ALL.map(|it| self.answers.contains_key(&(app.name.clone(), it)));
+            if has_ipv6 && !has_ipv4 && expects_ipv4(known, app, &addresses, earlier(visited, &app.name)) {
+                without_ipv4.push(app);
+            }
+        }
+
+        // An earlier answer of the witness says nothing about a new silence.
+        if without_ipv4.is_empty() || without_ipv4.iter().any(|app| !self.without_ipv4.contains(&app.name)) {
+            self.own_ipv4 = OwnIpv4::default();
+        }
+        self.without_ipv4 = without_ipv4.iter().map(|app| app.name.clone()).collect();
+        if let Some(app) = without_ipv4.first() {
+            let question = self.own_ipv4.start(known, first + questions.len() as u64);
+            questions.extend(question.map(|question| (*app, question)));
         }
         questions
     }
 
-    pub(super) fn awaits(&self, number: u64) -> bool {
-        self.running.contains_key(&number)
+    /// For each family the target that has just answered, or else all.
+    fn due_targets(
+        &self,
+        known: &Known,
+        now: Instant,
+        app: &AppName,
+        addresses: &[IpAddr],
+        urls: &[Url],
+    ) -> Vec<Target> {
+        let mut targets = Vec::new();
+        for family in Family::ALL {
+            match self.answers.get(&(app.clone(), family)).filter(|(at, _)| now.since(*at) <= period(known)) {
+                Some((_, target)) => targets.push(target.clone()),
+                None => {
+                    let addresses = addresses.iter().filter(|it| Family::of(**it) == family);
+                    targets.extend(addresses.flat_map(|address| urls.iter().map(|url| (*address, url.clone()))));
+                }
+            }
+        }
+
+        // While there is an answer, a request that hangs must not use up its time.
+        if self.answers.keys().all(|(other, _)| other != app) {
+            targets.retain(|target| !self.running.values().any(|it| (&it.0, &it.1) == (app, target)));
+        }
+        targets
     }
 
-    pub(super) fn finish(&mut self, now: Instant, number: u64, finding: &Finding) {
-        let is_answer = |it: &AddressResult| !it.is_local && matches!(it.reply, Reply::Status(200..=299));
-        if let Some((app, target)) = self.running.remove(&number)
-            && matches!(finding, Finding::Addresses(results) if results.iter().any(is_answer))
-        {
-            self.answers.insert(app, (now, target));
+    pub(super) fn awaits(&self, number: u64) -> bool {
+        self.running.contains_key(&number) || self.own_ipv4.awaits(number)
+    }
+
+    pub(super) fn finish(&mut self, now: Instant, number: u64, finding: &Finding, visited: &[Visited]) {
+        match (self.running.remove(&number), finding) {
+            (Some((app, target)), Finding::Addresses(results)) => {
+                // Another page than the usual one may be an apology.
+                let usual = earlier(visited, &app).and_then(Addresses::healthy_path);
+                let mut pages = results.iter().filter(|it| !it.is_local).filter_map(|it| it.page.as_ref());
+                if pages.any(|page| (200..300).contains(&page.status) && usual.is_none_or(|path| path == page.path)) {
+                    self.answers.insert((app, Family::of(target.0)), (now, target));
+                }
+            }
+            (_, Finding::Connection(connection)) if self.own_ipv4.awaits(number) => self.own_ipv4.finish(*connection),
+            _ => {}
         }
     }
 
     /// The applications whose site answers on the missing member.
     pub(super) fn answering(&self) -> BTreeSet<AppName> {
-        self.answers.keys().cloned().collect()
+        let needs_ipv4 = |app| self.own_ipv4.works() && self.without_ipv4.contains(app);
+        let answers = self.answers.keys().filter(|(app, family)| *family == Family::Ipv4 || !needs_ipv4(app));
+        answers.map(|(app, _)| app.clone()).collect()
+    }
+
+    pub(super) fn lacks_ipv4(&self) -> bool {
+        self.own_ipv4.is_broken()
     }
 
     pub(super) fn poll_timeout(&self, known: &Known) -> Option<Instant> {

@@ -21,7 +21,7 @@ use crate::types::snapshot::MemberState;
 use crate::types::status::{ProblemKind, ProblemStatus};
 use crate::types::text::list;
 use crate::types::time::Instant;
-use crate::types::visit::{AddressResult, Grade, Question, Reply, Site};
+use crate::types::visit::{AddressResult, Grade, Page, Question, Reply, Site};
 
 /// A node visits this many of the members that follow it by name. So each member has that many visitors too.
 const MAX_VISITED: usize = 3;
@@ -42,8 +42,8 @@ pub(super) struct Addresses {
     answered: BTreeSet<IpAddr>,
     /// How long a member's own check needs to report a failure. Such a failure has its own problem.
     detection: Duration,
-    /// The best status of the other members in the last visit.
-    others_status: Option<u16>,
+    /// The best page that another member has shown in its last visit.
+    others_page: Option<Page>,
 }
 
 #[derive(Debug)]
@@ -157,7 +157,7 @@ impl Addresses {
             targets: Vec::new(),
             answered: BTreeSet::new(),
             detection: Duration::ZERO,
-            others_status: None,
+            others_page: None,
         });
         new.detection = app.time_to_down().map_or(Duration::ZERO, |(_, hanging)| app.interval + hanging);
         let mut old = std::mem::replace(&mut new.targets, targets(known, app));
@@ -191,11 +191,12 @@ impl Addresses {
     pub(super) fn finish(&mut self, now: Instant, results: &[AddressResult]) {
         let result_of = |target: &Target| results.iter().find(|it| it.address == target.address);
         let visit: Vec<_> = self.targets.iter().filter_map(|it| Some((it, result_of(it)?))).collect();
-        let statuses = visit.iter().filter(|(target, _)| !target.is_own).filter_map(|(_, it)| match it.reply {
-            Reply::Status(status) if it.reply.grade() > Grade::Bad => Some(status),
-            _ => None,
-        });
-        self.others_status = statuses.min();
+        // A suspect may already be showing an apology.
+        let healthy =
+            visit.iter().filter(|(target, it)| !target.is_own && !target.is_suspect && it.reply.grade() > Grade::Bad);
+        if let Some(page) = healthy.filter_map(|(_, it)| it.page.as_ref()).min_by_key(|page| page.status) {
+            self.others_page = Some(page.clone());
+        }
         let verdicts: Vec<_> = self.targets.iter().map(|it| judge(&visit, it, result_of(it)?)).collect();
         for (target, verdict) in self.targets.iter_mut().zip(verdicts) {
             let before = target.failure.take();
@@ -222,6 +223,21 @@ impl Addresses {
         }
     }
 
+    /// The path at which visitors have arrived while the other server was healthy.
+    pub(super) fn healthy_path(&self) -> Option<&str> {
+        self.others_page.as_ref().filter(|page| page.status < 300).map(|page| page.path.as_str())
+    }
+
+    pub(super) fn has_answered(&self, address: &IpAddr) -> bool {
+        self.answered.contains(address)
+    }
+
+    /// Treats `address` like one that has never answered.
+    pub(super) fn forget(&mut self, address: IpAddr) {
+        self.answered.remove(&address);
+        self.targets.retain(|it| it.address != address);
+    }
+
     /// A member at whose address the last visit has failed, unless this node only lacks the family.
     pub(super) fn unanswered(&self) -> Option<&NodeName> {
         let has_failed = |it: &&Target| it.failure.as_ref().is_some_and(|it| it.verdict != Verdict::NoFamily);
@@ -230,15 +246,15 @@ impl Addresses {
 
     /// The note for one of two servers whose sites work, but would not keep a server in DNS.
     pub(super) fn split_risk(&self, app: &App) -> Option<ProblemStatus> {
-        let status = self.others_status.filter(|status| *status >= 300)?;
+        let status = self.others_page.as_ref().map(|page| page.status).filter(|status| *status >= 300)?;
         let text = format!(
-            "if only the link between the servers breaks, each removes the other, because the home page of {} has the status {status}",
+            "if only the link between the servers breaks, each removes the other, because the home page of {} ends with the status {status}",
             app.name
         );
         Some(ProblemKind::SplitRisk.about(
             &app.name,
             text,
-            "Answer the other server's request for `/` with a status from 200 to 299.",
+            "Answer the other server's request for `/` with a status from 200 to 299, or redirect it to such a page of the site.",
         ))
     }
 
@@ -333,12 +349,13 @@ mod tests {
             targets: vec![target],
             answered: BTreeSet::new(),
             detection: Duration::ZERO,
-            others_status: None,
+            others_page: None,
         };
         let mut pause_after = |status| {
             let now = addresses.schedule.due;
             assert!(addresses.start(now, 1).is_some() && addresses.start(now + INTERVAL, 2).is_none());
-            addresses.finish(now, &[AddressResult { address, is_local: false, reply: Reply::Status(status) }]);
+            addresses
+                .finish(now, &[AddressResult { address, is_local: false, reply: Reply::Status(status), page: None }]);
             addresses.schedule.due.since(now).as_secs()
         };
         assert_eq!([200, 403, 403, 403, 200, 403].map(&mut pause_after), [6 * 3600, 5, 10, 20, 6 * 3600, 5]);

@@ -4,12 +4,15 @@
 //! config, `addresses` judges the published addresses, and `own_check` judges this node's check. These visits start during the
 //! node's housekeeping and use no randomness, so they cost no wake-up of their own.
 //!
-//! Only the results of `absent`, which asks for the missing one of two servers, influence a decision.
+//! With two servers, `watch` follows the addresses of the other one, and `absent` asks for its site while it is missing. Only
+//! that answer influences a decision.
 
 mod absent;
 mod addresses;
+mod ipv4;
 mod own_check;
 mod plan;
+mod watch;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,10 +20,11 @@ use std::time::Duration;
 use self::absent::Absent;
 use self::addresses::Addresses;
 use self::own_check::OwnCheck;
+use self::watch::Watch;
 use crate::cluster::known::Known;
 use crate::config::{App, Mode};
 use crate::node::boundary::{Notice, Output};
-use crate::node::effect::{Doubt, Outbox};
+use crate::node::effect::{AddressNews, AddressState, Doubt, Outbox};
 use crate::types::name::AppName;
 use crate::types::status::{Level, ProblemKind, ProblemStatus};
 use crate::types::time::{Instant, Now};
@@ -80,6 +84,7 @@ struct Visited {
     addresses: Option<Addresses>,
     check: Option<OwnCheck>,
     redirect: Option<OwnCheck>,
+    watch: Option<Watch>,
 }
 
 #[derive(Debug, Default)]
@@ -99,7 +104,13 @@ pub(crate) struct Visits {
 impl Visits {
     /// Follows the config and the members, and starts one visit that is due. `names` lists the published names, each with
     /// its application. Called about once a second.
-    pub(crate) fn tick(&mut self, known: &Known, now: Now, names: impl FnOnce() -> Vec<(AppName, String)>) {
+    pub(crate) fn tick(
+        &mut self,
+        known: &Known,
+        now: Now,
+        is_pair: bool,
+        names: impl FnOnce() -> Vec<(AppName, String)>,
+    ) {
         if !known.is_ready() {
             return;
         }
@@ -107,7 +118,7 @@ impl Visits {
         let max_age = |planned| if planned == revision { MAX_PLAN_AGE } else { MIN_PLAN_AGE };
         if self.planned.is_none_or(|(at, planned)| now.at.since(at) >= max_age(planned)) {
             self.planned = Some((now.at, revision));
-            self.plan(known, &names());
+            self.plan(known, is_pair, &names());
             self.report(known, now);
         }
         let number = self.started + 1;
@@ -117,8 +128,9 @@ impl Visits {
         let visit = sooner.iter_mut().chain(later).find_map(|visited| {
             let question = visited.check.as_mut().and_then(|it| it.start(now.at, number));
             let question = question.or_else(|| visited.redirect.as_mut()?.start(now.at, number));
-            let question = question.or_else(|| visited.addresses.as_mut()?.start(now.at, number))?;
+            let question = question.or_else(|| visited.addresses.as_mut()?.start(now.at, number));
             let app = known.settings.apps.iter().find(|app| app.name == visited.app)?;
+            let question = question.or_else(|| visited.watch.as_mut()?.start(known, app, now.at, number))?;
             Some((app, question))
         });
         if let Some((app, question)) = visit {
@@ -141,11 +153,25 @@ impl Visits {
     ) -> BTreeSet<AppName> {
         self.absent.update(known, now);
         if self.absent.is_due(now) {
-            for (app, question) in self.absent.start(known, now, &names(), self.started + 1) {
+            for (app, question) in self.absent.start(known, now, &names(), &self.apps, self.started + 1) {
                 self.start(known, app, question);
             }
         }
         self.absent.answering()
+    }
+
+    /// See [`Known::lacks_ipv4`].
+    pub(crate) fn lacks_ipv4(&self) -> bool {
+        self.absent.lacks_ipv4()
+    }
+
+    /// What the notifiers need to know about the other one of two servers. `None` while there is no plan.
+    pub(crate) fn address_news(&self, known: &Known) -> Option<AddressNews> {
+        let state = |app: &App| {
+            let watch = self.apps.iter().find(|it| it.app == app.name)?.watch.as_ref()?;
+            Some((app.name.clone(), watch.state(known, app)))
+        };
+        self.planned.map(|_| known.settings.apps.iter().filter_map(state).collect())
     }
 
     pub(crate) fn hurry_absent(&mut self, now: Instant) {
@@ -161,23 +187,28 @@ impl Visits {
         self.absent.poll_timeout(known)
     }
 
-    /// Repeats all visits, with the config that the node has at the next tick.
+    /// Repeats all visits, with the config that the node has at the next tick. An address that was lost counts as closed on
+    /// purpose from now on.
     pub(crate) fn repeat(&mut self) {
         self.planned = None;
         for visited in &mut self.apps {
+            if let (Some(watch), Some(addresses)) = (visited.watch.take(), &mut visited.addresses) {
+                watch.lost().for_each(|(_, address)| addresses.forget(address));
+            }
             visited.addresses.iter_mut().for_each(|it| it.schedule.hurry());
             visited.check.iter_mut().chain(&mut visited.redirect).for_each(|it| it.schedule.hurry());
         }
     }
 
-    fn plan(&mut self, known: &Known, names: &[(AppName, String)]) {
+    fn plan(&mut self, known: &Known, is_pair: bool, names: &[(AppName, String)]) {
         let mut before = std::mem::take(&mut self.apps);
         self.named = names.iter().map(|(app, _)| app.clone()).collect();
         for app in &known.settings.apps {
             let names = plan::names_of(app, names);
             let old = before.iter_mut().find(|it| it.app == app.name);
-            let (addresses, check, redirect) =
-                old.map(|it| (it.addresses.take(), it.check.take(), it.redirect.take())).unwrap_or_default();
+            let (addresses, check, redirect, watch) = old
+                .map(|it| (it.addresses.take(), it.check.take(), it.redirect.take(), it.watch.take()))
+                .unwrap_or_default();
             let is_trial = known.membership.identity().address.ip().is_loopback();
             let site = plan::site(app, &names, is_trial).filter(|_| known.settings.test_visits);
             let is_alone = known.view.claims(&app.name).len() < 2;
@@ -186,17 +217,36 @@ impl Visits {
             let redirect = plan::redirect_question(app, &names)
                 .filter(|_| site.is_some())
                 .map(|question| OwnCheck::update(redirect, known, app, question));
-            let addresses = site.map(|site| Addresses::update(addresses, known, app, site, is_trial));
+            let mut addresses = site.map(|site| Addresses::update(addresses, known, app, site, is_trial));
+            let watch = match addresses.as_mut().filter(|_| is_pair) {
+                Some(addresses) if watch.is_none() => {
+                    addresses.schedule.hurry();
+                    Some(Watch::default())
+                }
+                Some(_) => watch,
+                None => None,
+            };
             if addresses.is_some() || check.is_some() {
-                self.apps.push(Visited { app: app.name.clone(), addresses, check, redirect });
+                self.apps.push(Visited { app: app.name.clone(), addresses, check, redirect, watch });
             }
         }
     }
 
     /// Takes the result of a visit, unless its plan has changed since.
     pub(crate) fn on_finding(&mut self, known: &Known, now: Now, number: u64, finding: &Finding) {
-        self.absent.finish(now.at, number, finding);
+        self.absent.finish(now.at, number, finding, &self.apps);
         for visited in &mut self.apps {
+            let app = known.settings.apps.iter().find(|app| app.name == visited.app);
+            match (visited.watch.as_mut().zip(app), finding) {
+                (Some((watch, app)), Finding::Connection(it)) => watch.finish(known, app, now.at, number, *it),
+                (Some((watch, app)), Finding::Addresses(results))
+                    if visited.addresses.as_ref().is_some_and(|it| it.schedule.running == Some(number)) =>
+                {
+                    watch.record_visit(known, app, now.at, results);
+                }
+                _ => {}
+            }
+
             if let Some(addresses) = visited.addresses.as_mut().filter(|it| it.schedule.running == Some(number)) {
                 addresses.finish(now.at, if let Finding::Addresses(results) = finding { results } else { &[] });
             } else if let Some(check) =
@@ -213,7 +263,12 @@ impl Visits {
         for visited in &self.apps {
             let Some(app) = known.settings.apps.iter().find(|app| app.name == visited.app) else { continue };
             found.extend(visited.check.as_ref().and_then(|it| it.problem(app)));
-            found.extend(visited.addresses.iter().flat_map(|it| it.problems(&known.settings.name, app)));
+            match visited.watch.as_ref().map(|it| it.state(known, app)) {
+                Some(AddressState::Lost { text, remedy }) => {
+                    found.push(ProblemKind::UnreachableAddress.about(&app.name, text, remedy))
+                }
+                _ => found.extend(visited.addresses.iter().flat_map(|it| it.problems(&known.settings.name, app))),
+            }
         }
         found
     }
@@ -225,7 +280,9 @@ impl Visits {
         let check = visited.check.as_ref().and_then(|it| it.problem(app)).map(|_| Doubt::Check);
         let redirect =
             visited.redirect.as_ref().and_then(OwnCheck::other_site).map(|host| Doubt::Redirect(host.into()));
-        check.or(redirect).or_else(|| Some(Doubt::Address(visited.addresses.as_ref()?.unanswered()?.clone())))
+        let lost = visited.watch.iter().flat_map(Watch::lost).map(|(member, _)| member).next();
+        let unanswered = lost.or_else(|| visited.addresses.as_ref()?.unanswered());
+        check.or(redirect).or(unanswered.cloned().map(Doubt::Address))
     }
 
     /// The notes for a cluster of two servers that may each act alone.

@@ -29,7 +29,8 @@ impl Runs {
     /// Starts a run that was due at `since`, and returns the log event of its start.
     pub(super) fn start(&self, loaded: &Arc<Loaded>, run: Invocation, since: Instant) -> LogEvent {
         let (loaded, version, metrics) = (Arc::clone(loaded), loaded.digest(), self.metrics.clone());
-        let Invocation { delivery, snapshot, queued, has_turn, done_calls, is_recovery, is_read_only } = run;
+        let Invocation { delivery, snapshot, queued, has_turn, done_calls, is_recovery, is_read_only, is_connect_only } =
+            run;
         let rolling = Rolling { has_turn, done_calls };
         let waited = queued + since.elapsed();
         let event = LogEvent::Started(Box::new(delivery.clone()), waited, version);
@@ -39,6 +40,9 @@ impl Runs {
             let begun = Instant::now();
             let (end, Recorded { log, actions, contact, .. }, failure) = if is_read_only {
                 let (end, recorded) = loaded.read_only(delivery.event, snapshot).await;
+                (end, recorded, None)
+            } else if is_connect_only {
+                let (end, recorded) = loaded.connect_only(delivery.event, delivery.attempt, snapshot).await;
                 (end, recorded, None)
             } else {
                 loaded.run_and_record_failure(delivery.event, delivery.attempt, snapshot, rolling, is_recovery).await

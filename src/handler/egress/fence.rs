@@ -22,6 +22,7 @@ const STALL_THRESHOLD: Duration = Duration::from_secs(1);
 const STOOD_STILL: &str = "its deadline passed while it stood still";
 const WAITED_TOO_LONG: &str = "with run_on = \"one\", requests must be sent within `timeout`, which passed during a file's \
                                commands or an action: raise `timeout` in this [[handler]]";
+const CONNECTED: &str = "the receiver answers again; the unreachable servers get one more probe before it is told";
 const NO_LEADER: &str = "this server is not the leader, and has not heard from it for a moment";
 
 /// Until when a node may act for its cluster, on the machine's clock.
@@ -115,6 +116,11 @@ impl Fence {
 
     fn check_right(&self) -> Result<(), &'static str> {
         if self.right.holds() { self.struck().map_or(Ok(()), Err) } else { Err(self.struck.get_or_init(|| NO_LEADER)) }
+    }
+
+    /// Stops a run that was only to find out whether it can connect.
+    pub(super) fn strike_connected(&self) {
+        self.struck.get_or_init(|| CONNECTED);
     }
 
     /// Why the run was fenced, if it was.

@@ -183,6 +183,11 @@ impl Egress {
         let ends = stream.local_addr().and_then(|local| Ok((local.ip(), stream.peer_addr()?.ip())));
         let (local, peer) = ends.map_err(|error| Kind::Connect.because(error.to_string()))?;
         self.record_connection(local, peer);
+
+        if matches!(self.mode, Mode::Live { is_connect_only: true, .. }) {
+            self.fence.strike_connected();
+            self.check_fence()?;
+        }
         Ok(stream)
     }
 }
@@ -194,8 +199,19 @@ mod tests {
 
     fn live_egress() -> Arc<Egress> {
         let fence = Fence::new(Duration::from_secs(3600), Arc::new(Right::forever()));
-        let mode = Mode::Live { rolling: Default::default(), is_recovery: false };
+        let mode = Mode::Live { rolling: Default::default(), is_recovery: false, is_connect_only: false };
         Egress::new(mode, fence, Secrets::none(), Arc::default(), Silence::default())
+    }
+
+    #[tokio::test]
+    async fn run_that_may_only_connect_gets_no_stream_and_stays_fenced() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let mut egress = Arc::into_inner(live_egress()).unwrap();
+        egress.mode = Mode::Live { rolling: Default::default(), is_recovery: false, is_connect_only: true };
+
+        assert!(egress.dial(&[address.ip()], address.port(), Duration::from_secs(60)).await.is_err());
+        assert_eq!((egress.contact(), egress.check_fence().is_err()), (Contact::Connected, true));
     }
 
     #[tokio::test]

@@ -18,6 +18,8 @@ pub(crate) enum Mode {
         rolling: Rolling,
         /// Whether the run may write a text whose reload has failed before.
         is_recovery: bool,
+        /// Whether the fence stops the run as soon as it has connected.
+        is_connect_only: bool,
     },
     /// A test message: requests are sent without the fence, and nothing is stored.
     TestNotice,

@@ -129,7 +129,7 @@ impl Loaded {
     ) -> (RunEnd, Recorded, Option<Recording>) {
         let kind = event.kind;
         let (end, recorded, recording) =
-            self.record(Mode::Live { rolling, is_recovery }, event, attempt, snapshot).await;
+            self.record(Mode::Live { rolling, is_recovery, is_connect_only: false }, event, attempt, snapshot).await;
         if self.needs_preflight() && matches!(end, RunEnd::Done { .. }) {
             self.health.record_success(kind);
         }

@@ -215,7 +215,7 @@ impl Loaded {
     /// future cancels the run and discards its writes.
     pub async fn run(self: &Arc<Self>, event: Event, attempt: u32, snapshot: Arc<Snapshot>) -> RunEnd {
         self.run_in(
-            Mode::Live { rolling: Default::default(), is_recovery: false },
+            Mode::Live { rolling: Default::default(), is_recovery: false, is_connect_only: false },
             self.handler.clone(),
             event,
             attempt,
@@ -229,6 +229,18 @@ impl Loaded {
     /// a live one.
     pub async fn dry_run(self: &Arc<Self>, event: Event, snapshot: Arc<Snapshot>) -> (RunEnd, Recorded) {
         let (end, report) = self.run_in(Mode::DryRun, self.handler.clone(), event, 1, snapshot).await;
+        (end, report.into())
+    }
+
+    /// Like [`Self::run`], but the run ends as fenced once it has connected, and sends nothing.
+    pub async fn connect_only(
+        self: &Arc<Self>,
+        event: Event,
+        attempt: u32,
+        snapshot: Arc<Snapshot>,
+    ) -> (RunEnd, Recorded) {
+        let mode = Mode::Live { rolling: Default::default(), is_recovery: false, is_connect_only: true };
+        let (end, report) = self.run_in(mode, self.handler.clone(), event, attempt, snapshot).await;
         (end, report.into())
     }
 

@@ -24,6 +24,7 @@ impl Oracle {
         let versions = |node: &Node| Vec::from_iter(node.status().handlers.into_iter().map(|it| (it.name, it.version)));
         let members = |node: &Node| Vec::from_iter(node.status().members.into_iter().map(|it| (it.name, it.state)));
         let mut violations = Vec::from_iter(self.unresolved(truth));
+        violations.extend(self.pair.unresolved());
         violations.extend(self.judge_events(truth));
         violations.extend(disagreement(Invariant::OneVersion, &nodes, versions));
         violations.extend(disagreement(Invariant::OneValue, &nodes, texts));

@@ -67,13 +67,17 @@ pub enum Invariant {
     OkIsTrue,
     /// Of two healthy servers, the backup does not replace the primary while it can ask for it.
     PrimaryStays,
+    /// Neither of two servers tells a receiver that the other's application is down because it was offline itself.
+    NoFalseDeath,
+    /// After healing, each incident that either of two servers has opened is resolved, however long they were apart.
+    AllClear,
     /// A server that alone fails every check leaves DNS within a fifth of the stay plus a minute.
     LoneFailureLeaves,
 }
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 32] = [
+    pub const ALL: [Self; 34] = [
         Self::OneVersion,
         Self::RolloutMajority,
         Self::OneValue,
@@ -105,6 +109,8 @@ impl Invariant {
         Self::Fence,
         Self::OkIsTrue,
         Self::PrimaryStays,
+        Self::NoFalseDeath,
+        Self::AllClear,
         Self::LoneFailureLeaves,
     ];
 

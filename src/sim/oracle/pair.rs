@@ -1,14 +1,19 @@
-//! Two servers that may each act alone: [`Invariant::PrimaryStays`], and the waits that no survivor can avoid.
+//! Two servers that may each act alone: [`Invariant::PrimaryStays`], [`Invariant::NoFalseDeath`], [`Invariant::AllClear`], and
+//! the waits that no survivor can avoid.
 //!
 //! If the server that wrote the record last goes away while the other one has no way to notice, only that one's next try
 //! helps. The other invariants leave this wait out, for as long as the longest pause.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use picored_core::config::Mode;
+use picored_core::node::Invocation;
+use picored_core::types::event::EventKind;
 use picored_core::types::time::Instant;
 
 use super::{CAUSE_WINDOW, Invariant, Violation};
+use crate::handlers::attribute;
 use crate::measure::Truth;
 use crate::provider::Sets;
 use crate::template::Template;
@@ -23,8 +28,10 @@ pub(crate) struct Pair {
     may_act_alone: bool,
     /// The machine that alone is published while both are healthy, if priorities say so.
     primary: Option<usize>,
-    /// When the backup last had a reason to replace it.
-    cause: Option<Instant>,
+    /// When there last was a reason to take each machine for dead.
+    causes: [Option<Instant>; 2],
+    /// The incidents that are open in the chat.
+    open: BTreeSet<String>,
     /// When each machine last had no way to the other one, which was there.
     blind: [Option<Instant>; 2],
     was_away: [bool; 2],
@@ -64,13 +71,41 @@ impl Pair {
             }
         }
         self.was_away = is_away;
-        // A backup that is offline itself learns nothing about the primary.
-        if self
-            .primary
-            .is_some_and(|primary| !truth.machines[primary].is_reached() || is_split && !is_away[1 - primary])
-        {
-            self.cause = Some(truth.now);
+        for (machine, other) in [(0, 1), (1, 0)] {
+            // A server that is offline itself learns nothing about the other.
+            if !truth.machines[machine].is_reached() || is_split && !is_away[other] {
+                self.causes[machine] = Some(truth.now);
+            }
         }
+    }
+
+    /// Judges a notice or an event that has reached its receiver.
+    pub(crate) fn on_report(&mut self, truth: &Truth<'_>, sender: usize, run: &Invocation) -> Option<Violation> {
+        if !self.may_act_alone || truth.machines.len() != 2 {
+            return None;
+        }
+        self.on_change(truth);
+
+        if let Some(incident) = attribute(run, "incident") {
+            match attribute(run, "incident-state") {
+                Some("resolved") => self.open.remove(incident),
+                _ => self.open.insert(incident.to_owned()),
+            };
+        }
+
+        let event = &run.delivery.event;
+        let subject = truth.machines.iter().position(|it| Some(&it.name) == event.member.as_ref())?;
+        let is_death = event.kind == EventKind::AppDown
+            && attribute(run, "cause") == Some("unreachable")
+            && attribute(run, "reason").is_none();
+        // An event may have waited for its receiver.
+        let age = truth.machines[sender].clock(truth.now).wall.since(event.time);
+        let has_cause = self.causes[subject].is_some_and(|at| truth.now.since(at) <= CAUSE_WINDOW + age);
+        (is_death && !has_cause).then(|| Invariant::NoFalseDeath.broken(format!("{} is sent", event.id)))
+    }
+
+    pub(crate) fn unresolved(&self) -> impl Iterator<Item = Violation> {
+        self.open.iter().map(|incident| Invariant::AllClear.broken(format!("{incident} is never resolved")))
     }
 
     /// Judges a write that has just `removed` these servers.
@@ -80,7 +115,7 @@ impl Pair {
         self.waits.extend(self.unnoticed.take().map(|(_, since)| truth.now.since(since)));
         let primary = self.primary.filter(|_| self.may_act_alone && truth.machines.len() == 2)?;
         let name = &truth.machines[primary].name;
-        let has_cause = self.cause.is_some_and(|at| truth.now.since(at) <= CAUSE_WINDOW);
+        let has_cause = self.causes[primary].is_some_and(|at| truth.now.since(at) <= CAUSE_WINDOW);
         (!has_cause && removed.values().any(|it| it.contains(name)))
             .then(|| Invariant::PrimaryStays.broken(format!("the healthy {name} is replaced")))
     }

@@ -104,6 +104,7 @@ impl Simulation {
             Some(failure) => failure,
             None => self.apply(machine, run, role),
         };
+        let is_unconnected = self.cannot_connect(machine, role);
         let is_done = matches!(end, RunEnd::Done { .. });
         match role {
             Role::Dns if is_done => {
@@ -121,6 +122,8 @@ impl Simulation {
                 self.oracle
                     .on_action_end(&Truth { now: self.now, machines: &self.machines, network: &self.network }, machine);
             }
+            // The receiver has seen nothing of this try.
+            Role::Webhook if is_unconnected => {}
             Role::Webhook => self.oracle.events.on_run(self.now, (machine, &run.handler), delivery, &end),
             Role::Notifier | Role::File => {}
         }
@@ -133,9 +136,13 @@ impl Simulation {
                 took: run.answer.takes,
                 version: run.version,
                 is_crash: false,
-                contact: if self.machines[machine].is_offline { Contact::Failed } else { Contact::Connected },
+                contact: if is_unconnected { Contact::Failed } else { Contact::Connected },
             },
         );
+    }
+
+    fn cannot_connect(&self, machine: usize, role: Role) -> bool {
+        self.machines[machine].is_offline || role == Role::Dns && self.handlers.is_provider_down
     }
 
     /// How a run ends because of the fence or a fault, whatever its handler would do.
@@ -148,8 +155,11 @@ impl Simulation {
         if !role.is_local() && (is_late || has_no_right && run.handler.run_on == RunOn::One) {
             return Some(RunEnd::Stopped(StopReason::Fenced, "there is no leader".into()));
         }
-        if self.machines[machine].is_offline && !role.is_local() {
+        if self.cannot_connect(machine, role) && !role.is_local() {
             return Some(RunEnd::Retry("timed out while connecting".into()));
+        }
+        if run.invocation.is_connect_only {
+            return Some(RunEnd::Stopped(StopReason::Fenced, "it has only connected".into()));
         }
         let handlers = &self.handlers;
         if role == Role::Notifier {
@@ -177,6 +187,12 @@ impl Simulation {
             && let Some(violation) = self.oracle.on_request(&self.truth(), machine, &handler.name)
         {
             self.note(Some(machine), What::Broken(violation));
+        }
+        if matches!(role, Role::Notifier | Role::Webhook) && self.visitors.is_some() {
+            let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
+            if let Some(violation) = self.oracle.pair.on_report(&truth, machine, invocation) {
+                self.note(Some(machine), What::Broken(violation));
+            }
         }
         match role {
             Role::Dns if invocation.is_read_only => {

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use picored_core::node::Input;
 use picored_core::protocol::node_state::Symptom;
-use picored_core::types::visit::{AddressResult, Finding, Question, Reply, Visit};
+use picored_core::types::address::Family;
+use picored_core::types::visit::{AddressResult, Connection, Finding, Page, Question, Reply, Visit};
 
 use super::Simulation;
 
@@ -20,6 +21,10 @@ pub struct Visits {
     pub replies: BTreeMap<IpAddr, Reply>,
     /// Machines, each with an address at which it gets this reply.
     pub paths: BTreeMap<(usize, IpAddr), Reply>,
+    /// Addresses whose home page redirects to this path, which has the status 200.
+    pub pages: BTreeMap<IpAddr, &'static str>,
+    /// Machines that visit and are visited only over IPv6. They still reach the witness and the provider that way.
+    pub without_ipv4: BTreeSet<usize>,
     /// Machines that do not have their published addresses themselves.
     pub behind_nat: BTreeSet<usize>,
     /// What a machine finds out about its own check, if that is not right.
@@ -41,6 +46,17 @@ impl Simulation {
         let finding = if let Question::Addresses { addresses, .. } = &visit.question {
             self.visits.requests += addresses.len();
             Finding::Addresses(addresses.iter().map(|address| self.visit_address(visitor, *address)).collect())
+        } else if let Question::Port(address) = &visit.question {
+            Finding::Connection(match self.visit_address(visitor, address.ip()).reply {
+                Reply::NoRoute | Reply::Silent(_) => Connection::Silent,
+                Reply::Failed(_) => Connection::Refused,
+                _ => Connection::Accepted,
+            })
+        } else if let Question::Witness(_, family) = &visit.question {
+            let lacks_family = *family == Family::Ipv4 && self.visits.without_ipv4.contains(&visitor);
+            let is_silent =
+                lacks_family || self.checks.unwitnessed.contains(&visitor) || self.machines[visitor].is_offline;
+            Finding::Connection(if is_silent { Connection::Silent } else { Connection::Accepted })
         } else if matches!(visit.question, Question::Redirect(_)) {
             self.visits.redirects.get(&visitor).cloned().map_or(Finding::Right, Finding::OtherSite)
         } else {
@@ -48,8 +64,11 @@ impl Simulation {
             self.visits.own_checks.get(&visitor).cloned().unwrap_or(Finding::Right)
         };
         let is_silent = |it: &AddressResult| matches!(it.reply, Reply::Silent(_));
-        let hangs =
-            self.visits.has_timeouts && matches!(&finding, Finding::Addresses(all) if all.iter().any(is_silent));
+        let hangs = self.visits.has_timeouts
+            && match &finding {
+                Finding::Addresses(all) => all.iter().any(is_silent),
+                other => *other == Finding::Connection(Connection::Silent),
+            };
         self.schedule_input(
             visitor,
             if hangs { TIMEOUT } else { self.visits.takes },
@@ -62,13 +81,23 @@ impl Simulation {
         let server = self.publishers.get(&address).map(|it| &self.machines[*it]).filter(|it| it.has_address(&address));
         let is_open = !self.checks.broken.contains(&address);
         let is_cut = self.publishers.get(&address).is_some_and(|server| !self.truth().has_site_path(visitor, *server));
+        let ends = [Some(&visitor), self.publishers.get(&address)];
+        let lacks_family =
+            address.is_ipv4() && ends.into_iter().flatten().any(|it| self.visits.without_ipv4.contains(it));
         let usual = || match server {
-            _ if is_cut => Reply::Silent("timed out".into()),
+            _ if is_cut || lacks_family && !is_local => Reply::Silent("timed out".into()),
             Some(server) if server.refuses => Reply::Failed(Symptom::REFUSAL.into()),
             Some(server) if (is_local && server.serves()) || (is_open && server.is_reached()) => Reply::Status(200),
             _ => Reply::Silent("timed out".into()),
         };
         let forced = self.visits.paths.get(&(visitor, address)).or_else(|| self.visits.replies.get(&address));
-        AddressResult { address, is_local, reply: forced.cloned().unwrap_or_else(usual) }
+        let reply = forced.cloned().unwrap_or_else(usual);
+
+        let page = match (&reply, self.visits.pages.get(&address)) {
+            (Reply::Status(_), Some(path)) => Some(Page { port: 80, path: (*path).into(), status: 200 }),
+            (Reply::Status(status), None) => Some(Page { port: 80, path: "/".into(), status: *status }),
+            _ => None,
+        };
+        AddressResult { address, is_local, reply, page }
     }
 }

@@ -13,7 +13,7 @@ use picored_core::types::status::Phase;
 use picored_sim::{Calls, Command, Invariant, Order, Simulation, System, Template, What};
 
 use crate::mixed::{dns, keys_after, release, with_interface};
-use crate::pair::{Layout, pair};
+use crate::pair::{Layout, pair, pair_of, with_chat};
 use crate::setting::{secs, settled};
 use crate::turns::with_turns;
 
@@ -42,6 +42,9 @@ fn site(invariant: Invariant) -> Simulation {
     }
     if invariant == Invariant::PrimaryStays {
         return pair(1, Layout::Backup, false);
+    }
+    if matches!(invariant, Invariant::NoFalseDeath | Invariant::AllClear) {
+        return pair_of(with_chat(), 1, Layout::Equal, false);
     }
     if invariant == Invariant::VerifiedTokens {
         // Its incident would stay open.
@@ -533,6 +536,33 @@ fn without_a_second_probe_a_backup_that_was_offline_replaces_the_primary() {
             simulation.run(secs(outage));
             simulation.go_online(&[1], &cuts);
         }
+        simulation.mend(&link);
+    });
+}
+
+#[test]
+fn without_a_second_probe_a_server_that_was_offline_calls_the_other_one_down() {
+    control(Invariant::NoFalseDeath, |simulation, has_bug| {
+        restart(simulation, 0..2, has_bug.then_some(Safeguards::without(Safeguard::SecondProbe)));
+        for outage in 30..40 {
+            simulation.run(secs(60));
+            let link = simulation.cut_off(0);
+            let cuts = simulation.go_offline(&[1]);
+            simulation.run(secs(outage));
+            simulation.go_online(&[1], &cuts);
+            simulation.run(secs(20));
+            simulation.mend(&link);
+        }
+    });
+}
+
+#[test]
+fn if_only_the_newer_list_survives_a_split_an_incident_stays_open() {
+    control(Invariant::AllClear, |simulation, has_bug| {
+        restart(simulation, 0..2, has_bug.then_some(Safeguards::without(Safeguard::LoneIncidents)));
+        simulation.run(secs(30));
+        let link = simulation.cut_off(0);
+        simulation.run(secs(30));
         simulation.mend(&link);
     });
 }

@@ -1,13 +1,14 @@
 //! Two servers that may each act alone, and their visitors: broken links, full splits, failed uplinks and deaths.
 
-use picored_core::config::{Mode, TcpCheck, TwoNode};
-use picored_sim::{CutId, Simulation, System, Template};
+use picored_core::config::{Mode, RunOn, TcpCheck, TwoNode};
+use picored_core::types::event::EventKind;
+use picored_sim::{CutId, Invariant, Simulation, System, Template};
 use rand::RngExt;
 
-use crate::known::storms;
+use crate::known::{assert_none, storms};
 use crate::outage::with_checks_of_init;
 use crate::setting::{secs, settled};
-use crate::troubles::{nothing_is_wrong, publishes};
+use crate::troubles::{is_right, nothing_is_wrong, publishes};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Layout {
@@ -19,7 +20,17 @@ pub(crate) enum Layout {
 
 /// A site with visitors.
 pub(crate) fn pair(seed: u64, layout: Layout, has_witness: bool) -> Simulation {
-    let mut template = with_checks_of_init(Template::website());
+    pair_of(Template::website(), seed, layout, has_witness)
+}
+
+pub(crate) fn with_chat() -> Template {
+    let mut template = Template::website().with_all_handlers();
+    template.handlers.retain(|handler| handler.run_on == RunOn::One);
+    template
+}
+
+pub(crate) fn pair_of(template: Template, seed: u64, layout: Layout, has_witness: bool) -> Simulation {
+    let mut template = with_checks_of_init(template);
     match layout {
         Layout::Equal => {}
         Layout::Backup => template.priorities = vec![1, 2],
@@ -118,4 +129,35 @@ fn no_storm_of_two_servers_serves_fewer_visits_than_a_fixed_record() {
         waits.get(waits.len() / 2),
         waits.last()
     );
+}
+
+#[test]
+fn no_storm_of_two_servers_with_failing_checks_misleads_the_chat() {
+    storms(12, |seed| {
+        let layout = [Layout::Equal, Layout::Backup, Layout::Single][(seed % 3) as usize];
+        let mut simulation = pair_of(with_chat().with_hook(&EventKind::ALL), seed, layout, seed % 2 == 0);
+        let mut faults = Faults::default();
+        for _ in 0..simulation.rng().random_range(6..16) {
+            if simulation.rng().random_ratio(1, 4) {
+                let machine = simulation.rng().random_range(0..2);
+                simulation.set_apps(machine, !simulation.apps_answer(machine));
+            } else {
+                faults.stir(&mut simulation);
+            }
+            let pause = simulation.rng().random_range(8..120);
+            simulation.run(secs(pause));
+        }
+
+        faults.mend(&mut simulation);
+        (0..2).for_each(|machine| simulation.set_apps(machine, true));
+        // Long enough for `flap` and for a stay.
+        simulation.run(secs(700));
+        simulation.judge_healed();
+
+        // Two servers that are apart both report what they see, so messages may repeat.
+        let judged = [Invariant::NoFalseDeath, Invariant::AllClear, Invariant::LastEventIsTrue];
+        let violations = simulation.violations().iter().filter(|it| judged.contains(&it.invariant));
+        assert_none(&Vec::from_iter(violations.map(ToString::to_string)), String::new);
+        assert!(is_right(&simulation, &[0, 1]));
+    });
 }

@@ -374,6 +374,7 @@ impl Fuzz {
             ];
         let (stamp, delivered) = (Stamp { term, step }, vec![Told::default(); self.rng.random_range(0..3)]);
         let feed = Feed {
+            is_doubted: true,
             scope,
             handler: Some(ShortDigest::of_name(&hook)),
             stamp,

@@ -57,6 +57,7 @@ mod shared_failure;
 mod signed_values;
 mod signed_values_recovery;
 mod single_scope;
+mod split;
 mod stand_in;
 mod standby;
 mod stream;

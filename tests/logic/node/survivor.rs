@@ -8,7 +8,7 @@ use picored_sim::{What, published};
 
 use crate::net::{Net, at_ms, chat, names, seeds, www};
 
-fn site(seed: u64, count: usize, priorities: &[u8], mode: Mode, has_witness: bool) -> Net {
+pub(crate) fn site(seed: u64, count: usize, priorities: &[u8], mode: Mode, has_witness: bool) -> Net {
     let mut net = Net::new(seed);
     net.configure(|template| {
         template.two_node = if has_witness { TwoNode::Undecided } else { TwoNode::TrustSurvivor };
@@ -22,27 +22,27 @@ fn site(seed: u64, count: usize, priorities: &[u8], mode: Mode, has_witness: boo
     net
 }
 
-fn equal(seed: u64) -> Net {
+pub(crate) fn equal(seed: u64) -> Net {
     site(seed, 2, &[], Mode::All, seed.is_multiple_of(2))
 }
 
 /// The first machine is the primary.
-fn with_backup(seed: u64) -> Net {
+pub(crate) fn with_backup(seed: u64) -> Net {
     site(seed, 2, &[1, 2], Mode::All, seed.is_multiple_of(2))
 }
 
 /// The times in seconds at which a machine has changed the record.
-fn writes(net: &Net, machine: usize) -> Vec<u64> {
+pub(crate) fn writes(net: &Net, machine: usize) -> Vec<u64> {
     let lines = net.lines().filter(|line| line.machine == Some(machine) && matches!(line.what, What::Written(_)));
     lines.map(|line| at_ms(line) / 1000).collect()
 }
 
 #[track_caller]
-fn assert_no_writes(net: &Net) {
+pub(crate) fn assert_no_writes(net: &Net) {
     assert!((0..net.len()).all(|machine| writes(net, machine).is_empty()), "{}", net.trace());
 }
 
-fn said(net: &Net, text: &str) -> usize {
+pub(crate) fn said(net: &Net, text: &str) -> usize {
     net.handlers.chat.iter().filter(|message| message.text.contains(text)).count()
 }
 
@@ -55,7 +55,7 @@ fn shown(net: &Net, machine: usize) -> Vec<String> {
     net.node(machine).status().contents("www")[0].published.to_vec()
 }
 
-fn split(net: &mut Net) {
+pub(crate) fn split(net: &mut Net) {
     net.close_site_paths(true);
     net.cut([(0, 1)]);
 }

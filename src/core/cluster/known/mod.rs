@@ -93,6 +93,8 @@ pub(crate) struct Known {
     pub(crate) absent: Option<NodeName>,
     /// The applications whose site still answers on that server.
     pub(crate) answering: BTreeSet<AppName>,
+    /// Whether a site answers there only over IPv6, and this node does not reach its witness over IPv4 either.
+    pub(crate) lacks_ipv4: bool,
     /// Whether members from before this node's start still have time to return, before their addresses are removed.
     pub(crate) awaits_returns: bool,
 }
@@ -148,6 +150,7 @@ impl Known {
             is_survivor: false,
             absent: None,
             answering: BTreeSet::new(),
+            lacks_ipv4: false,
             awaits_returns: true,
             settings,
         }

@@ -11,6 +11,7 @@
 //! act alone share no node: when they meet, every subject on which they differ is told again.
 
 mod compare;
+mod doubt;
 mod earlier;
 mod queue;
 mod replicate;
@@ -45,6 +46,8 @@ pub(super) type Describe<'a> = &'a dyn Fn(&Event, bool) -> Vec<(String, String)>
 struct Pass<'a> {
     cx: Context<'a>,
     quorum: &'a Quorum<'a>,
+    /// Whether the silent members are being probed again.
+    is_probing: bool,
     describe: Describe<'a>,
     handler: &'a Handler,
     mode: Mode,
@@ -233,6 +236,7 @@ impl Scope {
         }
         let head = queue::queued(scheduler, key).next().filter(|it| feed.owes(&it.event.id)).map(|it| it.id.clone());
         self.has_changed |= queue::adopt_strays(scheduler, key, feed);
+        self.has_changed |= doubt::withdraw(pass, scheduler, feed);
         let is_mixed = feed.handler.is_some() && earlier::is_mixed(known);
         if is_mixed != feed.is_mixed {
             feed.is_mixed = true;
@@ -341,6 +345,7 @@ impl Feeds {
         &mut self,
         cx: Context<'_>,
         quorum: &Quorum<'_>,
+        is_probing: bool,
         scheduler: &mut Scheduler,
         describe: Describe<'_>,
     ) {
@@ -361,7 +366,7 @@ impl Feeds {
             let mode = known.mode(handler);
             let seen = apps(known).into_iter().filter(|app| !mode.has_single_scope() && handler.sees(app));
             for key in seen.map(Some).chain([None]).map(|app| scope::key(handler, app)) {
-                let pass = Pass { cx, quorum, describe, handler, mode, key: &key };
+                let pass = Pass { cx, quorum, is_probing, describe, handler, mode, key: &key };
                 let tag = tag(known, &key);
                 let scope = self.scopes.entry(tag).or_insert_with(|| Scope::new(tag));
                 used.insert(tag);
@@ -439,6 +444,19 @@ impl Feeds {
                 && feed.as_ref().is_some_and(|feed| feed.owes(&delivery.event.id))
         });
         !may_send
+    }
+
+    /// Whether the deaths that are owed in `key` may come from an outage of their runner.
+    pub(super) fn is_doubted(&self, known: &Known, key: &ScopeKey) -> bool {
+        self.scopes.get(&tag(known, key)).and_then(|scope| scope.feed.as_ref()).is_some_and(|feed| feed.is_doubted)
+    }
+
+    /// Records whether a try has left that doubt. Called before [`Self::on_outcome`].
+    pub(super) fn record_try(&mut self, known: &Known, delivery: &Delivery, may_be_offline: bool) {
+        let feed = self.scopes.get_mut(&tag(known, &delivery.key)).and_then(|scope| scope.feed.as_mut());
+        if let (Some(feed), Some(event)) = (feed, queue::to_owed(delivery).filter(|_| delivery.is_of_feed())) {
+            doubt::record_try(feed, delivery, &event, may_be_offline);
+        }
     }
 
     /// Records the end of a try.

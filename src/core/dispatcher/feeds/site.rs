@@ -122,6 +122,8 @@ impl Site {
                 (EventKind::MemberUp, !was_gone || self.is_back(pass, name, out))
             }
         };
+        let awaits_probe = kind == EventKind::MemberDown && pass.is_probing && pass.mode.is_receiver();
+        let is_certain = is_certain && !awaits_probe;
         self.is_waiting |= !is_certain;
         is_certain.then_some(kind)
     }

@@ -1,10 +1,12 @@
-//! Runs of a publisher that only read, because a write could do harm now. `offline`, `survivor` and `unwritten` have the
-//! reasons.
+//! Runs that only read or connect, because a write could do harm now. `offline`, `receivers`, `survivor` and `unwritten`
+//! have the reasons.
 //!
 //! A guard never changes what is published, and never skips a run: it only turns the run into a read, whose result goes into the
 //! receipt. So what nodes report stays true, and each reason ends by itself or after a bounded pause.
 
 mod offline;
+mod receivers;
+mod silence;
 mod survivor;
 mod unwritten;
 
@@ -29,6 +31,8 @@ pub(super) use self::unwritten::claim_nothing;
 pub(super) enum Read {
     /// It finds out whether this node is online.
     Provider,
+    /// The same for a receiver, whose run only connects.
+    Receiver,
     /// The record is left to the other one of two servers.
     Record,
     /// It finds out which servers are in a record that picored has never written.
@@ -40,21 +44,26 @@ pub(crate) struct Guards {
     /// The runs in progress that only read.
     reads: BTreeMap<DeliveryId, (ScopeKey, Read)>,
     probes: offline::Probes,
+    destinations: receivers::Destinations,
     survivor: survivor::Survivor,
+    silence: silence::Silence,
     found: unwritten::Found,
 }
 
 impl Guards {
-    /// Decides whether the run that starts now only reads.
+    /// Decides whether the run that starts now only reads. `is_doubted` says that earlier tries of its feed could not connect.
     pub(super) fn start_read(
         &mut self,
         cx: Context<'_>,
         records: &mut RecordStore,
         delivery: &Delivery,
+        is_doubted: bool,
     ) -> Option<Read> {
         let Delivery { id, key, event, .. } = delivery;
         let writes_state = cx.known.scope_mode(key).is_some_and(|mode| mode.publishes && mode.has_receipts());
-        let read = if !writes_state || event.origin == Origin::Manual {
+        let read = if self.must_connect_first(cx, delivery, is_doubted || records.is_unreached(cx.known)) {
+            Some(Read::Receiver)
+        } else if !writes_state || event.origin == Origin::Manual {
             None
         } else if event.kind == EventKind::Reconcile && is_unwritten(cx, key) {
             Some(Read::Unwritten)

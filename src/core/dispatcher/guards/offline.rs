@@ -1,4 +1,4 @@
-//! A node that was offline itself probes a silent member again before it writes that member's death.
+//! A node that was offline itself probes a silent member again before it writes or reports that member's death.
 //!
 //! If a run could not connect to the provider, the member may have been unreachable for the same reason. A retry is nearly
 //! always in progress then, and would write the death the moment the network returns. So the retries only read. When one of
@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 
 use super::Guards;
+use super::receivers::may_report_death;
 use crate::dispatcher::candidates::include;
 use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::ScopeKey;
@@ -30,6 +31,12 @@ pub(super) struct Probes {
     pub(super) after: BTreeMap<ScopeKey, u64>,
 }
 
+/// The members that are down, or have not been seen since this node's start.
+pub(super) fn silent_members(cx: Context<'_>) -> impl Iterator<Item = &NodeName> {
+    let down = cx.known.view.members().iter().filter(|(_, it)| it.state == MemberState::Down).map(|(name, _)| name);
+    down.chain(cx.facts.unseen.iter().map(|(name, _)| name))
+}
+
 /// The scope of `key`, if its next run would remove a member for being silent.
 fn writing_death(cx: Context<'_>, key: &ScopeKey) -> Option<Scope> {
     let Context { known, facts, .. } = cx;
@@ -39,9 +46,7 @@ fn writing_death(cx: Context<'_>, key: &ScopeKey) -> Option<Scope> {
     let may_be_in_dns = |member: &NodeName| {
         known.absent.is_some() || known.receipts.get(&scope).is_some_and(|it| it.has_published(member))
     };
-    let down = known.view.members().iter().filter(|(_, it)| it.state == MemberState::Down).map(|(name, _)| name);
-    let mut silent = down.chain(facts.unseen.iter().map(|(name, _)| name));
-    silent.any(|member| !facts.governor.is_published(app, member) && may_be_in_dns(member)).then_some(scope)
+    silent_members(cx).any(|member| !facts.governor.is_published(app, member) && may_be_in_dns(member)).then_some(scope)
 }
 
 /// Lets a stand-in wait for the report of the failed run, which may arrive after the node state that hands `key` over.
@@ -69,17 +74,26 @@ impl Guards {
         self.probes.began = Some(now);
     }
 
-    /// The scopes that would write a death while its probe is open. A member that answers gets the time to rejoin.
-    pub(crate) fn awaiting_probe(&self, cx: Context<'_>, scheduler: &Scheduler) -> Vec<ScopeKey> {
+    /// Whether a probe is open, so that no silent member is certainly gone. One that answers gets the time to rejoin.
+    pub(crate) fn is_probing(&self, cx: Context<'_>) -> bool {
         let Context { known, facts, .. } = cx;
         let now = known.seen.at;
-        let is_open = self.probes.began.is_some_and(|began| {
+        self.probes.began.is_some_and(|began| {
             let may_rejoin =
                 now < began + known.failover_time() * 2 && facts.answer_deadlines.values().any(|at| *at > now);
             now < began + known.answer_time() || may_rejoin
-        });
-        let own =
-            scheduler.runners.own().filter(|key| is_open && known.scope_mode(key).is_some_and(|mode| mode.publishes));
-        own.filter(|key| writing_death(cx, key).is_some()).cloned().collect()
+        })
+    }
+
+    /// The scopes that would write or report a death while its probe is open.
+    pub(crate) fn awaiting_probe(&self, cx: Context<'_>, scheduler: &Scheduler) -> Vec<ScopeKey> {
+        if !self.is_probing(cx) {
+            return Vec::new();
+        }
+
+        let publishers = scheduler.runners.own().filter(|key| cx.known.scope_mode(key).is_some_and(|it| it.publishes));
+        let writing = publishers.filter(|key| writing_death(cx, key).is_some());
+        let reporting = scheduler.ledger.first_waiting().filter(|it| may_report_death(cx, it)).map(|it| &it.key);
+        writing.chain(reporting).cloned().collect()
     }
 }

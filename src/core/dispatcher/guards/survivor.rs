@@ -9,6 +9,8 @@
 //! | equal | writes only a change that keeps the other | writes |
 //! | second | the same | writes a change, and repeats it after a growing pause |
 //!
+//! A survivor whose own check fails, or that has lost IPv4, never takes the record back: it has nothing better to offer.
+//!
 //! A run that must not write reads the record instead, so that the receipt stays true. That costs no additional request.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -86,6 +88,10 @@ fn exclusive_priorities(cx: Context<'_>, app: &AppName, other: &NodeName) -> Opt
     policy.is_exclusive(priorities).then_some((policy.mode, priorities))
 }
 
+fn fails_check(known: &Known, app: &AppName) -> bool {
+    known.view.claims(app).get(&known.settings.name).is_some_and(|own| own.standing.fails_check())
+}
+
 impl Survivor {
     fn rank(&self, cx: Context<'_>, app: &AppName, other: &NodeName) -> Rank {
         let own = cx.known.view.claims(app).get(&cx.known.settings.name);
@@ -113,6 +119,8 @@ pub(crate) fn narrow_to_own(known: &Known, app: &AppName, snapshot: &mut Snapsho
 impl Guards {
     /// Starts over, because the other one of two servers has gone missing or is back.
     pub(crate) fn follow_absence(&mut self, cx: Context<'_>, out: &mut Outbox) {
+        self.silence.follow_absence(cx, out);
+
         let chosen = cx.known.view.apps().filter(|app| cx.facts.governor.is_published(app, &cx.known.settings.name));
         let new = Survivor { chosen: chosen.cloned().collect(), tries: BTreeMap::new() };
         let tries = std::mem::replace(&mut self.survivor, new).tries.into_iter();
@@ -135,8 +143,15 @@ impl Guards {
         let is_repeat = tries.written == rendezvous::revision(facts.governor.wanted(app).unwrap_or_default());
         tries.has_answered |= answers;
         tries.is_early = known.awaits_returns;
+        let is_futile = fails_check(known, app)
+            && facts.governor.is_published(app, &known.settings.name)
+            && !facts.governor.is_published(app, other);
+        self.silence.record_answer(now.at, !known.answering.is_empty());
+
         match rank {
             _ if !known.safeguards.has(Safeguard::SurvivorRetries) => is_repeat,
+            _ if is_repeat && known.lacks_ipv4 => true,
+            _ if is_futile && (is_repeat || tries.differs) => true,
             Rank::First => false,
             _ if tries.has_room => false,
             _ if answers => is_repeat || !facts.governor.is_published(app, other),
@@ -170,7 +185,11 @@ impl Guards {
         let (published, _) = Receipt::tell(found.keys().copied(), std::iter::empty(), std::iter::empty());
         let tries = self.survivor.tries.get_mut(key)?;
         tries.differs = published != draft.published;
+        if tries.differs {
+            self.silence.record_life(out);
+        }
         tries.has_room = lacks_own
+            && !known.lacks_ipv4
             && mine.standing == AppCondition::Up
             && facts.governor.is_published(app, own)
             && (!has_other || facts.governor.is_published(app, other));
@@ -187,6 +206,7 @@ impl Guards {
         key: &'a ScopeKey,
         draft: &Receipt,
         end: &RunEnd,
+        out: &mut Outbox,
     ) -> Option<&'a AppName> {
         let (Some((app, other)), Some(handler)) = (contest(cx.known, key), cx.known.handler(key)) else { return None };
         let (Some(tries), RunEnd::Done { changed, .. }) = (self.survivor.tries.get_mut(key), end) else { return None };
@@ -195,6 +215,11 @@ impl Guards {
             return None;
         }
         let is_switch = *changed && tries.written == draft.revision;
+        if is_switch {
+            self.silence.record_life(out);
+        } else if *changed && !draft.has_published(other) {
+            self.silence.record_removal(app, other, out);
+        }
         let switches = if *changed { tries.switches.saturating_add(1) } else { 0 };
         // The try comes with the first regular reconcile after the pause.
         let (every, doublings) = (handler.reconcile_every, switches.min(16));
@@ -211,14 +236,14 @@ impl Guards {
             let mut tries = self.survivor.tries.iter().filter(|(key, _)| key.app.as_ref() == Some(app));
             let (text, next) = if known.site_answers(app, other) {
                 let text = format!("{app} still answers there, so only the link or its daemon is broken");
-                (text, format!("keeps asking and acts when the site stops answering, but never adds {other} to DNS"))
+                (text, "keeps asking and acts when the site stops answering".to_owned())
             } else {
                 let (_, undone) = tries.find(|(_, it)| it.differs)?;
-                let wait = length(undone.next.since(now));
-                (
-                    format!("{other} has undone its change of {app}, so both were running"),
-                    format!("waits {wait} or more before it tries again"),
-                )
+                let next = match fails_check(known, app) {
+                    true => "leaves the record alone while its own check fails".to_owned(),
+                    false => format!("waits {} or more before it tries again", length(undone.next.since(now))),
+                };
+                (format!("{other} has undone its change of {app}, so both were running"), next)
             };
             let remedy =
                 format!("Check that picored runs on {other}, and the network between them. Until then, {own} {next}.");

@@ -14,9 +14,7 @@ use crate::config::Handler;
 use crate::dispatcher::facts::Context;
 use crate::dispatcher::records::Records;
 use crate::dispatcher::scheduler::Scheduler;
-use crate::node::effect::Outbox;
 use crate::protocol::node_state::ShortDigest;
-use crate::protocol::reports::Notified;
 use crate::types::event::{Event, EventKind, Origin};
 use crate::types::name::{HandlerName, NodeName};
 use crate::types::snapshot::MemberState;
@@ -56,7 +54,7 @@ impl Incidents {
 }
 
 /// The key of the list that exists while the incident is open.
-fn list_key(handler: &Handler) -> ShortDigest {
+pub(super) fn list_key(handler: &Handler) -> ShortDigest {
     ShortDigest::of_scope(&handler.name, "lost majority")
 }
 
@@ -194,14 +192,5 @@ impl Incidents {
             wording::servers(&missing),
             wording::last_known(known, &records, &[&missing[..], &reached].concat()),
         ))
-    }
-
-    /// Records that the notice or its all-clear was sent.
-    pub(super) fn record_majority_notice(&mut self, handler: &Handler, out: &mut Outbox) {
-        let key = list_key(handler);
-        if self.notified.remove(&key).is_none() {
-            self.notified.insert(key, Notified { handler: key, epoch: 0, open: Vec::new() });
-        }
-        self.persist_notified(out);
     }
 }

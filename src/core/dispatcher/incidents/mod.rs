@@ -5,6 +5,8 @@
 //! starts, also for a retry, so it is true when it is sent. All nodes persist the list of reported incidents, and a new
 //! runner continues it (`replicate`).
 
+mod address;
+mod alone;
 mod assess;
 mod attributes;
 mod certificates;
@@ -34,7 +36,7 @@ use crate::dispatcher::ledger::{Delivery, ScopeKey};
 use crate::dispatcher::records::{RecordStore, Records};
 use crate::dispatcher::scheduler::Scheduler;
 use crate::node::boundary::Output;
-use crate::node::effect::{Outbox, ProtectionNews, TurnNews};
+use crate::node::effect::{AddressNews, Outbox, ProtectionNews, TurnNews};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::{MAX_OPEN_INCIDENTS, Notified};
 use crate::types::event::{Event, EventKind, INCIDENT_KINDS, Origin, Outcome};
@@ -74,13 +76,16 @@ pub(crate) struct Incidents {
     outages: outages::Outages,
     /// Set while this node sends the notices.
     protection: Option<ProtectionNews>,
+    /// What this node finds at the addresses of the other one of two servers, and since when.
+    addresses: Option<(Wall, AddressNews)>,
 }
 
 /// What counts as reported when a run succeeds.
 #[derive(Debug)]
 enum Draft {
     Changes(Changes),
-    Majority,
+    /// The start or the end of an incident that only this node reports, by the key of its list.
+    Own(ShortDigest),
     Switch(AppName),
 }
 
@@ -221,7 +226,10 @@ impl Incidents {
         handler: &Handler,
     ) -> Option<(Event, Draft)> {
         if let Some(event) = self.update_majority_notice(sources, scheduler, handler) {
-            return Some((event, Draft::Majority));
+            return Some((event, Draft::Own(majority::list_key(handler))));
+        }
+        if let Some(event) = self.address_notice(sources.cx, handler) {
+            return Some((event, Draft::Own(address::list_key(handler))));
         }
         loop {
             let Notice { kind, app, server, incident, state, mut attributes, changes } =
@@ -291,8 +299,8 @@ impl Incidents {
         let servers = || all.clone().filter(|(it, _)| !is_subject || **it == known.settings.name);
         // Everything is assessed, so that each wait continues.
         let notices = reported_incidents().into_iter().map(|incident| match incident {
-            // Its sender is not the runner: see `majority`.
-            Incident::Majority => None,
+            // Their sender need not be the runner: see `majority` and `address`.
+            Incident::Majority | Incident::Address => None,
             Incident::Updates | Incident::Fallback | Incident::Primary | Incident::Shared | Incident::Served
                 if is_subject =>
             {
@@ -346,7 +354,7 @@ impl Incidents {
                 notifier.paused_until = now.at;
                 match draft {
                     Draft::Changes(changes) => self.record_notified(known, records, now, (handler, changes), out),
-                    Draft::Majority => self.record_majority_notice(handler, out),
+                    Draft::Own(key) => self.record_own_notice(key, out),
                     Draft::Switch(app) => {
                         notifier.switches.remove(&app);
                         // A new epoch gives the next notice another id.
@@ -368,6 +376,7 @@ impl Incidents {
         out: &mut Outbox,
     ) {
         let tag = ShortDigest::of_name(&handler.name);
+        self.record_alone(known, tag, &changes);
         let notified = self.notified.entry(tag).or_insert(Notified { handler: tag, epoch: 0, open: Vec::new() });
         notified.epoch = now.wall.0.max(notified.epoch + 1);
         notified.open.retain(|(subject, _)| changes.iter().all(|(changed, _)| changed != subject));
@@ -380,6 +389,15 @@ impl Incidents {
         }
         self.persist_notified(out);
         self.spread_list(known, handler, out);
+    }
+
+    /// Records that such a notice or its all-clear was sent. The list exists while the incident is open.
+    fn record_own_notice(&mut self, key: ShortDigest, out: &mut Outbox) {
+        let resolved = self.notified.remove(&key);
+        if resolved.is_none() {
+            self.notified.insert(key, Notified { handler: key, epoch: 0, open: Vec::new() });
+        }
+        self.persist_notified(out);
     }
 
     fn persist_notified(&self, out: &mut Outbox) {

@@ -32,6 +32,8 @@ pub(super) struct Replication {
     /// When this node became the runner.
     since: Instant,
     pub(super) has_caught_up: bool,
+    /// Whether the other one of two servers has been missing since.
+    was_alone: bool,
     /// The versions are epochs.
     replicas: Replicas,
 }
@@ -51,10 +53,17 @@ impl Incidents {
             && facts.has_quorum
             && scheduler.runner(cx, &key) == Some(&known.settings.name);
         let notifier = self.notifiers.entry(handler.name.clone()).or_default();
+        let is_alone = known.lost_peer().is_some();
+        if !is_alone {
+            // The other server may have been the runner too, so this one starts over and waits for its list.
+            notifier.replication.take_if(|it| it.was_alone);
+        }
+
         match &mut notifier.replication {
             replication if !is_runner => {
                 *replication = None;
                 if !scheduler.ledger.is_running(&key) && std::mem::take(&mut notifier.is_awaited) {
+                    self.end_alone(known, ShortDigest::of_name(&handler.name), &mut scheduler.out);
                     self.spread_list(known, handler, &mut scheduler.out);
                 }
             }
@@ -64,14 +73,19 @@ impl Incidents {
                         && answers(known, name)
                         && replication.replicas.answered(name).is_none()
                 };
+                replication.was_alone = is_alone;
                 let waited = now.since(replication.since);
                 replication.has_caught_up = replication.has_caught_up
                     || waited >= replicas::handover_time(handler)
                     || waited >= MIN_CATCH_UP && !known.view.members().keys().any(is_awaited);
             }
             None => {
-                notifier.replication =
-                    Some(Replication { since: now, has_caught_up: false, replicas: Replicas::default() });
+                notifier.replication = Some(Replication {
+                    since: now,
+                    has_caught_up: false,
+                    was_alone: is_alone,
+                    replicas: Replicas::default(),
+                });
                 scheduler.out.wake(now + MIN_CATCH_UP, Tick::Notices);
                 self.replicate(known, handler, &mut scheduler.out);
             }
@@ -116,6 +130,7 @@ impl Incidents {
             notifier.is_awaited = true;
             return;
         }
+        self.end_alone(known, theirs.handler, out);
         let own = self.list(theirs.handler);
         out.send(from, Message::Notified(if own.epoch > theirs.epoch { own } else { theirs }));
     }
@@ -130,6 +145,9 @@ impl Incidents {
     ) {
         out.push(Effect::Close(from));
         self.adopt_list(known, theirs, out);
+        if self.notified.get(&theirs.handler) == Some(theirs) {
+            self.end_alone(known, theirs.handler, out);
+        }
         let notifier = self.notifiers.iter_mut().find(|(name, _)| ShortDigest::of_name(name) == theirs.handler);
         if let Some(replication) = notifier.and_then(|(_, it)| it.replication.as_mut()) {
             self.is_changed |= replication.replicas.record(sender, theirs.epoch);
@@ -141,8 +159,10 @@ impl Incidents {
         let is_shared =
             |it: &Handler| known.mode(it).has_one_runner() && ShortDigest::of_name(&it.name) == theirs.handler;
         let epoch = self.notified.get(&theirs.handler).map_or(0, |it| it.epoch);
-        if known.settings.handlers.iter().any(is_shared) && (epoch + 1..LAST_EPOCH).contains(&theirs.epoch) {
-            self.notified.insert(theirs.handler, theirs.clone());
+        // Two servers that are apart may reach the same epoch.
+        let oldest = if self.lone_incidents(known, theirs.handler).is_some() { epoch } else { epoch + 1 };
+        if known.settings.handlers.iter().any(is_shared) && (oldest..LAST_EPOCH).contains(&theirs.epoch) {
+            self.notified.insert(theirs.handler, self.with_lone_incidents(known, theirs));
             self.is_changed = true;
             self.persist_notified(out);
         }

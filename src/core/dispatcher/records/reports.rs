@@ -22,7 +22,7 @@ use crate::types::event::{RunEnd, StopReason};
 use crate::types::name::NodeName;
 use crate::types::role::Contact;
 use crate::types::text::shorten;
-use crate::types::time::{Instant, Now};
+use crate::types::time::{Instant, Now, Wall};
 
 /// On a node without the handler, foreign addresses expire after this time. Otherwise they expire after three runs.
 const KEEP: Duration = Duration::from_secs(3600);
@@ -250,6 +250,17 @@ impl RecordStore {
         self.scopes().filter(|scope| self.failure(known, scope).is_some())
     }
 
+    /// Whether the last run of a publisher could not even connect.
+    pub(crate) fn is_unreached(&self, known: &Known) -> bool {
+        self.scopes().any(|scope| self.failure(known, scope).is_some_and(|failure| failure.is_unreached))
+    }
+
+    /// Whether a provider has answered since `time`, and none is out of reach now.
+    pub(crate) fn is_online_since(&self, known: &Known, time: Wall) -> bool {
+        let mut successes = self.reports.values().filter_map(|runs| runs.success.as_ref());
+        !self.is_unreached(known) && successes.any(|it| it.time.wall >= time && !it.dns.names.is_empty())
+    }
+
     /// An epoch that is later than all receipts, and than the reports in `scope`.
     pub(super) fn next_epoch(&self, known: &Known, now: Now, scope: &Scope) -> u64 {
         known.receipts.next_epoch(now.wall).max(self.epoch(scope) + 1)
@@ -342,10 +353,14 @@ impl RecordStore {
         self.reports.iter().filter(move |(scope, runs)| runs.is_own && is_shared(scope))
     }
 
+    /// The reports of the scopes whose last run was this node's.
+    pub(crate) fn own_messages(&self, known: &Known) -> Vec<Message> {
+        self.own_reports(known).flat_map(|(scope, runs)| runs.messages(known, scope)).collect()
+    }
+
     /// Sends this node's reports to a member that has just come up.
     pub(crate) fn send_reports(&self, known: &Known, member: &NodeName, out: &mut Outbox) {
-        let messages: Vec<_> = self.own_reports(known).flat_map(|(scope, runs)| runs.messages(known, scope)).collect();
-        messages.into_iter().for_each(|message| out.push(Effect::Tell(member.clone(), message)));
+        self.own_messages(known).into_iter().for_each(|message| out.push(Effect::Tell(member.clone(), message)));
     }
 
     /// Sends this node's failures again, because a permanent one is not followed by another run soon.

@@ -359,4 +359,7 @@ pub struct Invocation {
     pub is_recovery: bool,
     /// Whether the run may send only its declared reads. It must end as changed if it would have written.
     pub is_read_only: bool,
+    /// Whether the run may send nothing. Once it has connected, it must end as
+    /// [`StopReason::Fenced`](crate::types::event::StopReason::Fenced).
+    pub is_connect_only: bool,
 }

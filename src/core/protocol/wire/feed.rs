@@ -8,7 +8,7 @@ fields!(fixed Term { time, node });
 fields!(fixed Stamp { term, step });
 fields!(fixed Told { subject, belief, fate, down_id, up_id, again });
 fields!(growing Owed { id, kind, app, member, time, attributes, is_silent, tries, tried });
-fields!(growing Feed { scope, handler, stamp, delivered, owed, retry, is_mixed, is_alone });
+fields!(growing Feed { scope, handler, stamp, delivered, owed, retry, is_mixed, is_alone; optional is_doubted });
 fields!(fixed FeedCopy { stamp, length, feed });
 fields!(fixed Death { member, generation, time });
 fields!(growing FeedMessage { scope, term, body });

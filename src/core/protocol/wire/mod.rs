@@ -301,15 +301,21 @@ macro_rules! fields {
             }
         }
     };
-    (growing $type:ident { $($field:ident),+ }) => {
+    (growing $type:ident { $($field:ident),+ $(; optional $($optional:ident),+)? }) => {
         impl Wire for $type {
             fn write(&self, to: &mut Vec<u8>) {
-                write_sized(to, |to| { $(self.$field.write(to);)+ });
+                write_sized(to, |to| {
+                    $(self.$field.write(to);)+
+                    $(super::write_optional(to, &[$(super::bytes(&self.$optional)),+], &super::Later::default());)?
+                });
             }
 
             fn read(from: &mut &[u8]) -> Option<Self> {
                 let mut fields = read_sized(from)?;
-                Some(Self { $($field: Wire::read(&mut fields)?),+ })
+                Some(Self {
+                    $($field: Wire::read(&mut fields)?,)+
+                    $($($optional: super::read_optional(&mut fields)?,)+)?
+                })
             }
         }
     };

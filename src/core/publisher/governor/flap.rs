@@ -1,14 +1,15 @@
 //! The past failures of members, and the gate `flap`, which keeps a member out whose checks have failed several times lately.
 //!
-//! An unreachable member does not flap, because the fault may be in the network of those that miss it.
+//! An unreachable member does not flap, because the fault may be in the network of those that miss it. Only the
+//! survivor of two servers rules that out (`dispatcher::guards::silence`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{Governed, Published};
+use super::{Governed, Governor, Published};
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::config::{GovernorRules, MAX_FLAP_HOLD};
-use crate::types::name::NodeName;
+use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
 
 /// The weight of a member's failures halves in this time.
@@ -32,6 +33,8 @@ pub(super) struct Failure {
     pub(super) is_back: bool,
     /// Whether the member has been up since. Until then a further removal belongs to the same failure.
     pub(super) has_recovered: bool,
+    /// If it was removed for its silence, how much its earlier failures weighed.
+    pub(super) before_silence: Option<f64>,
 }
 
 impl Failure {
@@ -54,17 +57,33 @@ impl Failure {
     }
 }
 
+impl Governor {
+    /// Sets whether the last removal of `member` counts, if that was for its silence.
+    pub(crate) fn weigh_removal(&mut self, app: &AppName, member: &NodeName, counts: bool) {
+        let failure = self.apps.get_mut(app).and_then(|governed| governed.failures.get_mut(member));
+        if let Some(Failure { weight, before_silence: Some(before), .. }) = failure {
+            *weight = if counts { *before + 1.0 } else { before.max(BASE_WEIGHT) };
+        }
+    }
+}
+
 impl Governed {
-    /// Records that `member` is removed because it has failed. It `may_flap` if its checks have failed, and not those of all.
-    pub(super) fn record_failure(&mut self, now: Instant, member: NodeName, may_flap: bool) {
+    /// Records that `member` is removed because it has failed. That counts at once if its checks have failed, and not those of all.
+    pub(super) fn record_failure(&mut self, now: Instant, member: NodeName, claim: Option<&AppHealth>) {
+        let may_flap = claim.is_some_and(|claim| claim.standing.fails_check() && !claim.is_shared);
+        let is_silent = claim.is_some_and(|claim| claim.standing == AppCondition::MemberDown);
+
         let earlier = self.failures.get(&member);
         let before = earlier.map_or(0.0, |failure| failure.weight(now));
-        let (at, weight) = match earlier {
-            Some(failure) if !failure.has_recovered => (failure.at, failure.weight),
-            _ if may_flap => (now, before + 1.0),
-            _ => (now, before.max(BASE_WEIGHT)),
+        let (at, weight, before_silence) = match earlier {
+            Some(failure) if !failure.has_recovered => (failure.at, failure.weight, failure.before_silence),
+            _ if may_flap => (now, before + 1.0, None),
+            _ => (now, before.max(BASE_WEIGHT), is_silent.then_some(before)),
         };
-        self.failures.insert(member, Failure { at, weight, up_since: None, is_back: false, has_recovered: false });
+        self.failures.insert(
+            member,
+            Failure { at, weight, up_since: None, is_back: false, has_recovered: false, before_silence },
+        );
     }
 
     /// Follows the recovery of the members that have failed.

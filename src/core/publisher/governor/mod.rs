@@ -63,7 +63,7 @@ pub enum Gate {
     SiteAnswers,
     /// The members share the failure, so a removal would not help.
     Shared,
-    /// The member's checks failed more than once lately, and has not been up for long enough since.
+    /// The member failed more than once lately, and has not been up for long enough since.
     Flap,
     /// Too many members were removed lately.
     Budget,
@@ -256,7 +256,15 @@ impl Governor {
                     let at = now.before(ago);
                     let up_since = governed.failures.get(member).and_then(|known| known.up_since);
                     let up_since = up_since.filter(|since| *since > at);
-                    let failure = Failure { at, weight, up_since, is_back: false, has_recovered: up_since.is_some() };
+                    let before_silence = governed.failures.get(member).and_then(|known| known.before_silence);
+                    let failure = Failure {
+                        at,
+                        weight,
+                        up_since,
+                        is_back: false,
+                        has_recovered: up_since.is_some(),
+                        before_silence,
+                    };
                     governed.failures.insert(member.clone(), failure);
                 }
                 Some(Past::Out) => drop(governed.published.remove(member)),
@@ -362,8 +370,8 @@ impl Governed {
         }
         self.forgive_shared_failures(claims, &published);
         for member in std::mem::take(&mut self.displaced) {
-            let may_flap = claims.get(&member).is_some_and(|claim| claim.standing.fails_check() && !claim.is_shared);
-            self.record_failure(now, member, may_flap);
+            let claim = claims.get(&member);
+            self.record_failure(now, member, claim);
         }
         let answering = published.keys().filter(|member| claims.get(*member).is_some_and(|claim| claim.is_answering));
         delays.extend(answering.map(|member| (member.clone(), Gate::SiteAnswers)));

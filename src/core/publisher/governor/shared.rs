@@ -44,6 +44,8 @@ struct Removal {
     remaining: Vec<NodeName>,
     /// Failures that begin later are not its effect.
     until: Instant,
+    /// Whether it had fallen silent, which no load explains.
+    is_for_silence: bool,
     is_up: bool,
     /// Whether it has been healthy and in service again since.
     is_back: bool,
@@ -57,7 +59,9 @@ pub(super) struct State {
     ailing: BTreeMap<NodeName, Instant>,
     /// The members that have failed in any way, and since when.
     failed: BTreeMap<NodeName, Instant>,
-    /// Those of them that were published at the last update.
+    /// Those of them that are down.
+    silent: BTreeMap<NodeName, Instant>,
+    /// The failed members that were published at the last update.
     leaving: BTreeSet<NodeName>,
     removals: BTreeMap<NodeName, Removal>,
     /// Since when most of the published members have been healthy.
@@ -143,7 +147,10 @@ impl Governor {
                 let remaining = if healthy.is_empty() { failed } else { healthy };
                 state.effect_time = ttl(app) + EFFECT_MARGIN;
                 let until = now + state.effect_time;
-                state.removals.insert(member, Removal { remaining, until, is_up: false, is_back: false });
+                let is_for_silence = state.silent.contains_key(&member);
+                state
+                    .removals
+                    .insert(member, Removal { remaining, until, is_for_silence, is_up: false, is_back: false });
             }
         }
     }
@@ -205,6 +212,7 @@ impl State {
         });
         track(&mut self.ailing, now, claims, is_ailing);
         track(&mut self.failed, now, claims, |claim| claim.standing.has_failed());
+        track(&mut self.silent, now, claims, |claim| claim.standing == AppCondition::MemberDown);
         self.leaving.retain(|member| self.failed.contains_key(member));
         self.leaving.extend(self.failed.keys().filter(|member| published.contains_key(*member)).cloned());
         let is_calm = published.keys().any(|member| !self.failed.contains_key(member))
@@ -227,7 +235,7 @@ impl State {
     /// Whether a removed member has recovered, while most of those that took over its visitors have begun to fail.
     fn has_failure_moved(&self, claims: &Claims, published: &Published) -> bool {
         let is_retest = self.episode.is_some_and(|(episode, _)| episode.phase == Phase::Retest);
-        self.removals.values().filter(|removal| removal.is_up).any(|removal| {
+        self.removals.values().filter(|removal| removal.is_up && !removal.is_for_silence).any(|removal| {
             let remaining = || removal.remaining.iter();
             let is_affected = |member: &NodeName| removal.affects(&self.ailing, member);
             // At the start and the end of an outage, members only seem to differ until they are compared.

@@ -187,6 +187,8 @@ open_enum! {
 pub enum Incident {
     /// A node has lost its majority.
     Majority,
+    /// The other one of two servers no longer answers at a published address.
+    Address,
     /// Updates fail, in DNS or elsewhere.
     Updates,
     /// A fallback is in force.
@@ -322,7 +324,8 @@ impl ProblemKind {
             }
             Self::Drill => Chat::Silent("the drill has told its operator"),
             Self::Unresolved => Chat::Silent("the zone may be private"),
-            Self::UnreachableAddress | Self::UntestedAddress | Self::WrongCheck | Self::SharedRecord => {
+            Self::UnreachableAddress => Chat::Hears(Incident::Address),
+            Self::UntestedAddress | Self::WrongCheck | Self::SharedRecord => {
                 Chat::Silent("each server tests the setup for itself")
             }
             Self::HandlerWarning => Chat::Silent("the run has succeeded"),

@@ -108,7 +108,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_free_slot_goes_to_the_request_that_entered_first() {
-        let queue = Queue::new(6, &Mode::Live { rolling: Default::default(), is_recovery: false });
+        let queue =
+            Queue::new(6, &Mode::Live { rolling: Default::default(), is_recovery: false, is_connect_only: false });
         let enter = || queue.enter(queue.admit(Duration::ZERO).unwrap());
         let mut in_flight = vec![enter().await, enter().await, enter().await, enter().await];
         let (mut fifth, mut sixth) = (pin!(enter()), pin!(enter()));

@@ -108,8 +108,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_flood_of_large_requests_is_traced_within_the_limits() {
-        let (tracer, mut trace) =
-            (Tracer::new(&Mode::Live { rolling: Default::default(), is_recovery: false }), Trace::default());
+        let (tracer, mut trace) = (
+            Tracer::new(&Mode::Live { rolling: Default::default(), is_recovery: false, is_connect_only: false }),
+            Trace::default(),
+        );
         let (url, body) = ("u".repeat(8000), Bytes::from(vec![0; 1 << 20]));
         let request = Request { method: "PUT".into(), url, headers: Vec::new(), body };
         for _ in 0..100 {

@@ -1,0 +1,75 @@
+//! Whether the silence of the other one of two servers was its own failure, and so counts towards `flap`.
+//!
+//! It counts once the removal has reached the provider, which shows that this node was online. It ceases to count if the other
+//! server turns out to have been running: its site has answered, or it has reached the provider too.
+
+use super::Guards;
+use crate::cluster::known::Known;
+use crate::dispatcher::facts::Context;
+use crate::node::effect::{Effect, Outbox};
+use crate::protocol::message::Message;
+use crate::protocol::reports::RunReport;
+use crate::types::name::{AppName, NodeName};
+use crate::types::time::{Instant, Wall};
+
+/// The current or the last absence.
+#[derive(Debug, Default)]
+pub(super) struct Silence {
+    began: Wall,
+    ended: Option<Wall>,
+    counted: Vec<(AppName, NodeName)>,
+    answers_since: Option<Instant>,
+    /// The reports of this node's runs meanwhile. The other server needs them even if its own are newer.
+    reports: Vec<Message>,
+}
+
+impl Silence {
+    pub(super) fn follow_absence(&mut self, cx: Context<'_>, out: &mut Outbox) {
+        if cx.known.absent.is_some() {
+            *self = Self { began: cx.now.wall, ..Self::default() };
+            return;
+        }
+
+        self.ended = Some(cx.now.wall);
+        for message in std::mem::take(&mut self.reports) {
+            out.broadcast(cx.known, &message);
+        }
+
+        // The site of a server that comes back answers a moment before its daemon does.
+        if self.answers_since.is_some_and(|since| cx.now.at.since(since) > cx.known.failover_time() * 2) {
+            self.record_life(out);
+        }
+    }
+
+    pub(super) fn record_answer(&mut self, now: Instant, answers: bool) {
+        self.answers_since = self.answers_since.or(Some(now)).filter(|_| answers);
+    }
+
+    pub(super) fn record_removal(&mut self, app: &AppName, member: &NodeName, out: &mut Outbox) {
+        self.counted.retain(|(other, _)| other != app);
+        self.counted.push((app.clone(), member.clone()));
+        out.push(Effect::WeighSilence { app: app.clone(), member: member.clone(), counts: true });
+    }
+
+    pub(super) fn record_life(&mut self, out: &mut Outbox) {
+        for (app, member) in self.counted.drain(..) {
+            out.push(Effect::WeighSilence { app, member, counts: false });
+        }
+    }
+}
+
+impl Guards {
+    pub(crate) fn keep_reports(&mut self, mut reports: Vec<Message>) {
+        reports.retain(|it| matches!(it, Message::RunReport(_)));
+        self.silence.reports = reports;
+    }
+
+    /// Follows the report that a returning server sends about its last run.
+    pub(crate) fn record_report(&mut self, known: &Known, node: &NodeName, report: &RunReport, out: &mut Outbox) {
+        let Silence { began, ended, .. } = self.silence;
+        let is_meanwhile = began.0 < report.epoch && ended.is_none_or(|ended| report.epoch < ended.0);
+        if *node != known.settings.name && report.failure.is_none() && is_meanwhile {
+            self.silence.record_life(out);
+        }
+    }
+}
