@@ -1,12 +1,13 @@
 //! Signed values: what the handlers of a node see that demands the operator's signature, whatever its peers write.
 
-use minisign::KeyPair;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use picored_core::config::Config;
 use picored_core::node::ValueError;
-use picored_core::permissions::signature::{Purpose, Signature};
+use picored_core::permissions::signature::Purpose;
 use picored_core::protocol::values::{MAX_VALUES, ValueSignature};
 use picored_core::types::tag::Text;
 use picored_core::types::value_status::ResultState;
+use ring::signature::{Ed25519KeyPair, KeyPair};
 
 use crate::net::Net;
 use crate::single_scope::{settled, with_file_handler};
@@ -15,11 +16,16 @@ use crate::values::{deployed, results, set, write};
 /// The node that demands signatures. The first one only knows the key, and the second one knows nothing of signatures.
 pub(crate) const STRICT: usize = 2;
 
-pub(crate) struct Operator(KeyPair);
+/// Signs in minisign's format, but without its randomness, so that a seed always has the same history.
+pub(crate) struct Operator {
+    id: [u8; 8],
+    key: Ed25519KeyPair,
+}
 
 /// Applies an `[operator]` with these keys and further settings.
 pub(crate) fn configure(net: &mut Net, slot: usize, operators: &[&Operator], more: &str) {
-    let keys: Vec<_> = operators.iter().map(|operator| operator.0.pk.to_base64()).collect();
+    let keys: Vec<_> =
+        operators.iter().map(|operator| operator.encode(b"Ed", operator.key.public_key().as_ref())).collect();
     let text = format!(
         "node = {{ name = \"a\", bind = \"127.0.0.1:0\" }}\ncluster = {{ name = \"shop\" }}\n\
          [operator]\nkeys = {keys:?}\n{more}"
@@ -28,8 +34,12 @@ pub(crate) fn configure(net: &mut Net, slot: usize, operators: &[&Operator], mor
 }
 
 impl Operator {
-    pub(crate) fn new() -> Self {
-        Self(KeyPair::generate_unencrypted_keypair().unwrap())
+    pub(crate) fn new(number: u8) -> Self {
+        Self { id: [number; 8], key: Ed25519KeyPair::from_seed_unchecked(&[number; 32]).unwrap() }
+    }
+
+    fn encode(&self, algorithm: &[u8], bytes: &[u8]) -> String {
+        BASE64_STANDARD.encode([algorithm, &self.id, bytes].concat())
     }
 
     fn configure(&self, net: &mut Net, slot: usize, signed_values: &str) {
@@ -40,8 +50,11 @@ impl Operator {
         let text: Option<Text> = text.map(|text| text.parse().unwrap());
         let payload = ValueSignature::payload(cluster, &key.parse().unwrap(), text.as_ref(), counter);
         let message = Purpose::Value.message(&payload);
-        let minisig = minisign::sign(None, &self.0.sk, &message[..], Some(Purpose::Value.label()), None).unwrap();
-        ValueSignature { counter, signature: Signature::from_minisig(&minisig.into_string()).unwrap() }
+        let signature = self.key.sign(blake2b_simd::blake2b(&message).as_bytes());
+        let global = self.key.sign(&[signature.as_ref(), Purpose::Value.label().as_bytes()].concat());
+
+        let text = format!("{}:{}", self.encode(b"ED", signature.as_ref()), BASE64_STANDARD.encode(global));
+        ValueSignature { counter, signature: text.parse().unwrap() }
     }
 
     fn write(&self, net: &mut Net, slot: usize, key: &str, text: Option<&str>, counter: u64) -> Result<(), ValueError> {
@@ -56,7 +69,7 @@ impl Operator {
 
 /// A cluster in which `release` is `v2`, signed with the counter 20.
 fn cluster() -> (Net, Operator) {
-    let (mut net, operator) = (settled(1, 3), Operator::new());
+    let (mut net, operator) = (settled(1, 3), Operator::new(1));
     operator.configure(&mut net, 0, "");
     operator.configure(&mut net, STRICT, "\"rel*\"");
     operator.write(&mut net, 0, "release", Some("v2"), 20).unwrap();
@@ -94,7 +107,7 @@ fn unsigned_write_changes_nothing_and_is_reported() {
 #[test]
 fn signature_counts_once_and_only_for_its_cluster_key_and_text() {
     let (mut net, operator) = cluster();
-    let stranger = Operator::new();
+    let stranger = Operator::new(2);
     let recounted = ValueSignature { counter: 30, ..operator.sign("shop", "release", Some("v1"), 10) };
     for signature in [
         operator.sign("shop", "release", Some("v1"), 10),

@@ -75,7 +75,7 @@ fn history(net: &Net) -> Vec<&str> {
 
 /// A cluster that trusts one key, which has signed `v1`.
 fn cluster(seed: u64) -> (Net, Operator) {
-    let (mut net, operator) = (settled(seed, 3), Operator::new());
+    let (mut net, operator) = (settled(seed, 3), Operator::new(1));
     trust(&mut net, &[&operator]);
     let first = sign(&net, &operator, "v1");
     submit(&mut net, 0, &first).unwrap();
@@ -134,7 +134,7 @@ fn same_key_passes_its_signature_from_the_future_with_the_advised_number() {
 #[test]
 fn removed_key_blocks_nothing_and_its_signatures_stay_void_when_it_returns() {
     for seed in seeds(2) {
-        let ((mut net, old), new) = (cluster(seed), Operator::new());
+        let ((mut net, old), new) = (cluster(seed), Operator::new(2));
         let stolen = [sign_at(&old, "stolen1", u64::MAX - 1), sign_at(&old, "stolen2", u64::MAX)];
         stolen.iter().for_each(|signed| inject(&mut net, signed));
         trust(&mut net, &[&old, &new]);
@@ -160,7 +160,7 @@ fn removed_key_blocks_nothing_and_its_signatures_stay_void_when_it_returns() {
 #[test]
 fn removing_a_key_does_not_revive_an_older_signature_that_the_node_has_missed() {
     for (seed, error) in seeds(1).into_iter().flat_map(|seed| [(seed, Duration::ZERO), (seed, YEAR)]) {
-        let ((mut net, old), other) = (cluster(seed), Operator::new());
+        let ((mut net, old), other) = (cluster(seed), Operator::new(2));
         trust(&mut net, &[&old, &other]);
         net.kill(STRICT);
         let missed = sign(&net, &other, "missed");
@@ -179,7 +179,7 @@ fn removing_a_key_does_not_revive_an_older_signature_that_the_node_has_missed() 
 #[test]
 fn cut_off_node_accepts_the_new_key_when_its_config_lists_it() {
     for seed in seeds(2) {
-        let ((mut net, old), new) = (cluster(seed), Operator::new());
+        let ((mut net, old), new) = (cluster(seed), Operator::new(2));
         inject(&mut net, &sign_at(&old, "stolen", u64::MAX));
         net.isolate(STRICT);
         configure(&mut net, 0, &[&new], "");
@@ -197,7 +197,7 @@ fn cut_off_node_accepts_the_new_key_when_its_config_lists_it() {
 #[test]
 fn new_key_counts_once_the_clock_that_accepted_the_old_signature_is_corrected() {
     for seed in seeds(1) {
-        let ((mut net, old), new) = (cluster(seed), Operator::new());
+        let ((mut net, old), new) = (cluster(seed), Operator::new(2));
         let future = sign_at(&old, "future", next_year(&net));
         net.set_clock_forward(STRICT, YEAR);
         submit(&mut net, STRICT, &future).unwrap();
@@ -239,7 +239,7 @@ fn upgrade(net: &mut Net, operator: &Operator, more: &str) {
 #[test]
 fn signature_that_an_older_release_accepted_binds_until_its_key_is_replaced() {
     for (seed, is_overwritten) in seeds(1).into_iter().flat_map(|seed| [(seed, false), (seed, true)]) {
-        let ((mut net, old), new) = (cluster(seed), Operator::new());
+        let ((mut net, old), new) = (cluster(seed), Operator::new(2));
         let counter = next_year(&net);
         let (older, future) = (sign_at(&old, "older", counter - 1), sign_at(&old, "future", counter));
         inject(&mut net, &future);
@@ -260,7 +260,7 @@ fn signature_that_an_older_release_accepted_binds_until_its_key_is_replaced() {
 #[test]
 fn key_or_cluster_id_that_was_replaced_before_the_upgrade_blocks_nothing() {
     for (seed, is_key_replaced) in seeds(1).into_iter().flat_map(|seed| [(seed, false), (seed, true)]) {
-        let ((mut net, old), new) = (cluster(seed), Operator::new());
+        let ((mut net, old), new) = (cluster(seed), Operator::new(2));
         inject(&mut net, &sign_at(&old, "stolen", u64::MAX));
         let (operator, label, more) =
             if is_key_replaced { (&new, "shop", "") } else { (&old, "shop/two", "cluster_id = \"two\"") };
