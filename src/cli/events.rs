@@ -20,12 +20,11 @@ const KIND_WIDTH: usize = 11;
 
 /// Show what has happened lately, as this server saw it
 ///
-/// Events are servers and applications that come and go, checks that pass or fail, handler runs, delayed changes of DNS,
-/// upgrades, and trouble in the cluster. The daemon remembers the last 128 events since its start. With --since it also
-/// reads the history on disk, which has one to two megabytes.
+/// Each line is a sentence, such as "web2 left DNS". A handler's run appears only if it failed or changed something. With
+/// --verbose, --kind or --json, nothing is left out, and each event has its kind.
 ///
-/// Runs that succeeded without changing anything are left out, unless you use --verbose, --kind or --json. Runs
-/// that a newer event has superseded are always shown.
+/// The daemon remembers the last 128 events since its start. With --since it also reads the history on disk, which has
+/// one to two megabytes.
 ///
 /// `picored help api` describes each kind of event, and the output of --json.
 #[derive(Debug, clap::Args)]
@@ -41,7 +40,7 @@ pub(super) struct Args {
     #[arg(long = "kind", value_name = "KIND")]
     #[arg(help = format!("Show only this kind of event; repeat it for more kinds. Kinds: {}", all_kinds()))]
     kinds: Vec<String>,
-    /// Also show the runs that succeeded without changing anything
+    /// Show all events, with their kinds and details
     #[arg(long, short)]
     verbose: bool,
     #[command(flatten)]
@@ -82,7 +81,7 @@ pub(super) fn ago(long: Duration) -> String {
     wall().before(long).rfc3339()
 }
 
-/// One line of the daemon's answer, for people. With `shows_all`, that includes a run that changed nothing.
+/// One line of the daemon's answer, for people: its sentence if it has one, or with `shows_all` its fields.
 pub(super) fn view(line: &str, shows_all: bool, now: Wall) -> View {
     let mut view = View::default();
     if let Ok(Lost { lost }) = serde_json::from_str(line) {
@@ -90,11 +89,25 @@ pub(super) fn view(line: &str, shows_all: bool, now: Wall) -> View {
         return view;
     }
     match serde_json::from_str::<Happening>(line) {
-        Ok(it) if !shows_all && (it.outcome.as_deref(), it.changed) == (Some("done"), Some(false)) => {}
-        Ok(it) => add(&mut view, it, now),
+        Ok(it) if shows_all => add(&mut view, it, now),
+        Ok(it) => add_sentence(&mut view, &it, now),
         Err(_) => view.paragraph(line),
     }
     view
+}
+
+/// Adds an event's time and sentence. The part before the details is in colour.
+fn add_sentence(view: &mut View, event: &Happening, now: Wall) {
+    let Some(sentence) = event.sentence() else { return };
+    let sentence = when::with_clock_times(&sentence, now);
+    let (summary, details) = sentence.split_at(sentence.find(": ").unwrap_or(sentence.len()));
+
+    let style = match event.outcome.as_deref() {
+        Some("done") => Style::Dim,
+        Some(_) => Style::Red,
+        None => style(&event.kind),
+    };
+    view.item(Style::Dim.of(when::clock(&event.time, now)) + "  ", style.of(summary) + details);
 }
 
 /// Adds an event: its time, its kind, what it is about, and what happened.
@@ -121,6 +134,7 @@ fn style(kind: &str) -> Style {
     match kind {
         "no-leader" | "cut-off" | "fallback" | "rolled-back" => Style::Red,
         "held" | "degraded" | "problem" | "config-mismatch" | "refused" | "upgrade-refused" => Style::Yellow,
+        "dns-removed" | "dns-added" => Style::Bold,
         "reunited" | "recovered" | "config-agreed" => Style::Green,
         _ if kind.ends_with("-down") => Style::Red,
         _ if kind.ends_with("-up") || kind.ends_with("-over") => Style::Green,

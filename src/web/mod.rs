@@ -211,7 +211,7 @@ async fn answer(request: &Request<Incoming>, sources: &Sources, pages: &Pages) -
         "/v1/events" => match wanted_events(request.uri().query().unwrap_or_default()) {
             Ok(wanted) => {
                 let lines = sources.events.lines(Wanted { follow: false, ..wanted });
-                pieces("application/x-ndjson", EventBody::new(lines, Format::Lines, None))
+                pieces("application/x-ndjson", EventBody::new(lines, Format::Sentences, None))
             }
             Err(refusal) => plain(StatusCode::BAD_REQUEST, refusal.reason + "\n"),
         },

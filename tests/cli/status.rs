@@ -204,8 +204,10 @@ fn a_missing_daemon_is_reported_with_a_remedy() {
 fn events_are_lines_for_people_and_for_programs() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path().join("picored.sock"));
+    let sentences = said(&["events", "--socket", &node.socket]);
+    assert!(sentences.starts_with("2026-01-31 12:00:00 UTC  A DNS change for www on web1 waits: its"), "{sentences}");
     assert_eq!(
-        said(&["events", "--socket", &node.socket]),
+        said(&["events", "--verbose", "--socket", &node.socket]),
         "\
 2026-01-31 12:00:00 UTC  held         www on web1 is delayed (never-empty): its check fails; it stays in DNS: no server is \
          healthy, and a record is never emptied

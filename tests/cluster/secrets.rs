@@ -270,7 +270,7 @@ async fn a_handler_that_tries_to_leak_secrets_leaks_none() {
             &["status", "--socket", socket][..],
             &["status", "--json", "--socket", socket],
             &["members", "--socket", socket],
-            &["events", "--socket", socket],
+            &["events", "--verbose", "--socket", socket],
             &["handler", "list", "--socket", socket],
             &["handler", "run", "knows-done", "--dry-run", "--socket", socket],
             &["handler", "run", "sees-bearer", "--dry-run", "--json", "--socket", socket],

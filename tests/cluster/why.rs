@@ -48,6 +48,11 @@ async fn every_node_explains_the_record() {
     all_tell("all three are published", &["n1", "n2", "n3"]).await;
     websites[1].1.store(false, std::sync::atomic::Ordering::SeqCst);
     all_tell("n2 is not", &["n1", "n3"]).await;
+    for node in &nodes {
+        let (_, events, _) = node.told(&["events"]).await;
+        assert!(events.contains("  www went out of service on n2: the check failed (status 503"), "{events}");
+        assert!(events.contains("  n2 left DNS (www.example.org)\n"), "{events}");
+    }
     let (code, text, _) = nodes[2].told(&["why", "www"]).await;
     assert_eq!(code, Some(0));
     assert!(text.starts_with("www (www.example.org): 2 of 3 servers in DNS\n  n1  in DNS      192.0.2.1\n"), "{text}");
@@ -57,7 +62,7 @@ async fn every_node_explains_the_record() {
     assert!(text.starts_with("n2 (127.0.0.1:") && text.contains(" is alive\n  www  not in DNS  192.0.2.2  "), "{text}");
     assert!(text.contains("app-down     www on n2"), "{text}");
     let has_outage = async |arguments: &[&str]| {
-        let is_outage = |line: &str| line.contains("www on n2") && line.contains("the check failed (status 503");
+        let is_outage = |line: &str| line.contains("www on n2  ") && line.contains("the check failed (status 503");
         site.until(
             "the outage is listed",
             found(async || nodes[2].told(arguments).await.1.lines().any(is_outage).then_some(())),

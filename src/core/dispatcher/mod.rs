@@ -53,7 +53,7 @@ pub(crate) use self::candidates::can_run;
 pub(crate) use self::facts::{Facts, Quorum};
 pub(crate) use self::incidents::{sends_notices, test_notice};
 pub use self::manual::{ManualError, ManualEvent};
-pub(crate) use self::records::Shares;
+pub(crate) use self::records::{RecordSet, Shares};
 pub(crate) use self::snapshot::snapshot;
 pub(crate) use self::verify::watch_tokens;
 

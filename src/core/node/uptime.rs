@@ -1,12 +1,13 @@
-//! Read access for the recorder of the uptime history, which lives outside of the node.
+//! Read access for the histories of uptime and events, which live outside of the node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
 use crate::cluster::known::Known;
-use crate::dispatcher::Shares;
+use crate::dispatcher::{RecordSet, Shares};
 use crate::types::name::{AppName, NodeName};
 use crate::types::status::TurnStatus;
+use crate::uptime::service::Service;
 
 impl Node {
     pub(crate) const fn known(&self) -> &Known {
@@ -15,6 +16,18 @@ impl Node {
 
     pub(crate) fn shares(&self) -> BTreeMap<AppName, Shares> {
         self.dispatcher.records.shares(&self.known)
+    }
+
+    pub(crate) fn record_sets(&self) -> Vec<RecordSet> {
+        self.dispatcher.records.record_sets(&self.known)
+    }
+
+    /// Why `app` is out of service on `server`, in the words of the uptime history.
+    pub fn outage_cause(&self, app: &AppName, server: &NodeName) -> Option<String> {
+        match Service::of(&self.known, server, app, false) {
+            Service::Down(downtime) => Some(downtime.cause.describe(&downtime.detail)),
+            Service::Up | Service::Unknown => None,
+        }
     }
 
     pub(crate) fn follows_primary(&self, app: &AppName) -> bool {

@@ -6,6 +6,7 @@
 
 mod absence;
 mod compact;
+mod dns_watch;
 mod recorder;
 mod report;
 mod segment;
@@ -15,6 +16,7 @@ mod tests;
 mod traffic;
 
 pub use self::compact::{BASE_BUDGET, RETENTION, compact};
+pub use self::dns_watch::{DnsChange, DnsWatch};
 pub use self::recorder::Recorder;
 pub use self::report::report;
 pub use self::segment::{Period, Segment, Watch, decode};

@@ -36,10 +36,11 @@ use picored_core::lifecycle;
 use picored_core::node::{Input, Node, Notice, Output};
 use picored_core::protocol::node_state::ShortDigest;
 use picored_core::protocol::restart::RestartNote;
-use picored_core::types::event::DeliveryId;
+use picored_core::types::event::{DeliveryId, EventKind};
 use picored_core::types::name::{AppName, HandlerName};
 use picored_core::types::status::{MissingAsk, ProblemStatus};
 use picored_core::types::time::{Instant, Now, Wall};
+use picored_core::uptime::DnsWatch;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::AbortHandle;
 
@@ -64,7 +65,7 @@ use crate::sys::signals::{Asked, Signals};
 use crate::sys::systemd::Service;
 use crate::sys::uptime::uptime;
 use crate::telemetry::check_history::CheckHistory;
-use crate::telemetry::events::Events;
+use crate::telemetry::events::{Events, Happening};
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::notices;
 use crate::telemetry::status::StatusReaders;
@@ -179,6 +180,7 @@ pub struct Driver {
     uptime: UptimeHistory,
     commands: mpsc::Receiver<AnyCall>,
     events: Events,
+    dns_watch: DnsWatch,
     service: Service,
     /// When the service manager's watchdog was last fed.
     told_alive: Instant,
@@ -246,6 +248,7 @@ impl Driver {
             commands,
             events,
             service,
+            dns_watch: DnsWatch::default(),
             told_alive: Instant::default(),
             restart_note: None,
             checks: HashMap::new(),
@@ -396,6 +399,7 @@ impl Driver {
         let now = self.clock.now();
         let may_act_for = self.node.acts_until(now.at).map_or(Duration::ZERO, |until| until.since(now.at));
         self.handlers.host().may_act_until(uptime() + may_act_for);
+        let mut has_new_receipts = false;
         while let Some(output) = self.node.poll_output() {
             match output {
                 Output::Send { to, data } => {
@@ -431,7 +435,10 @@ impl Driver {
                 }
                 Output::Remember(members) => self.state.remember(&members),
                 Output::KeepClaimed(claimed) => self.state.keep_claimed(&claimed),
-                Output::KeepReceipts(receipts) => self.state.keep_receipts(&receipts),
+                Output::KeepReceipts(receipts) => {
+                    self.state.keep_receipts(&receipts);
+                    has_new_receipts = true;
+                }
                 Output::KeepNotified(notified) => self.state.keep_notified(&notified),
                 Output::PersistFeeds(feeds) => self.state.persist_feeds(&feeds),
                 Output::PersistProven(inputs) => self.state.persist_proven(&inputs),
@@ -462,6 +469,12 @@ impl Driver {
                 Output::Left => self.ended = Some(Ok(())),
             }
         }
+
+        if has_new_receipts || self.dns_watch.is_due(now.at) {
+            for change in self.dns_watch.changes(&self.node, now.at) {
+                self.events.record(Happening::of_dns(&change), now.wall);
+            }
+        }
     }
 
     fn emit_when_durable(&mut self, event: LogEvent, time: Wall) {
@@ -482,11 +495,22 @@ impl Driver {
         {
             tracing::warn!(target: "picored::governor", advice, "two nodes");
         }
-        self.events.note(notice, time);
+        self.events.record(self.happening(notice), time);
         self.answer_asked(notice);
         if let Some(error) = notices::fatal(notice, || self.node.status()) {
             self.ended = Some(Err(error));
         }
+    }
+
+    /// A notice for the event history, with the cause if an application has gone down.
+    fn happening(&self, notice: &Notice) -> Happening {
+        let mut happening = Happening::of(notice);
+        if let Notice::Event(event) = notice
+            && let (EventKind::AppDown, Some(app), Some(member)) = (event.kind, &event.app, &event.member)
+        {
+            happening.text = self.node.outage_cause(app, member);
+        }
+        happening
     }
 
     fn tell(&mut self, input: Input) {

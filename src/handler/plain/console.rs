@@ -19,6 +19,7 @@ use crate::handler::runtime::bindings::picored::handler::http::Host as _;
 use crate::handler::runtime::bindings::picored::handler::local::Host as _;
 use crate::handler::runtime::memory::Buffer;
 use crate::handler::runtime::store::State;
+use crate::telemetry::events::WROTE;
 
 /// The console yields after this much text. One write can hold a million lines, and CPU time is only checked at a yield.
 const YIELD_BYTES: usize = 16 << 10;
@@ -39,6 +40,8 @@ pub(crate) struct Console {
     bytes_since_yield: usize,
     misplaced: Misplaced,
     details: Details,
+    /// Whether it has sent a writing request, changed a file or run an action.
+    has_written: bool,
     last_output: Option<String>,
     last_error: Option<String>,
     /// The last failed call, and the number of bytes that stdin has got from the start of its answer on.
@@ -69,6 +72,7 @@ impl Console {
             bytes_since_yield: 0,
             misplaced: Misplaced::default(),
             details: Details::default(),
+            has_written: false,
             last_output: None,
             last_error: None,
             failed_call: None,
@@ -129,7 +133,12 @@ impl Console {
     ) -> wasmtime::Result<()> {
         self.stdin.check_room()?;
         let answer = match message {
-            Message::Http(request) => protocol::http_answer(http.fetch(request.0).await?),
+            Message::Http(request) => {
+                let is_write = !matches!(request.0.method.as_str(), "GET" | "HEAD" | "OPTIONS");
+                let response = http.fetch(request.0).await?;
+                self.has_written |= is_write && response.is_ok();
+                protocol::http_answer(response)
+            }
             Message::File { name, text } => protocol::local_answer(local.put(name, text).await?),
             Message::Action { name, arguments } => {
                 protocol::local_answer(local.run(name, arguments.0).await?.map(|()| true))
@@ -139,6 +148,7 @@ impl Console {
                 return Ok(());
             }
         };
+        self.has_written |= answer["changed"] == true;
         if answer["ok"] != true {
             let reason =
                 answer["reason"].as_str().map_or_else(|| format!("status {}", answer["status"]), str::to_owned);
@@ -168,7 +178,7 @@ pub(super) async fn close(state: &mut State, code: i32) -> wasmtime::Result<(i32
         let code = if code == EXIT_SUCCESS { EXIT_PERMANENT } else { code };
         return Ok((code, Details { text: Some(reason), ..console.details }));
     }
-    let Console { stdin, details, last_output, last_error, failed_call, .. } = *console;
+    let Console { stdin, mut details, has_written, last_output, last_error, failed_call, .. } = *console;
     let last_line = match failed_call.filter(|(_, bytes)| stdin.unread() >= *bytes) {
         // Some runtimes print their errors on standard output.
         _ if code != EXIT_SUCCESS => {
@@ -177,5 +187,8 @@ pub(super) async fn close(state: &mut State, code: i32) -> wasmtime::Result<(i32
         Some((reason, _)) => return Ok((EXIT_FAILURE, Details { text: Some(reason), ..Details::default() })),
         None => last_output,
     };
+    if has_written && details.changed.is_none() {
+        details.attributes.0.push((WROTE.to_owned(), "true".to_owned()));
+    }
     Ok((code, Details { text: details.text.or(last_line), ..details }))
 }

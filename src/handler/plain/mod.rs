@@ -58,7 +58,7 @@ fn outcome(code: i32, details: Details) -> Result<Outcome, Failure> {
     let Details { changed, text, attributes, permanent, retry_after_ms } = details;
     let text = text.unwrap_or_else(|| format!("exited with code {code}"));
     match retry_after_ms {
-        _ if code == EXIT_SUCCESS => Ok(Outcome { changed, text, attributes: attributes.0 }),
+        _ if code == EXIT_SUCCESS => Ok(Outcome { changed: changed == Some(true), text, attributes: attributes.0 }),
         _ if code == EXIT_PERMANENT || permanent => Err(Failure::Permanent(text)),
         Some(milliseconds) => Err(Failure::RetryAfter(Delay { milliseconds, reason: text })),
         None => Err(Failure::Retry(text)),

@@ -53,7 +53,7 @@ impl Message {
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Details {
-    pub(super) changed: bool,
+    pub(super) changed: Option<bool>,
     pub(super) text: Option<String>,
     pub(super) attributes: Pairs,
     pub(super) permanent: bool,

@@ -13,7 +13,7 @@ use hyper::body::{Body, Frame};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
-use super::Lines;
+use super::{Lines, sentence};
 
 /// After this long without an event, a page gets a comment line so that proxies do not consider the connection idle.
 const HEARTBEAT: Duration = Duration::from_secs(20);
@@ -23,7 +23,9 @@ const HEARTBEAT: Duration = Duration::from_secs(20);
 pub(crate) enum Format {
     /// One line of JSON per event.
     Lines,
-    /// Server-sent events, for a page that stays open.
+    /// The same with the key `sentence`, for the page.
+    Sentences,
+    /// Those lines as server-sent events, for a page that stays open.
     ServerSent,
 }
 
@@ -47,8 +49,9 @@ fn next(mut lines: Lines, format: Format) -> Next {
     Box::pin(async move {
         let text = match format {
             Format::Lines => lines.next().await,
+            Format::Sentences => lines.next().await.map(|text| sentence::add_to(&text)),
             Format::ServerSent => match timeout(HEARTBEAT, lines.next()).await {
-                Ok(text) => text.map(|text| server_sent(&text)),
+                Ok(text) => text.map(|text| server_sent(&sentence::add_to(&text))),
                 Err(_) => Some(":\n\n".to_owned()),
             },
         };

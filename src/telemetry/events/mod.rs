@@ -6,6 +6,7 @@
 
 mod body;
 pub(crate) mod history;
+mod sentence;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -15,6 +16,7 @@ use picored_core::protocol::node_state::AppState;
 use picored_core::types::event::{EventKind, RunEnd};
 use picored_core::types::status::name_taken;
 use picored_core::types::time::Wall;
+use picored_core::uptime::DnsChange;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
@@ -29,8 +31,12 @@ const ROOM: usize = REMEMBERED * 1536;
 /// Untrusted text is truncated to at most this many bytes.
 const TEXT: usize = 1024;
 
+/// The attribute of a plain program's run that has written something and has not set `changed`. Only its event counts that
+/// as a change, because `changed` also schedules further runs, and released cases expect `unchanged`.
+pub(crate) const WROTE: &str = "wrote";
+
 /// The kinds that no handler gets, in the order of [`Happening::kind`]'s documentation.
-const OTHER_KINDS: [&str; 38] = [
+const OTHER_KINDS: [&str; 40] = [
     "verdict",
     "refuted",
     "joined",
@@ -69,6 +75,8 @@ const OTHER_KINDS: [&str; 38] = [
     "value-unset",
     "rollout",
     "turn",
+    "dns-removed",
+    "dns-added",
 ];
 
 /// All kinds.
@@ -99,7 +107,8 @@ pub struct Happening {
     /// vouches for one of two answers, or does not), `observed-up`, `observed-down` (this node, an observer of the
     /// member's application, reaches it, or does not any more), `problem` (something keeps this node from its cluster or
     /// puts the cluster at risk; `reason` is its kind), `problem-over`, `value-set`, `value-unset`, `rollout` (a signed
-    /// order has reached the phase in `state`).
+    /// order has reached the phase in `state`), `turn`, `dns-removed`, `dns-added` (the records in `text` have lost or
+    /// gained the member).
     pub kind: String,
     /// The event's id.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -156,7 +165,17 @@ pub struct Lost {
 }
 
 impl Happening {
-    fn of(notice: &Notice) -> Self {
+    pub(crate) fn of_dns(DnsChange { app, member, is_added, names }: &DnsChange) -> Self {
+        Self {
+            kind: if *is_added { "dns-added" } else { "dns-removed" }.to_owned(),
+            app: Some(app.to_string()),
+            member: Some(member.to_string()),
+            text: Some(names.join(", ")),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn of(notice: &Notice) -> Self {
         let some = |text: &dyn std::fmt::Display| Some(text.to_string());
         let kind = |kind: &str| Self { kind: kind.to_owned(), ..Self::default() };
         match notice {
@@ -188,7 +207,7 @@ impl Happening {
                 attempt: Some(delivery.attempt),
                 outcome: some(&outcome.as_str()),
                 ended_as: end.as_ref().map(|end| end.word().to_owned()),
-                changed: end.as_ref().map(|end| matches!(end, RunEnd::Done { changed: true, .. })),
+                changed: end.as_ref().map(has_changed),
                 run_ms: end.as_ref().map(|_| (took.as_secs_f64() * 1e6).round() / 1e3),
                 text: end.as_ref().map(|end| end.text().to_owned()),
                 ..kind("ended")
@@ -305,6 +324,10 @@ impl Happening {
     }
 }
 
+fn has_changed(end: &RunEnd) -> bool {
+    matches!(end, RunEnd::Done { changed: true, .. }) || end.attribute(WROTE) == Some("true")
+}
+
 /// The event buffer. Cheap to clone; all clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Events(Arc<Shared>);
@@ -382,9 +405,14 @@ impl Events {
         Lines { wanted: Arc::new(wanted), history, past: None, reader: self.reader() }
     }
 
-    /// Records an event and wakes the following readers.
+    /// Records the event of a notice.
     pub fn note(&self, notice: &Notice, time: Wall) {
-        let mut happening = Happening { time: time.rfc3339(), ..Happening::of(notice) };
+        self.record(Happening::of(notice), time);
+    }
+
+    /// Records an event and wakes the following readers.
+    pub(crate) fn record(&self, mut happening: Happening, time: Wall) {
+        happening.time = time.rfc3339();
         if let Some(text) = &mut happening.text
             && text.len() > TEXT
         {
@@ -562,6 +590,13 @@ mod tests {
         assert_eq!(lines.count(), REMEMBERED - 1);
         assert_eq!(slow.lines(), "");
         assert_eq!(events.reader().lines().lines().count(), REMEMBERED);
+    }
+
+    #[test]
+    fn a_run_that_wrote_counts_as_a_change() {
+        let done = |attributes| RunEnd::Done { changed: false, text: String::new(), attributes };
+        assert!(has_changed(&done(vec![(WROTE.into(), "true".into())])));
+        assert!(!has_changed(&done(Vec::new())));
     }
 
     #[test]

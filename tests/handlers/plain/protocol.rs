@@ -115,6 +115,19 @@ async fn success_without_the_write_of_a_file_is_marked_as_stale() {
 }
 
 #[tokio::test]
+async fn write_is_marked_unless_the_result_says_whether_it_changed_anything() {
+    let server = Recorder::start(|_| response(200, "", ""));
+    let unchanged = r#"{"result": {"changed": false}}"#;
+    for (method, result, wrote) in [("POST", "", Some("true")), ("GET", "", None), ("POST", unchanged, None)] {
+        let call = json!({ "http": { "method": method, "url": server.origin() } });
+        let program = Program::new(&format!("{call}\n{result}"), "PRINT");
+        let http = vec![grant(&server.origin(), &[method], &["/"], &["127.0.0.1/32"])];
+        let end = run(&program.load(Handler { http, ..program.section() }).await).await;
+        assert_eq!((end.word(), end.attribute("wrote")), ("done", wrote), "{method} {result}");
+    }
+}
+
+#[tokio::test]
 async fn exit_code_is_the_outcome() {
     let success = |changed, text: &str, attributes| RunEnd::Done { changed, text: text.into(), attributes };
     let details = r#"{"result": {"changed": true, "text": "t", "attributes": [["a", "b"]], "retry_after_ms": 5}}"#;

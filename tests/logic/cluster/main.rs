@@ -11,6 +11,7 @@
 
 mod accuracy;
 mod controls;
+mod dns_watch;
 mod events;
 mod files;
 mod governor;

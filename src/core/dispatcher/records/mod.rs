@@ -44,7 +44,7 @@ use crate::types::time::{Instant, Wall};
 pub(super) use self::reports::{Failure, UNPROVEN};
 pub(super) use self::role::dry_run_text;
 pub(super) use self::served::{Served, Watched};
-pub(crate) use self::shares::Shares;
+pub(crate) use self::shares::{RecordSet, Shares};
 
 /// A pause that the provider asks for counts as a failure after this time.
 const MAX_DELAY: Duration = Duration::from_secs(60);

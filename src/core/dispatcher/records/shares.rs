@@ -1,11 +1,12 @@
-//! Each server's share of an application's confirmed DNS records, from which the uptime history estimates lost visits.
+//! Each server's share of an application's confirmed DNS records, from which the uptime history estimates lost visits,
+//! and the content of each name, from which the event history learns who has left DNS.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{RecordStore, Records};
 use crate::cluster::known::Known;
-use crate::protocol::receipt::Members;
+use crate::protocol::receipt::{Members, Scope};
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
 
@@ -19,7 +20,32 @@ pub(crate) struct Shares {
     pub(crate) written: Instant,
 }
 
+/// Names of one handler and application that have the same content.
+pub(crate) struct RecordSet {
+    pub(crate) scope: Scope,
+    pub(crate) names: Vec<String>,
+    /// `None` until a run has confirmed it, and while a run is adding members.
+    pub(crate) published: Option<Members>,
+    /// The members whose addresses the operator of the zone has disabled.
+    pub(crate) disabled: Vec<NodeName>,
+}
+
 impl RecordStore {
+    pub(crate) fn record_sets(&self, known: &Known) -> Vec<RecordSet> {
+        let mut record_sets = Vec::new();
+        for records in self.maintained(known).into_iter().flat_map(Records::by_state) {
+            let is_unfinished = records.states.is_empty() && records.receipt.is_some_and(|it| it.revision.is_empty());
+            let members = known.view.claims(&records.scope.1).keys();
+            record_sets.push(RecordSet {
+                published: records.published().filter(|_| !is_unfinished).cloned(),
+                disabled: members.filter(|member| records.is_disabled(known, member)).cloned().collect(),
+                scope: records.scope,
+                names: records.names,
+            });
+        }
+        record_sets
+    }
+
     /// The shares of each application whose records are known. Other publishers count only without a DNS handler.
     pub(crate) fn shares(&self, known: &Known) -> BTreeMap<AppName, Shares> {
         let mut by_app: BTreeMap<_, Vec<_>> = BTreeMap::new();
