@@ -10,6 +10,7 @@ use picored_core::types::time::Wall;
 use picored_core::types::uptime::Report;
 use serde::Deserialize;
 
+use super::status::Form;
 use super::{events, handler, members, status, why};
 use crate::admin::{Deliveries, NodeStatus};
 use crate::diagnostics::uptime;
@@ -30,21 +31,26 @@ fn file(name: &str) -> PathBuf {
     [env!("CARGO_MANIFEST_DIR"), "src/cli/snapshots", name].iter().collect()
 }
 
-fn views(site: &str) -> [(&'static str, View); 9] {
+fn views(site: &str) -> [(&'static str, View); 11] {
     let answers: Answers = serde_json::from_slice(&fs::read(file(&format!("{site}.json"))).unwrap()).unwrap();
     let (node, now, idle) = (&answers.status, Wall::from_rfc3339(&answers.now).unwrap(), Deliveries::default());
-    let mut events = View::default();
-    answers.events.iter().for_each(|event| events.append(events::view(&event.to_string(), false, now)));
+    let events = |shows_all| {
+        let mut view = View::default();
+        answers.events.iter().for_each(|event| view.append(events::view(&event.to_string(), shows_all, now)));
+        view
+    };
     [
-        ("status", status::view(node, &idle, false, now)),
-        ("status --verbose", status::view(node, &idle, true, now)),
+        ("status", status::fitted_view(&node.status, &idle, TERMINAL, 24, now)),
+        ("status | fold -s", status::view(node, &idle, Form::Lines, false, now)),
+        ("status --verbose", status::view(node, &idle, Form::Compact, true, now)),
         ("why www", why::view("www", &node.status, &idle, false, now)),
         ("why web2", why::view("web2", &node.status, &idle, false, now)),
         ("uptime", uptime::view(&answers.uptime, now)),
         ("members", members::view(&node.status, &[], false, now)),
         ("members --verbose", members::view(&node.status, &[], true, now)),
         ("handler list", handler::list::view(&node.status.handlers, &node.status.rollouts)),
-        ("events", events),
+        ("events", events(false)),
+        ("events --verbose", events(true)),
     ]
 }
 

@@ -1,5 +1,6 @@
 //! `picored status`: the verdict, the site as it is, what needs attention, and the state of the server that was asked.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::process::ExitCode;
@@ -14,15 +15,16 @@ use crate::admin::{Deliveries, NodeStatus, client};
 use crate::daemon::driver::wall;
 use crate::diagnostics::explain::verdict::{self, Section, Verdict};
 use crate::diagnostics::explain::when::moment;
-use crate::diagnostics::explain::{self, attention, rollouts};
+use crate::diagnostics::explain::{self, attention, compact, rollouts};
 use crate::telemetry::log::printable;
-use crate::terminal::{Style, Text, View};
+use crate::terminal::{Layout, Screen, Style, Text, View};
 
 /// Show whether the site is well, which servers are in DNS, and what needs attention
 ///
 /// The first line is the verdict: OK, or WARNING or CRITICAL with the worst problem. For each application, the next lines
 /// show which servers are in DNS, why the others are not, and whether DNS would follow the next failure. Then come the
-/// other problems with their remedies, and the state of this server and its handlers.
+/// other problems with their remedies, and the leader. A pipe or --verbose also gets the state of this server and its
+/// handlers.
 ///
 /// The verdict is CRITICAL if DNS updates fail, there is no majority, an application is healthy on no server, a fallback
 /// is in force, or a failed server is in DNS. With --check it is also CRITICAL if the daemon does not answer. A server on
@@ -53,7 +55,13 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         super::print_json(&args.daemon.ask(async |socket| client::status(&socket).await)?)?;
     } else {
         let (status, deliveries) = ask(&args.daemon)?;
-        super::show(&view(&status, &deliveries, args.verbose, wall()))?;
+        let screen = Screen::stdout();
+        let view = match screen.height() {
+            Some(height) if !args.verbose => fitted_view(&status.status, &deliveries, screen.layout(), height, wall()),
+            Some(_) => view(&status, &deliveries, Form::Compact, true, wall()),
+            None => view(&status, &deliveries, Form::Lines, args.verbose, wall()),
+        };
+        super::show(&view)?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -78,30 +86,78 @@ fn check(answer: anyhow::Result<(NodeStatus, Deliveries)>, now: Wall) -> (Verdic
     }
 }
 
-pub(super) fn view(node: &NodeStatus, deliveries: &Deliveries, is_verbose: bool, now: Wall) -> View {
+/// How the applications are shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Form {
+    /// Each server has one whole line, which scripts search for.
+    Lines,
+    /// For people: see [`compact`].
+    Compact,
+    /// Only the application in the worst state has more than its headline, and notes are left out.
+    Folded,
+}
+
+/// The site, and all about this server.
+pub(super) fn view(node: &NodeStatus, deliveries: &Deliveries, form: Form, is_verbose: bool, now: Wall) -> View {
     let status = &node.status;
+    let mut view = site_view(status, &verdict::problems(status, deliveries, now), form, now);
+
+    view.heading("This server:");
+    let internals = if is_verbose { internals(node) } else { Vec::new() };
+    let handlers = status.handlers.iter().flat_map(|handler| handler_rows(handler, status, is_verbose, now));
+    let rollouts = status.rollouts.iter().map(|rollout| ("rollout", rollouts::summary(rollout).into()));
+    for (name, value) in server_rows(status, now).into_iter().chain(internals).chain(handlers).chain(rollouts) {
+        view.item(Style::Dim.of(format!("  {name:<10} ")), value);
+    }
+    view
+}
+
+/// The site for a terminal with `height` rows, in which a bad verdict stays visible above the next prompt.
+pub(super) fn fitted_view(status: &Status, deliveries: &Deliveries, layout: Layout, height: usize, now: Wall) -> View {
     let problems = verdict::problems(status, deliveries, now);
+    let fits = |view: &View| view.render(layout).lines().count() < height;
+
+    let whole = short_view(status, &problems, Form::Compact, now);
+    let Some(worst) = verdict::worst(&problems).filter(|_| !fits(&whole)) else { return whole };
+
+    let mut folded = short_view(status, &problems, Form::Folded, now);
+    if !fits(&folded) {
+        // No warning is cut to save rows.
+        folded.gap();
+        add_verdict(&mut folded, worst);
+    }
+    folded
+}
+
+/// The site, the rollouts under way, and one line about this server.
+fn short_view(status: &Status, problems: &[ProblemStatus], form: Form, now: Wall) -> View {
+    let mut view = site_view(status, problems, form, now);
+    view.gap();
+    for rollout in status.rollouts.iter().filter(|rollout| !rollout.is_settled()) {
+        view.paragraph(format!("Rollout of {}", rollouts::summary(rollout)));
+    }
+
+    let state = if status.state == state::Node::Joined { String::new() } else { format!(" ({})", status.state) };
+    let leader = status.leader.as_ref().map_or("it knows of no leader".into(), |it| format!("{} leads", it.name));
+    let line = format!("This server is {}{state}, and {leader}. ", status.node);
+    view.paragraph(Text::from(line) + Style::Dim.of("--verbose shows more."));
+    view
+}
+
+/// The verdict, the applications and the other problems.
+fn site_view(status: &Status, problems: &[ProblemStatus], form: Form, now: Wall) -> View {
     let mut view = View::default();
-    let others = match &problems[..] {
-        [worst, others @ ..] if worst.level > Level::Note => {
-            add_verdict(&mut view, worst);
-            others
-        }
-        notes => {
-            view.item(Style::Green.of("OK") + ": ", verdict::all_well(status));
-            notes
-        }
+    let others = if let Some(worst) = verdict::worst(problems) {
+        add_verdict(&mut view, worst);
+        &problems[1..]
+    } else {
+        view.item(Style::Green.of("OK") + ": ", verdict::all_well(status));
+        problems
     };
     Section::Alarms.select(others).for_each(|alarm| add_verdict(&mut view, alarm));
     view.gap();
-    let apps = explain::apps(status);
-    for app in &apps {
-        view.append(explain::view(status, app, false, now));
-        view.gap();
-    }
-    if apps.is_empty() {
-        view.paragraph("No server has an application.");
-    }
+
+    add_applications(&mut view, status, form, now);
     if !status.deploys.is_empty() {
         view.heading("Releases:");
         explain::deploys::lines(status).for_each(|line| view.statement(line));
@@ -111,15 +167,32 @@ pub(super) fn view(node: &NodeStatus, deliveries: &Deliveries, is_verbose: bool,
         explain::turns::lines(status).iter().for_each(|line| view.statement(line));
     }
     add_problems(&mut view, "Needs attention:", Section::Attention.select(others));
-    add_problems(&mut view, "Notes:", Section::Notes.select(others));
-    view.heading("This server:");
-    let internals = if is_verbose { internals(node) } else { Vec::new() };
-    let handlers = status.handlers.iter().flat_map(|handler| handler_rows(handler, status, is_verbose, now));
-    let rollouts = status.rollouts.iter().map(|rollout| ("rollout", rollouts::summary(rollout).into()));
-    for (name, value) in server_rows(status, now).into_iter().chain(internals).chain(handlers).chain(rollouts) {
-        view.item(Style::Dim.of(format!("  {name:<10} ")), value);
+    if form != Form::Folded {
+        add_problems(&mut view, "Notes:", Section::Notes.select(others));
     }
     view
+}
+
+fn add_applications(view: &mut View, status: &Status, form: Form, now: Wall) {
+    let mut apps = Vec::from_iter(explain::apps(status));
+    if apps.is_empty() {
+        view.paragraph("No server has an application.");
+    }
+    if form == Form::Folded {
+        apps.sort_by_cached_key(|app| Reverse(compact::severity(status, app)));
+    }
+
+    for (index, app) in apps.into_iter().enumerate() {
+        match form {
+            Form::Folded if index > 0 => {
+                view.paragraph(compact::headline(status, app));
+                continue;
+            }
+            Form::Folded | Form::Compact => view.append(compact::view(status, app, now)),
+            Form::Lines => view.append(explain::view(status, app, false, now)),
+        }
+        view.gap();
+    }
 }
 
 /// Adds a problem after its level. A problem of one server is explained with its application, so it needs no remedy here.
@@ -232,8 +305,10 @@ fn size(bytes: Option<u64>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use picored_core::types::status::AppStatus;
+
     use super::*;
-    use crate::diagnostics::explain::tests::{noon, site};
+    use crate::diagnostics::explain::tests::{noon, server, site};
 
     fn node(status: Status) -> NodeStatus {
         let (resident, anonymous) = (Some(9 << 20), Some(2_000_000));
@@ -241,7 +316,44 @@ mod tests {
     }
 
     fn text(node: &NodeStatus, deliveries: &Deliveries, now: Wall) -> String {
-        view(node, deliveries, false, now).to_string()
+        view(node, deliveries, Form::Lines, false, now).to_string()
+    }
+
+    fn in_terminal(status: &Status, height: usize) -> String {
+        let layout = Layout { width: 80, has_colours: false };
+        fitted_view(status, &Deliveries::default(), layout, height, noon()).render(layout)
+    }
+
+    /// Three servers in DNS on which `www` fails, and `others` are healthy.
+    fn outage(others: &[&str]) -> Status {
+        let members = (1..=3).map(|number| server(number, "alive", "down")).collect();
+        let mut status = Status { members, known_size: 3, ..site() };
+        status.receipts[0].published = vec!["web1".into(), "web2".into(), "web3".into()];
+        for member in &mut status.members {
+            for name in others {
+                member.apps.push(AppStatus { name: (*name).into(), state: "up".into(), ..member.apps[0].clone() });
+            }
+        }
+        status
+    }
+
+    #[test]
+    fn a_terminal_gets_each_servers_health_and_a_shared_reason_once() {
+        let text = in_terminal(&outage(&[]), 24);
+        assert_eq!(text.matches("failing, in DNS").count(), 3, "{text}");
+        assert_eq!(text.matches("its check fails").count(), 1, "{text}");
+    }
+
+    #[test]
+    fn the_verdict_stays_visible_in_a_low_terminal() {
+        let (status, verdict) = (outage(&["api", "blog", "mail", "shop"]), "CRITICAL: www is healthy on no server\n");
+        assert_eq!(in_terminal(&status, 60).matches("web1  healthy").count(), 4);
+
+        let folded = in_terminal(&status, 24);
+        assert!(folded.lines().count() < 24 && folded.matches(verdict).count() == 1, "{folded}");
+        assert!(folded.contains("web3  failing, in DNS") && folded.contains("shop: 3 of 3 servers up"), "{folded}");
+
+        assert!(in_terminal(&status, 10).ends_with(verdict));
     }
 
     #[test]

@@ -6,12 +6,13 @@
 use std::env;
 use std::io::{self, IsTerminal, Write};
 
-use rustix::termios::tcgetwinsize;
+use rustix::termios::{Winsize, tcgetwinsize};
 
 use super::{Layout, Style};
 
 /// For a terminal that reports no size, such as a serial line.
 const DEFAULT_WIDTH: usize = 80;
+const DEFAULT_HEIGHT: usize = 24;
 /// Erases from the cursor to the end of the screen.
 const ERASE: &str = "\x1b[J";
 /// A terminal may shrink before it reports its new size. Between these two it cuts a long line instead of wrapping it.
@@ -53,12 +54,22 @@ impl Screen {
 
     /// What it can show at this moment.
     pub(crate) fn layout(&self) -> Layout {
-        let width = match if self.is_stderr { tcgetwinsize(io::stderr()) } else { tcgetwinsize(io::stdout()) } {
+        let width = match self.size() {
             Ok(size) if size.ws_col == 0 => DEFAULT_WIDTH,
             Ok(size) => size.ws_col.into(),
             Err(_) => Layout::PIPE.width,
         };
         Layout { width, has_colours: self.has_colours }
+    }
+
+    /// The number of rows. A pipe has none.
+    pub(crate) fn height(&self) -> Option<usize> {
+        let rows = self.size().ok()?.ws_row;
+        Some(if rows == 0 { DEFAULT_HEIGHT } else { rows.into() })
+    }
+
+    fn size(&self) -> rustix::io::Result<Winsize> {
+        if self.is_stderr { tcgetwinsize(io::stderr()) } else { tcgetwinsize(io::stdout()) }
     }
 
     /// Prints lines in place of the progress line.

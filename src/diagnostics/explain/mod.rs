@@ -2,6 +2,7 @@
 //! which node wrote the record. Used for the first part of `picored status`, for `picored why` and for the status page.
 
 pub(crate) mod attention;
+pub(crate) mod compact;
 pub(crate) mod deploys;
 mod drill;
 mod key_rotation;
@@ -74,6 +75,8 @@ struct Server {
     #[serde(flatten)]
     standing: Standing,
     place: &'static str,
+    /// Its health and its place.
+    label: String,
     is_healthy: bool,
     is_well: bool,
     /// Whether an operator has taken it out, and no turn has failed there.
@@ -115,6 +118,7 @@ impl Server {
         let is_rebooting = turn.is_some_and(|it| it.work == TurnWork::Reboot && it.phase.is_maintenance());
         Self {
             place: standing.place(),
+            label: standing.label(),
             is_healthy: standing.is_healthy(),
             is_well: standing.is_well(),
             is_planned: (standing.is_planned() || is_rebooting) && turn.is_none_or(|it| it.failure.is_none()),
@@ -138,6 +142,8 @@ pub(crate) struct Site<'a> {
     cut_off: Option<String>,
     /// The level of the worst problem.
     level: Verdict,
+    /// The first line of `picored status`, after the level.
+    verdict: String,
     /// Why DNS does not follow the servers' health, including `cut_off`.
     alarms: Vec<String>,
     apps: Vec<Application>,
@@ -158,6 +164,7 @@ impl<'a> Site<'a> {
         let words = |problem: &ProblemStatus| (problem.text.clone(), problem.remedy.clone());
         Self {
             level: Verdict::of(&problems),
+            verdict: verdict::worst(&problems).map_or_else(|| verdict::all_well(status), |it| it.text.clone()),
             alarms: Section::Alarms.select(&problems).map(|problem| problem.text.clone()).collect(),
             cluster: &status.cluster,
             node: &status.node,
@@ -178,13 +185,17 @@ impl<'a> Site<'a> {
 
 /// Describes one application. With `all`, every server gets a line, however many there are.
 pub(crate) fn view(status: &Status, app: &str, all: bool, now: Wall) -> View {
+    describe(status, app, all, now, |servers| table(servers, now).into())
+}
+
+fn describe(status: &Status, app: &str, all: bool, now: Wall, rows: impl Fn(&[(&str, &Standing)]) -> View) -> View {
     let Application { heading, servers, notes, drill, .. } = Application::of(status, app, now);
     let mut view = View::default();
     view.heading(heading);
     let all = all || servers.len() <= FEW || servers.iter().any(|it| it.standing.is_replica());
     let shown = servers.iter().filter(|it| all || !it.is_well);
     let shown: Vec<_> = shown.map(|it| (it.standing.member.as_str(), &it.standing)).collect();
-    view.table(table(&shown, now));
+    view.append(rows(&shown));
     match (servers.len() - shown.len(), shown.len()) {
         (0, _) => {}
         (others, 0) => view.statement(format!("all {others} are healthy")),

@@ -274,6 +274,31 @@ impl Standing {
         }
     }
 
+    /// Its health and its [`place`](Self::place), such as `failing, in DNS`.
+    pub(super) fn label(&self) -> String {
+        match self.place() {
+            "up" | "down" => self.health().to_owned(),
+            place => format!("{}, {place}", self.health()),
+        }
+    }
+
+    fn health(&self) -> &'static str {
+        match self.state {
+            state::Member::Left if self.is_gone => "gone",
+            state::Member::Left => "stopped",
+            state::Member::Down if self.serves() => "serving",
+            state::Member::Down => "unreachable",
+            _ if self.is_healthy() && (self.is_intermittent || self.unreached_family.is_some()) => "partly failing",
+            _ if self.is_healthy() => "healthy",
+            _ if self.is_replica() => "not primary",
+            _ if self.is_planned() && self.is_stopping => "stopping",
+            _ if self.is_planned() && self.standby => "healthy",
+            _ if self.is_planned() => "maintenance",
+            _ if self.app_state == Some(state::Health::Unknown) => "unchecked",
+            _ => "failing",
+        }
+    }
+
     /// The colour of its [`place`](Self::place).
     pub(super) fn style(&self) -> Style {
         match self.is_well() {
@@ -351,15 +376,17 @@ impl Standing {
         (!words.is_empty()).then(|| words.join("; "))
     }
 
+    /// `since 02:16:54 UTC (10 min ago)`
+    pub(super) fn onset(&self, now: Wall) -> Option<String> {
+        // The time is that of its last change of state, and it is still up.
+        let since = self.since.as_ref().filter(|_| !self.is_intermittent)?;
+        Some(format!("since {}", moment(since, now)))
+    }
+
     /// Since when, and why. Without a problem, the priority of a backup.
     pub(crate) fn words(&self, now: Wall) -> Option<String> {
         let backup = || self.priority.filter(|priority| *priority > 1).map(|priority| format!("priority {priority}"));
-        // The time is that of its last change of state, and it is still up.
-        let since = self
-            .since
-            .as_ref()
-            .filter(|_| !self.is_intermittent)
-            .map_or_else(String::new, |since| format!("since {}: ", moment(since, now)));
+        let since = self.onset(now).map_or_else(String::new, |onset| onset + ": ");
         self.why().map(|why| since + &why).or_else(backup)
     }
 }

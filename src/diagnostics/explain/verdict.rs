@@ -171,6 +171,11 @@ fn dns_failure(status: &Status, app: Option<&str>, now: Wall) -> Option<ProblemS
     Some(ProblemKind::DnsUpdates.about(&failing[0].app, text, failed_runs(node)))
 }
 
+/// The one of these [`problems`] that the verdict names, unless it is OK.
+pub(crate) fn worst(problems: &[ProblemStatus]) -> Option<&ProblemStatus> {
+    problems.first().filter(|problem| problem.level > Level::Note)
+}
+
 /// The summary of a site without problems.
 pub(crate) fn all_well(status: &Status) -> String {
     let servers = status.members.iter().filter(|it| !matches!(it.state, state::Member::Down | state::Member::Left));
