@@ -22,11 +22,13 @@ const ask = async path => {
   if (!answer.ok) throw new Error(answer.statusText);
   return answer;
 };
+// The daemon's texts have commands in backticks.
+const with_code = text => text.split(/`([^`]+)`/).map((part, index) => index % 2 ? make('code', '', part) : part);
 const plural = (count, what) => count === 1 ? `1 ${what}` : `${count} ${what}s`;
 
 function server(it) {
   const tone = it.place === 'standby' || it.state === 'left' && !it.is_well ? '' : it.is_well ? 'good' : it.is_planned ? 'planned' : it.is_healthy ? 'wait' : 'bad';
-  return make('li', `server ${tone}`, make('span', 'tag', it.place), make('strong', '', it.member),
+  return make('li', `server ${tone}`, make('span', 'tag', it.label), make('strong', '', it.member),
     make('span', 'soft where', it.publish.join(' ')), it.words ? make('span', 'why', it.words) : null);
 }
 
@@ -51,18 +53,18 @@ function application(it, _, all) {
   const fold = Math.max(it.servers.length, all.length) > FEW && !it.servers.some(is_replica) ? it.servers.filter(server => server.is_well) : [];
   const tone = { protected: 'good', unprotected: 'wait' }[it.protection?.state] ?? '';
   const section = make('section', '', make('h2', '', it.heading), it.protection && make('p', `protection ${tone}`, it.protection.text),
-    it.drill && make('p', 'protection', it.drill),
     make('ul', '', ...it.servers.filter(server => !fold.includes(server)).map(server)));
   if (fold.length) {
     const others = fold.length < it.servers.length ? `${plural(fold.length, 'other')} ${fold.length > 1 ? 'are' : 'is'} healthy` : `all ${fold.length} are healthy`;
     section.append(folded(`servers ${it.name}`, others, () => [make('ul', '', ...fold.map(server))]));
   }
-  section.append(...it.notes.map(note => make('p', 'soft', note)));
+  section.append(...[...it.notes, it.drill].filter(Boolean).map(note => make('p', 'soft', ...with_code(note))));
   section.setAttribute('aria-label', it.name);
   return section;
 }
 
 function applications(apps) {
+  if (!apps.length) return [make('p', '', 'No server has an application yet.')];
   const well = apps.length > FEW ? apps.filter(app => app.servers.every(server => server.is_well)) : [];
   const title = `${plural(well.length, 'application')} with only healthy servers`;
   return [...apps.filter(app => !well.includes(app)).map(application), well.length ? folded('apps', title, () => well.map(application)) : ''];
@@ -89,34 +91,12 @@ function deploy(it, turns) {
   return make('section', '', make('h2', '', `${title}: ${count} done`), progress, ...rows);
 }
 
+// The first lines of `picored status`, in their colour.
 function summary(site) {
-  // One line for each server and reason, however many applications it has.
-  const odd = new Map(), stopped = new Set(site.members.filter(it => it.departure === 'stopped').map(it => it.name));
-  for (const app of site.apps) {
-    for (const it of app.servers.filter(it => !it.is_well && (it.state !== 'left' || stopped.has(it.member)))) {
-      const key = [it.member, it.place, it.why].join('\n');
-      odd.set(key, { ...it, apps: [...(odd.get(key)?.apps ?? []), app.name] });
-    }
-  }
-  // Each line: a name that stands out, what is wrong, and since when.
-  const lines = [...odd.values()].slice(0, FEW).map(it => {
-    const scope = site.apps.length > it.apps.length ? ` (${it.apps.join(', ')})` : '';
-    const still = it.place === 'in DNS' && !it.is_healthy ? 'still ' : '';
-    return [it.member, ` is ${still}${it.place}${scope}: ${it.why}`, it.since_words ? `since ${it.since_words}` : ''];
-  });
-  lines.unshift(...site.alarms.map(text => ['', text, '']));
-  if (odd.size > FEW) lines.push(['', `and ${odd.size - FEW} more`, '']);
-  if (!lines.length && !site.apps.length) lines.push(['', 'No server has an application yet.', '']);
-  const is_well = site.level === 'ok' && !odd.size;
-  const all = `All servers are healthy${site.apps.some(app => app.servers.some(is_replica)) ? ' or on standby' : ''}`;
-  if (!lines.length) lines.push(['', is_well ? `${all}.` : `${all}, but something needs attention.`, '']);
-  const has_failure = site.level === 'critical' || [...odd.values()].some(it => !it.is_planned && !it.is_healthy);
-  const is_planned = [...odd.values()].some(it => it.is_planned);
-  $('summary').className = `summary ${is_well ? 'good' : has_failure ? 'bad' : is_planned ? 'planned' : 'wait'}`;
-  update($('summary'), lines, () => lines.map(([name, text, since]) =>
-    make('p', '', name && make('strong', '', name), text, since && make('span', 'soft', since))));
-  const out = new Set([...odd.values()].filter(it => it.place !== 'in DNS').map(it => it.member)).size;
-  document.title = `${is_well ? '' : out ? `${out} out · ` : '! · '}${site.cluster} · picored`;
+  const level = site.level.toUpperCase(), lines = [site.verdict, ...site.alarms.filter(text => text !== site.verdict)];
+  $('summary').className = `summary ${{ ok: 'good', warning: 'wait', critical: 'bad' }[site.level]}`;
+  update($('summary'), [level, lines], () => lines.map(text => make('p', '', make('strong', '', level), ': ', ...with_code(text))));
+  document.title = `${level}: ${site.verdict} · ${site.cluster} · picored`;
 }
 
 // A server's own tags, then a line for each application that has some.
@@ -148,12 +128,12 @@ function show(site) {
   say('cluster', site.cluster);
   say('node', `seen from ${site.node}; ${site.leader || 'no majority of the servers has a leader'}`);
   for (const app of site.apps) app.protection = site.protection?.find(it => it.app === app.name);
-  for (const part of ['apps', 'alarms', 'attention', 'notes']) site[part] = JSON.parse(lasting(site[part]));
+  for (const part of ['verdict', 'apps', 'alarms', 'attention', 'notes']) site[part] = JSON.parse(lasting(site[part]));
   summary(site);
   for (const section of ['attention', 'notes']) {
     $(section).hidden = !site[section].length;
     update($(section).querySelector('ul'), site[section], () => site[section].map(([text, remedy]) =>
-      make('li', '', make('div', '', text), make('div', 'soft', remedy))));
+      make('li', '', make('div', '', ...with_code(text)), make('div', 'soft', ...with_code(remedy)))));
   }
   update($('apps'), site.apps, () => applications(site.apps));
   update($('deploys'), [site.deploys, site.turns], () => site.deploys.map(it => deploy(it, site.turns)));
@@ -167,30 +147,34 @@ function show(site) {
 }
 
 // One bar for each five minutes, and a line for the median time.
-const SPAN = 300, SPANS = 288;
+const SPAN = 300;
 const draw = (name, attributes) => {
   const shape = document.createElementNS('http://www.w3.org/2000/svg', name);
   for (const [key, value] of Object.entries(attributes)) shape.setAttribute(key, value);
   return shape;
 };
 
+// The part of its place that one of `count` boxes fills. The gaps between a few wide boxes stay thin.
+const box_width = count => 1 - Math.min(.14, count / 200);
+const minute = ms => `${new Date(ms).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
+
 function chart([app, entries]) {
   const sum = key => entries.reduce((total, it) => total + it[key], 0);
   const share = sum('good') / sum('checks'), slowest = Math.max(...entries.map(it => it.median_us));
   // By the server's clock: the last entry is about now.
-  const first = entries.at(-1).time / SPAN - SPANS + 1;
+  const first = entries[0].time / SPAN, spans = entries.at(-1).time / SPAN - first + 1, width = box_width(spans);
   const shapes = [], line = [];
   for (const it of entries) {
     const x = it.time / SPAN - first, failed = 20 * (1 - it.good / it.checks);
-    shapes.push(draw('rect', { class: 'share', x, y: 30 + failed, width: .9, height: 20 - failed }));
-    if (failed) shapes.push(draw('rect', { class: 'failed', x, y: 30, width: .9, height: failed }));
+    shapes.push(draw('rect', { class: 'share', x, y: 30 + failed, width, height: 20 - failed }));
+    if (failed) shapes.push(draw('rect', { class: 'failed', x, y: 30, width, height: failed }));
     line.push(`${x + .5},${(28 - 26 * it.median_us / slowest).toFixed(1)}`);
   }
   const percent = share === 1 ? '100' : Math.min(share * 100, 99.9).toFixed(1);
   const words = `${app}: ${percent}% of ${sum('checks')} checks were good; slowest 5-minute median: ${(slowest / 1000).toFixed(1)} ms`;
-  const picture = draw('svg', { viewBox: `0 0 ${SPANS} 50`, preserveAspectRatio: 'none', 'aria-hidden': 'true' });
+  const picture = draw('svg', { viewBox: `0 0 ${spans} 50`, preserveAspectRatio: 'none', 'aria-hidden': 'true' });
   picture.append(...shapes, draw('polyline', { class: 'median', points: line.join(' ') }));
-  const axis = make('div', 'axis soft', make('span', '', 'a day ago'), make('span', '', 'now'));
+  const axis = make('div', 'axis soft', make('span', '', minute(entries[0].time * 1000)), make('span', '', 'now'));
   return [make('div', '', words), picture, axis];
 }
 
@@ -216,9 +200,9 @@ function duration(ms) {
 }
 
 // A worse day is lower, so the bar needs no colours. Only the part of a day that was seen is filled.
-function day(x, { seen_ms, failed_ms, planned_ms }, whole_ms) {
+function day(x, { seen_ms, failed_ms, planned_ms }, whole_ms, width = 1) {
   const [tone, height] = !failed_ms ? ['good', 24] : failed_ms <= seen_ms / 1000 ? ['wait', 17] : ['bad', 9];
-  const width = .86, known = seen_ms && width * Math.max(.15, Math.min(1, seen_ms / whole_ms)), group = draw('g', {});
+  const known = seen_ms && width * Math.max(.15, Math.min(1, seen_ms / whole_ms)), group = draw('g', {});
   const box = (name, x, y, width, height) => group.append(draw('rect', { class: `day-${name}`, x, y, width, height }));
   if (known < width * .995) box('unknown', x, 0, width - known, 24);
   if (known) box(tone, x + width - known, 24 - height, known, height);
@@ -233,16 +217,20 @@ function bar(days) {
   return picture;
 }
 
+// The bars begin with this server's history, if that is younger than the report.
+const bars_start = report => Math.max(Date.parse(report.from), Date.parse(report.recorded_since ?? report.from));
+
 function track(name, it, report) {
-  const from = Date.parse(report.from), until = Date.parse(report.until), chosen = make('output', 'soft');
-  const days = it.days.map((times, x) => {
+  const from = bars_start(report), until = Date.parse(report.until), chosen = make('output', 'soft');
+  const skipped = Math.floor(from / DAY) - Math.floor(Date.parse(report.from) / DAY);
+  const days = it.days.slice(skipped).map((times, x, all) => {
     const start = (Math.floor(from / DAY) + x) * DAY, whole = Math.min(until, start + DAY) - Math.max(from, start);
     // Visits that the site has lost are a failure, also in planned work.
     const shown = it.range ? { ...times, failed_ms: times.failed_ms + times.planned_ms } : times;
     const facts = [times.seen_ms && percent(Math.max(0, 1 - shown.failed_ms / times.seen_ms)),
       times.failed_ms && `failures ${duration(times.failed_ms)}`, times.planned_ms && `planned ${duration(times.planned_ms)}`,
       whole - times.seen_ms > 2000 && `unknown for ${duration(whole - times.seen_ms)}`];
-    const shape = day(x, shown, whole), title = draw('title', {});
+    const shape = day(x, shown, whole, box_width(all.length)), title = draw('title', {});
     title.textContent = `${date(start)}: ${facts.filter(Boolean).join(', ')}`;
     shape.append(title);
     // A touch screen shows no tooltip.
@@ -258,13 +246,14 @@ function tracks(report) {
   if (!app) return [];
   const figure = (value, text) => make('div', '', make('strong', '', value), make('span', 'soft', text));
   const servers = app.servers.length > MANY ? app.servers.toSorted((a, b) => a.availability - b.availability) : app.servers;
+  const first_day = date(bars_start(report));
   const row = it => track(make('span', '', it.name), it, report);
   return [make('div', 'figures', app.site ? figure(site_percent(app.site), 'of visits went to a healthy server') : figure('unknown', 'no handler has confirmed a DNS record'),
       figure(app.average_availability === null ? 'unknown' : percent(app.average_availability), `average uptime of ${plural(servers.length, 'server')}, planned work aside`)),
     app.site?.range.unknown_ms ? make('p', 'soft', `The range counts ${duration(app.site.range.unknown_ms)} of unknown time as lost or as served. `
       + `The known time alone has ${percent(app.site.uptime)}.`) : '',
     app.site ? track(make('strong', '', 'The site'), app.site, report) : '', ...servers.slice(0, MANY).map(row),
-    make('div', 'track', make('div', 'axis soft', make('span', '', report.from.slice(0, 10)), make('span', '', 'today'))),
+    make('div', 'track', make('div', 'axis soft', make('span', '', first_day === date(report.until) ? '' : first_day), make('span', '', 'today'))),
     servers.length > MANY ? folded(`tracks ${app.name}`, `${servers.length - MANY} more, with the same or a higher uptime`, () => servers.slice(MANY).map(row)) : ''];
 }
 
@@ -323,46 +312,22 @@ async function refresh_uptime() {
 // One request for a burst of events, when DNS has probably followed.
 const refresh_uptime_soon = () => { uptime_timer ??= setTimeout(() => { uptime_timer = null; refresh_uptime(); }, 2000); };
 $('days').addEventListener('change', refresh_uptime);
-$('legend').append(...[['no failure', {}], ['up to 0.1% failed', { failed_ms: 1 }], ['more', { failed_ms: DAY }], ['planned work', { planned_ms: 1 }],
+$('legend').append(make('span', '', 'A box is a day:'), ...[['no failure', {}], ['up to 0.1% failed', { failed_ms: 1 }], ['more', { failed_ms: DAY }], ['planned work', { planned_ms: 1 }],
   ['unknown', { seen_ms: 0 }]].map(([text, times]) => make('span', '', bar([day(0, { seen_ms: DAY, ...times }, DAY)]), text)));
 
 // Events: the newest first.
 const PAGE = 30;
 const groups = {
   servers: /^(member-|verdict|refuted|joined|leader|no-leader|degraded|recovered|cut-off|reunited|rejoined|renewed|name-|drained|witness-)/,
-  applications: /^(app-|checked|held|released|fallback|observed-)/,
+  applications: /^(app-|dns-|checked|held|released|fallback|observed-)/,
   handlers: /^(ended|upgrade|rolled-back|config-)/,
   problems: /^(problem|fallback|refused|name-|upgrade-refused|cut-off|no-leader|witness-down)/,
 };
 let lately = [], older = [], shown = PAGE;
 
-// The main events, as sentences. An event does not say why an application went down, but its outage does.
-const because = it => outage_of(it) ? `: ${outage_of(it).text}` : '';
-const sentences = {
-  'app-down': it => `${it.app} went out of service on ${it.member}${because(it)}`,
-  'app-up': it => `${it.app} is up on ${it.member}`,
-  'member-down': it => `${it.member} stopped answering`,
-  'member-up': it => `${it.member} joined the cluster`,
-  'member-left': it => `${it.member} was stopped or left the cluster`,
-  joined: it => `This server joined a cluster of ${plural(parseInt(it.text), 'server')}`,
-  leader: it => `${it.member} became the leader`,
-  'no-leader': () => 'This server lost its majority, so it changes nothing in DNS',
-  'cut-off': it => it.text,
-  reunited: () => 'This server reaches the others again',
-  held: it => `A DNS change for ${it.app} on ${it.member} waits: ${it.text}`,
-  fallback: it => `${it.app} is healthy on no server, so its fallback is published`,
-  'fallback-over': it => `The fallback of ${it.app} has ended`,
-  'value-set': it => `A value was set: ${it.text}`,
-  'value-unset': it => `The value ${it.key} was unset`,
-  upgraded: it => `The handler ${it.handler} was upgraded`,
-  'rolled-back': it => `The handler ${it.handler} went back to its previous version`,
-  'upgrade-refused': it => `The handler ${it.handler} was not upgraded: ${it.text}`,
-  'upgrade-held': it => `A new version of the handler ${it.handler} waits for approval`,
-  problem: it => `Problem: ${it.text}`,
-  'problem-over': it => `Resolved: ${it.text}`,
-  turn: it => it.state === 'failed' && `The turn of this server failed: ${it.text}`,
-};
-const sentence = it => sentences[it.kind]?.(it);
+// The daemon gives the main events a sentence. If an event lacks the cause of an outage, the uptime history may have it.
+const because = it => it.kind === 'app-down' && !it.text && outage_of(it) ? `: ${outage_of(it).text}` : '';
+const sentence = it => it.sentence && it.sentence + because(it);
 const about = it => [sentence(it), it.kind, it.member, it.app, it.handler, it.event, it.outcome, it.state, it.reason, it.text]
   .filter(Boolean).join(' ').toLowerCase();
 
@@ -409,6 +374,7 @@ let last = 'never';
 const lost = () => {
   say('live', `No answer from the daemon since ${last}: trying again`);
   document.body.className = 'stale';
+  document.title = 'No answer · picored';
 };
 
 let asked = false, again = false;

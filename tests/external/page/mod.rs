@@ -91,6 +91,18 @@ impl Browser {
         until(&format!("{id} says {text:?}"), String::new, look).await;
     }
 
+    /// Opens the lower half of the page.
+    async fn unfold(&self) {
+        self.run("document.querySelectorAll('.card > summary').forEach(it => it.click())").await;
+    }
+
+    /// Waits for this verdict, and checks its colour and the tab's title.
+    async fn has_verdict(&self, verdict: &str, tone: &str) {
+        self.reads("summary", verdict).await;
+        let shown = self.run("return [document.title, $('summary').className]").await;
+        assert_eq!(shown, json!([format!("{verdict} · shop · picored"), format!("summary {tone}")]));
+    }
+
     /// Shows the page in this width, light or dark, and with `forced` colours or its own.
     async fn show_as(&self, width: u32, scheme: &str, forced: &str) {
         let metrics = json!({ "width": width, "height": 1400, "deviceScaleFactor": 1, "mobile": false });
@@ -259,9 +271,11 @@ async fn people_see_which_server_is_out_and_why() {
     };
 
     browser.call("url", json!({ "url": format!("http://{address}/") })).await;
-    browser.reads("summary", "All servers are healthy").await;
+    browser.reads("summary", "OK: 3 servers, 1 application").await;
     browser.reads("apps", "www (www.example.org): 3 of 3 servers in DNS").await;
     browser.reads("live", "Live").await;
+    assert_eq!(browser.run("return document.querySelectorAll('.card:not([open])').length").await, 4);
+    browser.unfold().await;
     browser.reads("checks", "www: 97.9% of 700 checks").await;
     protection_is_a_line_of_text_under_the_name(&browser).await;
 
@@ -269,11 +283,15 @@ async fn people_see_which_server_is_out_and_why() {
         status.members[1].state = "down".into();
         status.receipts[0].published.remove(1);
     });
-    browser.reads("summary", "web2 is not in DNS: the server does not answer").await;
+    browser.has_verdict("WARNING: www on web2 is not in DNS: the server does not answer", "wait").await;
+    browser.reads("apps", "unreachable, not in DNS").await;
     browser.inspect("server-down").await;
 
+    changes(&|status| status.members.iter_mut().for_each(|member| member.apps[0].state = "down".into()));
+    browser.has_verdict("CRITICAL: www is healthy on no server", "bad").await;
+
     changes(&|_| {});
-    browser.reads("summary", "All servers are healthy").await;
+    browser.reads("summary", "OK: 3 servers, 1 application").await;
     changes(&|status| status.handlers[0].state = "there is no such file".into());
     browser.reads("attention", "dns cannot run on web1: there is no such file").await;
     changes(&|status| {
@@ -294,5 +312,6 @@ async fn people_see_which_server_is_out_and_why() {
     assert_eq!(log, json!([]), "no error, and nothing that the policy refused");
     serving.abort();
     browser.reads("live", "No answer from the daemon since").await;
+    assert_eq!(browser.run("return document.title").await, "No answer · picored");
     browser.end().await;
 }

@@ -75,6 +75,7 @@ impl Browser {
         tokio::spawn(web::serve(listener, sources));
         self.call("url", json!({ "url": url })).await;
         self.reads("live", "Live").await;
+        self.unfold().await;
         events
     }
 
@@ -119,8 +120,8 @@ async fn an_outage_has_its_cause_and_length(browser: &Browser) {
     // 16 outages have each cost 12 s of all visits.
     browser.reads("uptime", "99.988%").await;
     browser.reads("events", "www went out of service on web2: the check failed (status 503)").await;
-    assert_eq!((browser.count("img").await, browser.count("#summary.bad, #events .wrong").await), (0, 2));
-    assert!(browser.count("#uptime .day-unknown").await >= 4 * 10, "the days before the history are unknown");
+    assert_eq!((browser.count("img").await, browser.count("#summary.wait, #events .wrong").await), (0, 2));
+    assert_eq!(browser.count("#uptime .day-area").await, 4 * 21, "the bars begin with the history");
     browser.inspect("outage").await;
 }
 
@@ -134,6 +135,7 @@ async fn planned_work_lowers_no_figure_and_unknown_time_gives_a_range(browser: &
     browser.open_after(site(), maintenance(), 5).await;
     browser.reads("uptime", "The range counts 5 d of unknown time").await;
     assert_eq!(browser.run(figures).await, json!(["80.000% to 100%", "100%", "≥ 80.000%", "100%", "100%", "100%"]));
+    assert!(browser.count("#uptime .day-unknown").await >= 4 * 5, "the missed days are unknown");
     browser.inspect("range").await;
 }
 
@@ -141,7 +143,10 @@ async fn planned_work_lowers_no_figure_and_unknown_time_gives_a_range(browser: &
 async fn who_is_in_dns_is_above_the_uptime(browser: &Browser) {
     let (since, voters) =
         (wall().before(Duration::from_secs(7200)).rfc3339(), vec!["web1".into(), "web2".into(), "web3".into()]);
-    let status = Status { leader: Some(LeaderStatus { name: "web2".into(), since, voters }), ..site() };
+    let protection =
+        json!([{ "app": "www", "state": "protected", "text": "protected against the failure of any one server" }]);
+    let protection = serde_json::from_value(protection).unwrap();
+    let status = Status { leader: Some(LeaderStatus { name: "web2".into(), since, voters }), protection, ..site() };
     let reboots = [4, 11, 18]
         .into_iter()
         .flat_map(|day| ["web1", "web2", "web3"].map(|it| outage(it, day, 150, Cause::Turn, "a reboot")));
@@ -197,7 +202,7 @@ async fn a_deploy_is_progress_and_red_only_if_it_fails(browser: &Browser) {
     (status.turns[0].phase, status.turns[0].failure) = (TurnPhase::Failed, Some("its check fails".into()));
     browser.open(status.clone(), Vec::new()).await;
     browser.reads("deploys", "The deploy of release v2 has stopped").await;
-    assert_eq!(browser.count("#summary.bad, #deploys .bad").await, 2);
+    assert_eq!(browser.count("#summary.wait, #deploys .bad").await, 2);
 
     status.deploys[0].value = None;
     status.deploys[0].servers.insert("web3".into(), None);
@@ -206,13 +211,13 @@ async fn a_deploy_is_progress_and_red_only_if_it_fails(browser: &Browser) {
     assert_eq!(browser.count("#deploys .good, #deploys progress").await, 0);
 }
 
-async fn a_stopped_server_is_named_and_one_that_has_left_is_not(browser: &Browser) {
-    for (departure, summary) in [("stopped", "web2 is not in DNS"), ("left", "All servers are healthy")] {
+async fn a_stopped_server_differs_from_one_that_has_left(browser: &Browser) {
+    for (departure, label) in [("stopped", "stopped, not in DNS"), ("left", "gone, not in DNS")] {
         let mut status = without_web2("maintenance");
         status.members[1].state = "left".into();
         status.members[1].departure = serde_json::from_value(json!(departure)).unwrap();
         browser.open(status, Vec::new()).await;
-        browser.reads("summary", summary).await;
+        browser.reads("apps", label).await;
     }
 }
 
@@ -249,7 +254,7 @@ async fn people_see_uptime_outages_and_deploys() {
     planned_work_lowers_no_figure_and_unknown_time_gives_a_range(&browser).await;
     who_is_in_dns_is_above_the_uptime(&browser).await;
     a_deploy_is_progress_and_red_only_if_it_fails(&browser).await;
-    a_stopped_server_is_named_and_one_that_has_left_is_not(&browser).await;
+    a_stopped_server_differs_from_one_that_has_left(&browser).await;
     a_large_site_stays_short(&browser).await;
     assert_eq!(browser.call("se/log", json!({ "type": "browser" })).await, json!([]));
     browser.end().await;
