@@ -3,7 +3,8 @@
 import * as sdk from "picored";
 import { ensureOk, permanent, retry } from "picored";
 import { require, scriptName, scriptSource } from "picored:engine/native";
-import { origin, position } from "./positions.js";
+import { log } from "wasi:logging/logging";
+import { frames, origin, position } from "./positions.js";
 
 /** @import { Failure } from "picored:handler/guest" */
 
@@ -36,6 +37,8 @@ const ERROR_KINDS = { none: 0, input: 1, code: 2 };
 /** QuickJS's TypeErrors for a misspelt method, and for an assignment to a constant. */
 const WRONG_CODE = /(not a function|not a constructor|is read-only)$/;
 const MAX_CAUSES = 5;
+/** In a bundle, each frame costs a search of the source map. */
+const MAX_FRAMES = 16;
 /** The host shows this many bytes of a reason, and stops a run whose reason is far longer. */
 const MAX_REASON = 1024;
 /** The contract's limit for the attribute `warning`. */
@@ -116,10 +119,22 @@ export function toFailure(thrown) {
 export function errorKind(thrown) {
   if (misuses.has(thrown) || thrown instanceof ReferenceError) return ERROR_KINDS.code;
   // A failed fetch is a TypeError too.
-  if (causes(thrown).some((error) => typeof error?.payload?.kind === "string")) return ERROR_KINDS.none;
+  if (isFromHost(thrown)) return ERROR_KINDS.none;
   if (thrown instanceof TypeError && WRONG_CODE.test(thrown.message)) return ERROR_KINDS.code;
   return thrown instanceof TypeError || thrown instanceof RangeError ? ERROR_KINDS.input : ERROR_KINDS.none;
 }
+
+/**
+ * Logs the stack of an uncaught error, unless it only reports a failed call to the host.
+ * @param {unknown} thrown
+ */
+export function logStack(thrown) {
+  if (!(thrown instanceof Error) || isFromHost(thrown)) return;
+  for (const { name, place } of frames(thrown).take(MAX_FRAMES)) log("debug", "stack", `at ${name} (${place})`);
+}
+
+/** @type {(thrown: unknown) => boolean} */
+const isFromHost = (thrown) => causes(thrown).some((error) => typeof error?.payload?.kind === "string");
 
 /**
  * The reason of a failure, for a script that has passed something other than a string: usually what it has caught.

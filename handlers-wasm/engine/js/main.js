@@ -60,6 +60,7 @@ export function handle(event) {
     return { tag: "ok", val: outcome };
   } catch (thrown) {
     setErrorKind(errors().errorKind(thrown));
+    errors().logStack(thrown);
     return { tag: "err", val: errors().toFailure(thrown) };
   }
 }

@@ -35,18 +35,29 @@ export function position(line, column) {
 }
 
 /**
+ * The script's frames in the stack of an error, innermost first. Those of the engine are left out.
+ * @param {any} error
+ * @returns {Generator<{ name: string, place: string }>}
+ */
+export function* frames(error) {
+  for (const frame of typeof error?.stack === "string" ? error.stack.split("\n") : []) {
+    const [, before, line, column] = /^(.*):(\d+):(\d+)\)?$/.exec(frame) ?? [];
+    if (!before?.endsWith(scriptName)) continue;
+    const name = /^\s*at (.*?) \(/.exec(before)?.[1] ?? "<anonymous>";
+    yield { name, place: position(Number(line), Number(column)) };
+  }
+}
+
+/**
  * Where an error was created: the innermost position outside of libraries, or else the innermost one.
  * @param {any} error
  * @returns {string | undefined}
  */
 export function origin(error) {
   let inLibrary;
-  for (const frame of typeof error?.stack === "string" ? error.stack.split("\n") : []) {
-    const [, before, line, column] = /^(.*):(\d+):(\d+)\)?$/.exec(frame) ?? [];
-    if (!before?.endsWith(scriptName)) continue;
-    const found = position(Number(line), Number(column));
-    if (!found.includes("node_modules/")) return found;
-    inLibrary ??= found;
+  for (const { place } of frames(error)) {
+    if (!place.includes("node_modules/")) return place;
+    inLibrary ??= place;
   }
   return inLibrary;
 }
