@@ -5,6 +5,7 @@
 //! incomplete until the host has loaded a component and calls [`Handler::described`]. The result grants nothing by itself:
 //! `permissions::approval` decides whether that component may run.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -14,6 +15,7 @@ use std::time::Duration;
 use super::error::Findings;
 use super::{ConfigErrors, ConfigFile, Handler, Reviewed, Source, parse_duration, stock, validate};
 use crate::permissions::policy::{Grant, quoted};
+use crate::permissions::token;
 use crate::permissions::wants::Want;
 
 /// The `timeout` of a handler if neither its section nor its description has one.
@@ -65,6 +67,8 @@ pub struct Derived {
     pub is_short: bool,
     /// The section, if its grants are derived from each component that is loaded for it.
     pub deferred: Option<Arc<Deferred>>,
+    /// The `http` wants that earlier approvals have given the token of such a section.
+    pub token_requests: BTreeSet<String>,
     /// The file whose text the reader of the config puts into the setting `template`. Only that text is compared.
     pub template_file: Option<PathBuf>,
 }
@@ -109,7 +113,8 @@ impl Handler {
         handler.derived.is_failover |= defaults.is_failover;
         if let Some(deferred) = &self.derived.deferred {
             let mut findings = Findings::default();
-            let long = validate::deferred_section(&deferred.files, &self.name, wants, &mut findings);
+            let token_origins = token::origins(self, wants);
+            let long = validate::deferred_section(&deferred.files, &self.name, wants, token_origins, &mut findings);
             Self { http: handler.http, dns: handler.dns, .. } = findings.finish_files(&deferred.files, long)?;
         }
         Ok(handler)

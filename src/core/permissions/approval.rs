@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::lock::{Locked, Pin};
+use super::token;
 use super::wants::{self, Need, Want, WantStatus};
 use crate::config::{Handler, Source};
 use crate::types::digest::Digest;
@@ -37,9 +38,12 @@ fn follows_component(handler: &Handler) -> bool {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Enforced {
     /// Those of the [`granted_wants`] that have an effect with the section's settings.
-    wants: BTreeSet<String>,
+    pub(super) wants: BTreeSet<String>,
     /// The grants as the operator reads them. Empty for a stock handler.
     lines: BTreeSet<String>,
+    /// The `http` wants that get the token. `None` stands for all, as with a stock handler and in pins up to 0.6.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) token_requests: Option<BTreeSet<String>>,
 }
 
 impl Enforced {
@@ -60,7 +64,8 @@ impl Enforced {
         let effective: Vec<Want> = wants.iter().filter(has_effect).cloned().collect();
         let lines = handler.derived.deferred.iter().flat_map(|_| handler.gained_grants(None));
         let lines = lines.filter(|line| KINDS.iter().any(|kind| line.starts_with(kind))).collect();
-        Some(Box::new(Self { wants: granted_wants(handler, &effective), lines }))
+        let token_requests = handler.derived.deferred.as_ref().map(|_| token::requests(handler, &effective));
+        Some(Box::new(Self { wants: granted_wants(handler, &effective), lines, token_requests }))
     }
 }
 
@@ -72,7 +77,12 @@ impl Pin {
 
     /// Whether the approval of this component includes the grants of `new`.
     fn covers(&self, new: &Self) -> bool {
+        // The token follows the wants that were approved with it. Without any of them, it would go to another host.
+        let with_token = new.token_requests();
+        let moves_token = !with_token.is_empty() && with_token.is_disjoint(&self.token_requests());
+
         new.grants.is_subset(&self.grants)
+            && !moves_token
             && match self.enforced.as_ref().zip(new.enforced.as_ref()) {
                 Some((own, new)) => new.wants.is_subset(&own.wants),
                 // Pins of 0.4.0 do not say which of several ways to send the token was in use.
@@ -86,13 +96,19 @@ impl Pin {
 impl Locked {
     /// Whether `handler` may run the component `new` without another approval of its grants.
     pub fn approves(&self, handler: &Handler, new: &Pin) -> bool {
-        let mut approved = [&self.pinned, &self.before, &self.replaced].into_iter().flatten();
-        handler.derived.deferred.is_none() || new.grants.is_empty() || approved.any(|pin| pin.covers(new))
+        handler.derived.deferred.is_none() || new.grants.is_empty() || self.approved().any(|pin| pin.covers(new))
+    }
+
+    /// The components whose grants an operator has approved.
+    pub(super) fn approved(&self) -> impl Iterator<Item = &Pin> {
+        [&self.pinned, &self.before, &self.replaced].into_iter().flatten()
     }
 
     /// Whether the waiting component was shown with exactly the grants of `new`.
     pub fn has_shown(&self, new: &Pin) -> bool {
-        self.held.as_ref().is_some_and(|held| (&held.grants, &held.enforced) == (&new.grants, &new.enforced))
+        let Some(held) = &self.held else { return false };
+        let [shown, now] = [held, new].map(|pin| (&pin.grants, pin.enforced.as_ref().map(|it| (&it.wants, &it.lines))));
+        shown == now
     }
 
     /// The grants that the approval of `pin` would add to those of the `running` component.

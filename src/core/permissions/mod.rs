@@ -7,4 +7,5 @@ pub mod lock;
 pub mod policy;
 pub mod shape;
 pub mod signature;
+pub(crate) mod token;
 pub mod wants;

@@ -16,7 +16,7 @@ use super::Provider;
 use super::form::{Form, default_name};
 use super::grants::{self, Token};
 use super::section::{Section, Value, insert, lower, missing};
-use crate::permissions::policy::quoted;
+use crate::permissions::policy::{Origin, quoted};
 use crate::permissions::wants::Want;
 use crate::types::name::HandlerName;
 
@@ -81,6 +81,7 @@ pub(in crate::config) fn expand_deferred<'t>(
     document: &DeTable<'t>,
     name: &str,
     wants: &[Want],
+    token_origins: Vec<Origin>,
     findings: &mut Findings,
 ) -> Result<Spanned<DeTable<'t>>, Reported> {
     let sections = document.get("handler").and_then(|sections| sections.get_ref().as_array());
@@ -88,7 +89,8 @@ pub(in crate::config) fn expand_deferred<'t>(
     let Some((written, entries)) = written.and_then(|written| Some((written, written.get_ref().as_table()?))) else {
         return Err(findings.report(0..0, format!("the config has no handler {name}"), "add its section"));
     };
-    let form = Form::of(entries, Some(wants), findings)?;
+    let mut form = Form::of(entries, Some(wants), findings)?;
+    form.token_origins = Some(token_origins);
     Ok(Spanned::new(written.span(), expand_section(&form, entries, written, &mut Vec::new(), findings)?))
 }
 

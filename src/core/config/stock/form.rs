@@ -13,7 +13,7 @@ use super::super::validate::HANDLER_KEYS;
 use super::expand::PASTED_KEYS;
 use super::grants::{AUTH_KEYS, ROUTE_KEYS};
 use super::{Provider, names, wants};
-use crate::permissions::policy::quoted;
+use crate::permissions::policy::{Origin, quoted};
 use crate::permissions::wants::{Condition, Need, Want, is_bare_key};
 
 /// The handler of one short section.
@@ -26,6 +26,8 @@ pub(super) struct Form {
     pub(super) selector: Option<&'static str>,
     /// Whether the description is not known yet. Until then, the section may have any setting.
     pub(super) is_deferred: bool,
+    /// The origins that get the token. `None` for a stock handler, all of whose requests get it.
+    pub(super) token_origins: Option<Vec<Origin>>,
     /// The wants that apply, each with whether it is required.
     wants: Vec<(Want, bool)>,
     /// The keys that decide which wants apply.
@@ -83,7 +85,7 @@ impl Form {
                 need => wants.push((want, need == Need::Required)),
             }
         }
-        Ok(Self { name: name.to_owned(), source, selector, is_deferred, wants, conditions })
+        Ok(Self { name: name.to_owned(), source, selector, is_deferred, token_origins: None, wants, conditions })
     }
 
     /// The wants of one kind, each with whether it is required.

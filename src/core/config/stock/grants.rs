@@ -1,7 +1,8 @@
 //! Derives the narrowest grants of a short section from its handler's wants.
 //!
-//! Each required request is granted with its own method and path, and with the token. An optional request is only granted
-//! if it stays below a required one. A private address is opened only if the section spells it out.
+//! Each required request is granted with its own method and path. An optional request is only granted if it stays below a
+//! required one. A private address is opened only if the section spells it out. `permissions::token` says which grants get
+//! the token.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -215,7 +216,9 @@ fn grant<'t>(
     let opened = if *is_written { spelled_out(target.host()) } else { Vec::new() };
     insert(&mut grant, "allow_private", section.list(origin_key, opened));
     section.copy(ROUTE_KEYS, &mut grant);
-    if let Some(token) = token {
+    let gets_token =
+        section.provider.token_origins.as_ref().is_none_or(|origins| origins.contains(&Origin::of(target)));
+    if let Some(token) = token.filter(|_| gets_token) {
         insert(&mut grant, "auth", auth(section, request, token, findings)?);
     }
     Ok(section.nested(origin_key, grant))

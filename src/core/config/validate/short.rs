@@ -10,6 +10,7 @@ use super::super::stock::{DeferredSection, expand_deferred};
 use super::super::{ConfigFile, Deferred, Handler};
 use super::handler::{self, Defined};
 use super::secret::Secrets;
+use crate::permissions::policy::Origin;
 use crate::permissions::wants::Want;
 use crate::types::name::HandlerName;
 
@@ -36,10 +37,11 @@ pub(in crate::config) fn deferred_section(
     files: &[ConfigFile],
     name: &HandlerName,
     wants: &[Want],
+    token_origins: Vec<Origin>,
     findings: &mut Findings,
 ) -> Result<Handler, Reported> {
     let document = merged(files, findings)?;
-    let long = expand_deferred(document.get_ref(), name.as_str(), wants, findings)?;
+    let long = expand_deferred(document.get_ref(), name.as_str(), wants, token_origins, findings)?;
     let table = Table::open("[[handler]]", long.get_ref(), long.span(), &handler::KEYS, findings);
     handler::handler(&table, &Defined::anything(&Secrets::any()), findings)
 }

@@ -4,6 +4,7 @@
 //! waits for an operator's approval. A component's asks grant nothing, as grants decide what it may do. But no
 //! component gains a right unnoticed. The shell reads, writes and loads the files.
 
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use semver::Version;
@@ -106,7 +107,12 @@ impl Pin {
 
 /// Whether both are semantic versions, and `own` is the older one.
 pub fn is_older(own: &str, other: &str) -> bool {
-    version(own).zip(version(other)).is_some_and(|(own, other)| own.cmp_precedence(&other).is_lt())
+    compare_versions(own, other) == Some(Ordering::Less)
+}
+
+/// The order of two semantic versions; `None` if either is something else.
+pub fn compare_versions(own: &str, other: &str) -> Option<Ordering> {
+    Some(version(own)?.cmp_precedence(&version(other)?))
 }
 
 /// The version in a description, unless it has none. A script without one reports `0.0.0`.
