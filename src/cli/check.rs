@@ -157,7 +157,9 @@ fn check(args: &Args, Report { errors, warnings, .. }: &mut Report) -> anyhow::R
     if args.strict && !warnings.is_empty() {
         bail!("the config {} has warnings, which --strict does not accept", args.config.display());
     }
-    Ok(Outcome::Usable(summary(&config) + &drop_ins(&sources) + &apply::notes(&config)))
+    Ok(Outcome::Usable(
+        summary(&config) + &drop_ins(&sources) + &apply::notes(&config) + &super::handler::notes(&config),
+    ))
 }
 
 /// The file that `--replace` names, and its new text.

@@ -8,7 +8,7 @@
 //! | `plain` | WASI programs without the contract: their standard streams, translated into calls of the capabilities |
 //! | `egress` | the fence, address filter, secrets and stubbing for calls to the outside |
 //! | `recording` | a real run as a test case, without secrets |
-//! | `testing` | test cases, and the preflight of a config |
+//! | `testing` | test cases, the preflight of a config, and the rehearsal of a removal |
 //! | `action_secrets` | secrets for the environment of an action |
 //!
 //! The driver calls [`Host::load`] for each handler of the config and [`Loaded::run`] for each delivery. Nothing here
@@ -39,6 +39,7 @@ pub(crate) use self::action_secrets::read_action_secrets;
 pub use self::capabilities::http::limits::HttpLimits;
 pub use self::capabilities::local::Managed;
 pub use self::capabilities::{Recorded, want_status};
+pub use self::egress::replay::Finding;
 pub use self::egress::secrets::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError, Secrets};
 pub use self::egress::stub::Rolling;
 pub use self::load::compile::CompileError;
@@ -47,19 +48,21 @@ pub use self::load::inspect::{Anatomy, ScriptAnatomy, anatomy};
 pub use self::load::script::{NotAScript, is_script, pack as pack_script};
 pub(crate) use self::load::source::builtin;
 pub use self::plain::description::with_description;
+pub(crate) use self::plain::description::{check_description, with_arguments};
 pub use self::recording::Recording;
 pub use self::runtime::limits::{Limits, MAX_COMPONENT_BYTES};
 pub use self::runtime::loaded::Loaded;
 pub use self::runtime::memory::MemoryWait;
 pub use self::testing::case::{Difference, Verdict};
 pub use self::testing::preflight::Defect;
+pub use self::testing::removal::Rehearsed;
 pub use picored_core::permissions::wants::Want;
 
 use self::capabilities::keyvalue::{Stored, Stores};
 use self::egress::fence::Right;
 use self::load::cache::Cache;
 use self::load::code::Codes;
-use self::load::engine::Ticker;
+use self::load::engine::{Backtraces, Ticker};
 use self::load::queue::{Priority, Queue};
 use self::load::source::Contents;
 use self::runtime::log_rate::LogRates;
@@ -284,8 +287,17 @@ impl Shared {
 impl Host {
     /// Starts the engine and opens the cache.
     pub fn new(config: HostConfig) -> Result<Self, HostError> {
+        Self::start(config, Backtraces::Off)
+    }
+
+    /// Like [`Host::new`], for the author of a handler: a guest that traps has its stack in the run's log.
+    pub fn with_backtraces(config: HostConfig) -> Result<Self, HostError> {
+        Self::start(config, Backtraces::On)
+    }
+
+    fn start(config: HostConfig, backtraces: Backtraces) -> Result<Self, HostError> {
         let wrong = |error: wasmtime::Error| HostError::Engine(format!("{error:#}"));
-        let engine = crate::handler::load::engine::engine().map_err(wrong)?;
+        let engine = crate::handler::load::engine::engine(backtraces).map_err(wrong)?;
         let linker = crate::handler::runtime::store::linker(&engine).map_err(wrong)?;
         let ticker = Ticker::start(&engine).map_err(|error| HostError::Engine(error.to_string()))?;
         let HostConfig { cache_dir, compiler, node_key, limits, metrics, secrets } = config;

@@ -13,6 +13,7 @@ use picored_core::config::{Reference, Registry};
 use picored_core::permissions::policy::{Origin, Scheme};
 use picored_core::types::digest::Digest;
 use ring::digest::{Context, SHA256};
+use serde::Deserialize;
 use tokio::time::timeout;
 use url::Url;
 
@@ -27,9 +28,15 @@ use crate::net::tls::Tls;
 const MAX_REDIRECTS: usize = 3;
 /// Maximum size of a manifest, a signature or a token response.
 const MAX_TEXT_BYTES: u64 = 1 << 20;
-/// Maximum number of pages, and total size in bytes, of a referrers list.
+/// Maximum number of pages, and total size in bytes, of a list of referrers or tags.
 const MAX_PAGES: usize = 1000;
 const MAX_LIST_BYTES: u64 = 16 << 20;
+
+/// One page of a repository's tags. An empty repository has `null`.
+#[derive(Deserialize)]
+struct TagList {
+    tags: Option<Vec<String>>,
+}
 
 /// A client for one repository, with its authentication state.
 pub(super) struct Client<'r> {
@@ -139,6 +146,26 @@ impl<'r> Client<'r> {
             url = next;
         }
         let why = format!("{WHAT} has more than {MAX_PAGES} pages");
+        Err(RegistryError::Broken { place: self.place.clone(), why })
+    }
+
+    /// Reads all pages of the repository's tags.
+    pub(super) async fn tags(&mut self) -> Result<Vec<String>, RegistryError> {
+        let (mut url, mut found, mut left) = (self.url("tags/list"), Vec::new(), MAX_LIST_BYTES);
+        for _ in 0..MAX_PAGES {
+            let answer = self.get(url.clone(), "list of tags").await?;
+            let next = self.next_page(&url, answer.response.headers())?;
+
+            let mut text = Vec::new();
+            left -= self.read("the list of tags", answer, left, &mut text).await?.0;
+            let page: TagList = serde_json::from_slice(&text).map_err(|_| self.protocol("it is not a list of tags"))?;
+            found.extend(page.tags.unwrap_or_default());
+
+            let Some(next) = next else { return Ok(found) };
+            url = next;
+        }
+
+        let why = format!("the list of tags has more than {MAX_PAGES} pages");
         Err(RegistryError::Broken { place: self.place.clone(), why })
     }
 

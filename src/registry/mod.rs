@@ -128,6 +128,13 @@ pub(crate) async fn fetch(
     fetching.await.unwrap_or_else(|_| Err(RegistryError::Slow { place: reference.registry().to_owned() }))
 }
 
+/// All tags of the repository of `reference`. They are the registry's own text, and not validated.
+pub(crate) async fn tags(reference: &Reference, rules: &Registry) -> Result<Vec<String>, RegistryError> {
+    let mut client = Client::new(reference, rules)?;
+    let listing = tokio::time::timeout(TIMEOUT, client.tags());
+    listing.await.unwrap_or_else(|_| Err(RegistryError::Slow { place: reference.registry().to_owned() }))
+}
+
 async fn fetch_all(
     reference: &Reference,
     rules: &Registry,

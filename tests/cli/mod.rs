@@ -2,6 +2,7 @@
 //! made by hand, so that what is printed can be compared whole.
 
 mod apply;
+mod authors;
 mod cases;
 mod check;
 mod dev;

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::sync::Mutex;
 
+use picored::handler::with_description;
+use picored_testkit::components::{ECHO_ARGUMENT, version};
 use picored_testkit::shelf::{MANIFEST, Reply, Server, digest, file, reply};
 use serde_json::{Value, json};
 
@@ -74,4 +76,27 @@ fn untrusted_certificate_names_the_flag() {
     let output = publish.env("SSL_CERT_FILE", other_authority).current_dir(directory.path()).output().unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
     assert!(said.contains("is of an unknown issuer: set --ca-file"), "{said}");
+}
+
+#[test]
+fn script_of_the_cases_is_published_inside_its_interpreter() {
+    let (directory, registry) = (tempfile::tempdir().unwrap(), strict_registry(""));
+    let cases = "args = ['hello']\n[[case]]\nname = 'prints'\nexpect = { done = 'unchanged', text = 'hello' }";
+    fs::write(directory.path().join("cases.toml"), cases).unwrap();
+    let publish = |program: &[u8]| {
+        fs::write(directory.path().join("echo.wasm"), program).unwrap();
+        let mut publish =
+            command(&["handler", "publish", &registry.reference(":1"), "echo.wasm", "--unsigned", "--json"]);
+        publish.args(["--ca-file", &file("tls/ca2.pem")]).current_dir(directory.path()).output().unwrap()
+    };
+    let interpreter = wat::parse_str(format!("(module {ECHO_ARGUMENT})")).unwrap();
+    let packed = |script: &str| with_description(&interpreter, &json!({ "args": [script] }).to_string()).unwrap();
+
+    let refused = String::from_utf8(publish(&packed("untested")).stderr).unwrap();
+    assert!(refused.contains("hide those in the description"), "{refused}");
+
+    let output = publish(&interpreter);
+    let published: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+    assert_eq!(published["sha256"], version(&packed("hello")));
+    assert!(!published["section"].as_str().unwrap().contains("args"), "{published}");
 }

@@ -10,7 +10,7 @@ use picored_testkit::site::Site;
 
 use crate::cluster::upgrade::{said, setup};
 
-fn interpreter() -> Vec<u8> {
+pub(super) fn interpreter() -> Vec<u8> {
     wat::parse_str(format!("(module {ECHO_ARGUMENT})")).unwrap()
 }
 
@@ -62,6 +62,35 @@ async fn order_carries_the_script_and_a_failing_one_is_refused() {
     laptop.changes(&site, &node, "upgrade told --set a=1");
     let (_, text, _) = node.told(&["handler", "run", "told", "--dry-run"]).await;
     assert!(text.contains("second"), "{text}");
+
+    fs::write(laptop.path("packed.wasm"), packed("third")).unwrap();
+    let review = String::from_utf8(laptop.handler(&node, "upgrade told packed.wasm").stderr).unwrap();
+    assert!(review.contains("`args` hide the new script"), "{review}");
+}
+
+fn packed(script: &str) -> Vec<u8> {
+    with_description(&interpreter(), &format!(r#"{{"args": ["-c", "{script}"]}}"#)).unwrap()
+}
+
+#[tokio::test]
+async fn upgrade_replaces_a_packed_script_unless_the_section_hides_it() {
+    for (args, expected) in [("", "second"), ("args = ['own']", "own")] {
+        let site = Site::new();
+        let setup = setup(&site, &packed("first"), args);
+        let node = site.start(&setup);
+        runs(&node, &packed("first")).await;
+
+        fs::write(site.path("new.wasm"), packed("second")).unwrap();
+        let (_, _, warnings) =
+            node.told(&["handler", "upgrade", "told", site.path("new.wasm").to_str().unwrap()]).await;
+        assert_eq!(warnings.contains("hide the new script"), !args.is_empty(), "{warnings}");
+        runs(&node, &packed("second")).await;
+        said(&node, expected).await;
+
+        let compiled = crate::cli::names(&setup.state_dir.join("cache"));
+        let has_code = |bytes: &[u8]| compiled.iter().any(|name| name.to_string_lossy().starts_with(&version(bytes)));
+        assert!(has_code(&interpreter()) && !has_code(&packed("second")), "{compiled:?}");
+    }
 }
 
 #[tokio::test]

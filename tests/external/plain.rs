@@ -165,6 +165,18 @@ async fn described_program_is_installed_by_the_printed_command_and_gets_incident
     assert!(chat.seen().iter().all(|request| request.starts_with("POST /hook ")), "{:?}", chat.seen());
 }
 
+/// Tests both templates and the prelude, on a `laptop` that has compiled the `interpreter`.
+fn python_projects_pass_their_cases(laptop: &Laptop, interpreter: &Path) {
+    for (name, flags) in [("hook", &[][..]), ("dns", &["--dns"])] {
+        succeed(laptop.command(&["handler", "new", "--lang", "python-script", name]).args(flags));
+        std::os::unix::fs::symlink(interpreter.parent().unwrap(), laptop.path(name).join("target")).unwrap();
+        succeed(&mut laptop.command(&["handler", "test", name]));
+    }
+
+    fs::write(laptop.path("hook/prelude.toml"), include_str!("prelude.toml")).unwrap();
+    succeed(&mut laptop.command(&["handler", "test", "hook/target/python.wasm", "hook/prelude.toml"]));
+}
+
 /// Runs the manual's script for an interpreter that `.ci/install` has fetched, and rolls out a changed one.
 async fn script_alerts_and_is_replaced(interpreter: &str, options: &str, language: &str) {
     let page = example("../docs/languages/other.md");
@@ -187,6 +199,10 @@ async fn script_alerts_and_is_replaced(interpreter: &str, options: &str, languag
         for cache in [states[1].join("cache"), states[2].join("cache"), own.join("code")] {
             fs::copy(entry.path(), cache.join(entry.file_name())).unwrap();
         }
+    }
+
+    if language == "python" {
+        python_projects_pass_their_cases(&laptop, &path);
     }
 
     let grant = format!("http = [{{ allow = '{url}', methods = ['POST'], allow_private = ['127.0.0.1/32'] }}]\n");

@@ -19,6 +19,7 @@ mod plain;
 mod priority;
 mod proxied;
 mod refused_writes;
+mod removal;
 mod rpc;
 mod script;
 mod script_hostile;

@@ -9,7 +9,7 @@ use picored_core::types::name::HandlerName;
 
 use super::cluster::{ClusterArgs, SectionArgs};
 use super::component::{Component, parse};
-use super::{inspect, section, upgrade};
+use super::{inspect, running, section, upgrade};
 use crate::cli::client::Daemon;
 use crate::terminal::Screen;
 
@@ -48,12 +48,15 @@ pub(super) struct Args {
     cluster: ClusterArgs,
     #[command(flatten)]
     flags: SectionArgs,
+    /// Confirm that the component's GET requests only read, so that each server verifies its token with them
+    #[arg(long, requires = "signed", conflicts_with = "section")]
+    mark_reads: bool,
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let Args { name, reference, daemon, cluster, flags } = args;
+    let Args { name, reference, daemon, cluster, flags, mark_reads } = args;
     if cluster.is_set() {
-        return cluster.open(name, daemon)?.add(reference.as_deref(), flags);
+        return cluster.open(name, daemon)?.add(reference.as_deref(), flags, *mark_reads);
     }
     let config = daemon.config()?.with_context(|| {
         format!("there is no config at {}: name it with --config", crate::storage::config_file::USUAL)
@@ -104,7 +107,8 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         bail!("the config has no handler {name}: add the section above to it, then run `picored reload`{then}")
     };
     if !daemon.json {
-        let (report, described) = inspect::look(handler, &component, true)?;
+        let approved = running::locked(&config, handler).with_approvals(handler.clone());
+        let (report, described) = inspect::look(&approved, &component, true)?;
         crate::cli::show(&report.view())?;
         described.map_err(anyhow::Error::msg)?;
     }

@@ -40,5 +40,5 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         return args.cluster.open(&args.name, &args.daemon)?.approve(&args.version);
     }
     let change = args.daemon.send(&Approve { handler: args.name.clone(), version: args.version.clone() })?;
-    super::show(&change, args.daemon.json)
+    super::upgrade::show_change(&args.name, &change, &args.daemon)
 }

@@ -3,14 +3,15 @@
 //! It compiles nothing. It exists because most toolchains cannot write a custom section.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, ensure};
 use picored_core::config::Source;
+use serde_json::Value;
 
 use super::component::Component;
-use crate::handler::{anatomy, with_description};
+use crate::handler::{anatomy, check_description, with_description};
 use crate::storage::config_file;
 
 /// Store a description in a plain WASI program
@@ -29,25 +30,50 @@ pub(super) struct Args {
     program: PathBuf,
     /// The file with its description
     description: PathBuf,
+    /// Write the result to this file instead
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
 }
 
-pub(super) fn run(Args { program, description }: &Args) -> anyhow::Result<ExitCode> {
+pub(super) fn run(Args { program, description, out }: &Args) -> anyhow::Result<ExitCode> {
     let (source, shown) = (Source::File(program.clone()), program.display());
-    let found = anatomy(&source)?;
     ensure!(
-        found.script.is_none() && !found.exports.iter().any(|export| export.starts_with("picored:")),
+        anatomy(&source)?.is_plain(),
         "{shown} is not a plain program: a script or a component for the contract describes itself in its code"
     );
-    let json = config_file::read_named("description", description)?;
+    let json = read_with_files(description)?;
     let described = with_description(&Component::get(source, None, None)?.read()?, &json)
         .map_err(anyhow::Error::msg)
         .with_context(|| format!("cannot store {} in {shown}", description.display()))?;
+    crate::cli::warn(&check_description(&json).unwrap_or_default());
+
+    let out = out.as_ref().unwrap_or(program);
+    let shown = out.display();
     // A daemon that watches the file must never see half of it.
-    let draft = program.with_added_extension(format!("{}.new", std::process::id()));
+    let draft = out.with_added_extension(format!("{}.new", std::process::id()));
     let written = fs::write(&draft, described)
         .and_then(|()| fs::set_permissions(&draft, fs::metadata(program)?.permissions()))
-        .and_then(|()| fs::rename(&draft, program));
+        .and_then(|()| fs::rename(&draft, out));
     written.inspect_err(|_| _ = fs::remove_file(&draft)).with_context(|| format!("cannot write {shown}"))?;
     crate::cli::print(&format!("wrote the description into {shown}\n"))?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Reads a description, and replaces each `{"file": PATH}` in its `args` with the text of that file.
+fn read_with_files(description: &Path) -> anyhow::Result<String> {
+    let json = config_file::read_named("description", description)?;
+    // The check of the description reports malformed JSON, with its line.
+    let Ok(mut fields) = serde_json::from_str::<Value>(&json) else { return Ok(json) };
+    let Some(Value::Array(args)) = fields.get_mut("args") else { return Ok(json) };
+
+    for argument in args.iter_mut().filter(|argument| !argument.is_string()) {
+        let name = argument["file"].as_str().with_context(|| {
+            format!(r#"each of the `args` in {} must be a string, or {{"file": "PATH"}}"#, description.display())
+        })?;
+        let path = description.with_file_name("").join(name);
+        let text = config_file::read_named("script", &path)?;
+        ensure!(!text.trim().is_empty(), "{} is empty: put the script into it", path.display());
+        *argument = text.into();
+    }
+    Ok(fields.to_string())
 }

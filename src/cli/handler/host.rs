@@ -20,7 +20,7 @@ pub(in crate::cli) fn with_host<T>(work: impl AsyncFnOnce(Host) -> anyhow::Resul
         }
     };
     unless_interrupted(async {
-        let host = Host::new(HostConfig {
+        let host = Host::with_backtraces(HostConfig {
             cache_dir: cache.code_dir,
             compiler: std::env::current_exe().context("cannot find this program's own file")?,
             node_key: cache.key,

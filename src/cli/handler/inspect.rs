@@ -54,7 +54,7 @@ pub(super) struct Args {
     /// The handler in that config
     #[arg(long, value_name = "NAME", requires = "config")]
     handler: Option<HandlerName>,
-    /// Print the script's text instead, without running it. For a plain WASI program, print the `args` of its section
+    /// Print the script's text instead, without running it. For a plain WASI program, print its `args`
     #[arg(long, conflicts_with = "json")]
     script: bool,
     /// Print how SOURCE differs from the script that the handler runs. Without SOURCE, compare the `source` of the
@@ -150,7 +150,8 @@ pub(super) fn look(
 
 fn configured(path: &Path, config: &Config, name: &HandlerName) -> anyhow::Result<Handler> {
     let known: Vec<String> = config.handlers.iter().map(|handler| handler.name.to_string()).collect();
-    let found = config.handlers.iter().find(|handler| handler.name == *name).cloned();
+    let found = config.handlers.iter().find(|handler| handler.name == *name);
+    let found = found.map(|handler| running::locked(config, handler).with_approvals(handler.clone()));
     found.with_context(|| format!("{} has no handler {name}; it has: {}", path.display(), known.join(", ")))
 }
 
@@ -195,7 +196,12 @@ pub(super) struct Report {
     producers: Vec<Producer>,
     #[serde(skip_serializing_if = "Option::is_none")]
     description: Option<About>,
+    /// The default arguments of a plain program.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    args: Vec<String>,
     asks: Vec<Ask>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
     /// The section's grants in TOML, also the derived ones. Only if there is a section.
     #[serde(skip_serializing_if = "Option::is_none")]
     grants: Option<Vec<String>>,
@@ -247,7 +253,7 @@ impl Report {
         described: &Result<Description, String>,
         compare: bool,
     ) -> Self {
-        let Anatomy { size, digest, imports, exports, producers, script } = anatomy;
+        let Anatomy { size, digest, imports, exports, producers, script, args } = anatomy;
         let said = described.as_ref().ok();
         let ask = |want: crate::handler::Want| {
             let standing = compare.then(|| crate::handler::want_status(&want.kind, &want.value, handler));
@@ -279,6 +285,8 @@ impl Report {
                 summary: said.summary.clone(),
             }),
             asks: said.map_or_else(Vec::new, |said| said.asks().filter(is_used).map(ask).collect()),
+            args,
+            warnings: said.map(|said| said.warnings.clone()).unwrap_or_default(),
             grants: compare.then(|| handler.grant_sections()),
             basis: None,
             error: described.as_ref().err().cloned(),
@@ -294,6 +302,10 @@ impl Report {
         ];
         if let Some(Script { size, engine, engine_sha256 }) = &self.script {
             rows.push(("script", format!("{size} bytes of JavaScript, on the {engine} engine {engine_sha256:.12}")));
+        }
+        if !self.args.is_empty() {
+            let size: usize = self.args.iter().map(String::len).sum();
+            rows.push(("script", format!("{size} bytes of default arguments, which --script shows")));
         }
         // The structure of picored's own engine says nothing about a script file.
         let is_component = self.script.as_ref().is_none_or(|script| script.engine != "builtin");
@@ -328,6 +340,7 @@ impl Report {
             view.statement(format!("{standing}{} {} ({})", ask.kind, ask.value, ask.reason));
             view.code(super::REMEDY_INDENT, &ask.remedy);
         }
+        self.warnings.iter().for_each(|warning| view.item("warning: ", warning));
         if let Some(grants) = self.grants.as_ref().filter(|grants| !grants.is_empty()) {
             view.paragraph("grants");
             grants.iter().for_each(|grant| view.code(2, grant));

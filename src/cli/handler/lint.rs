@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use picored_core::config::{Config, Source};
 
-use super::with_host;
+use super::{running, with_host};
 use crate::admin::client;
 use crate::diagnostics::config_lint;
 use crate::handler::Secrets;
@@ -40,7 +40,8 @@ pub(in crate::cli) fn doubts(config: &Config) -> Vec<String> {
         let mut found = Vec::new();
         let all = async {
             for handler in here {
-                match host.load(handler).await {
+                let approved = running::locked(config, handler).with_approvals(handler.clone());
+                match host.load(&approved).await {
                     Ok(loaded) => {
                         found.extend(config_lint::of_handler(&loaded, config, None).await);
                         found.extend(config_lint::template::warning(&loaded, config).await);

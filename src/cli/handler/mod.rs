@@ -13,6 +13,8 @@ mod language;
 mod lint;
 pub(super) mod list;
 mod new;
+mod notes;
+mod outdated;
 mod publish;
 mod remove;
 mod rollback;
@@ -30,6 +32,7 @@ use std::process::ExitCode;
 pub(super) use self::component::{Folder, unless_interrupted};
 pub(super) use self::host::with_host;
 pub(super) use self::lint::doubts;
+pub(super) use self::notes::notes;
 
 use clap::Subcommand;
 use picored_core::types::status::{GainStatus, HeldStatus};
@@ -52,6 +55,7 @@ pub(super) struct Args {
 enum Verb {
     List(list::Args),
     Add(Box<add::Args>),
+    Outdated(outdated::Args),
     Upgrade(Box<upgrade::Args>),
     Approve(approve::Args),
     Rollback(rollback::Args),
@@ -72,6 +76,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     match &args.verb {
         Verb::List(args) => list::run(args),
         Verb::Add(args) => add::run(args),
+        Verb::Outdated(args) => outdated::run(args),
         Verb::Upgrade(args) => upgrade::run(args),
         Verb::Approve(args) => approve::run(args),
         Verb::Rollback(args) => rollback::run(args),
@@ -138,6 +143,11 @@ fn held(label: &str, handler: &str, status: &HeldStatus) -> View {
     }
     if gains.iter().any(|gain| gain.right.starts_with("grant http ")) {
         view.statement("each URL includes all paths below it, with any query and body unless its line says otherwise");
+    }
+    if gains.iter().any(|gain| gain.right.starts_with("grant http ") && !gain.right.contains(" with the secret ")) {
+        view.statement(
+            "a line without a secret gets no token; to send one there, write a [[handler.http]] with `auth`",
+        );
     }
     view.code(0, &format!("to approve it: {}", status.approval(handler)));
     view

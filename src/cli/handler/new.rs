@@ -22,17 +22,26 @@ use super::language::Language;
 Examples:
   picored handler new alert
   picored handler test alert/alert.js alert/cases.toml
-  picored handler new --lang python tell-us")]
+  picored handler new --lang python tell-us
+  picored handler new --dns --lang python-script dns-acme")]
 pub(super) struct Args {
     /// The language
     #[arg(long, value_enum, default_value = "script")]
     lang: Language,
+    /// Start a DNS handler, as `picored help write-a-dns-handler` describes
+    #[arg(long)]
+    dns: bool,
     /// The new folder
     folder: PathBuf,
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let Args { lang, folder } = args;
+    let Args { lang, dns, folder } = args;
+    if *dns && !lang.has_dns() {
+        let names: Vec<_> = Language::ALL.iter().filter(|it| it.has_dns()).map(|it| it.name).collect();
+        bail!("there is no DNS template for {}: use --lang {}", lang.name, names.join(" or --lang "));
+    }
+
     let shown = folder.display();
     let name = name_of(folder).with_context(|| format!("{shown} cannot name a handler"))?;
     let is_empty = match fs::read_dir(folder) {
@@ -43,7 +52,9 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     if !is_empty {
         bail!("{shown} exists already and is not empty: name another folder");
     }
-    for (path, text) in lang.files(name) {
+
+    let files = if *dns { lang.dns_files(name) } else { lang.files(name) };
+    for (path, text) in files {
         let path = folder.join(path);
         let parent = path.parent().unwrap_or(folder);
         fs::create_dir_all(parent)

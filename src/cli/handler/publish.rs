@@ -14,7 +14,7 @@ use super::cluster::Instructions;
 use super::component::{Component, Folder, unless_interrupted};
 use super::{build, inspect, section, test};
 use crate::cli::signing_key::SigningKey;
-use crate::handler::{Anatomy, Description, anatomy, is_script};
+use crate::handler::{Anatomy, Description, anatomy, is_script, with_arguments};
 use crate::registry::{self, Artifact, Content, Minisig, Pushed};
 use crate::storage::config_file;
 use crate::telemetry::log;
@@ -88,23 +88,33 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let path = build::fresh(&args.path)?;
     let file_name = path.file_name().context("the handler's path names no file")?.to_string_lossy().into_owned();
     // What is tested, signed and pushed is one copy, even if the file is rebuilt meanwhile.
-    let bytes = Component::get(Source::File(path.clone()), None, None)?.read()?;
+    let mut bytes = Component::get(Source::File(path.clone()), None, None)?.read()?;
     let folder = Folder::new()?;
     let copy = folder.path().join(&file_name);
     fs::write(&copy, &bytes).with_context(|| format!("cannot write {}", copy.display()))?;
-    let component = Component::get(Source::File(copy), None, None)?;
+    let component = Component::get(Source::File(copy.clone()), None, None)?;
     let description = inspect::look(&inspect::nothing_granted(), &component, false)?.1.map_err(anyhow::Error::msg)?;
+    crate::cli::warn(&description.warnings);
+
+    let found = anatomy(component.source())?;
     let mut keys = String::new();
     if !args.untested {
-        keys =
-            tested_keys(&test::must_pass(component.source(), &case_files(args, &path)?).context("nothing was pushed")?);
+        let cases = test::must_pass(component.source(), &case_files(args, &path)?).context("nothing was pushed")?;
+        keys = tested_keys(&cases);
+        if found.is_plain()
+            && let Some(script) = script_to_add(&cases, &description)?
+        {
+            bytes = with_arguments(&bytes, &script).map_err(anyhow::Error::msg)?;
+            fs::write(&copy, &bytes).with_context(|| format!("cannot write {}", copy.display()))?;
+            crate::cli::note("note: the `args` of the cases become part of the published file\n");
+        }
     }
 
     let key = args.key.as_deref().map(SigningKey::open).transpose()?;
     let now = log::now();
     let comment = format!("timestamp:{} {reference}", now.0 / 1000);
     let sign = |key: &SigningKey| key.sign(&bytes, &comment).map(|text| Minisig { text, public_key: key.public() });
-    let Anatomy { imports, exports, .. } = anatomy(component.source())?;
+    let Anatomy { imports, exports, .. } = found;
     let content = if is_script(&bytes) {
         Content::Script
     } else if wasmparser::Parser::is_core_wasm(&bytes) {
@@ -188,13 +198,25 @@ const fn fetch_flags(rules: &Registry) -> &'static str {
 /// The lines of a section that no description has, but that the cases have needed.
 fn tested_keys(cases: &[Case]) -> String {
     let memory = cases.iter().filter_map(|case| case.memory_limit).max();
+    memory.map(|limit| format!("memory_limit = \"{limit}\"\n")).unwrap_or_default()
+}
+
+/// The arguments that all cases have given a plain program, unless its description has them already.
+fn script_to_add<'c>(cases: &'c [Case], description: &Description) -> anyhow::Result<Option<Vec<&'c str>>> {
+    let Some(first) = cases.first() else { return Ok(None) };
+    let tests_defaults = |case: &Case| case.args.is_empty() || case.args.texts().eq(&description.args);
+    if cases.iter().any(tests_defaults) {
+        return Ok(None);
+    }
+    if !description.args.is_empty() {
+        bail!(
+            "the `args` of the cases hide those in the description, so nothing was pushed: remove them from the cases"
+        );
+    }
+
     // Arguments that differ between cases are part of the test.
-    let args = cases.first().map(|case| &case.args).filter(|args| cases.iter().all(|case| case.args == **args));
-    memory
-        .map(|limit| format!("memory_limit = \"{limit}\"\n"))
-        .into_iter()
-        .chain(args.map(|args| args.to_line()))
-        .collect()
+    let is_shared = cases.iter().all(|case| case.args == first.args);
+    Ok(is_shared.then(|| first.args.texts().collect()))
 }
 
 fn handler_name(pinned: &Reference, description: &Description) -> HandlerName {

@@ -54,9 +54,16 @@ fn ask_daemon(config: &Config, name: &HandlerName) -> Option<Handler> {
     Handler::parse_section(&base.running_section?).ok()
 }
 
+/// The entry of `handler` in the lock. It is empty if this user cannot read that.
+pub(super) fn locked(config: &Config, handler: &Handler) -> Locked {
+    let components = Components::new(config.node.state_dir.clone(), handler.name.clone());
+    Locked::of_now(components.locked().ok().flatten(), handler)
+}
+
 fn read_lock(config: &Config, name: &HandlerName) -> Option<Handler> {
     let own = config.handlers.iter().find(|handler| handler.name == *name)?;
     let components = Components::new(config.node.state_dir.clone(), name.clone());
-    let pin = Locked::of_now(components.locked().ok()?, own).pinned?;
-    Some(Handler { source: Source::File(components.path(&pin.sha256)), ..own.clone() })
+    let locked = locked(config, own);
+    let pin = locked.pinned.as_ref()?;
+    Some(Handler { source: Source::File(components.path(&pin.sha256)), ..locked.with_approvals(own.clone()) })
 }

@@ -14,6 +14,9 @@ use crate::handler::anatomy;
 /// After this time the diff is still correct, but may be longer than necessary.
 const DIFF_TIMEOUT: Duration = Duration::from_secs(2);
 
+pub(super) const HIDDEN_SCRIPT: &str =
+    "the section's `args` hide the new script in this component: remove them to run it";
+
 /// A script, and the digest by which it or its interpreter is approved.
 pub(super) struct Script {
     digest: Digest,
@@ -24,13 +27,15 @@ pub(super) struct Script {
 }
 
 impl Script {
-    /// Reads the script in `source`, which messages call `shown`. The script of a plain program is in its `args`.
+    /// Reads the script in `source`, which messages call `shown`. The script of a plain program is in the `args` of its
+    /// section, or else in those of its description.
     pub(super) fn read(source: &Source, args: &Arguments, shown: &str) -> anyhow::Result<Self> {
         let whole = anatomy(source)?;
         let (text, engine) = match whole.script {
             Some(script) => (escaped(&script.text), (!script.uses_builtin_engine).then(|| Digest::new(script.engine))),
-            None if args.is_empty() => bail!("{shown} is a compiled component, which has no script to show"),
-            None => (arguments(args), None),
+            None if !args.is_empty() => (arguments(args.texts()), None),
+            None if whole.args.is_empty() => bail!("{shown} is a compiled component, which has no script to show"),
+            None => (arguments(whole.args.iter().map(String::as_str)), None),
         };
         Ok(Self { digest: Digest::new(whole.digest), text, engine })
     }
@@ -59,14 +64,26 @@ impl Script {
 }
 
 /// The arguments of a plain program. Each line of a script is marked, so that it cannot pass for anything else.
-pub(super) fn arguments(args: &Arguments) -> String {
+pub(super) fn arguments<'a>(args: impl Iterator<Item = &'a str>) -> String {
     let argument = |(text, number): (&str, usize)| match escaped(text) {
         text if text.contains('\n') => {
             format!("argument {number}:\n{}", text.lines().map(|line| format!("| {line}\n")).collect::<String>())
         }
         text => format!("argument {number}: {text}\n"),
     };
-    args.texts().zip(1..).map(argument).collect()
+    args.zip(1..).map(argument).collect()
+}
+
+/// The warnings about a section that has `args`, for a component that `is_signed` and `has_script`.
+pub(super) fn warnings_about_args(is_signed: bool, has_script: bool) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if is_signed {
+        warnings.push("the author's signature does not cover the section's `args`".to_owned());
+    }
+    if has_script {
+        warnings.push(HIDDEN_SCRIPT.to_owned());
+    }
+    warnings
 }
 
 fn escaped(text: &str) -> String {

@@ -153,16 +153,7 @@ mod tests {
         let want = |&(kind, value, reason): &(&str, &str, &str)| Want::new(kind, value, reason);
         let [name, version, summary] = ["a", "1", "b"].map(String::from);
         let wants = wants.iter().map(want).collect();
-        Description {
-            name,
-            version,
-            summary,
-            wants,
-            defaults: Default::default(),
-            usual: Vec::new(),
-            is_notifier: false,
-            imports: Vec::new(),
-        }
+        Description { name, version, summary, wants, ..Description::default() }
     }
 
     const REBOOT: &str = "\n[action.reboot]\ncommand = [\"/sbin/reboot\"]\n";

@@ -9,6 +9,7 @@ use picored_core::types::status::HandlerStatus;
 use serde::Serialize;
 
 use super::component::Component;
+use super::script_text::HIDDEN_SCRIPT;
 use super::upgrade;
 use crate::admin::{Approve, HandlerChange, Provenance, Reload, client};
 use crate::cli::client::Daemon;
@@ -135,6 +136,9 @@ fn install(args: &Args, config: &Config, handler: &Handler, status: &HandlerStat
     };
     if !args.retry && upgrade::was_rolled_back(status, &component)? {
         bail!("{source} was rolled back: change `source`, or try it again with --retry");
+    }
+    if !handler.args.is_empty() && !crate::handler::anatomy(component.source())?.args.is_empty() {
+        crate::cli::warn(&[format!("{name}: {HIDDEN_SCRIPT}")]);
     }
     if args.dry_run {
         return Ok(Some(component.digest()?.to_string()));

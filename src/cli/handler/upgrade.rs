@@ -4,19 +4,24 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::bail;
-use picored_core::config::{Config, Reference, Signers, Source};
+use picored_core::config::{Config, Handler, Reference, Signers, Source};
 use picored_core::types::name::HandlerName;
 use picored_core::types::status::{HandlerStatus, PinStatus};
 
 use super::cluster::{ClusterArgs, SectionArgs};
 use super::component::{Component, parse, unless_interrupted};
+use super::script_text;
 use super::verify::minisign_keys;
 use crate::admin::client::{self, ClientError};
-use crate::admin::{HandlerChange, Provenance, Upgrade};
+use crate::admin::{HandlerChange, Provenance, ReadBase, Upgrade};
 use crate::cli::client::Daemon;
+use crate::handler::anatomy;
 
 /// How often a daemon that has just started is asked whether its handlers are loaded.
 const POLL: Duration = Duration::from_millis(200);
+
+/// A rehearsal ends at the first write, and a probation can pass without any.
+pub(super) const SUGGEST_DRILL: &str = "to test a real failover once all servers run it: picored drill\n";
 
 /// Replace the component of a handler while the daemon runs
 ///
@@ -132,7 +137,28 @@ pub(super) fn send(name: &HandlerName, component: &Component, daemon: &Daemon) -
     if was_rolled_back(&running(name, daemon)?, component)? {
         crate::cli::warn(&[format!("{} was rolled back before, and is installed again", component.shown())]);
     }
-    super::show(&install(name, bytes, component.provenance(), daemon)?, daemon.json)
+    warn_about_args(name, component, daemon);
+    show_change(name, &install(name, bytes, component.provenance(), daemon)?, daemon)
+}
+
+/// Prints the result of an upgrade or an approval.
+pub(super) fn show_change(name: &HandlerName, change: &HandlerChange, daemon: &Daemon) -> anyhow::Result<ExitCode> {
+    let code = super::show(change, daemon.json)?;
+    let is_replaced = change.before.as_ref().is_some_and(|before| *before != change.version);
+    if is_replaced && !daemon.json && running(name, daemon).is_ok_and(|it| it.role.publishes && it.run_on == "one") {
+        crate::cli::print(SUGGEST_DRILL)?;
+    }
+    Ok(code)
+}
+
+/// Warns if the handler's section has `args`, which take the place of a script in `component`.
+fn warn_about_args(name: &HandlerName, component: &Component, daemon: &Daemon) {
+    // If the daemon does not answer or the file is unfit, the upload says so.
+    let section = daemon.send(&ReadBase { handler: name.clone() }).ok().and_then(|base| base.section);
+    if section.is_some_and(|text| Handler::parse_section(&text).is_ok_and(|section| !section.args.is_empty())) {
+        let has_script = anatomy(component.source()).is_ok_and(|found| !found.args.is_empty());
+        crate::cli::warn(&script_text::warnings_about_args(component.provenance().signer.is_some(), has_script));
+    }
 }
 
 /// Whether the node has rolled this component back.

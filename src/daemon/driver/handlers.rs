@@ -21,6 +21,7 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use super::deliveries::LogEvent;
+use super::rehearsal::Rehearsal;
 use super::rollout::Sections;
 use super::runs::Runs;
 use super::slot::{Command, Slot, refusal};
@@ -89,8 +90,9 @@ impl Handlers {
     }
 
     /// Starts to compile the version at `origin`.
-    fn prepare(&self, slot: &Slot, number: u64, origin: Origin) {
-        let (host, components, config) = (self.host.clone(), slot.components.clone(), slot.config.clone());
+    fn prepare(&self, slot: &Slot, number: u64, origin: Origin, rehearsal: Option<Box<Rehearsal>>) {
+        let (host, components) = (self.host.clone(), slot.components.clone());
+        let config = versions::with_approvals(&components, slot.config.clone());
         let (handler, running) = (config.name.clone(), slot.current.clone());
         let (signed, upload) = (self.sections.get(&handler).cloned().map(Box::new), slot.upload(origin));
         report(&self.reports, async move {
@@ -106,6 +108,11 @@ impl Handlers {
                     let found = versions::of_config(&host, &components, &config, None).await;
                     found.map(Some).map_err(lifecycle::Refusal::Unfit)
                 }
+            };
+
+            let found = match (found, rehearsal) {
+                (Ok(Some(found)), Some(rehearsal)) => Box::pin(rehearsal.check(&found)).await.map(|()| Some(found)),
+                (found, _) => found,
             };
             Report::Prepared { handler, number, found }
         });
@@ -329,7 +336,11 @@ impl Driver {
         match task {
             Task::Prepare { number, origin } => match slot.kept.clone().filter(|_| origin == Origin::Kept) {
                 Some(kept) => self.on_prepared(name, number, Ok(Some(Found::unpinned(kept)))),
-                None => self.handlers.prepare(&self.handlers.slots[&name], number, origin),
+                None => {
+                    let rehearsal =
+                        Rehearsal::plan(slot, origin, |section| self.node.trial(self.clock.now(), section, false));
+                    self.handlers.prepare(&self.handlers.slots[&name], number, origin, rehearsal);
+                }
             },
             Task::Store(locked, pinning) => {
                 let stored = slot.store(*locked, pinning);

@@ -15,6 +15,7 @@ mod maintenance;
 mod next_start;
 mod preflight;
 mod preview;
+mod rehearsal;
 mod reload;
 mod rollout;
 mod runs;

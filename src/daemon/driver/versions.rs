@@ -98,6 +98,8 @@ pub(super) async fn of_config(
     config: &Handler,
     before: Option<Arc<Loaded>>,
 ) -> Result<Found, String> {
+    let (kept, wanted) = (components.clone(), config.clone());
+    let config = &*run_blocking(move || Box::new(with_approvals(&kept, wanted))).await?;
     match of_source(host, components, config, before.clone()).await {
         Err(reason) if needs_pin(config) && (before.is_none() || matches!(config.source, Source::Oci(_))) => {
             Box::pin(of_earlier_source(host, components, config, before)).await.ok_or(reason)
@@ -195,6 +197,14 @@ pub(super) fn locked_now(components: &Components, config: &Handler) -> io::Resul
             Ok(locked)
         }
     }
+}
+
+/// `config` with what the lock says about its token. An unreadable lock is reported when a version is to be pinned.
+pub(super) fn with_approvals(components: &Components, config: Handler) -> Handler {
+    if config.derived.deferred.is_none() {
+        return config;
+    }
+    locked_now(components, &config).unwrap_or_default().with_approvals(config)
 }
 
 fn choose(components: &Components, config: &Handler) -> Result<Choice, String> {

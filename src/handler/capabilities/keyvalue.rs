@@ -87,7 +87,7 @@ impl Capability for KeyValue {
     fn start(run: &Run<'_>) -> Self {
         let (stored, expected) = match (run.egress.mode(), &run.authority) {
             (Mode::Live { .. }, Some(authority)) => (authority.stored.clone(), None),
-            (Mode::DryRun, Some(authority)) => (Stored::in_memory(authority.stored.entries()), None),
+            (Mode::DryRun | Mode::Replay(_), Some(authority)) => (Stored::in_memory(authority.stored.entries()), None),
             (Mode::Case(case), _) => {
                 let entries = case.state.iter().map(|(key, value)| (key.clone(), value.as_slice().into()));
                 (Stored::in_memory(Arc::new(entries.collect())), case.state_after.clone())

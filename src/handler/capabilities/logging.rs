@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use picored_core::types::name::HandlerName;
 use tracing::Level;
-use wasmtime::StoreContextMut;
 use wasmtime::component::{HasSelf, Linker, LinkerInstance};
+use wasmtime::{StoreContextMut, WasmBacktrace};
 
 use super::{Capability, Report, Run};
 use crate::handler::egress::secrets::Secrets;
@@ -63,7 +63,7 @@ impl Capability for Logging {
     }
 
     fn start(run: &Run<'_>) -> Self {
-        let lines = (!run.egress.mode().is_preflight()).then(Vec::new);
+        let lines = (!run.egress.mode().is_made_up()).then(Vec::new);
         let rates = (!matches!(run.egress.mode(), Mode::Case(_))).then(|| run.host.log_rates.clone());
         Self {
             handler: run.handler.clone(),
@@ -119,6 +119,17 @@ impl Logging {
     pub(crate) fn log_stderr(&mut self, line: &str) {
         self.is_stderr_logged = true;
         self.log_printed("stderr", line);
+    }
+
+    /// Logs the stack of a guest that has crashed. The engine limits its frames, so they need no budget.
+    pub(crate) fn log_stack(&mut self, backtrace: &WasmBacktrace) {
+        for frame in backtrace.frames() {
+            let line = match frame.func_name() {
+                Some(name) => format!("at {name}"),
+                None => format!("at function {}", frame.func_index()),
+            };
+            self.write_line(Level::DEBUG, "stack", &line);
+        }
     }
 
     fn log_printed(&mut self, stream: &str, line: &str) {

@@ -30,7 +30,7 @@ impl Loaded {
 impl Mode {
     /// The section whose HTTP grants apply in this mode.
     pub(crate) fn http_section<'s>(&self, section: &'s Handler) -> Cow<'s, Handler> {
-        if matches!(self, Self::DryRun) && section.is_publisher() && section.can_write_only_by_get() {
+        if matches!(self, Self::DryRun | Self::Replay(_)) && section.is_publisher() && section.can_write_only_by_get() {
             return Cow::Owned(section.with_declared_reads_only());
         }
         Cow::Borrowed(section)

@@ -8,6 +8,7 @@ mod dry_run;
 mod error;
 pub(crate) mod fence;
 pub(crate) mod fields;
+pub(crate) mod replay;
 pub(crate) mod secrets;
 pub(crate) mod silence;
 pub(crate) mod stub;
@@ -117,6 +118,10 @@ impl Egress {
 
     /// Records why a call had no grant. The first reason of a run is reported to the operator.
     pub(crate) fn record_denial(&self, reason: &str) {
+        if let Mode::Replay(replay) = &self.mode {
+            replay.record_denial(&self.secrets.scrub(reason));
+        }
+
         let reason = self.denied.get_or_init(|| self.secrets.scrub(reason).into_owned());
         if let Mode::Preflight(first_call) = &self.mode {
             first_call.denial.get_or_init(|| reason.clone());

@@ -8,6 +8,8 @@ use picored_core::config::case::Case;
 use picored_core::protocol::node_state::ShortDigest;
 use tokio::sync::Notify;
 
+use super::replay::Replay;
+
 /// The purpose of a run.
 #[derive(Clone)]
 pub(crate) enum Mode {
@@ -27,6 +29,8 @@ pub(crate) enum Mode {
     Preflight(Arc<FirstCall>),
     /// A test case supplies every reply.
     Case(Arc<Case>),
+    /// A rehearsal: reads get the answers of an earlier dry run, and nothing is sent.
+    Replay(Arc<Replay>),
 }
 
 /// Which rolling actions a real run may call.
@@ -54,9 +58,9 @@ impl Mode {
         }
     }
 
-    /// Whether the run gets a made-up event, so that nothing that it says belongs in the log.
-    pub(crate) const fn is_preflight(&self) -> bool {
-        matches!(self, Self::Preflight(_))
+    /// Whether the run gets made-up input, so that nothing that it says belongs in the log.
+    pub(crate) const fn is_made_up(&self) -> bool {
+        matches!(self, Self::Preflight(_) | Self::Replay(_))
     }
 
     /// Whether every reply is stubbed, so that waiting advances the run's clock instead of taking time. A dry run
@@ -75,7 +79,7 @@ impl Mode {
         match self {
             Self::Live { .. } | Self::TestNotice => false,
             Self::DryRun => is_write,
-            Self::Describe | Self::Preflight(_) | Self::Case(_) => true,
+            Self::Describe | Self::Preflight(_) | Self::Case(_) | Self::Replay(_) => true,
         }
     }
 }

@@ -14,6 +14,7 @@ use crate::handler::egress::Egress;
 use crate::handler::egress::fence::Fence;
 use crate::handler::egress::silence::Silence;
 use crate::handler::egress::stub::Mode;
+use crate::handler::load::spelling;
 use crate::handler::runtime::bindings::exports::picored::handler::guest;
 use crate::handler::runtime::run::{Bounds, Guest, Stop, call};
 use crate::handler::runtime::store::{State, new_store};
@@ -53,6 +54,10 @@ pub struct Description {
     /// The imported interfaces that confer rights, without versions. These are read from the component, not from
     /// `describe`.
     pub imports: Vec<String>,
+    /// The arguments of a plain program whose section has none. One of them is usually a script.
+    pub args: Vec<String>,
+    /// The parts of the description that picored ignores.
+    pub warnings: Vec<String>,
 }
 
 /// The numbers that a key of the config usually has.
@@ -103,7 +108,7 @@ pub(crate) async fn describe(
     let fence = Fence::new(limits.describe, host.right.clone());
     let egress = Egress::new(Mode::Describe, fence, secrets, Arc::default(), Silence::default());
     let share = host.memory.share(handler, instance_bytes, egress.clone());
-    let mut store = new_store(Run { host, handler: &handler.name, authority: None, egress, share }, handler, None);
+    let mut store = new_store(Run { host, handler: &handler.name, authority: None, egress, share }, None);
     let bounds = Bounds { wall: limits.describe, cpu: limits.cpu };
     let ask = async |store: &mut wasmtime::Store<State>, instance: &crate::handler::runtime::bindings::Sandbox, _| {
         instance.picored_handler_guest().call_describe(store).await
@@ -159,6 +164,13 @@ impl Description {
         Want::declare_needs(&mut wants, &attributes).map_err(invalid)?;
         let defaults = Defaults::read(&attributes).map_err(invalid)?;
         let usual = said.attributes.iter().filter_map(|(name, value)| Usual::read(name, value));
+
+        let mut warnings = spelling::warnings(&wants, &attributes);
+        if said.wants.len() > MAX_WANTS {
+            let count = said.wants.len();
+            warnings.push(format!("it has {count} wants, but only the first {MAX_WANTS} are read and shown"));
+        }
+
         Ok(Self {
             name: line(&said.name),
             version: line(&said.version),
@@ -168,6 +180,8 @@ impl Description {
             usual: usual.take(MAX_USUAL).collect(),
             is_notifier: said.attributes.iter().any(|(name, value)| name == "incidents" && value == "true"),
             imports,
+            args: Vec::new(),
+            warnings,
         })
     }
 }

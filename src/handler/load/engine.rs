@@ -1,9 +1,10 @@
 //! The wasmtime engine: its settings, their digest, and the ticker that makes guests yield.
 //!
-//! The daemon and the compiler process both build their engine with [`with_layout`]. Every setting that affects code
+//! The daemon and the compiler process both build their engine from [`settings`]. Every setting that affects code
 //! generation is there, so the two cannot disagree. Nothing here runs a guest.
 
 use std::hash::{Hash, Hasher};
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::{JoinHandle, Thread};
@@ -12,7 +13,7 @@ use std::time::Duration;
 use ring::digest;
 use rustix::process::{Resource, getrlimit};
 use wasmparser::WasmFeatures;
-use wasmtime::{Config, Engine};
+use wasmtime::{Config, Engine, WasmBacktraceDetails};
 
 use crate::handler::load::proposals;
 
@@ -27,6 +28,9 @@ const GUEST_STACK_BYTES: usize = 512 << 10;
 /// How far a compact memory can grow before it is moved. The 128 runs that a daemon can have at once reserve 1 GiB.
 const COMPACT_GROWTH_BYTES: u64 = 8 << 20;
 const COMPACT_GUARD_BYTES: u64 = 64 << 10;
+
+/// A backtrace has this many of the innermost frames.
+const MAX_FRAMES: usize = 32;
 
 /// The version of what the compiler writes after the code.
 const OUTPUT_FORMAT: u8 = 1;
@@ -46,14 +50,30 @@ impl Layout {
     }
 }
 
-/// Builds the engine that runs guests in this process. Concurrent runs can reserve hundreds of GiB, so any limit on the
-/// address space selects the compact layout.
-pub(crate) fn engine() -> wasmtime::Result<Engine> {
-    with_layout(if getrlimit(Resource::As).current.is_some() { Layout::Compact } else { Layout::Reserved })
+/// Whether a trap captures the guest's stack. The compiled code is the same either way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Backtraces {
+    Off,
+    On,
 }
 
-/// Builds the engine for the daemon and for the compiler.
+/// Builds the engine that runs guests in this process. Concurrent runs can reserve hundreds of GiB, so any limit on the
+/// address space selects the compact layout.
+pub(crate) fn engine(backtraces: Backtraces) -> wasmtime::Result<Engine> {
+    let mut config =
+        settings(if getrlimit(Resource::As).current.is_some() { Layout::Compact } else { Layout::Reserved });
+    if backtraces == Backtraces::On {
+        config.wasm_backtrace_max_frames(NonZeroUsize::new(MAX_FRAMES));
+    }
+    Engine::new(&config)
+}
+
+/// Builds the compiler's engine.
 pub(crate) fn with_layout(layout: Layout) -> wasmtime::Result<Engine> {
+    Engine::new(&settings(layout))
+}
+
+fn settings(layout: Layout) -> Config {
     let mut config = Config::new();
     if layout == Layout::Compact {
         config
@@ -71,8 +91,10 @@ pub(crate) fn with_layout(layout: Layout) -> wasmtime::Result<Engine> {
         .debug_symbols(false)
         .generate_address_map(false)
         .native_unwind_info(false)
+        // By default an environment variable decides this, but the compiler process has no environment.
+        .wasm_backtrace_details(WasmBacktraceDetails::Disable)
         .wasm_backtrace_max_frames(None);
-    Engine::new(&config)
+    config
 }
 
 /// Hashes the engine's settings, the wasmtime version and the CPU features. Code compiled under one digest must not be
@@ -165,7 +187,10 @@ mod tests {
 
     #[test]
     fn two_engines_agree_on_their_settings() {
-        assert_eq!(settings_digest(&engine().unwrap()), settings_digest(&engine().unwrap()));
+        assert_eq!(
+            settings_digest(&engine(Backtraces::On).unwrap()),
+            settings_digest(&engine(Backtraces::Off).unwrap())
+        );
     }
 
     #[test]
@@ -181,6 +206,6 @@ mod tests {
         let mut config = Config::new();
         config.epoch_interruption(false);
         let other = Engine::new(&config).unwrap();
-        assert_ne!(settings_digest(&engine().unwrap()), settings_digest(&other));
+        assert_ne!(settings_digest(&engine(Backtraces::Off).unwrap()), settings_digest(&other));
     }
 }

@@ -9,6 +9,7 @@ use wasmparser::{CustomSectionReader, Encoding, KnownCustom, Parser, Payload, Pr
 use crate::handler::LoadError;
 use crate::handler::load::script::{self, ENGINE};
 use crate::handler::load::source::{self, Contents};
+use crate::handler::plain::description;
 use crate::handler::runtime::text::clean;
 
 /// The maximum number of imports, exports or producers shown.
@@ -31,6 +32,15 @@ pub struct Anatomy {
     pub producers: Vec<[String; 3]>,
     /// Its script, if it is or contains one. Imports, exports and producers are then those of the engine.
     pub script: Option<ScriptAnatomy>,
+    /// The default arguments in the description of a plain program.
+    pub args: Vec<String>,
+}
+
+impl Anatomy {
+    /// Whether it is a plain program, and neither a script nor a component for the contract.
+    pub fn is_plain(&self) -> bool {
+        self.script.is_none() && !self.exports.iter().any(|export| export.starts_with("picored:"))
+    }
 }
 
 /// The facts about a script.
@@ -51,7 +61,8 @@ pub struct ScriptAnatomy {
 /// # Errors
 /// If the file is unreadable or too large, or is neither a component nor a script.
 pub fn anatomy(source: &Source) -> Result<Anatomy, LoadError> {
-    let Contents { wasm, script, .. } = Contents::read(source)?;
+    let Contents { wasm, script, descriptions, .. } = Contents::read(source)?;
+    let args = description::parse(&descriptions).map(|described| described.args).unwrap_or_default();
     let bytes = source::read_all(source)?;
     let script = script.map(|script| ScriptAnatomy {
         size: script.text.len(),
@@ -60,7 +71,7 @@ pub fn anatomy(source: &Source) -> Result<Anatomy, LoadError> {
         text: script.text,
     });
     let digest = crate::handler::load::engine::as_array(digest::digest(&digest::SHA256, &bytes));
-    let mut anatomy = Anatomy { size: bytes.len(), digest, script, ..Anatomy::default() };
+    let mut anatomy = Anatomy { size: bytes.len(), digest, script, args, ..Anatomy::default() };
     let component = if script::is_script(&bytes) { ENGINE } else { &bytes };
     let mut depth = 0_usize;
     for payload in Parser::new(0).parse_all(component) {

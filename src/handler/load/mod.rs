@@ -22,3 +22,4 @@ pub(crate) mod queue;
 pub(crate) mod script;
 pub(crate) mod size_check;
 pub(crate) mod source;
+mod spelling;

@@ -126,10 +126,10 @@ pub(crate) fn check(engine: &Engine, module: &[u8]) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::handler::load::engine::engine;
+    use crate::handler::load::engine::{Backtraces, engine};
 
     fn checked(fields: &str) -> Result<(), String> {
-        check(&engine().unwrap(), &wat::parse_str(format!("(module {fields})")).unwrap())
+        check(&engine(Backtraces::Off).unwrap(), &wat::parse_str(format!("(module {fields})")).unwrap())
     }
 
     #[test]

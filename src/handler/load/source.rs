@@ -36,7 +36,7 @@ const MAX_SECTIONS: usize = 1 << 16;
 pub(crate) struct Contents {
     /// The SHA-256 of the whole file, which identifies the handler's version.
     pub(crate) digest: [u8; 32],
-    /// The component to compile: the whole file, or the engine of its script.
+    /// The component to compile: the file without a script or a description at its end.
     pub(crate) wasm: Wasm,
     pub(crate) script: Option<ScriptText>,
     /// The payloads of the sections that describe a plain program.
@@ -88,7 +88,8 @@ impl Contents {
             });
         };
         let encoding = encoding(version).map_err(|why| LoadError::NotAComponent { source_text: source_text(), why })?;
-        let OwnSections { script, descriptions } = find_sections(&mut reader).map_err(read_error)?;
+        let OwnSections { script, descriptions, before_description } =
+            find_sections(&mut reader).map_err(read_error)?;
         let section = script.filter(|_| encoding == Encoding::Component);
         io::copy(&mut reader, &mut io::sink()).map_err(read_error)?;
         if reader.seen.length > MAX_COMPONENT_BYTES {
@@ -96,7 +97,10 @@ impl Contents {
         }
         let whole = Wasm::new(location.clone(), encoding, reader.seen);
         let Some((before, payload)) = section else {
-            return Ok(Self { digest: whole.digest, wasm: whole, script: None, descriptions });
+            // All scripts for one interpreter share its compiled code.
+            let digest = whole.digest;
+            let wasm = before_description.map_or(whole, |before| Wasm::new(location, encoding, before));
+            return Ok(Self { digest, wasm, script: None, descriptions });
         };
         let (name, text) = script::unpack(&payload).map_err(|why| LoadError::Script {
             source_text: source_text(),
@@ -183,6 +187,8 @@ struct OwnSections {
     /// The last section if it holds a script, with what came before it.
     script: Option<(Seen, Vec<u8>)>,
     descriptions: Vec<Vec<u8>>,
+    /// What came before the last section, if that is a description.
+    before_description: Option<Seen>,
 }
 
 /// Walks the top-level sections. Malformed input ends the walk, and is left for the compiler to refuse.
@@ -202,6 +208,7 @@ fn find_sections(reader: &mut Reader) -> io::Result<OwnSections> {
         }
         io::copy(&mut content, &mut io::sink())?;
         if content.limit() == 0 && reader.bytes.fill_buf()?.is_empty() {
+            found.before_description = (name == description::SECTION).then(|| before.clone());
             found.script = payload.map(|payload| (before, payload));
             break;
         }

@@ -3,7 +3,6 @@
 //! The program is suspended meanwhile, like a component in a host call. So calls are made in the order in which they were
 //! printed, whether or not their answers are read.
 
-use picored_core::config::Arguments;
 use picored_core::types::text::shorten;
 use wasmtime::format_err;
 use wasmtime_wasi::WasiCtxBuilder;
@@ -49,7 +48,7 @@ impl Console {
     /// Gives `wasi` the streams, the environment, the name and the arguments of a program that handles `event`.
     pub(crate) fn open(
         run: &Run<'_>,
-        args: &Arguments,
+        args: &[&str],
         event: &Event,
         capabilities: &mut Capabilities,
         wasi: &mut WasiCtxBuilder,
@@ -58,7 +57,7 @@ impl Console {
         let tails = [None, None, Some(capabilities.logging.stderr.clone())];
         let [stdin, stdout, stderr] = tails.map(|tail| Pipe::new(run.host.limits.hostcall_bytes, tail));
         stdin.push_line(&input.line);
-        wasi.arg(run.handler.as_str()).args(&args.texts().collect::<Vec<_>>()).envs(&input.environment);
+        wasi.arg(run.handler.as_str()).args(args).envs(&input.environment);
         wasi.stdin(stdin.clone()).stdout(stdout.clone()).stderr(stderr.clone());
         Self {
             stdin,

@@ -23,6 +23,7 @@ use self::protocol::Details;
 use crate::handler::load::engine::Ticker;
 use crate::handler::runtime::bindings::exports::picored::handler::guest::{Delay, Failure, Outcome};
 use crate::handler::runtime::run::{Bounds, Stop, bounded, stop};
+use crate::handler::runtime::script_error::ScriptError;
 use crate::handler::runtime::store::State;
 
 const EXIT_SUCCESS: i32 = 0;
@@ -30,12 +31,13 @@ const EXIT_FAILURE: i32 = 1;
 /// `EX_CONFIG` in `sysexits.h`.
 const EXIT_PERMANENT: i32 = 78;
 
-/// Runs the program to its end, in a store that has a [`Console`].
+/// Runs the program to its end, in a store that has a [`Console`]. If it fails, `script_error` gets the kind that it reports.
 pub(crate) async fn run(
     command: &Command,
     store: &mut Store<State>,
     ticker: &Ticker,
     bounds: Bounds,
+    script_error: &mut ScriptError,
 ) -> Result<Result<Outcome, Failure>, Stop> {
     let egress = store.data().egress.clone();
     let share = store.data().limiter.share().clone();
@@ -48,14 +50,17 @@ pub(crate) async fn run(
             return Err(I32Exit(code).into());
         }
         let (code, details) = console::close(store.data_mut(), code).await?;
+        if code != EXIT_SUCCESS {
+            *script_error = details.error_kind;
+        }
         wasmtime::Result::Ok(outcome(code, details))
     };
     let ended = bounded(work, &egress, ticker, bounds).await?;
-    ended.map_err(|error| stop(StopReason::Trap, &error, store.data(), false))
+    ended.map_err(|error| stop(StopReason::Trap, &error, store.data_mut(), false))
 }
 
 fn outcome(code: i32, details: Details) -> Result<Outcome, Failure> {
-    let Details { changed, text, attributes, permanent, retry_after_ms } = details;
+    let Details { changed, text, attributes, permanent, retry_after_ms, .. } = details;
     let text = text.unwrap_or_else(|| format!("exited with code {code}"));
     match retry_after_ms {
         _ if code == EXIT_SUCCESS => Ok(Outcome { changed, text, attributes: attributes.0 }),

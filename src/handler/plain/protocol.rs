@@ -14,6 +14,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
 use crate::handler::runtime::bindings::picored::handler::{http, local};
+use crate::handler::runtime::script_error::ScriptError;
 use crate::handler::runtime::text::{SHORT, abridge};
 
 /// The maximum number of headers, arguments or attributes in a line. The capabilities have their own limits.
@@ -58,6 +59,7 @@ pub(super) struct Details {
     pub(super) attributes: Pairs,
     pub(super) permanent: bool,
     pub(super) retry_after_ms: Option<u32>,
+    pub(super) error_kind: ScriptError,
 }
 
 #[derive(Deserialize)]

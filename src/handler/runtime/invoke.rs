@@ -30,6 +30,7 @@ const MAX_OUTCOME_BYTES: usize = 64 << 10;
 pub(super) async fn invoke(
     pre: &Pre,
     script: Option<&Script>,
+    args: &[&str],
     run: Run<'_>,
     section: &Handler,
     event: &Event,
@@ -46,7 +47,7 @@ pub(super) async fn invoke(
         payload: Vec::new(),
         attributes: event.attributes.clone(),
     };
-    let mut store = new_store(run, section, matches!(pre, Pre::Plain(_)).then_some(&event));
+    let mut store = new_store(run, matches!(pre, Pre::Plain(_)).then_some((&event, args)));
     let mut script_error = ScriptError::None;
     let handle = async |store: &mut Store<State>, instance: &Sandbox, engine: Option<Instance>| {
         let result = instance.picored_handler_guest().call_handle(&mut *store, &event).await?;
@@ -58,13 +59,13 @@ pub(super) async fn invoke(
     let bounds = Bounds { wall: section.timeout, cpu: host.limits.cpu };
     let result = match pre {
         Pre::Contract(pre) => call(Guest { pre, script }, &mut store, &host.ticker, bounds, handle).await,
-        Pre::Plain(command) => Box::pin(plain::run(command, &mut store, &host.ticker, bounds)).await,
+        Pre::Plain(command) => Box::pin(plain::run(command, &mut store, &host.ticker, bounds, &mut script_error)).await,
     };
     let state = store.into_data();
     let is_starved = state.limiter.share().is_starved();
     // The memory is free now, and a commit may wait for the disk.
     drop(state.limiter);
-    if let Some(reason) = state.egress.denied().filter(|_| !state.egress.mode().is_preflight()) {
+    if let Some(reason) = state.egress.denied().filter(|_| !state.egress.mode().is_made_up()) {
         tracing::warn!(target: "picored::handler", %handler, reason, "a call was refused");
     }
     let mut end = run_end(result, &state.egress).unwrap_or_else(RunEnd::from);

@@ -30,7 +30,7 @@ use crate::handler::load::link;
 use crate::handler::load::queue::Priority;
 use crate::handler::load::script::{self, Script};
 use crate::handler::load::source::{Contents, ScriptText, Wasm};
-use crate::handler::runtime::bindings::exports::picored::handler::guest;
+use crate::handler::plain::description::Described;
 use crate::handler::runtime::invoke::invoke;
 use crate::handler::runtime::run::{Guest, Stop, contained};
 use crate::handler::runtime::text::{SHORT, clean};
@@ -67,7 +67,7 @@ struct Program {
 impl Program {
     /// Reads the handler's source, which is `origin` or a copy of it. Blocks on disk I/O.
     /// Also returns the description that counts if it is a plain program.
-    fn read(host: &Shared, handler: &Handler, origin: &Source) -> Result<(Self, guest::Description), LoadError> {
+    fn read(host: &Shared, handler: &Handler, origin: &Source) -> Result<(Self, Described), LoadError> {
         let Contents { digest, wasm, script, descriptions } = Contents::read(&handler.source)?;
         let said = plain::description::parse(&descriptions)
             .map_err(|why| LoadError::DescriptionSection { source_text: handler.source.to_string(), why })?;
@@ -94,7 +94,7 @@ impl Loaded {
     ) -> Result<Arc<Self>, LoadError> {
         let handler = Arc::new(handler.clone());
         let (shared, section, origin) = (host.clone(), handler.clone(), origin.clone());
-        let (program, said) =
+        let (program, Described { said, args }) =
             blocking(move || Program::read(&shared, &section, &origin)).await.unwrap_or_else(|fault| {
                 Err(LoadError::Read { source_text: handler.source.to_string(), error: std::io::Error::other(fault) })
             })?;
@@ -131,7 +131,7 @@ impl Loaded {
             }
             Pre::Plain(_) => {
                 let imports = imports.into_iter().chain(plain::description::INTERFACES.map(String::from));
-                accept(&host, &handler, &said, imports.collect())?
+                Description { args, ..accept(&host, &handler, &said, imports.collect())? }
             }
         };
         if let Some(reviewed) = handler.derived.reviewed {
@@ -271,7 +271,9 @@ impl Loaded {
                 authority: Some(Authority { section: section.clone(), snapshot, stored: keyvalue }),
                 egress: egress.clone(),
             };
-            let (end, report) = invoke(&using.pre, program.script.as_ref(), run, &section, &event, attempt).await;
+            let args = this.args(&section);
+            let (end, report) =
+                invoke(&using.pre, program.script.as_ref(), &args, run, &section, &event, attempt).await;
             if let Some(location) = egress.location() {
                 *this.location.lock().unwrap_or_else(PoisonError::into_inner) = location;
             }
@@ -282,6 +284,14 @@ impl Loaded {
             self.has_failed.store(!matches!(end, RunEnd::Done { .. }), Ordering::Relaxed);
         }
         (if is_rehearsal { rehearsal::reword(end, &report) } else { end }, report)
+    }
+
+    /// The arguments of a plain program: those of `section`, or else those in its description.
+    fn args<'a>(&'a self, section: &'a Handler) -> Vec<&'a str> {
+        if section.args.is_empty() {
+            return self.description.args.iter().map(String::as_str).collect();
+        }
+        section.args.texts().collect()
     }
 
     /// After a failure the stand-ins have had their chance, so the next run waits for a provider that is only very slow.

@@ -12,7 +12,7 @@ use picored_core::types::event::{RunEnd, StopReason};
 use rustix::time::{ClockId, clock_gettime};
 use tokio::task::JoinSet;
 use wasmtime::component::{Instance, ResourceTableError};
-use wasmtime::{Store, Trap};
+use wasmtime::{Store, Trap, WasmBacktrace};
 use wasmtime_wasi::I32Exit;
 
 use crate::handler::egress::Egress;
@@ -82,7 +82,7 @@ pub(crate) async fn call<T>(
         call(&mut *store, &instance, engine).await.map_err(|error| (StopReason::Trap, error))
     };
     let ended = bounded(work, &egress, ticker, bounds).await?;
-    ended.map_err(|(otherwise, error)| stop(otherwise, &error, store.data(), guest.script.is_some()))
+    ended.map_err(|(otherwise, error)| stop(otherwise, &error, store.data_mut(), guest.script.is_some()))
 }
 
 /// Runs `work`, which executes a guest, until it ends or exceeds a time limit.
@@ -139,7 +139,12 @@ fn thread_time() -> Duration {
 
 /// Classifies an error. The host's own refusals come first, because a guest that was refused memory traps by itself a
 /// little later.
-pub(crate) fn stop(otherwise: StopReason, error: &wasmtime::Error, state: &State, is_script: bool) -> Stop {
+pub(crate) fn stop(otherwise: StopReason, error: &wasmtime::Error, state: &mut State, is_script: bool) -> Stop {
+    // The frames of an engine say nothing about its script.
+    if let Some(backtrace) = error.downcast_ref::<WasmBacktrace>().filter(|_| !is_script) {
+        state.capabilities.logging.log_stack(backtrace);
+    }
+
     let root = clean(&state.egress.secrets().scrub(&error.root_cause().to_string()), SHORT);
     // The end of stderr usually holds the panic message or traceback. An engine traps after it has reported a script's
     // error there, so the trap itself means nothing to the script's author.

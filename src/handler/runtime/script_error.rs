@@ -3,6 +3,7 @@
 //! The answer decides whether a new version is rolled back at once, and whether a preflight reports the script. It comes
 //! from the guest, so it never grants anything. Called by `invoke`.
 
+use serde::Deserialize;
 use wasmtime::Store;
 use wasmtime::component::{ComponentType, Instance, Lift};
 
@@ -10,8 +11,9 @@ use crate::handler::load::script;
 use crate::handler::runtime::bindings::exports::picored::handler::guest::Failure;
 use crate::handler::runtime::store::State;
 
-/// `error-kind` in the engine's interface.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ComponentType, Lift)]
+/// `error-kind` in the engine's interface, and `error_kind` in the result of a plain program.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ComponentType, Lift, Deserialize)]
+#[serde(rename_all = "lowercase")]
 #[component(enum)]
 #[repr(u8)]
 pub(crate) enum ScriptError {
@@ -24,7 +26,6 @@ pub(crate) enum ScriptError {
     Input,
     /// The code is wrong whenever it is reached.
     #[component(name = "code")]
-    #[allow(dead_code, reason = "only `Lift` constructs it")]
     Code,
 }
 

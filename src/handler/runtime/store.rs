@@ -6,7 +6,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use picored_core::config::Handler;
 use wasmtime::component::{Linker, ResourceTable};
 use wasmtime::{Engine, Store, UpdateDeadline};
 use wasmtime_wasi::clocks::{MonotonicClock, WallClock};
@@ -67,8 +66,8 @@ impl HostMonotonicClock for GuestClock<MonotonicClock> {
     }
 }
 
-/// A plain program gets the arguments of `section`, and its event as `input`. The grants are in `run`.
-pub(crate) fn new_store(run: Run<'_>, section: &Handler, input: Option<&Event>) -> Store<State> {
+/// A plain program gets its event and its arguments as `input`. The grants are in `run`.
+pub(crate) fn new_store(run: Run<'_>, input: Option<(&Event, &[&str])>) -> Store<State> {
     let (limits, mut capabilities) = (&run.host.limits, Capabilities::start(&run));
     let mut wasi = WasiCtx::builder();
     wasi.stdout(capabilities.logging.stdout.clone())
@@ -79,7 +78,7 @@ pub(crate) fn new_store(run: Run<'_>, section: &Handler, input: Option<&Event>) 
         .allow_tcp(false)
         .allow_udp(false)
         .allow_ip_name_lookup(false);
-    let console = input.map(|event| Box::new(Console::open(&run, &section.args, event, &mut capabilities, &mut wasi)));
+    let console = input.map(|(event, args)| Box::new(Console::open(&run, args, event, &mut capabilities, &mut wasi)));
     let mut wasi = wasi.build_p1();
     wasi.ctx().table.set_max_capacity(limits.resources);
     let mut table = ResourceTable::new();

@@ -81,7 +81,7 @@ impl Loaded {
             }
         }
         let constant = uncertain.first().filter(|_| uncertain.len() == scenes.len()).cloned();
-        // A program cannot say that its code is wrong, so crashing on every event is the best evidence.
+        // Few programs say that their code is wrong, so crashing on every event is the best evidence.
         constant.iter().filter(|_| self.is_plain()).for_each(|defect| self.health.record_defect(defect.clone()));
         self.defect().or(constant)
     }

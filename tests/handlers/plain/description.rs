@@ -7,7 +7,7 @@ use picored::handler::{Limits, with_description};
 use picored_core::config::Handler;
 use picored_core::config::case::Cases;
 use picored_testkit::components::{ECHO_ARGUMENT, marked};
-use picored_testkit::support::run;
+use picored_testkit::support::{event, run, snapshot};
 
 use super::Program;
 
@@ -89,4 +89,14 @@ async fn malformed_description_is_neither_stored_nor_loaded() {
     }
     let twice = Program::of(&format!("{ECHO_ARGUMENT} {}", r#"(@custom "picored:description" "{}")"#.repeat(2)));
     assert!(twice.refusal(twice.section()).await.contains("there are several"));
+}
+
+#[tokio::test]
+async fn failure_is_a_crash_if_the_program_says_so() {
+    for (result, is_crash) in [(r#"{"error_kind": "input"}"#, true), ("{}", false)] {
+        let program = Program::new(&format!("{{\"result\": {result}}}\n"), "PRINT (call $exit (i32.const 1))");
+        let loaded = program.load(program.section()).await;
+        let (_, _, failure) = loaded.run_and_record_failure(event(), 1, snapshot(), Default::default(), false).await;
+        assert_eq!(failure.unwrap().is_crash(), is_crash);
+    }
 }

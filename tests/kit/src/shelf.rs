@@ -131,7 +131,7 @@ impl Server {
             let length = request.lines().find_map(|line| line.strip_prefix("content-length: "));
             let mut body = vec![0; length.map_or(0, |length| length.parse().unwrap())];
             let _ = stream.read_exact(&mut body);
-            request += std::str::from_utf8(&body).unwrap();
+            request += &String::from_utf8_lossy(&body);
             let reply = answer(&request);
             kept.lock().unwrap().push(request);
             // The client may have gone.

@@ -155,7 +155,8 @@ impl Project {
     fn command(&self, words: &[&str]) -> anyhow::Result<Command> {
         let (program, arguments) = words.split_first().context("the language has no build command")?;
         let component = self.component();
-        let mut command = Command::new(program);
+        // Another release of picored may come first in the search path.
+        let mut command = if *program == "picored" { Command::new(env::current_exe()?) } else { Command::new(program) };
         command.args(arguments.iter().map(|&it| if it == COMPONENT { component.as_os_str() } else { OsStr::new(it) }));
         command.current_dir(&self.folder).env("PATH", self.path()?);
         Ok(command)

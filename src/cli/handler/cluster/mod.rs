@@ -10,6 +10,7 @@ mod draft;
 mod implied;
 mod instructions;
 mod progress;
+mod reads;
 mod review;
 mod unasked;
 
@@ -109,7 +110,7 @@ impl ClusterArgs {
 
 impl Session<'_> {
     /// `handler add`: a section with the narrowest grants for what the component asks.
-    pub(super) fn add(&self, source: Option<&str>, flags: &SectionArgs) -> anyhow::Result<ExitCode> {
+    pub(super) fn add(&self, source: Option<&str>, flags: &SectionArgs, mark_reads: bool) -> anyhow::Result<ExitCode> {
         let name = self.name;
         let written = flags.read_section(name)?;
         let source = source.map(parse).transpose()?.or_else(|| Some(written.as_ref()?.source.clone()));
@@ -117,7 +118,7 @@ impl Session<'_> {
         let artifact = Artifact::fetch(&source, self.config.as_ref(), &flags.registry)?;
         let section = match written {
             Some(written) => flags.adjust(written, &artifact.source, &self.base.delegated)?,
-            None => flags.derive(name, &artifact, &self.base.delegated)?,
+            None => self.offer_reads(flags.derive(name, &artifact, &self.base.delegated)?, &artifact, mark_reads)?,
         };
         let target = artifact.target(&section);
         // An earlier release has signed the same without a record of its review.
@@ -258,7 +259,7 @@ impl Session<'_> {
         let order = Order { cluster: base.cluster.clone(), handler: (*name).clone(), sequence, goal, fallback };
         let review = Review::new(&order, base, artifact, self.implied_gains(artifact)?)?;
         review::show(&review.text);
-        if !args.yes && !confirm()? {
+        if !args.yes && !confirm("Sign this and roll it out?")? {
             bail!("nothing was signed");
         }
         let signed = order.sign(|bytes, comment| self.key.sign(bytes, comment))?;
@@ -270,8 +271,8 @@ impl Session<'_> {
     }
 }
 
-fn confirm() -> anyhow::Result<bool> {
-    crate::cli::note("Sign this and roll it out? [y/N] ");
+fn confirm(question: &str) -> anyhow::Result<bool> {
+    crate::cli::note(&format!("{question} [y/N] "));
     // Read on another thread, so that Ctrl-C ends the command.
     let (typed, answer) = tokio::sync::oneshot::channel();
     std::thread::spawn(move || typed.send(io::stdin().lines().next()));

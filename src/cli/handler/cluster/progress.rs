@@ -10,6 +10,7 @@ use picored_core::types::name::HandlerName;
 use picored_core::types::status::{NodeProgress, Phase, RolloutStatus, Step, all};
 use serde_json::json;
 
+use super::super::upgrade::SUGGEST_DRILL;
 use super::review::Review;
 use crate::admin::client;
 use crate::cli::operator::{Server, pause};
@@ -104,6 +105,9 @@ pub(super) fn report(order: &Order, review: &Review, status: &RolloutStatus, jso
         };
         let done = status.nodes.iter().filter(|node| node.step == Step::Done).count();
         crate::cli::print(&format!("{handler} {state} on {done} of {} servers\n", status.nodes.len()))?;
+        if review.needs_drill {
+            crate::cli::print(SUGGEST_DRILL)?;
+        }
     }
     crate::cli::warn(&warnings(status, target.is_some()));
     Ok(ExitCode::SUCCESS)

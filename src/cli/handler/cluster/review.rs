@@ -5,7 +5,7 @@
 
 use std::fmt::Write;
 
-use picored_core::config::{Arguments, Handler, Source};
+use picored_core::config::{Access, Arguments, Handler, Source};
 use picored_core::permissions::lock::{is_older, stated_version};
 use picored_core::permissions::wants::WantStatus;
 use picored_core::types::digest::Digest;
@@ -36,6 +36,8 @@ pub(super) struct Review {
     pub(super) downgrade: Option<[String; 2]>,
     /// Whether the new version runs as soon as it takes over, rather than at the next event.
     pub(super) runs_at_once: bool,
+    /// Whether the order changes a DNS handler.
+    pub(super) needs_drill: bool,
 }
 
 impl Review {
@@ -68,7 +70,8 @@ impl Review {
             (None, Some(Artifact { description: it, .. })) => (it.defaults.is_failover, it.is_notifier),
             (None, None) => (false, false),
         };
-        if !is_notifier && section.as_ref().is_some_and(|section| section.is_publisher_if(writes)) {
+        let is_publisher = !is_notifier && section.as_ref().is_some_and(|section| section.is_publisher_if(writes));
+        if is_publisher {
             rows.push(("role", "publisher: it can delay a drain, and pass a server over".into()));
         }
         // The servers never go back to having no handler.
@@ -98,6 +101,12 @@ impl Review {
         if base.current.target().zip(target).is_some_and(|(old, new)| loses_signature(old, new)) {
             warnings.push("its author has not signed this component, unlike the present one".into());
         }
+        if section.as_ref().is_some_and(|section| !section.args.is_empty()) {
+            let is_signed = target.is_some_and(|target| !target.evidence.is_empty());
+            let has_script = artifact.is_some_and(|artifact| !artifact.description.args.is_empty());
+            warnings.extend(script_text::warnings_about_args(is_signed, has_script));
+        }
+        warnings.extend(artifact.iter().flat_map(|artifact| artifact.description.warnings.clone()));
         let failed = base.failed.as_ref().and_then(Goal::target).and_then(code);
         if failed.is_some() && failed == target.and_then(code) {
             warnings.push("this component failed before, and was rolled back".into());
@@ -111,8 +120,9 @@ impl Review {
         }
         text.push('\n');
         text.extend(warnings.iter().map(|warning| format!("warning: {warning}\n")));
+        let needs_drill = is_publisher && sections.is_some_and(|(_, new)| !new.has_access(Access::Machine));
         let runs_at_once = section.is_some_and(|section| section.on.contains(&EventKind::Reconcile));
-        Ok(Self { text, gains, downgrade, runs_at_once })
+        Ok(Self { text, gains, downgrade, runs_at_once, needs_drill })
     }
 }
 
@@ -172,7 +182,7 @@ fn readable(section: &str) -> String {
     match Handler::parse_section(section).map(|handler| handler.args) {
         Ok(args) if !args.is_empty() => {
             let others = section.replacen(&format!("\n{}", args.to_line()), "\n", 1);
-            format!("{others}\n{}", script_text::arguments(&args))
+            format!("{others}\n{}", script_text::arguments(args.texts()))
         }
         _ => section.to_owned(),
     }

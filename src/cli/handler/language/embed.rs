@@ -48,6 +48,9 @@ fn language(name: &str, ignored: &[&str]) -> (u32, String) {
     let order = table.remove("order").and_then(|order| order.get_ref().as_integer()?.as_str().parse().ok());
     let order = order.unwrap_or_else(|| panic!("{name}/{METADATA}: `order` must be a number"));
 
+    let mut dns: Vec<_> = files.extract_if(.., |(path, _)| path.starts_with("dns/")).collect();
+    rename(&mut dns, "dns", "");
+
     let (mut sdk, mut template): (Vec<_>, Vec<_>) = files.into_iter().partition(|(path, _)| path.starts_with("sdk/"));
     if let Some(renames) = table.remove("rename") {
         let renames = renames.get_ref().as_table();
@@ -57,8 +60,9 @@ fn language(name: &str, ignored: &[&str]) -> (u32, String) {
             assert!(count > 0, "{name}/{METADATA}: there is no `{from}` to rename");
         }
     }
-    let (template, sdk, fields) = (archive(&template), archive(&sdk), fields(&table));
-    (order, format!("Language {{ name: {name:?}, template: {template}, sdk: {sdk}, {fields} ..Language::DEFAULT }}"))
+    let (template, dns, sdk, fields) = (archive(&template), archive(&dns), archive(&sdk), fields(&table));
+    let files = format!("template: {template}, dns: {dns}, sdk: {sdk}");
+    (order, format!("Language {{ name: {name:?}, {files}, {fields} ..Language::DEFAULT }}"))
 }
 
 /// Moves the file or folder `from` to `to`, and returns the number of files moved.
@@ -85,6 +89,7 @@ fn fields(table: &DeTable<'_>) -> String {
 fn expression(value: &DeValue<'_>) -> String {
     match value {
         DeValue::String(text) => format!("{text:?}"),
+        DeValue::Boolean(value) => value.to_string(),
         DeValue::Array(items) => {
             format!("&[{}]", items.iter().map(|item| expression(item.get_ref())).collect::<Vec<_>>().join(", "))
         }

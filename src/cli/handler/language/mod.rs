@@ -29,7 +29,10 @@ pub(super) struct Language {
     pub(super) build: &'static [&'static str],
     script: &'static str,
     pub(super) tools: &'static [Tool],
+    plain: bool,
     template: Archive,
+    /// The files that replace those of the template in a DNS handler.
+    dns: Archive,
     sdk: Archive,
 }
 
@@ -71,7 +74,9 @@ impl Language {
         build: &[],
         script: "",
         tools: &[],
+        plain: false,
         template: Archive(""),
+        dns: Archive(""),
         sdk: Archive(""),
     };
 
@@ -106,13 +111,34 @@ impl Language {
 
     /// The contents of the files of a new project called `name`, by path.
     pub(super) fn files(self, name: &str) -> BTreeMap<String, String> {
+        let mut files = self.filled(COMMON, name);
+        files.append(&mut self.filled(self.template, name));
+
+        let needs_contract = !self.needs_no_build() && !self.plain;
+        let copied = self.sdk.files().chain(WIT.files().filter(|_| needs_contract));
+        files.extend(copied.map(|(path, text)| (path.to_owned(), text.to_owned())));
+        files
+    }
+
+    /// Whether the language has a template for a DNS handler.
+    pub(super) const fn has_dns(self) -> bool {
+        !self.dns.0.is_empty()
+    }
+
+    /// Like [`Self::files`], for a DNS handler.
+    pub(super) fn dns_files(self, name: &str) -> BTreeMap<String, String> {
+        let mut files = self.files(name);
+        files.append(&mut self.filled(self.dns, name));
+        files
+    }
+
+    /// The files of `archive`, with the values for the project `name` in their placeholders.
+    fn filled(self, archive: Archive, name: &str) -> BTreeMap<String, String> {
         let fill = |text: &str| {
             let text = text.replace(SETUP, self.setup).replace(SOURCE, self.source);
             text.replace(HANDLER, &self.handler(NAME)).replace(NAME, name)
         };
-        let filled = COMMON.files().chain(self.template.files()).map(|(path, text)| (fill(path), fill(text)));
-        let copied = self.sdk.files().chain(WIT.files().filter(|_| !self.needs_no_build()));
-        filled.chain(copied.map(|(path, text)| (path.to_owned(), text.to_owned()))).collect()
+        archive.files().map(|(path, text)| (fill(path), fill(text))).collect()
     }
 }
 
@@ -207,7 +233,10 @@ mod tests {
             assert!(files.contains_key(language.manifest), "{name}");
             assert!(!language.setup.is_empty(), "{name} has no setup");
             let program = language.build[0];
-            assert!(program == "sh" || language.tools.iter().any(|tool| tool.name == program), "{name}");
+            assert!(
+                ["sh", "picored"].contains(&program) || language.tools.iter().any(|tool| tool.name == program),
+                "{name}"
+            );
         }
     }
 

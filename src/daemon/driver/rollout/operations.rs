@@ -19,7 +19,7 @@ use picored_core::types::snapshot::Snapshot;
 use super::super::versions::{self, Found};
 use super::sections::{self, Signed, refused};
 use crate::admin::{Refusal, RolloutBase, Submit, Upload};
-use crate::handler::{Host, Loaded, Secrets};
+use crate::handler::{Host, Loaded, Rehearsed, Secrets};
 use crate::net::tls::Tls;
 use crate::operator::{Goal, MAX_ORDER_BYTES, OrderError, SignedOrder, Target};
 use crate::storage::state_dir::{Components, SignedFiles};
@@ -196,23 +196,32 @@ impl Context {
     }
 }
 
-/// Does a dry run of the new version. Its failure counts unless the old version fails as well.
+/// Does a dry run of the new version, and rehearses a removal. A failure counts unless the old version fails as well.
 pub(super) async fn try_out(new: Trial, old: Option<Trial>) -> OperationEnd {
-    let Some(failure) = dry_run(new).await else { return OperationEnd::Done };
-    match old {
-        Some(old) if dry_run(old.clone()).await.is_some() => OperationEnd::Done,
-        _ => refused(format!("the dry run of the new version failed: {failure}")),
+    let new = rehearse(new).await;
+    let failure = dry_run_failure(&new).map(|failure| format!("the dry run of the new version failed: {failure}"));
+    if failure.is_none() && !new.has_failed() {
+        return OperationEnd::Done;
     }
+
+    let Some(old) = old else { return failure.map_or(OperationEnd::Done, refused) };
+    let old = rehearse(old).await;
+    let failure = failure.filter(|_| dry_run_failure(&old).is_none());
+    failure.or_else(|| new.regression_from(&old)).map_or(OperationEnd::Done, refused)
+}
+
+async fn rehearse((loaded, (event, snapshot)): Trial) -> Rehearsed {
+    loaded.rehearse(event, snapshot).await
 }
 
 /// Why a dry run has failed, if it has.
-async fn dry_run((loaded, (event, snapshot)): Trial) -> Option<String> {
+fn dry_run_failure(Rehearsed { end, recorded, .. }: &Rehearsed) -> Option<String> {
     // The handler may need fields that are missing from a dry run's stubbed response to a write.
     let is_made_up = |request: &RecordedRequest| !request.sent && request.answer.parse::<StatusCode>().is_ok();
-    match loaded.dry_run(event, snapshot).await {
-        (RunEnd::Done { .. } | RunEnd::RetryAfter(..) | RunEnd::Stopped(StopReason::Fenced, _), _) => None,
-        (_, recorded) if recorded.requests.iter().any(is_made_up) => None,
-        (end, _) => Some(format!("{}: {}", end.word(), end.text())),
+    match end {
+        RunEnd::Done { .. } | RunEnd::RetryAfter(..) | RunEnd::Stopped(StopReason::Fenced, _) => None,
+        _ if recorded.requests.iter().any(is_made_up) => None,
+        _ => Some(format!("{}: {}", end.word(), end.text())),
     }
 }
 

@@ -27,6 +27,7 @@ pub(crate) use self::transcript::TracedDns;
 use self::call::{Call, Operation};
 use super::http::limits::HttpLimits;
 use super::{Capability, Report, Run};
+use crate::handler::egress::replay::Finding;
 use crate::handler::egress::stub::Mode;
 use crate::handler::egress::{Egress, EgressError, Kind};
 use crate::handler::runtime::bindings::picored::dns::update;
@@ -56,7 +57,7 @@ impl Capability for Dns {
         match self.egress.mode() {
             Mode::Case(case) => transcript::compare(case, &self.calls, report),
             Mode::DryRun => report.requests.extend(self.calls.iter().map(|call| call.shown(self.egress.secrets()))),
-            Mode::Describe | Mode::Live { .. } | Mode::TestNotice | Mode::Preflight(_) => {}
+            Mode::Describe | Mode::Live { .. } | Mode::TestNotice | Mode::Preflight(_) | Mode::Replay(_) => {}
         }
         if self.egress.mode().is_traced() {
             report.trace.dns = self.calls;
@@ -97,6 +98,14 @@ impl Dns {
                 return Err(Kind::Timeout.because(format!("{} did not answer within {total:?}", grant.server)).into());
             }
             return answer;
+        }
+        if let Mode::Replay(replay) = self.egress.mode() {
+            let call = self.calls.last().expect("the call was recorded first");
+            match replay.records(&call.request) {
+                _ if call.is_update() => replay.conclude(Finding::Passed),
+                Some(records) => return Ok(records),
+                None => replay.conclude(Finding::Unknown),
+            };
         }
         if self.egress.mode().stubs(matches!(operation, Operation::Update(_))) {
             return Ok(Vec::new());

@@ -239,7 +239,7 @@ impl Client {
             self.writes.begin();
         }
         let response = if self.egress.mode().stubs(is_write) {
-            let (delay, reply) = self.stub.reply(index);
+            let (delay, reply) = self.stub.reply(index, is_write);
             *simulated_delay = Some(delay.min(self.limits.total));
             if delay > self.limits.total {
                 return Err(late(&target, self.limits.total));

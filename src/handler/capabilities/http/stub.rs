@@ -16,6 +16,7 @@ use super::case::{self, Sent};
 use super::client::{Request, Response};
 use crate::handler::capabilities::Report;
 use crate::handler::egress::EgressError;
+use crate::handler::egress::replay::{Finding, Replay};
 use crate::handler::egress::secrets::{MAX_TOKEN_BYTES, Secrets};
 use crate::handler::egress::stub::Mode;
 
@@ -33,6 +34,7 @@ enum Transcript {
     Off,
     DryRun(Vec<RecordedRequest>),
     Case(Arc<Case>, Vec<Sent>),
+    Replay(Arc<Replay>, Vec<Request>),
 }
 
 impl Stub {
@@ -40,6 +42,7 @@ impl Stub {
         Self(Mutex::new(match mode {
             Mode::DryRun => Transcript::DryRun(Vec::new()),
             Mode::Case(case) => Transcript::Case(case.clone(), Vec::new()),
+            Mode::Replay(replay) => Transcript::Replay(replay.clone(), Vec::new()),
             Mode::Describe | Mode::Live { .. } | Mode::TestNotice | Mode::Preflight(_) => Transcript::Off,
         }))
     }
@@ -60,6 +63,10 @@ impl Stub {
                 sent.push(Sent { request: request.clone(), exchange: None, error: None, is_cancelled: false });
                 sent.len() - 1
             }
+            Transcript::Replay(_, requests) => {
+                requests.push(request.clone());
+                requests.len() - 1
+            }
         }
     }
 
@@ -71,9 +78,10 @@ impl Stub {
     }
 
     /// The reply to a granted request that is not sent, and how long it would take.
-    pub(super) fn reply(&self, index: usize) -> (Duration, StubReply) {
+    pub(super) fn reply(&self, index: usize, is_write: bool) -> (Duration, StubReply) {
         match &mut *self.transcript() {
             Transcript::Case(case, sent) => case::reply(case, sent, index),
+            Transcript::Replay(replay, requests) => (Duration::ZERO, Ok(replayed(replay, &requests[index], is_write))),
             _ => (Duration::ZERO, Ok(case::no_content())),
         }
     }
@@ -85,7 +93,7 @@ impl Stub {
             Err(error) => secrets.scrub(&error.to_string()).into_owned(),
         };
         match &mut *self.transcript() {
-            Transcript::Off => {}
+            Transcript::Off | Transcript::Replay(..) => {}
             Transcript::DryRun(requests) => requests[index].answer = answer(),
             Transcript::Case(_, sent) => {
                 sent[index].error = result.as_ref().err().map(|error| error.kind);
@@ -108,7 +116,7 @@ impl Stub {
     /// Ends the transcript. Requests that the guest has abandoned may still end afterwards.
     pub(super) fn report(&self, report: &mut Report) {
         match std::mem::replace(&mut *self.transcript(), Transcript::Off) {
-            Transcript::Off => {}
+            Transcript::Off | Transcript::Replay(..) => {}
             Transcript::DryRun(requests) => report.requests.extend(requests),
             Transcript::Case(case, sent) if case.recorded_failure.is_some() => {
                 case::replayed(&case.http, &sent, &mut report.replayed);
@@ -116,6 +124,16 @@ impl Stub {
             Transcript::Case(case, sent) => report.call_differences.extend(case::differences(&case.http, &sent)),
         }
     }
+}
+
+/// The reply in a rehearsal, which is decided at its first write, or at a read that the dry run has no answer to.
+fn replayed(replay: &Replay, request: &Request, is_write: bool) -> hyper::Response<Full<Bytes>> {
+    match replay.response(&request.method, &request.url, &request.body) {
+        _ if is_write => replay.conclude(Finding::Passed),
+        Some(response) => return response,
+        None => replay.conclude(Finding::Unknown),
+    };
+    case::no_content()
 }
 
 /// A request as a dry run shows it. Headers are left out because they may hold secrets.

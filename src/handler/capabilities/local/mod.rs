@@ -196,7 +196,7 @@ impl Local {
                 self.trace(call, &result);
             }
             Mode::Case(_) => self.case.record(call, &result),
-            Mode::Describe | Mode::TestNotice | Mode::Preflight(_) => {}
+            Mode::Describe | Mode::TestNotice | Mode::Preflight(_) | Mode::Replay(_) => {}
         }
         result
     }

@@ -1,0 +1,162 @@
+"""Runs the script in the next argument as a picored handler. The script can import this file as `prelude`.
+
+`urllib.request` sends through picored, `print` writes to the log, and an uncaught exception decides how the run fails.
+"""
+
+import base64
+import http.client
+import io
+import json
+import sys
+import urllib.request
+from typing import Any
+from urllib.error import HTTPError, URLError
+from urllib.response import addinfourl
+
+SCRIPT = "handler.py"
+# picored sets these headers itself.
+OWN_HEADERS = ("connection", "content-length", "transfer-encoding")
+
+# The input of this run: `event`, `config`, `node`, `members`, `apps` and `values`.
+run: dict[str, Any] = json.loads(input())
+
+_calls = sys.stdout
+_result: dict[str, Any] = {"text": "done"}
+
+
+class Permanent(Exception):
+    """Fails the run without a retry."""
+
+
+def required(key: str) -> str:
+    """A setting that the operator must have written."""
+    if not run["config"].get(key):
+        raise Permanent(f"config key `{key}` is missing: set it in the handler's config")
+    return str(run["config"][key])
+
+
+def app() -> str:
+    """The setting `app`, or else the only application that has addresses to publish."""
+    if run["config"].get("app") or len(run["apps"]) > 1:
+        return required("app")
+    if not run["apps"]:
+        sys.exit("no application has an address to publish")
+    return str(next(iter(run["apps"])))
+
+
+def addresses() -> list[str]:
+    """The addresses to publish for `app()`, each once. If there are none, the run is retried."""
+    if app() not in run["apps"]:
+        sys.exit(f"this handler sees no address to publish for `{app()}`")
+    return list(dict.fromkeys(endpoint["address"] for endpoint in run["apps"][app()]["endpoints"]))
+
+
+def report(text: str, attributes: list[tuple[str, str]] | None = None, changed: bool | None = None) -> None:
+    """Sets the outcome of a successful run. By default it counts as changed after any write."""
+    _result.update(text=text, attributes=attributes)
+    if changed is not None:
+        _result["changed"] = changed
+
+
+def call(message: dict[str, Any]) -> dict[str, Any]:
+    """Makes a call, such as `{"file": {...}}`, and returns its answer. Check the answer's `ok`."""
+    print(json.dumps(message), file=_calls, flush=True)
+    answer: dict[str, Any] = json.loads(sys.stdin.readline())
+    if answer.get("changed") or message.get("http", {}).get("method", "GET") not in ("GET", "HEAD", "OPTIONS"):
+        _result.setdefault("changed", True)
+    return answer
+
+
+class _Response(addinfourl):
+    def __init__(self, url: str, answer: dict[str, Any]) -> None:
+        headers = http.client.HTTPMessage()
+        for key, value in answer["headers"].items():
+            headers[key] = value
+
+        body = answer["body"].encode() if "body" in answer else base64.b64decode(answer["body_base64"])
+        super().__init__(io.BytesIO(body), headers, url, answer["status"])
+        self.msg = self.reason = http.client.responses.get(answer["status"], "")
+        self.getheader, self.getheaders = headers.get, headers.items
+
+
+class _Transport(urllib.request.BaseHandler):
+    """Replaces urllib's lowest layer. Redirects and errors remain urllib's own."""
+
+    def http_open(self, request: urllib.request.Request) -> _Response:
+        headers = {key: str(value) for key, value in request.header_items() if key.lower() not in OWN_HEADERS}
+        headers.setdefault("User-agent", "Python-urllib")
+        if request.data is not None:
+            headers.setdefault("Content-type", "application/x-www-form-urlencoded")
+
+        data: Any = request.data or b""
+        if isinstance(data, str):
+            raise TypeError("the data of a request must be bytes: use .encode()")
+        body = base64.b64encode(data if isinstance(data, bytes | bytearray) else b"".join(data)).decode()
+
+        url = request.full_url.partition("#")[0]
+        answer = call({"http": {"method": request.get_method(), "url": url, "headers": headers, "body_base64": body}})
+        if "error" in answer:
+            raise URLError(f"{answer['error']}: {answer['reason']}")
+        return _Response(url, answer)
+
+    https_open = http_open
+
+
+def _status_failure(error: HTTPError) -> dict[str, Any]:
+    quote = "" if error.closed else " ".join(error.read(200).decode(errors="replace").split())
+    # The query is left out, because it may be confidential.
+    text = f"{error.url.partition('?')[0]}: status {error.code}: {quote}".removesuffix(": ")
+
+    seconds = (error.headers.get("retry-after") or "").strip()
+    if error.code in (429, 503) and seconds.isdecimal():
+        return {"text": text, "retry_after_ms": min(int(seconds), 86400) * 1000}
+    return {"text": text, "permanent": error.code < 500 and error.code not in (408, 429)}
+
+
+def _script_failure(error: Exception, source: str) -> dict[str, Any]:
+    # Most runs succeed, and imports take time.
+    import linecache
+    import traceback
+
+    linecache.cache[SCRIPT] = (len(source), None, source.splitlines(keepends=True), SCRIPT)
+    stack = error.__traceback__.tb_next if error.__traceback__ else None
+    traceback.print_exception(type(error), error, stack)
+
+    lines = [line for frame, line in traceback.walk_tb(stack) if frame.f_code.co_filename == SCRIPT]
+    place = f"{SCRIPT}:{lines[-1]}" if lines else SCRIPT
+    failure = {"text": f"{place}: {type(error).__name__}: {error}"[:1000]}
+    if isinstance(error, NameError | SyntaxError | ImportError):
+        failure["error_kind"] = "code"
+    elif isinstance(error, TypeError | AttributeError | LookupError):
+        failure["error_kind"] = "input"
+    return failure
+
+
+def _execute(source: str) -> dict[str, Any] | None:
+    """Runs the script, and returns its failure, if any."""
+    script = sys.modules["__main__"] = type(sys)("__main__")
+    try:
+        exec(compile(source, SCRIPT, "exec"), vars(script))
+    except SystemExit as end:
+        if end.code not in (None, 0):
+            raise
+    except Permanent as error:
+        return {"text": str(error), "permanent": True}
+    except HTTPError as error:
+        return _status_failure(error)
+    except URLError as error:
+        return {"text": str(error.reason), "permanent": str(error.reason).startswith(("denied: ", "invalid: "))}
+    except Exception as error:
+        return _script_failure(error, source)
+    return None
+
+
+if __name__ == "__main__":
+    sys.modules["prelude"] = sys.modules["__main__"]
+    vars(urllib.request).update(HTTPHandler=_Transport)
+    # On standard output, a printed dictionary would be taken for a call.
+    sys.stdout = sys.stderr
+
+    _failure = _execute(sys.argv.pop(1))
+    print(json.dumps({"result": _failure or _result}), file=_calls, flush=True)
+    sys.exit(1 if _failure else 0)

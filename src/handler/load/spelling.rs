@@ -1,0 +1,47 @@
+//! Finds the kinds and attributes in a description that picored does not know, and so ignores.
+//!
+//! They are no errors, because a handler may be written for a later release. Called by `description`.
+
+use picored_core::config::nearest;
+use picored_core::permissions::wants::Want;
+use picored_core::types::text::shorten;
+
+const KINDS: [&str; 11] =
+    ["event", "http", "dns", "config", "secret", "keyvalue", "cluster", "file", "action", "value", "tag"];
+/// A name that ends with a colon is a prefix.
+const ATTRIBUTES: [&str; 5] = ["default-timeout", "incidents", "writes", "need:", "usual:"];
+
+/// The daemon keeps each description, so the warnings are bounded.
+const MAX_WARNINGS: usize = 8;
+const MAX_WORD_BYTES: usize = 40;
+
+/// A warning for each unknown word. The texts are cleaned already.
+pub(super) fn warnings(wants: &[Want], attributes: &[(String, String)]) -> Vec<String> {
+    let mut found: Vec<String> = wants.iter().filter_map(|want| unknown("kind of want", &want.kind, &KINDS)).collect();
+    for (key, value) in attributes {
+        found.extend(match key.split_inclusive(':').next().unwrap_or_default() {
+            "writes" => unknown("value of `writes`", value, &["dns", "address"]),
+            "incidents" => unknown("value of `incidents`", value, &["true", "false"]),
+            name => unknown("attribute", name, &ATTRIBUTES),
+        });
+    }
+
+    found.dedup();
+    if found.len() > MAX_WARNINGS {
+        let others = found.split_off(MAX_WARNINGS - 1);
+        found.push(format!("{} more kinds or attributes are unknown", others.len()));
+    }
+    found
+}
+
+fn unknown(subject: &str, word: &str, known: &[&str]) -> Option<String> {
+    if known.contains(&word) {
+        return None;
+    }
+
+    let remedy = match nearest(word, known).first() {
+        Some(meant) => format!("did you mean `{meant}`?"),
+        None => format!("write one of `{}`", known.join("`, `")),
+    };
+    Some(format!("`{}` is not a known {subject}, so it has no effect: {remedy}", shorten(word, MAX_WORD_BYTES)))
+}

@@ -1,0 +1,126 @@
+//! What the verbs tell the author of a handler and its operator: stacks, misspellings, notes and newer versions.
+
+use std::fs;
+use std::path::Path;
+
+use picored::handler::with_description;
+use picored_core::types::status::{HandlerStatus, PinStatus};
+use picored_testkit::components::ECHO_ARGUMENT;
+use picored_testkit::shelf::{Server, file, reply};
+use serde_json::{Value, json};
+
+use super::check::Site;
+use super::node::{Node, status};
+use super::{command, said};
+
+fn module(fields: &str) -> Vec<u8> {
+    wat::parse_str(format!("(module {fields})")).unwrap()
+}
+
+/// All that `picored handler WORDS` prints in `folder`, with a variable that wasmtime's own messages recommend.
+fn output(folder: &Path, words: &str) -> String {
+    let mut command = command(&["handler"]);
+    command.args(words.split(' ')).current_dir(folder).env("WASMTIME_BACKTRACE_DETAILS", "1");
+    let output = command.output().unwrap();
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+#[test]
+fn new_dns_script_passes_its_cases_and_a_crash_shows_its_stack() {
+    let folder = tempfile::tempdir().unwrap();
+    assert!(output(folder.path(), "new --dns --lang go acme").contains("--lang script or --lang python-script"));
+    output(folder.path(), "new --dns acme");
+    assert_eq!(output(folder.path(), "test acme"), "5 passed, 0 failed\n");
+    assert!(!output(folder.path(), "inspect acme/acme.js").contains("warning"));
+
+    let script = folder.path().join("acme/acme.js");
+    fs::write(&script, "function inner() { null.id; }\nfunction outer() { inner(); }\nexport default outer;").unwrap();
+    let text = output(folder.path(), "test acme --only foreign");
+    assert!(text.contains("at inner (acme.js:1)\n  log debug: at outer (acme.js:2)\n"), "{text}");
+
+    let crash = r#"(memory (export "memory") 1) (func $inner unreachable) (func $outer (export "_start") call $inner)"#;
+    fs::write(folder.path().join("acme/crash.wasm"), module(crash)).unwrap();
+    let text = output(folder.path(), "test acme/crash.wasm --only foreign");
+    assert!(text.contains("at inner\n  log debug: at outer\n"), "{text}");
+}
+
+#[test]
+fn ignored_parts_of_a_description_are_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut wants = vec![json!({ "kind": "tag", "value": "a" }); 300];
+    wants[0]["kind"] = "htpp".into();
+    let attributes = json!({ "incident": "true", "writes": "DNS", "usual:ttl": "60", "need:tag a": "optional" });
+    fs::write(folder.path().join("a.json"), json!({ "wants": wants, "attributes": attributes }).to_string()).unwrap();
+    fs::write(folder.path().join("a.wasm"), module(ECHO_ARGUMENT)).unwrap();
+
+    for words in ["describe a.wasm a.json", "inspect a.wasm"] {
+        let text = output(folder.path(), words);
+        let expected = ["mean `http`", "mean `incidents`", "mean `dns`", "it has 300 wants"];
+        assert!(expected.iter().all(|it| text.contains(it)) && text.matches("warning").count() == 4, "{text}");
+    }
+}
+
+#[test]
+fn python_project_is_packed_with_its_interpreter() {
+    let folder = tempfile::tempdir().unwrap();
+    output(folder.path(), "new --dns --lang python-script acme");
+    assert!(output(folder.path(), "build acme").contains("run `sh get-python.sh`"));
+
+    fs::create_dir(folder.path().join("acme/target")).unwrap();
+    fs::write(folder.path().join("acme/target/python.wasm"), module(ECHO_ARGUMENT)).unwrap();
+    let text = output(folder.path(), "build acme");
+    assert!(text.starts_with("built ") && !text.contains("warning"), "{text}");
+    assert!(output(folder.path(), "inspect acme/acme.wasm --script").contains("| def remove_record("));
+
+    fs::write(folder.path().join("acme/handler.py"), "\n").unwrap();
+    assert!(output(folder.path(), "build acme").contains("handler.py is empty"));
+}
+
+#[test]
+fn strict_check_accepts_notes_about_unintended_rights() {
+    let site = Site::new();
+    let description = r#"{"wants": [{"kind": "config", "value": "record"}]}"#;
+    fs::write(site.at("ok.wasm"), with_description(&module(ECHO_ARGUMENT), description).unwrap()).unwrap();
+    fs::write(site.at("script"), "text").unwrap();
+    let check = |argument: &str, more: &str| {
+        let lines = format!("args = [{{ file = {:?} }}]\nconfig.record = 'www'\n{more}", site.at(argument));
+        let config = site.good().replace("on = [\"app-*\"]", &lines);
+        said(&["check", "--strict", "--config", &site.config(&config)])
+    };
+
+    let text = check("key", "");
+    assert!(text.contains("can read the secret in") && text.contains("a setting named `record`"), "{text}");
+    assert!(!check("script", "publishes = true").contains("note:"));
+}
+
+#[test]
+fn outdated_reads_all_pages_and_goes_on_after_a_failure() {
+    let registry = Server::start(|request| match request.split(' ').nth(1).unwrap() {
+        "/v2/acme/dns/tags/list" => {
+            reply("200 OK", "link: </v2/acme/dns/tags/list?last=a>; rel=\"next\"\r\n", br#"{"tags": ["1.0", "1.9"]}"#)
+        }
+        "/v2/acme/dns/tags/list?last=a" => reply("200 OK", "", br#"{"tags": ["1.10", "2.0; reboot", "latest"]}"#),
+        _ => reply("404 Not Found", "", b"{}"),
+    });
+    let mut status = status();
+    let installed = |(name, reference): (&str, String)| HandlerStatus {
+        name: name.into(),
+        state: picored_core::types::status::state::Handler::Ready,
+        pinned: Some(PinStatus { reference: Some(reference), signer: None }),
+        ..HandlerStatus::default()
+    };
+    let [gone, old, newest] = ["-gone:1.0", ":1.0", ":1.10"].map(|rest| registry.reference(rest));
+    status.handlers =
+        [("a", gone), ("b", old), ("c", newest.clone()), ("d", "file:/d.js".into())].map(installed).into();
+
+    let folder = tempfile::tempdir().unwrap();
+    let node = Node::answering(folder.path().join("socket"), status);
+    let words = ["handler", "outdated", "--json", "--socket", &node.socket, "--ca-file", &file("tls/ca2.pem")];
+    let output = command(&words).output().unwrap();
+    let [gone, old, current]: [Value; 3] = serde_json::from_slice(&output.stdout).unwrap();
+
+    assert!(output.status.code() == Some(1) && gone["error"].is_string(), "{output:?}");
+    assert_eq!(old["newer"], json!(["1.10", "1.9"]));
+    assert_eq!(old["command"], format!("picored handler upgrade b {newest}"));
+    assert_eq!([&current["command"], &current["error"]], [&Value::Null; 2]);
+}

@@ -1,0 +1,172 @@
+//! An operator's own DNS script on real nodes: its upgrades are rehearsed, and its token stays with its API.
+
+use std::fs;
+
+use picored_testkit::components::version;
+use picored_testkit::handler_command::{refused, runs};
+use picored_testkit::http::{Recorder, response};
+use picored_testkit::laptop::Laptop;
+use picored_testkit::node::Node;
+use picored_testkit::site::{Setup, Site, free_address};
+use picored_testkit::wait::found;
+use picored_testkit::website::Website;
+use picored_testkit::{script_engine, warm_cache};
+use serde_json::{Value, json};
+
+use super::upgrade::{said, stop, upgrade};
+
+const TEMPLATE: &str = include_str!("../../handlers-wasm/templates/script/dns/notify.js");
+
+fn with_engine(setup: Setup) -> Setup {
+    warm_cache::create_empty_state_dir(&setup.state_dir);
+    script_engine::copy_to(&setup.state_dir.join("cache"));
+    setup
+}
+
+fn laptop_with_engine(site: &Site) -> Laptop {
+    let laptop = Laptop::new(site, "laptop");
+    let cache = laptop.path(".cache/picored");
+    warm_cache::create_empty_state_dir(&cache);
+    fs::rename(cache.join("node.key"), cache.join("key")).unwrap();
+    fs::rename(cache.join("cache"), cache.join("code")).unwrap();
+    script_engine::copy_to(&cache.join("code"));
+    laptop
+}
+
+/// An API whose record has the addresses of both servers.
+fn api() -> Recorder {
+    let record = |id| json!({ "id": id, "name": "www", "type": "A", "content": format!("192.0.2.{id}") });
+    Recorder::start(move |_| response(200, "", &json!({ "records": [record(1), record(2)] }).to_string()))
+}
+
+/// Waits until a run on `node` would publish both servers.
+async fn publishes_both(site: &Site, node: &Node<'_>) {
+    let is_settled = found(async || {
+        let (_, case, _) = node.told(&["handler", "run", "told", "--dry-run", "--write-case", "-"]).await;
+        (case.contains("up to date") && case.contains("member = \"web1\"") && case.contains("member = \"web2\""))
+            .then_some(())
+    });
+    site.until("both servers are published", is_settled).await;
+}
+
+#[tokio::test]
+async fn version_that_cannot_remove_a_server_is_refused_by_upgrade_approval_and_rollout() {
+    let (site, api, (website, _)) = (Site::cold().on_lan(), api(), Website::switched().await);
+    let (laptop, url) = (laptop_with_engine(&site), api.origin());
+    let script = laptop.path("dns.js");
+    fs::write(&script, TEMPLATE).unwrap();
+
+    let grant = format!(
+        "http = [{{ allow = '{url}', methods = ['GET', 'POST', 'DELETE'], allow_private = ['127.0.0.1/32'] }}]"
+    );
+    let section = format!("config = {{ api = '{url}', zone = 'example.org', record = 'www' }}\n{grant}");
+    let addresses = [(); 2].map(|()| free_address("127.0.0.1"));
+    let nodes = [1, 2].map(|number| {
+        let setup = site.setup(&format!("web{number}"), addresses[number - 1]).seed(addresses[0]).seed(addresses[1]);
+        let setup = setup.in_cluster(&(laptop.section() + &grant)).app(&website, &format!("192.0.2.{number}"), "");
+        site.start(&with_engine(setup.handler("told", &script, &section)))
+    });
+    for node in &nodes {
+        runs(node, TEMPLATE.as_bytes()).await;
+        node.shows("a leader", |status| status.quorum.then_some(())).await;
+        publishes_both(&site, node).await;
+    }
+
+    let broken = TEMPLATE.replace("${record.id}", "${item.id}");
+    let error = upgrade(&nodes[0], "told", broken.clone().into()).await.unwrap_err();
+    assert!(error.contains("in a rehearsal") && error.contains("item is not defined"), "{error}");
+
+    // This one asks for more, so it may send nothing before it is approved.
+    let greedy = broken.replace("wants: [", "wants: [{ kind: 'tag', value: '*' },").replace("accept:", "greedy:");
+    assert!(upgrade(&nodes[0], "told", greedy.clone().into()).await.unwrap().held.is_some());
+    assert!(api.seen().iter().all(|request| !request.contains("greedy")));
+    let (_, _, error) = nodes[0].told(&["handler", "approve", "told", &version(greedy.as_bytes())]).await;
+    assert!(error.contains("in a rehearsal"), "{error}");
+
+    fs::write(laptop.path("told.toml"), format!("[[handler]]\nname = 'told'\nsource = 'file:new.js'\n{section}"))
+        .unwrap();
+    fs::write(laptop.path("new.js"), &broken).unwrap();
+    let order = laptop.through(&nodes[0], "handler upgrade told --section told.toml --cluster=test/prod --yes");
+    let error = refused(&tokio::process::Command::from(order).output().await.unwrap());
+    assert!(error.contains("in a rehearsal"), "{error}");
+
+    fs::write(&script, TEMPLATE.replace("1.0.0", "1.1.0")).unwrap();
+    let (code, text, error) = nodes[0].told(&["handler", "upgrade", "told", script.to_str().unwrap()]).await;
+    assert!(code == Some(0) && text.contains("picored drill"), "{text}{error}");
+}
+
+#[tokio::test]
+async fn reads_are_marked_only_with_their_own_flag() {
+    let site = Site::new();
+    let (laptop, url) = (Laptop::new(&site, "laptop"), api().origin());
+    let delegation = format!("http = [{{ allow = '{url}', allow_private = ['127.0.0.1/32'] }}]");
+    let node = site.start(&site.setup("web1", "127.0.0.1:0").in_cluster(&(laptop.section() + &delegation)));
+    node.shows("a quorum", |status| status.quorum.then_some(())).await;
+
+    let wants = ["GET", "PUT"].map(|method| json!({ "kind": "http", "value": format!("{method} {url}/zone") }));
+    let description = json!({ "wants": wants, "attributes": { "writes": "dns" } }).to_string();
+    let program = picored::handler::with_description(&super::programs::interpreter(), &description).unwrap();
+    fs::write(laptop.path("dns.wasm"), program).unwrap();
+
+    for (words, is_marked) in [
+        ("add one dns.wasm --on app-down", false),
+        ("upgrade one dns.wasm --set a=1", false),
+        ("add two dns.wasm --on app-down --mark-reads", true),
+        ("upgrade two dns.wasm --set a=1", true),
+    ] {
+        let changed = laptop.changes(&site, &node, words);
+        assert_eq!(changed["section"].as_str().unwrap().contains("access = \"read\""), is_marked, "{changed}");
+    }
+}
+
+#[tokio::test]
+async fn second_host_gets_the_token_only_by_an_earlier_approval_or_the_operators_grant() {
+    let echo = || Recorder::start(|request| response(200, "", &request.contains("Bearer ").to_string()));
+    let (site, api, other) = (Site::cold(), echo().origin(), echo().origin());
+    let script = format!(
+        "const wants = [['http', 'GET {other}/'], ['http', 'GET {{api}}/'], ['config', 'api'], ['secret', 'bearer']];
+         export const description = {{ wants: wants.map(([kind, value]) => ({{ kind, value }})) }};
+         const hasToken = async (url) => (await fetch(url)).text();
+         export default async () => `api ${{await hasToken('{api}')}}, other ${{await hasToken('{other}')}}`;"
+    );
+    let (file, token) = (site.path("told.js"), site.path("token"));
+    fs::write(&file, &script).unwrap();
+    fs::write(&token, "a-token-for-the-test").unwrap();
+
+    let private = "allow_private = ['127.0.0.1/32']";
+    let section = format!("provider = 'file:{}'\napi = '{api}'\ntoken_file = {token:?}\n{private}\n", file.display());
+    let setup = |more: &str| site.setup("web1", "127.0.0.1:0").short_handler(&(section.clone() + more));
+    let has_note = |more: &str| {
+        let checked = crate::cli::command(&["check", "--config", site.write(&setup(more)).to_str().unwrap()]).output();
+        String::from_utf8(checked.unwrap().stdout)
+            .unwrap()
+            .contains("note: handler told was approved to send its token")
+    };
+
+    let node = site.start(&with_engine(setup("")));
+    node.shows_handler("told", "that it waits", |shown| shown.held.is_some()).await;
+    node.told(&["handler", "approve", "told", &version(script.as_bytes())]).await;
+    said(&node, "api true, other false").await;
+
+    // Without the API's want, the other host would be the only one.
+    let moved = script.replace("['http', 'GET {api}/'], ", "");
+    assert!(upgrade(&node, "told", moved.into()).await.unwrap().held.is_some());
+
+    let own = format!("[[handler.http]]\nallow = '{other}'\n{private}\n");
+    assert!(!has_note(&format!("{own}auth = {{ scheme = 'bearer', secret = 'told-token' }}")));
+    node.reload(&[]).await;
+    said(&node, "api true, other true").await;
+    stop(node).await;
+
+    // This is the lock as 0.6.0 writes it.
+    let path = setup("").state_dir.join("picored.lock");
+    let mut lock: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    lock["told"]["pinned"]["enforced"].as_object_mut().unwrap().remove("token_requests").unwrap();
+    fs::write(path, lock.to_string()).unwrap();
+    assert!(has_note("") && !has_note(&own));
+
+    let node = site.start(&setup(""));
+    said(&node, "api true, other true").await;
+    upgrade(&node, "told", script.replace("`api ", "`new ").into()).await.unwrap();
+    said(&node, "new true, other true").await;
+}
