@@ -57,6 +57,7 @@ fn script_sets_up_a_server_and_shows_no_secret() {
     let output = run(&script, &site, new.path());
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && said.starts_with("ok: node web4 of cluster example"), "{script}\n{output:?}");
+    assert!(said.contains("127.0.0.4 has not joined yet"), "{said}");
     let there = |name: &str| new.path().join(site.at(name).strip_prefix("/").unwrap());
     for name in ["picored.toml", "picored.d/local.toml", "key", "it's a $token", "ok.wasm"] {
         assert_eq!(fs::read(there(name)).unwrap(), fs::read(site.at(name)).unwrap(), "{name}");
@@ -72,9 +73,14 @@ fn script_sets_up_a_server_and_shows_no_secret() {
 
     fs::remove_file(there("ok.wasm")).unwrap();
     let again = run(&script, &site, new.path());
+    assert!(again.status.success() && there("ok.wasm").exists(), "a second run completes the first: {again:?}");
+
+    fs::remove_file(there("ok.wasm")).unwrap();
+    let (other, _) = join_script(&config, &["127.0.0.4", "--name", "web5"]);
+    let again = run(&other, &site, new.path());
     let said = String::from_utf8_lossy(&again.stderr);
     assert!(!again.status.success() && said.starts_with("nothing was copied") && said.lines().count() == 1, "{said}");
-    assert!(said.contains("picored.toml") && !there("ok.wasm").exists(), "{said}");
+    assert!(said.contains("local-2.toml") && !there("ok.wasm").exists(), "{said}");
 
     fs::remove_file(there("picored.toml")).unwrap();
     fs::write(there("key"), "another").unwrap();
@@ -85,6 +91,25 @@ fn script_sets_up_a_server_and_shows_no_secret() {
     fs::create_dir(there("")).unwrap();
     std::os::unix::fs::symlink("/dev/null", there("ok.wasm")).unwrap();
     assert!(!run(&script, &site, new.path()).status.success() && !there("key").exists(), "a link is in the way too");
+}
+
+#[test]
+fn failure_before_the_end_of_the_copy_leaves_no_file() {
+    let (site, new) = (Site::new(), tempfile::tempdir().unwrap());
+    let (script, _) = join_script(&site.config(&site.good()), &["127.0.0.4", "--name", "web4"]);
+
+    for (program, stand_in, reason) in [
+        ("picored", "exit 126", "install picored for"),
+        ("sha256sum", "echo unreadable >&2; exit 1", "unreadable"),
+        ("cat", "head -c 6000", "tar: "),
+    ] {
+        write_script(site.at(program).as_ref(), &format!("#!/bin/sh\n{stand_in}\n"));
+        let output = run(&script, &site, new.path());
+        fs::remove_file(site.at(program)).unwrap();
+
+        assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains(reason), "{output:?}");
+        assert_eq!(fs::read_dir(&new).unwrap().count(), 0, "{program}");
+    }
 }
 
 #[test]

@@ -9,7 +9,7 @@ use picored_core::config::{Check, Config, SecretSource, Source, Trust};
 /// Where systemd puts a unit's credentials. They exist only while it runs.
 const CREDENTIALS: &str = "/run/credentials";
 const LOCAL_UNITS: &str = "/etc/systemd/system";
-const PACKAGED_UNIT: &str = "/usr/lib/systemd/system/picored.service";
+pub(super) const PACKAGED_UNIT: &str = "/usr/lib/systemd/system/picored.service";
 const UNITS: [&str; 3] = ["picored.service", "picored-apply.socket", "picored-apply@.service"];
 
 /// The keys, secrets, certificates, templates and handlers that `config` names. Whatever cannot be copied gets a warning.
@@ -84,12 +84,10 @@ pub(in crate::cli) fn has_service(main: &Path) -> bool {
 
 /// The systemd service that runs a config on this server.
 pub(super) struct Service {
-    /// Whether a package provides the program, the units and the user.
-    pub(super) is_packaged: bool,
     /// The program, unless a package provides it.
     pub(super) program: Option<PathBuf>,
-    /// The files that no package provides.
-    pub(super) files: Vec<PathBuf>,
+    /// The units that no package provides, and their drop-ins.
+    pub(super) units: Vec<PathBuf>,
 }
 
 impl Service {
@@ -102,11 +100,15 @@ impl Service {
             return Ok(None);
         }
         let program = by_hand.map(|_| std::env::current_exe()).transpose()?;
-        let units = UNITS.into_iter().chain(["picored.service.d"]).filter_map(local);
-        Ok(Some(Self {
-            is_packaged: program.is_none(),
-            files: program.iter().cloned().chain(units).collect(),
-            program,
-        }))
+
+        let mut units: Vec<_> = UNITS.into_iter().filter_map(local).collect();
+        if let Some(drop_ins) = local("picored.service.d") {
+            for entry in drop_ins.read_dir()? {
+                units.push(entry?.path());
+            }
+        }
+        units.retain(|path| path.is_file());
+        units.sort();
+        Ok(Some(Self { program, units }))
     }
 }

@@ -1,0 +1,220 @@
+//! The text of the script: checks first, then the copies, the start, and the wait for the join.
+//!
+//! The steps form one `&&` list, so they also stop at the first failure if they are pasted into a terminal. Each step
+//! accepts its own earlier result, so the script can be run again after a failure.
+
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
+
+use ring::digest::{SHA256, digest};
+
+use super::files::{PACKAGED_UNIT, Service};
+use crate::cli::init::shell_word;
+use crate::storage::config_file;
+
+/// How long the script waits for the join.
+const JOIN_SECONDS: u32 = 40;
+/// The exit code with which the new server asks for the program. A failure of `ssh` or `sudo` has another one.
+const NEEDS_PROGRAM: u8 = 3;
+/// The usual reason why this program does not run on a server with the same processor. A static program has none.
+const LIBRARY_HINT: &str = match cfg!(target_feature = "crt-static") {
+    true => "",
+    false => " It needs a C library as new as that of the machine that built it, but a static build needs none.",
+};
+
+/// All that the script depends on.
+pub(super) struct Script {
+    /// The user who logs in and becomes root by `sudo`, unless root logs in.
+    pub(super) user: Option<String>,
+    /// This server's gossip address.
+    pub(super) from: SocketAddr,
+    pub(super) to: IpAddr,
+    /// The main config file.
+    pub(super) main: PathBuf,
+    pub(super) service: Option<Service>,
+    /// The files that both servers have, except the program.
+    pub(super) copied: Vec<PathBuf>,
+    /// The path of the new server's own drop-in.
+    pub(super) own_path: PathBuf,
+    pub(super) own_text: String,
+}
+
+impl Script {
+    pub(super) fn text(&self) -> String {
+        let mut steps = vec![self.refuse_different_files()];
+        match self.copied_program() {
+            Some(program) => steps.extend([self.provide_program(program), self.add_user()]),
+            None => steps.push(self.require_program()),
+        }
+        steps.extend([self.copy_files(), self.write_drop_in()]);
+
+        let heading = match self.copied_program() {
+            Some(_) => "Run this on a computer that can log in to both servers.",
+            None => "Install picored on the new server, then run this on a computer that can log in to both.",
+        };
+        let (from, to) = (self.login(self.from.ip()), self.login(self.to));
+        format!("# {heading}\nfrom={from} to={to}\n\n{}\n\n{}\n", steps.join("\n\n"), self.start())
+    }
+
+    /// Stops if the new server has one of the files with other content. Only their sums leave this server.
+    fn refuse_different_files(&self) -> String {
+        let (sudo, own_path, count) = (self.sudo(), word(&self.own_path), self.copied.len() + 1);
+        let copied = self.copied.iter().map(word).collect::<Vec<_>>().join(" ");
+        let own_sum = digest(&SHA256, self.own_text.as_bytes());
+        let own_sum = own_sum.as_ref().iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat();
+
+        let list = word(format!("{sudo}sha256sum {copied} && echo {own_sum}"));
+        let compare = word(format!(
+            r#"set -- $(cut -c -64)
+  test $# = {count} || exit 1
+  for file in {copied} {own_path}; do
+    if {sudo}test -e "$file" -o -L "$file" && test "$({sudo}sha256sum "$file" | cut -c -64)" != "$1"; then
+      echo "nothing was copied, because the new server has a different $file." \
+        "Remove that file, or to start over, see Uninstall in: picored help install" >&2
+      exit 1
+    fi
+    shift
+  done"#
+        ));
+        format!("ssh -n \"$from\" {list} |\nssh \"$to\" {compare} &&")
+    }
+
+    /// Keeps a program that runs on the new server. Otherwise copies this one, and tries it before it gets its name.
+    fn provide_program(&self, path: &Path) -> String {
+        let (sudo, program) = (self.sudo(), word(path));
+        let folder = word(path.parent().unwrap_or(path));
+        let name = word(path.file_name().unwrap_or_default());
+        let system = rustix::system::uname();
+        let processor = system.machine().to_string_lossy();
+        let remedy = format!(r#""Install picored there as" {program} "(picored help install), and run this again""#);
+
+        let probe = word(format!(
+            r#"if version=$({sudo}{program} --version 2> /dev/null) && test -n "$version"; then
+    echo "the new server keeps its $version"
+  elif test "$(uname -m)" = {processor}; then
+    exit {NEEDS_PROGRAM}
+  else
+    echo "nothing was copied, because the new server has the processor $(uname -m), and this picored is for {processor}." \
+      {remedy} >&2
+    exit 1
+  fi"#
+        ));
+        let pack = word(format!("{sudo}tar -c -h -f - -C {folder} -- {name}"));
+        let install = word(format!(
+            r#"set -e
+  umask 022
+  {sudo}mkdir -p {folder}
+  new=$({sudo}mktemp -d {folder}/.picored.XXXXXX)
+  trap "{sudo}rm -r \"\$new\"" EXIT
+  {sudo}tar -x -f - -C "$new"
+  if ! {sudo}"$new"/{name} --version > /dev/null; then
+    echo "nothing was copied, because this picored does not run on the new server.{LIBRARY_HINT}" \
+      {remedy} >&2
+    exit 1
+  fi
+  {sudo}mv -f "$new"/{name} {program}"#
+        ));
+        format!(
+            "{{ ssh -n \"$to\" {probe} ||\n{{ test $? = {NEEDS_PROGRAM} && ssh -n \"$from\" {pack} |\n\
+             ssh \"$to\" {install}; }}; }} &&"
+        )
+    }
+
+    /// Stops unless the operator has installed picored in the same way as here.
+    fn require_program(&self) -> String {
+        let (has_unit, what) = match self.service {
+            Some(_) => (format!("test -f {PACKAGED_UNIT} && "), "the package of picored"),
+            None => (String::new(), "picored"),
+        };
+        let sudo = self.sudo();
+        let probe = word(format!(
+            r#"{has_unit}{sudo}picored --version > /dev/null || {{
+    echo "nothing was copied: install {what} for $(uname -m) on the new server, and run this again" >&2
+    exit 1
+  }}"#
+        ));
+        format!("ssh -n \"$to\" {probe} &&")
+    }
+
+    fn add_user(&self) -> String {
+        let sudo = self.sudo();
+        let add =
+            format!("id picored > /dev/null 2>&1 || {sudo}useradd --system --user-group --no-create-home picored");
+        format!("ssh -n \"$to\" {} &&", word(add))
+    }
+
+    /// The archive is read to its end first, so that a lost connection leaves no partial file.
+    fn copy_files(&self) -> String {
+        let sudo = self.sudo();
+        let members: Vec<_> = self.copied.iter().map(|path| word(path.strip_prefix("/").unwrap_or(path))).collect();
+
+        let pack = word(format!("{sudo}tar -c -h -f - -C / -- {}", members.join(" ")));
+        let unpack = word(format!(
+            r#"set -e
+  archive=$(mktemp)
+  trap "rm \"\$archive\"" EXIT
+  cat > "$archive"
+  tar -t -f "$archive" > /dev/null
+  umask 022
+  {sudo}tar -x -f "$archive" -C /"#
+        ));
+        format!("ssh -n \"$from\" {pack} |\nssh \"$to\" {unpack} &&")
+    }
+
+    fn write_drop_in(&self) -> String {
+        let (sudo, path) = (self.sudo(), word(&self.own_path));
+        let write = word(format!("{sudo}test -e {path} || {sudo}install -D -m 644 /dev/stdin {path}"));
+        format!("ssh \"$to\" {write} <<'END' &&\n{}END", self.own_text)
+    }
+
+    /// Checks the config. A service is then started, and has joined once it sees a live server besides itself.
+    fn start(&self) -> String {
+        let (sudo, from, port, to) = (self.sudo(), self.from.ip(), self.from.port(), self.to);
+        let picored = format!("{sudo}{}", self.copied_program().map_or("picored".to_owned(), word));
+        let is_usual = self.main == Path::new(config_file::USUAL);
+        let config = if is_usual { String::new() } else { format!(" --config {}", word(&self.main)) };
+        if self.service.is_none() {
+            return format!(
+                "ssh -n \"$to\" {} &&\n\
+                 echo '{to} has not joined yet: start `picored run` there, in the same way as on {from}'",
+                word(format!("{picored} check{config}"))
+            );
+        }
+
+        let start = word(format!(
+            r#"set -e
+  {picored} check{config}
+  {sudo}systemctl enable --now picored
+  echo "waiting up to {JOIN_SECONDS} s for the join ..."
+  for second in $(seq {JOIN_SECONDS}); do
+    sleep 1
+    if test "$({picored} members --json{config} 2> /dev/null | grep -Ec "^    .state.: .(alive|degraded)")" -gt 1; then
+      echo "{to} has joined the cluster"
+      exit
+    fi
+  done
+  {picored} status{config} >&2 || {sudo}journalctl --unit picored --lines 10 --no-pager >&2 || true
+  echo "{to} is set up, but has not joined. Check that picored runs on {from}," \
+    "and that port {port} is open between the servers for UDP and TCP. Then run this again" >&2
+  exit 1"#
+        ));
+        format!("ssh -n \"$to\" {start}")
+    }
+
+    /// The program, if it belongs to a service that no package provides.
+    fn copied_program(&self) -> Option<&Path> {
+        self.service.as_ref()?.program.as_deref()
+    }
+
+    fn login(&self, address: IpAddr) -> String {
+        word(format!("{}@{address}", self.user.as_deref().unwrap_or("root")))
+    }
+
+    fn sudo(&self) -> &'static str {
+        if self.user.is_some() { "sudo " } else { "" }
+    }
+}
+
+fn word(text: impl AsRef<Path>) -> String {
+    shell_word(text.as_ref())
+}
