@@ -5,6 +5,7 @@ init() { picored init --yes --service --try no --check 127.0.0.1:80 --dns hetzne
 
 init --publish 203.0.113.5 --expect 3
 grep -q 'picored join-script ADDRESS --name NAME > join.sh' /tmp/init.out || fail "init does not say how to add a server"
+grep -q 'open port 7946' /tmp/init.out || fail "init does not name the port"
 [ -z "$(systemd-analyze verify --man=no --recursive-errors=no /etc/systemd/system/picored* 2>&1)" ] ||
     fail "systemd warns about the units"
 echo "not to be guessed" | install -m 640 -g picored /dev/stdin /etc/picored/hetzner-token

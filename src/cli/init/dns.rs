@@ -128,7 +128,8 @@ pub(super) fn names(text: &str, zone: Option<&str>) -> Result<(Vec<String>, Stri
         return Err(format!("one handler keeps at most {MAX_RECORD_NAMES} names: add another [[handler]] later"));
     }
     let read = |word: &&str| match *word {
-        _ if word.contains('.') => domain(word),
+        _ if word.contains("://") => domain_of_url(word),
+        _ if word.contains('.') => domain(word.trim_end_matches('/')),
         "@" => Ok("@".to_owned()),
         _ => match domain(&format!("{word}.example.org")) {
             Ok(name) => Ok(name.trim_end_matches(".example.org").to_owned()),
@@ -140,6 +141,14 @@ pub(super) fn names(text: &str, zone: Option<&str>) -> Result<(Vec<String>, Stri
     match shortest.map(|name| likely_zone(name)).or(zone).filter(|_| !names.is_empty()).map(str::to_owned) {
         Some(zone) => Ok((names, zone)),
         None => Err(format!("`{text}` is not a full domain name, such as www.example.org")),
+    }
+}
+
+/// The name in a URL that was pasted from a browser. An error does not repeat the URL, which may have a password.
+fn domain_of_url(text: &str) -> Result<String, String> {
+    match url::Url::parse(text).ok().as_ref().and_then(url::Url::host_str) {
+        Some(host) => domain(host),
+        None => Err("that URL has no name: write only the name, such as www.example.org".to_owned()),
     }
 }
 
@@ -293,15 +302,20 @@ mod tests {
     fn several_names_become_full_names_in_one_zone() {
         let read = |text: &str, zone: Option<&str>| names(text, zone).and_then(|(names, zone)| zone_of(&names, &zone));
         let expected = ["example.org", "www.example.org", "*.example.org"].map(String::from).to_vec();
-        for (text, zone) in
-            [("example.org, WWW *", None), ("@ www * www.example.org", None), ("@ www *", Some("example.org"))]
-        {
+        for (text, zone) in [
+            ("example.org, WWW *", None),
+            ("@ www * www.example.org", None),
+            ("@ www *", Some("example.org")),
+            ("example.org/ https://WWW.example.org/shop?a=b *", None),
+        ] {
             assert_eq!(read(text, zone), Ok(("example.org".to_owned(), expected.clone())), "{text}");
         }
         for (text, reason) in [
             ("www *", "is not a full domain name"),
             ("example.org www.example.net", "www.example.net is not in the zone example.org"),
             ("example.org w/w", "`w/w` is not a name"),
+            ("https://me:secret@192.0.2.1/", "`192.0.2.1` is not a full domain name"),
+            ("https://", "that URL has no name"),
             ("example.org a b c d e f g h", "at most 8 names"),
         ] {
             assert!(read(text, None).unwrap_err().contains(reason), "{text}");

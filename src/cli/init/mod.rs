@@ -225,10 +225,11 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     said += &(done.join("\n") + "\n");
     said += &next::here(&args, &answers, &here);
     // Scripts that answer only the first four questions keep their short output.
-    if answers.seeds.is_empty()
-        && (Asker::new(args.yes).talks() || here.has_service || answers.dns.is_some() || answers.chat.is_some())
-    {
-        said += &next::others(&args, &answers, &program, &here);
+    if Asker::new(args.yes).talks() || here.has_service || answers.dns.is_some() || answers.chat.is_some() {
+        said += &next::firewall();
+        if answers.seeds.is_empty() {
+            said += &next::others(&args, &answers, &program, &here);
+        }
     }
     said += &next::page(&answers, &here);
     said += &next::drill(&args, &answers, &here);

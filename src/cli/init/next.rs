@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use picored_core::config::Config;
 use rustix::fs::{Access, access};
 
-use super::answers::{Answers, Check, NONE, PAGE, address_of, target};
+use super::answers::{Answers, Check, NONE, PAGE, PORT, address_of, target};
 use super::{Args, KEY, service};
 use crate::storage::config_file::USUAL;
 
@@ -73,6 +73,11 @@ pub(super) fn here(args: &Args, answers: &Answers, here: &Here) -> String {
         text += &format!("then send a test message to the chat: {sudo}{picored} notify test{config}\n");
     }
     text
+}
+
+/// The port that the servers need.
+pub(super) fn firewall() -> String {
+    format!("\nif you have a firewall, open port {PORT} between the servers, for UDP and TCP\n")
 }
 
 /// The lines that add the other servers.
