@@ -28,6 +28,7 @@ use super::lock::Lock;
 use super::trust::Trust;
 use super::{Error, ErrorKind};
 use crate::sys::accounts::User;
+use crate::sys::shell;
 use crate::telemetry::log::printable;
 
 /// How much of the end of a command's output is kept, in bytes.
@@ -132,7 +133,12 @@ impl<'c> Runnable<'c> {
                 _ => format!("cannot run {program}{user}: {error}"),
             })
         };
-        let spawned = self.spawn(arguments, lock.recorder(self.timeout)?);
+        let path = &self.command.program;
+        let mut spawned = self.spawn(process::Command::new(path), arguments, lock.recorder(self.timeout)?);
+        if shell::is_needed(&spawned) {
+            spawned = self.spawn(shell::command(path), arguments, lock.recorder(self.timeout)?);
+        }
+
         let (mut child, pipe) = spawned.map_err(|error| self.inspect().err().unwrap_or_else(|| cannot_run(error)))?;
         let mut output = Output { pipe: Some(pipe), tail: Vec::new(), is_truncated: false };
         let (kind, ending) = match wait(&mut child, &mut output, self.timeout).map_err(cannot_run)? {
@@ -153,11 +159,11 @@ impl<'c> Runnable<'c> {
     #[allow(unsafe_code)]
     fn spawn(
         &self,
+        mut command: process::Command,
         arguments: &[String],
         record: impl Fn() -> io::Result<()> + Send + Sync + 'static,
     ) -> io::Result<(Child, PipeReader)> {
         let (reader, writer) = io::pipe()?;
-        let mut command = process::Command::new(&self.command.program);
         command.args(&self.command.arguments).args(arguments).env_clear().env("PATH", PATH).env("LANG", "C");
         if let Some(user) = &self.user {
             command.env("HOME", &user.home).env("USER", &user.name).env("LOGNAME", &user.name);

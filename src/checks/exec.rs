@@ -24,7 +24,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::account::Account;
 use crate::sys::children::{self, Own};
-use crate::sys::oom;
+use crate::sys::{oom, shell};
 
 /// How much of a command's output is kept, in bytes. The rest is read and dropped.
 const OUTPUT_LIMIT: usize = 4 << 10;
@@ -55,15 +55,17 @@ impl Runs {
         let turn = self.turn.clone().acquire_owned().await.expect("the semaphore is never closed");
         *doing = "running the command";
         let (asker, verdict) = oneshot::channel();
-        tokio::spawn(run(command(check, self.account), turn, asker));
+        let direct = configure(Command::new(&check.program), check, self.account);
+        // The standard library calls `execvp` only if it changes the user.
+        let fallback = self.account.map(|account| configure(shell::command(&check.program), check, Some(account)));
+        tokio::spawn(run(direct, fallback, turn, asker));
         // The channel closes without a result only if the runtime is shutting down.
         verdict.await.unwrap_or_else(|_| Err("the run was cancelled".into()))
     }
 }
 
-fn command(check: &ExecCheck, account: Option<Account>) -> Command {
+fn configure(mut command: Command, check: &ExecCheck, account: Option<Account>) -> Command {
     let path = std::env::var_os("PATH").unwrap_or_else(|| OsString::from(PATH));
-    let mut command = Command::new(&check.program);
     command.args(&check.arguments).env_clear().env("PATH", path).env("LANG", "C").envs(&check.env);
     command.current_dir("/").stdin(Stdio::null()).process_group(0);
     if let Some(Account { user, group }) = account {
@@ -73,9 +75,21 @@ fn command(check: &ExecCheck, account: Option<Account>) -> Command {
     command
 }
 
-async fn run(command: Command, turn: OwnedSemaphorePermit, mut asker: oneshot::Sender<Verdict>) {
+async fn run(
+    command: Command,
+    fallback: Option<Command>,
+    turn: OwnedSemaphorePermit,
+    mut asker: oneshot::Sender<Verdict>,
+) {
     let program = command.get_program().to_owned();
-    let verdict = follow(command, &mut asker).await.unwrap_or_else(|error| {
+    let mut ended = follow(command, &mut asker).await;
+    if let Some(fallback) = fallback
+        && shell::is_needed(&ended)
+    {
+        ended = follow(fallback, &mut asker).await;
+    }
+
+    let verdict = ended.unwrap_or_else(|error| {
         let what = match error.kind() {
             io::ErrorKind::NotFound if std::path::Path::new(&program).exists() => {
                 "its interpreter (`#!` line or ELF loader) does not exist".to_owned()

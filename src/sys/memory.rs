@@ -1,7 +1,8 @@
 //! Measures this process's memory use, and makes the allocator return free memory to the kernel.
 //!
 //! Pages of the program's file are left alone: they are in the page cache whether or not they are mapped, and the kernel
-//! reclaims them when it needs room. The handler host decides when to release memory.
+//! reclaims them when it needs room. The handler host decides when to release memory. Only glibc needs any of this:
+//! musl, in the static build, has one heap and returns memory as it is freed.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};

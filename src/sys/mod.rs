@@ -6,6 +6,7 @@ pub(crate) mod children;
 pub(crate) mod file_stamp;
 pub mod memory;
 pub(crate) mod oom;
+pub(crate) mod shell;
 pub(crate) mod signals;
 pub(crate) mod small_file;
 pub mod systemd;
