@@ -1,4 +1,4 @@
-//! What `contrib/release` refuses before it builds anything. `.ci/long release` makes a whole release.
+//! What `contrib/release` refuses before anything is built. `.ci/long release` makes a whole release.
 
 use std::fs;
 use std::process::Command;
@@ -14,7 +14,8 @@ fn error_for(version: &str) -> String {
     ] {
         fs::write(root.path().join(path), text).unwrap();
     }
-    let output = Command::new("bash").args(["contrib/release", "no-key"]).current_dir(&root).output().unwrap();
+    let tag = format!("v{version}");
+    let output = Command::new("bash").args(["contrib/release", tag.as_str()]).current_dir(&root).output().unwrap();
     assert!(!output.status.success());
     String::from_utf8(output.stderr).unwrap()
 }

@@ -3,7 +3,7 @@
 
 Usage: PICORED=target/debug/picored tests/site/two_servers.py
 
-The machines are those of tutorial.py, and the DNS provider is BIND. $PICORED stands for the result of `cargo build`.
+The machines are those of tutorial.py, and the DNS provider is BIND. $PICORED stands for the result of `contrib/build`.
 """
 
 import re
@@ -41,7 +41,7 @@ def wait_for_output(computer: Machine, command: str, output: str) -> None:
 
 def main() -> None:
     build, *steps = commands()
-    assert build == ("cargo build --release", "") and len(steps) < MAX_COMMANDS, steps
+    assert build == ("contrib/build x86_64", "") and len(steps) < MAX_COMMANDS, steps
     with network() as lan:
         internet = Internet(lan)
         computer = internet.boot("computer", 100)
@@ -56,6 +56,11 @@ def main() -> None:
                 wait_for_output(web1, "sudo picored status", "OK: 2 servers, 1 application")
                 assert "drill of web1: passed" in web1.run("picored status")
                 records.append(internet.record())
+            elif command == "sh join.sh":
+                assert f"{web2.ipv4} has joined" in computer.run(command, USER)
+                program = web2.run("stat --format %i /usr/local/bin/picored")
+                assert f"{web2.ipv4} has joined" in computer.run(command, USER), "the script can be run again"
+                assert web2.run("stat --format %i /usr/local/bin/picored") == program
             elif output:
                 wait_for_output(computer, command, output)
                 records.append(internet.record())
