@@ -17,8 +17,8 @@ use super::versions::{self, Found};
 use crate::admin::Provenance;
 use crate::handler::Loaded;
 
-/// The operator and any rollback wait meanwhile, so a slow provider must not hold up the upgrade for long.
-const TIMEOUT: Duration = Duration::from_secs(15);
+/// Enough for four runs of an interpreter on a busy server. The operator and any rollback wait meanwhile.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a new version is compared with.
 pub(super) struct Rehearsal {
@@ -66,7 +66,12 @@ impl Rehearsal {
 
         match tokio::time::timeout(TIMEOUT, self.regression(&found.loaded)).await {
             Ok(Some(reason)) => Err(Refusal::Unfit(reason)),
-            Ok(None) | Err(_) => Ok(()),
+            Ok(None) => Ok(()),
+            Err(_) => {
+                let handler = &self.config.name;
+                tracing::warn!(target: "picored::handler", %handler, "the rehearsal took too long, and refuses nothing");
+                Ok(())
+            }
         }
     }
 
