@@ -24,7 +24,7 @@ const VERBS: Groups = &[
 const HANDLER_VERBS: Groups = &[
     (
         "Operate handlers",
-        &["list", "inspect", "verify", "add", "upgrade", "approve", "rollback", "remove", "sync", "run"],
+        &["list", "inspect", "verify", "add", "outdated", "upgrade", "approve", "rollback", "remove", "sync", "run"],
     ),
     ("Write a handler", &["new", "build", "test", "dev", "describe", "publish"]),
 ];
