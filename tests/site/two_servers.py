@@ -3,7 +3,7 @@
 
 Usage: PICORED=target/debug/picored tests/site/two_servers.py
 
-The machines are those of tutorial.py, and the DNS provider is BIND. $PICORED stands for the result of `contrib/build`.
+The machines are those of tutorial.py, and the DNS provider is BIND. $PICORED stands for the result of `cargo build`.
 """
 
 import re
@@ -41,7 +41,7 @@ def wait_for_output(computer: Machine, command: str, output: str) -> None:
 
 def main() -> None:
     build, *steps = commands()
-    assert build == ("contrib/build x86_64", "") and len(steps) < MAX_COMMANDS, steps
+    assert build == ("cargo build --release", "") and len(steps) < MAX_COMMANDS, steps
     with network() as lan:
         internet = Internet(lan)
         computer = internet.boot("computer", 100)
