@@ -67,6 +67,11 @@ impl Dispatcher {
             if let Some((member, evidence)) = member.and_then(|name| Some((name, known.evidence(now, name)?))) {
                 self.scheduler.out.notice(Notice::Verdict { member: member.clone(), evidence: Box::new(evidence) });
             }
+            if let Some(member) =
+                event.member.as_ref().filter(|it| event.kind == EventKind::MemberUp && **it != known.settings.name)
+            {
+                self.guards.send_reports(member, &mut self.scheduler.out);
+            }
             self.scheduler.out.notice(Notice::Event(event.clone()));
             self.offer(cx, event);
         }

@@ -26,15 +26,12 @@ pub(super) struct Silence {
 impl Silence {
     pub(super) fn follow_absence(&mut self, cx: Context<'_>, out: &mut Outbox) {
         if cx.known.absent.is_some() {
-            *self = Self { began: cx.now.wall, ..Self::default() };
+            let reports = std::mem::take(&mut self.reports);
+            *self = Self { began: cx.now.wall, reports, ..Self::default() };
             return;
         }
 
         self.ended = Some(cx.now.wall);
-        for message in std::mem::take(&mut self.reports) {
-            out.broadcast(cx.known, &message);
-        }
-
         // The site of a server that comes back answers a moment before its daemon does.
         if self.answers_since.is_some_and(|since| cx.now.at.since(since) > cx.known.failover_time() * 2) {
             self.record_life(out);
@@ -62,6 +59,13 @@ impl Guards {
     pub(crate) fn keep_reports(&mut self, mut reports: Vec<Message>) {
         reports.retain(|it| matches!(it, Message::RunReport(_)));
         self.silence.reports = reports;
+    }
+
+    /// Sends those reports to the other server, which is back.
+    pub(crate) fn send_reports(&mut self, member: &NodeName, out: &mut Outbox) {
+        for message in std::mem::take(&mut self.silence.reports) {
+            out.push(Effect::Tell(member.clone(), message));
+        }
     }
 
     /// Follows the report that a returning server sends about its last run.
