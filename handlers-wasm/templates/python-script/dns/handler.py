@@ -15,10 +15,10 @@ LAG = 60
 
 
 def list_records(name: str) -> list[dict[str, Any]]:
-    """All A and AAAA records of a name such as `www` or `@`, and no others. If the API has pages, read them all."""
+    """All A and AAAA records of a name such as `www` or `@`, each with the name that the API gives it. Read all pages."""
     records = api("GET", f"/zones/{zone()}/records")["records"]
     own = [it for it in records if it["name"] == name and it["type"] in ("A", "AAAA")]
-    return [{"id": it["id"], "address": it["content"], "ttl": it["ttl"]} for it in own]
+    return [{"id": it["id"], "name": it["name"], "address": it["content"], "ttl": it["ttl"]} for it in own]
 
 
 def add_record(name: str, kind: str, address: str, ttl: int) -> None:
@@ -72,6 +72,13 @@ def configured_ttl() -> int:
     return int(text)
 
 
+def name_of(record: dict[str, Any]) -> str:
+    name = record.get("name")
+    if not isinstance(name, str):
+        raise TypeError("list_records has returned a record without a name")
+    return name.lower().removesuffix(".") or "@"
+
+
 def address_of(record: dict[str, Any]) -> str:
     """The address of a record as picored spells it."""
     try:
@@ -91,7 +98,8 @@ def main() -> None:
     wanted = addresses()
     claimed = run["apps"][app()]["claimed"]
 
-    records = list_records(name)
+    # Another name, such as that of a mail server, may have the same address.
+    records = [record for record in list_records(name) if name_of(record) in (name, full_name)]
     missing = [address for address in wanted if address not in map(address_of, records)]
     unwanted = [record for record in records if address_of(record) not in wanted]
     stale = [record for record in unwanted if address_of(record) in claimed]

@@ -24,10 +24,10 @@ export const description = {
 /** The seconds that the provider may need until all its name servers serve a change. */
 const LAG = 60;
 
-/** @typedef {{ id: string, address: string, ttl?: number }} Entry */
+/** @typedef {{ id: string, name: string, address: string, ttl?: number }} Entry */
 
 /**
- * All A and AAAA records of `name`, and no others. If the API has pages, read them all.
+ * All A and AAAA records of `name`, each with the name that the API gives it. If the API has pages, read them all.
  * @param {string} name the name in the zone, such as `www` or `@`
  * @returns {Promise<Entry[]>}
  */
@@ -36,7 +36,7 @@ async function listRecords(name) {
   const records = (await api("GET", `/zones/${zone()}/records`)).records;
   return records
     .filter((it) => it.name === name && ["A", "AAAA"].includes(it.type))
-    .map((it) => ({ id: it.id, address: it.content, ttl: it.ttl }));
+    .map((it) => ({ id: it.id, name: it.name, address: it.content, ttl: it.ttl }));
 }
 
 /** @type {(name: string, type: "A" | "AAAA", address: string, ttl: number) => Promise<void>} */
@@ -76,6 +76,12 @@ function recordNames() {
   return name.endsWith(`.${apex}`) ? [name.slice(0, -apex.length - 1), name] : [name, `${name}.${apex}`];
 }
 
+/** @param {Entry} record */
+function nameOf({ name }) {
+  if (typeof name !== "string") throw new TypeError("listRecords has returned a record without a name");
+  return name.toLowerCase().replace(/\.$/, "") || "@";
+}
+
 /**
  * The address of a record as picored spells it.
  * @param {Entry} record
@@ -96,7 +102,8 @@ export default async function (event) {
   const wanted = addresses();
   const claimed = cluster.endpoints(app()).attributes.flatMap(([key, value]) => (key === "claimed" ? [value] : []));
 
-  const records = await listRecords(name);
+  // Another name, such as that of a mail server, may have the same address.
+  const records = (await listRecords(name)).filter((record) => [name, fullName].includes(nameOf(record)));
   const missing = wanted.filter((address) => !records.some((record) => addressOf(record) === address));
   const unwanted = records.filter((record) => !wanted.includes(addressOf(record)));
   const stale = unwanted.filter((record) => claimed.includes(addressOf(record)));
