@@ -203,15 +203,17 @@ mod tests {
     #[test]
     fn new_project_is_detected_with_its_language_and_name() {
         for language in Language::ALL {
-            let folder = tempfile::tempdir().unwrap();
+            // A Python script has no manifest with a name, and goes by that of its folder.
+            let parent = tempfile::tempdir().unwrap();
+            let folder = parent.path().join(if language.name == "python-script" { "tell-us" } else { "other" });
             for (path, text) in language.files("tell-us") {
-                let path = folder.path().join(path);
+                let path = folder.join(path);
                 fs::create_dir_all(path.parent().unwrap()).unwrap();
                 fs::write(path, text).unwrap();
             }
-            let expected = folder.path().canonicalize().unwrap().join(language.handler("tell-us"));
-            assert_eq!(output(folder.path()).unwrap(), expected);
-            match Target::find(folder.path()).unwrap() {
+            let expected = folder.canonicalize().unwrap().join(language.handler("tell-us"));
+            assert_eq!(output(&folder).unwrap(), expected);
+            match Target::find(&folder).unwrap() {
                 Target::Script(_) => assert!(language.needs_no_build()),
                 Target::Project(project) => assert_eq!(project.language.name, language.name),
             }
