@@ -84,6 +84,33 @@ fn server_that_was_offline_behind_a_broken_link_tells_nobody_either() {
 }
 
 #[test]
+fn death_behind_a_broken_link_is_reported_also_after_a_recovery_that_only_its_server_has_reported() {
+    let mut net = with_receivers(1, 2, true);
+    net.cut([(0, 1)]);
+    for answers in [true, false, true] {
+        net.set_apps(0, answers);
+        net.run(100_000);
+    }
+    assert_eq!(net.node(1).status().contents("www")[0].published.to_vec(), names(0..2));
+
+    let before = downs(&net, 0);
+    net.kill(0);
+    net.run(60_000);
+    assert_eq!(downs(&net, 0), before.map(|count| count + 1));
+}
+
+#[test]
+fn death_of_a_backup_behind_a_broken_link_is_reported() {
+    let mut net = with_backup(2);
+    net.cut([(0, 1)]);
+    net.run(60_000);
+
+    net.kill(1);
+    net.run(60_000);
+    assert_eq!(said(&net, "Update: www is down on web2"), 1);
+}
+
+#[test]
 fn real_death_during_an_own_outage_is_reported_even_if_it_is_over() {
     for is_over in [false, true] {
         let mut net = with_receivers(1, 3, false);

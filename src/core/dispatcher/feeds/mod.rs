@@ -254,6 +254,13 @@ impl Scope {
                 let own = findings.iter().filter(|it| it.belongs && *it.member == known.settings.name);
                 own.for_each(|it| feed.told_mut(it.subject).belief = Belief::Unknown);
             }
+            for finding in findings.iter().filter(|it| it.app.is_some_and(|app| known.site_answers(app, it.member))) {
+                // That server may have reported its own recovery, so its next silence is news.
+                if feed.told(finding.subject).belief == Belief::Down {
+                    feed.told_mut(finding.subject).belief = Belief::Unknown;
+                    self.has_changed = true;
+                }
+            }
             self.has_changed |= self.compare(pass, site, &findings, is_settled);
         }
         let Some(feed) = &mut self.feed else { return };

@@ -141,6 +141,10 @@ impl Guards {
         let (rank, answers) = (self.survivor.rank(cx, app, other), known.site_answers(app, other));
         let tries = self.survivor.tries.entry(key.clone()).or_default();
         let is_repeat = tries.written == rendezvous::revision(facts.governor.wanted(app).unwrap_or_default());
+        if answers && !tries.has_answered {
+            // If it has just recovered, it is about to write itself back.
+            records.await_late_writes(known, now.at, key);
+        }
         tries.has_answered |= answers;
         tries.is_early = known.awaits_returns;
         let is_futile = fails_check(known, app)

@@ -52,6 +52,8 @@ pub(super) struct Assessment<'a> {
     /// The servers that have lately stopped, or whose applications have lately gone down.
     pub(super) recent: BTreeSet<&'a NodeName>,
     pub(super) dead: &'a BTreeSet<NodeName>,
+    /// The subjects whose site has answered on a silent server since their last notice.
+    pub(super) answered: &'a BTreeSet<ShortDigest>,
     pub(super) outages: &'a Outages,
     /// Since when notices have waited: before and after this assessment.
     pub(super) waited: BTreeMap<Subject, Instant>,
@@ -196,17 +198,23 @@ impl<'a> Assessment<'a> {
         Some(Self::notice(kind, "open", &wording::conditions(self.cx.known, &new), failed.unwrap_or(&new[0]), changes))
     }
 
-    /// Failed applications that have left DNS since their last notice, or have returned because no server is healthy.
+    fn has_stopped_answering(&self, condition: &Condition<'_>) -> bool {
+        condition.health == Health::Down(Cause::Unreachable) && self.answered.contains(&key(condition))
+    }
+
+    /// Failed applications that have stopped answering or left DNS since their last notice, or have returned because no server
+    /// is healthy.
     fn dns_update(&mut self, server: &NodeName, conditions: &[Condition<'_>]) -> Option<Notice> {
         let (mut moved, mut changes, mut kind) = (Vec::new(), Changes::new(), None);
         for condition in conditions.iter().filter(|it| !it.records.is_empty()) {
             let is_in_dns = match condition.obstacle {
                 None => false,
                 Some(Obstacle::Gate(Gate::NeverEmpty)) => true,
+                Some(_) if self.has_stopped_answering(condition) => true,
                 Some(_) => continue,
             };
             if let (Health::Down(cause), Some(before)) = (condition.health, self.open.get(&key(condition)).copied())
-                && before.is_in_dns != is_in_dns
+                && (before.is_in_dns != is_in_dns || self.has_stopped_answering(condition))
                 && !self.is_covered(condition, Some(before))
             {
                 changes.push((key(condition), Some(Reported { is_in_dns, ..before })));
@@ -216,7 +224,9 @@ impl<'a> Assessment<'a> {
         }
         let kind =
             kind.filter(|_| !(conditions.iter().any(|it| self.is_unsettled(it)) && self.may_wait(Some(server))))?;
-        let text = format!("Update: {}", wording::dns_update(self.cx.known, &moved));
+        let has_stopped = moved.iter().any(|it| self.has_stopped_answering(it));
+        let describe = if has_stopped { wording::conditions } else { wording::dns_update };
+        let text = format!("Update: {}", describe(self.cx.known, &moved));
         Some(Self::notice(kind, "update", &text, moved[0], changes))
     }
 

@@ -97,6 +97,8 @@ struct Notifier {
     has_majority_notice: bool,
     /// The applications that this node has taken back from the other one of two servers, until that is reported.
     switches: BTreeSet<AppName>,
+    /// The subjects whose site has answered on that server since their last notice.
+    answered: BTreeSet<ShortDigest>,
     /// After a delivery was given up, the next one starts no sooner than this.
     paused_until: Instant,
     /// Set while this node is the one runner of the handler.
@@ -262,6 +264,12 @@ impl Incidents {
         let Context { known, facts, .. } = cx;
         let key = ScopeKey { handler: handler.name.clone(), app: None };
         let waited = std::mem::take(&mut self.notifiers.entry(handler.name.clone()).or_default().waiting);
+        let answered = &mut self.notifiers.entry(handler.name.clone()).or_default().answered;
+        match known.lost_peer() {
+            Some(other) => answered.extend(known.answering.iter().map(|app| assess::subject(other, Some(app)))),
+            None => answered.clear(),
+        }
+
         if scheduler.runner(cx, &key) != Some(&known.settings.name) {
             return None;
         }
@@ -282,6 +290,7 @@ impl Incidents {
             open: notified.into_iter().flat_map(|it| it.open.iter().copied()).collect(),
             recent: self.recent.keys().collect(),
             dead: &self.dead,
+            answered: &self.notifiers[&handler.name].answered,
             outages: &self.outages,
             waited,
             waiting: BTreeMap::new(),
@@ -376,6 +385,9 @@ impl Incidents {
         out: &mut Outbox,
     ) {
         let tag = ShortDigest::of_name(&handler.name);
+        if let Some(notifier) = self.notifiers.get_mut(&handler.name) {
+            notifier.answered.retain(|subject| changes.iter().all(|(changed, _)| changed != subject));
+        }
         self.record_alone(known, tag, &changes);
         let notified = self.notified.entry(tag).or_insert(Notified { handler: tag, epoch: 0, open: Vec::new() });
         notified.epoch = now.wall.0.max(notified.epoch + 1);
