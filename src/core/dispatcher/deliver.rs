@@ -62,6 +62,7 @@ impl Dispatcher {
         let Context { known, now, .. } = cx;
         self.incidents.record_events(known, now.at, events);
         self.feeds.record(known, events);
+        self.guards.confirm_silence(cx, &mut self.scheduler.out);
         for event in events {
             let member = event.member.as_ref().filter(|_| event.kind == EventKind::MemberDown);
             if let Some((member, evidence)) = member.and_then(|name| Some((name, known.evidence(now, name)?))) {

@@ -18,6 +18,7 @@ use crate::protocol::receipt::{Receipt, Scope};
 use crate::protocol::route::Route;
 use crate::protocol::turn::DoneCalls;
 use crate::protocol::vote::Out;
+use crate::publisher::governor::Blame;
 use crate::types::name::{AppName, HandlerName, NodeName, ValueKey};
 use crate::types::status::TurnStatus;
 use crate::types::tag::Text;
@@ -171,7 +172,7 @@ pub(crate) enum Effect {
     WeighSilence {
         app: AppName,
         member: NodeName,
-        counts: bool,
+        blame: Blame,
     },
     /// Ends a conversation.
     Close(Route),

@@ -171,7 +171,7 @@ impl Node {
             Effect::Fetch(from, question) => self.peers(now, |it, known| it.fetch(known, now.at, from, &question)),
             Effect::Challenge(member) => self.peers(now, |it, known| it.ask_member(known, now.at, &member)),
             Effect::ProbeAgain => self.probe_again(now),
-            Effect::WeighSilence { app, member, counts } => self.publisher.weigh_silence(&app, &member, counts),
+            Effect::WeighSilence { app, member, blame } => self.publisher.weigh_silence(&app, &member, blame),
             Effect::Close(route) => self.peers(now, |it, _| it.close(route)),
             Effect::Receipt(receipt) => Peers::spread_receipt(&mut self.known, now.at, &receipt),
             Effect::Announce => self.announce(now.at),

@@ -16,7 +16,7 @@ use crate::cluster::known::Known;
 use crate::node::effect::{GivenUp, Outbox};
 use crate::protocol::receipt::Receipt;
 use crate::publisher::comparison::Comparison;
-use crate::publisher::governor::{Governor, Role};
+use crate::publisher::governor::{Blame, Governor, Role};
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
 
@@ -115,8 +115,8 @@ impl Publisher {
     }
 
     /// Lets the last removal of `member` count towards `flap`, or takes that back.
-    pub(crate) fn weigh_silence(&mut self, app: &AppName, member: &NodeName, counts: bool) {
-        self.governor.weigh_removal(app, member, counts);
+    pub(crate) fn weigh_silence(&mut self, app: &AppName, member: &NodeName, blame: Blame) {
+        self.governor.weigh_removal(app, member, blame);
         self.look_again();
     }
 

@@ -265,7 +265,7 @@ impl Visits {
             found.extend(visited.check.as_ref().and_then(|it| it.problem(app)));
             match visited.watch.as_ref().map(|it| it.state(known, app)) {
                 Some(AddressState::Lost { text, remedy }) => {
-                    found.push(ProblemKind::UnreachableAddress.about(&app.name, text, remedy))
+                    found.push(ProblemKind::UnreachableAddress.about(&app.name, text, remedy));
                 }
                 _ => found.extend(visited.addresses.iter().flat_map(|it| it.problems(&known.settings.name, app))),
             }

@@ -9,6 +9,7 @@ use crate::dispatcher::facts::Context;
 use crate::node::effect::{Effect, Outbox};
 use crate::protocol::message::Message;
 use crate::protocol::reports::RunReport;
+use crate::publisher::governor::Blame;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::{Instant, Wall};
 
@@ -45,12 +46,12 @@ impl Silence {
     pub(super) fn record_removal(&mut self, app: &AppName, member: &NodeName, out: &mut Outbox) {
         self.counted.retain(|(other, _)| other != app);
         self.counted.push((app.clone(), member.clone()));
-        out.push(Effect::WeighSilence { app: app.clone(), member: member.clone(), counts: true });
+        out.push(Effect::WeighSilence { app: app.clone(), member: member.clone(), blame: Blame::Likely });
     }
 
     pub(super) fn record_life(&mut self, out: &mut Outbox) {
         for (app, member) in self.counted.drain(..) {
-            out.push(Effect::WeighSilence { app, member, counts: false });
+            out.push(Effect::WeighSilence { app, member, blame: Blame::Refuted });
         }
     }
 }
@@ -59,6 +60,15 @@ impl Guards {
     pub(crate) fn keep_reports(&mut self, mut reports: Vec<Message>) {
         reports.retain(|it| matches!(it, Message::RunReport(_)));
         self.silence.reports = reports;
+    }
+
+    /// Confirms the removals once the other server is back, and its reports have had the time to arrive.
+    pub(crate) fn confirm_silence(&mut self, cx: Context<'_>, out: &mut Outbox) {
+        if self.silence.ended.is_some_and(|ended| cx.now.wall.since(ended) >= cx.known.answer_time()) {
+            for (app, member) in self.silence.counted.drain(..) {
+                out.push(Effect::WeighSilence { app, member, blame: Blame::Confirmed });
+            }
+        }
     }
 
     /// Sends those reports to the other server, which is back.

@@ -21,6 +21,14 @@ const MIN_WEIGHT: f64 = 0.1;
 /// Any other removal is remembered with at least this weight, but adds none.
 const BASE_WEIGHT: f64 = 0.25;
 
+/// Whether a member's silence was its own failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Blame {
+    Likely,
+    Confirmed,
+    Refuted,
+}
+
 /// A member that was removed because of a failure.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Failure {
@@ -59,9 +67,11 @@ impl Failure {
 
 impl Governor {
     /// Sets whether the last removal of `member` counts, if that was for its silence.
-    pub(crate) fn weigh_removal(&mut self, app: &AppName, member: &NodeName, counts: bool) {
+    pub(crate) fn weigh_removal(&mut self, app: &AppName, member: &NodeName, blame: Blame) {
         let failure = self.apps.get_mut(app).and_then(|governed| governed.failures.get_mut(member));
         if let Some(Failure { weight, before_silence: Some(before), .. }) = failure {
+            // A weight that is in a decision may outlive its refutation. So a likely one is added only if it closes the gate.
+            let counts = blame == Blame::Confirmed || blame == Blame::Likely && *before + 1.0 >= FLAPS;
             *weight = if counts { *before + 1.0 } else { before.max(BASE_WEIGHT) };
         }
     }

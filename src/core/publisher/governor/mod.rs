@@ -37,6 +37,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use self::flap::Blame;
 use self::flap::Failure;
 pub use self::policy::{FALLBACK, Policy};
 use crate::cluster::app_health::{AppCondition, AppHealth};
