@@ -62,10 +62,12 @@ impl Guards {
         self.silence.reports = reports;
     }
 
-    /// Confirms the removals once the other server is back, and its reports have had the time to arrive.
+    /// Confirms the removals once the other server is published again, and its reports have had the time to arrive.
     pub(crate) fn confirm_silence(&mut self, cx: Context<'_>, out: &mut Outbox) {
         if self.silence.ended.is_some_and(|ended| cx.now.wall.since(ended) >= cx.known.answer_time()) {
-            for (app, member) in self.silence.counted.drain(..) {
+            // Until then, taking over the last decision would restore its weight.
+            let is_published = |(app, member): &mut (AppName, NodeName)| cx.facts.governor.is_published(app, member);
+            for (app, member) in self.silence.counted.extract_if(.., is_published) {
                 out.push(Effect::WeighSilence { app, member, blame: Blame::Confirmed });
             }
         }
