@@ -71,7 +71,7 @@ impl Dispatcher {
             if let Some(member) =
                 event.member.as_ref().filter(|it| event.kind == EventKind::MemberUp && **it != known.settings.name)
             {
-                self.guards.send_reports(member, &mut self.scheduler.out);
+                self.on_return(member);
             }
             self.scheduler.out.notice(Notice::Event(event.clone()));
             self.offer(cx, event);
@@ -84,6 +84,15 @@ impl Dispatcher {
         self.reconcile_apps(cx, changed);
         if !events.is_empty() {
             self.scheduler.reconcile_where(cx, |key| scope::needs_first_read(cx, key));
+        }
+    }
+
+    fn on_return(&mut self, member: &NodeName) {
+        self.guards.send_reports(member, &mut self.scheduler.out);
+
+        // This node may be the one that is back, and have nothing left to send that would show it.
+        for handler in self.guards.unreached_receivers() {
+            self.scheduler.runners.end_cooldown(handler, &mut self.scheduler.out);
         }
     }
 

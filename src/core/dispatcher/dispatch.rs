@@ -190,6 +190,7 @@ impl Dispatcher {
         let handler = &delivery.key.handler;
         self.guards.record_contact(cx, handler, contact, is_connect_only, &mut self.scheduler.out);
         if is_connect_only && contact == Contact::Connected {
+            self.scheduler.runners.end_cooldown(handler, &mut self.scheduler.out);
             self.scheduler.ledger.hurry(cx.now.at, handler);
         }
 

@@ -65,6 +65,8 @@ fn servers_that_were_offline_tell_nobody_that_the_other_one_is_down() {
                 net.go_online(&offline, &cuts);
                 net.run(40_000);
                 assert_eq!(downs(&net, count - 1), [0, 0], "{count} servers, {outage} s");
+                let problems = net.node(0).status().problems;
+                assert!(problems.iter().all(|it| !it.text.starts_with("chat fails")), "{problems:?}");
             }
         }
     }

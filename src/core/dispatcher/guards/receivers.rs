@@ -48,9 +48,14 @@ impl Guards {
         let is_doubtful = match self.destinations.get(&delivery.key.handler) {
             Some(Destination::Unreached) => true,
             Some(Destination::Reached(at)) if cx.now.at.since(*at) < cx.known.failover_time() * 2 + PROOF_TIME => false,
-            _ => seems_offline || self.destinations.values().any(|it| matches!(it, Destination::Unreached)),
+            _ => seems_offline || self.unreached_receivers().next().is_some(),
         };
         is_doubtful && may_report_death(cx, delivery)
+    }
+
+    /// The receivers to which this node could not connect at its last try.
+    pub(crate) fn unreached_receivers(&self) -> impl Iterator<Item = &HandlerName> {
+        self.destinations.iter().filter(|(_, it)| matches!(it, Destination::Unreached)).map(|(name, _)| name)
     }
 
     /// Records whether a receiver's run has connected, and starts the probe if that ends a doubt.

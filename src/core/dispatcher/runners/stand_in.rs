@@ -85,7 +85,7 @@ impl Runners {
         self.end_cooldowns(out, |_, until| until <= now);
     }
 
-    /// Lets this node run `handler` again, because it has another version.
+    /// Lets this node run `handler` again, because it has another version or may be online again.
     pub(crate) fn end_cooldown(&mut self, handler: &HandlerName, out: &mut Outbox) {
         self.end_cooldowns(out, |key, _| key.handler == *handler);
     }
