@@ -81,9 +81,9 @@ publish app
 distribution_upgrade
 expect_calls "app:"
 sed -n 's/^   \(.*::.*;\)$/\1/p' /mnt/recipes/unattended-upgrades.md > /etc/apt/apt.conf.d/99picored
-# This version replaces a library that both the upgrade and the daemon use.
+# This version replaces a library that the upgrade uses, and the daemon's program, which may be static.
 library=$(realpath "$(ldd /bin/sh | grep -o '/.*/libc\.so\.6')")
-publish app "cp $library $library.new; mv $library.new $library"
+publish app "for file in $library /usr/local/bin/picored; do cp \$file \$file.new; mv \$file.new \$file; done"
 distribution_upgrade
 expect_calls ""
 daemon=$(systemctl show --value --property MainPID picored)
