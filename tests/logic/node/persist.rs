@@ -199,7 +199,9 @@ fn addresses_of_members_lost_in_a_power_cut_are_known() {
         back.iter().for_each(|slot| net.set_apps(*slot, false));
         net.run(700_000);
         let (last, has_claimed) = claims(&net);
-        assert!(last > after + 60_000 && has_claimed, "running servers are better, even if their checks fail");
+        assert!(last >= after && has_claimed, "running servers are better, even if their checks fail");
+        assert_eq!(last > after + 60_000, back.len() > 1, "only a lone server whose check fails stops writing");
+        assert!(net.node(back[0]).claimed(&www()).contains(&address));
     }
 }
 
