@@ -60,7 +60,7 @@ main() {
     echo "$to/picored is now $version"
 
     if [ -e /etc/picored.toml ]; then
-        echo "a running daemon keeps its version until you restart it: see \`picored help upgrade\`"
+        echo "if a daemon runs $to/picored, it keeps its version until you restart it: see \`picored help upgrade\`"
     else
         echo "next, on your first server: ${SUDO_USER:+sudo }$to/picored init"
     fi

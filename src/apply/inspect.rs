@@ -1,7 +1,7 @@
 //! Finds the files and actions of a config that the privileged part would refuse, without writing or running anything.
 //!
 //! It uses the code of a real request, so the result is only right with the rights of the privileged part. Called by
-//! `picored check`, and for a reload by `server`.
+//! `picored check` and `init`, and for a reload by `server`.
 
 use std::path::Path;
 
@@ -11,6 +11,7 @@ use rustix::process::geteuid;
 use super::action::{ReadSecrets, prepare};
 use super::command::Runnable;
 use super::file::{self, Target};
+use super::trust::Trust;
 use super::{Error, server};
 
 /// Returns a warning for each problem. `config` was read from `config_file`, and `daemon_uid` is the daemon's user.
@@ -35,6 +36,11 @@ pub(crate) fn inspect(config_file: &Path, config: &Config, daemon_uid: u32, read
         warnings.extend(inspect_program(&action.command, runnable).map(|error| format!("action {name}: {error}")));
     }
     warnings
+}
+
+/// Verifies that no other user can replace `program`, from which root starts the privileged part.
+pub(crate) fn verify_own_program(program: &Path) -> Result<(), Error> {
+    Trust::own().verify_file(program)
 }
 
 fn inspect_program(command: &Command, runnable: Result<Runnable<'_>, Error>) -> Option<Error> {

@@ -35,7 +35,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::action::{ActionSecrets, notes};
 pub use self::client::Client;
-pub(crate) use self::inspect::inspect;
+pub(crate) use self::inspect::{inspect, verify_own_program};
 pub(crate) use self::server::{Settings, serve};
 
 /// Why a request failed.

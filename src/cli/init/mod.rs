@@ -211,6 +211,7 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     }
     if let Some(service) = &service {
         done.extend(service.install(&mut files, &args.out)?);
+        done.extend(service.warning());
     }
     // A handler's section may get secrets.
     files.write(&args.out, &text::config(&answers), 0o640)?;

@@ -8,6 +8,7 @@ use std::process::Command;
 use anyhow::{Context, bail};
 
 use super::files::{NewFiles, is_free, open_to_group};
+use crate::apply;
 use crate::checks::account;
 use crate::storage::config_file::USUAL;
 use crate::sys::small_file;
@@ -66,6 +67,12 @@ impl Service {
             return Err(format!("systemd cannot run a program with this path: {shown}"));
         }
         Ok(Self { program })
+    }
+
+    /// A warning if another user could become root by replacing the program.
+    pub(super) fn warning(&self) -> Option<String> {
+        let error = apply::verify_own_program(&self.program).err()?;
+        Some(format!("warning: the service runs this program as root, but {error}"))
     }
 
     /// Creates the service's user if it is missing, and returns the user's group.

@@ -80,6 +80,7 @@ impl Script {
     }
 
     /// Keeps a program that runs on the new server. Otherwise copies this one, and tries it before it gets its name.
+    /// The copy belongs to root (`tar -o`), whoever owns the original.
     fn provide_program(&self, path: &Path) -> String {
         let (sudo, program) = (self.sudo(), word(path));
         let folder = word(path.parent().unwrap_or(path));
@@ -106,7 +107,7 @@ impl Script {
   {sudo}mkdir -p {folder}
   new=$({sudo}mktemp -d {folder}/.picored.XXXXXX)
   trap "{sudo}rm -r \"\$new\"" EXIT
-  {sudo}tar -x -f - -C "$new"
+  {sudo}tar -x -o -f - -C "$new"
   if ! {sudo}"$new"/{name} --version > /dev/null; then
     echo "nothing was copied, because this picored does not run on the new server.{LIBRARY_HINT}" \
       {remedy} >&2
