@@ -7,6 +7,7 @@ use crate::cluster::known::Known;
 use crate::dispatcher::{RecordSet, Shares};
 use crate::types::name::{AppName, NodeName};
 use crate::types::status::TurnStatus;
+use crate::types::time::Instant;
 use crate::uptime::service::Service;
 
 impl Node {
@@ -32,6 +33,11 @@ impl Node {
 
     pub(crate) fn follows_primary(&self, app: &AppName) -> bool {
         self.publisher.governor().follows_primary(app)
+    }
+
+    /// When this node last learned that the other one of two servers was running while it was silent.
+    pub(crate) const fn silence_disproved_at(&self) -> Option<Instant> {
+        self.dispatcher.guards.silence_disproved_at()
     }
 
     /// The members that this node knows only by their names.

@@ -4,8 +4,12 @@
 //! failure is dated back by the time that its detection takes, and because a node notices late that it is cut off.
 //! So when the node loses its majority, the last 30 s become unknown. That time is longer with the profile `wan` or
 //! with more than 31 servers, and the segments are then written later too.
+//!
+//! The survivor of two servers cannot tell a death from a split. So it holds the other's outage back for longer, and that time
+//! becomes unknown if the other server turns out to have been running.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use super::absence::{Absences, unseen_servers};
@@ -25,6 +29,8 @@ use crate::types::uptime::Cause;
 const QUIET_SEGMENT: Duration = Duration::from_secs(600);
 /// The length of a segment with changes.
 const BUSY_SEGMENT: Duration = Duration::from_secs(20);
+/// The survivor of two servers holds the other's outage back for at most this long. A crash loses that time too.
+const MAX_SILENCE_DOUBT: Duration = Duration::from_secs(300);
 /// A sample takes time in proportion to the number of members, so the pause between two grows in the same way.
 const PAUSE_PER_MEMBER: Duration = Duration::from_millis(20);
 /// Changes that touch neither the view nor a receipt, such as another TTL, are found after this time.
@@ -57,6 +63,8 @@ struct Recording {
     revision: (u64, u64),
     /// The earliest change that is in no segment yet.
     changed: Option<Instant>,
+    /// The recent time in which this node, as the survivor of two, has taken the other server for dead.
+    silence: Option<Range<Instant>>,
     apps: BTreeMap<AppName, App>,
 }
 
@@ -95,7 +103,7 @@ impl Recorder {
             if now.at >= self.resume_at && known.is_ready() && node.has_quorum(now.at) && !has_lost_most(known) {
                 let (sampled, revision, changed, apps) = (now.at, (0, 0), None, BTreeMap::new());
                 self.recording
-                    .insert(Recording { start: now, sampled, revision, changed, apps })
+                    .insert(Recording { start: now, sampled, revision, changed, silence: None, apps })
                     .sample(node, absences, now);
             }
             return None;
@@ -108,6 +116,9 @@ impl Recorder {
         let is_due = age >= PAUSE_PER_MEMBER * known.view.members().len() as u32
             && (revision != recording.revision || age >= MAX_SAMPLE_AGE);
         let certain = now.at - doubt(known);
+        if let Some(start) = recording.disproved_silence(node) {
+            return self.interrupt(known, start);
+        }
         if !known.sees_majority() || is_due && has_lost_most(known) {
             return self.interrupt(known, certain);
         }
@@ -121,6 +132,12 @@ impl Recorder {
             recording.start.wall = now.wall;
             return segment;
         }
+
+        recording.silence.take_if(|silence| silence.end < certain);
+        let certain = match &recording.silence {
+            Some(silence) => certain.min(silence.start.max(now.at - MAX_SILENCE_DOUBT)),
+            None => certain,
+        };
         let length = if recording.changed.is_some_and(|at| at < certain) { BUSY_SEGMENT } else { QUIET_SEGMENT };
         if certain.since(recording.start.at) >= length { recording.cut(certain) } else { None }
     }
@@ -203,6 +220,23 @@ impl Recording {
             push(tracks.entry(None).or_default(), start.max(written), site);
         }
         self.find_change();
+        self.follow_silence(known, now.at);
+    }
+
+    fn follow_silence(&mut self, known: &Known, now: Instant) {
+        let Some(other) = known.lost_peer() else { return };
+        let track = Some(other.clone());
+        let states = self.apps.values().filter_map(|app| app.tracks.get(&track)?.last());
+        let outages = states.filter(|it| matches!(&it.state, Service::Down(down) if down.cause == Cause::Unreachable));
+        let Some(began) = outages.map(|it| it.at).min() else { return };
+
+        self.silence.get_or_insert(began..now).end = now;
+    }
+
+    /// The start of the recent silence, if the other server has turned out to be running since.
+    fn disproved_silence(&self, node: &Node) -> Option<Instant> {
+        let start = self.silence.as_ref()?.start;
+        (node.silence_disproved_at()? > start).then_some(start)
     }
 
     fn find_change(&mut self) {

@@ -10,6 +10,7 @@ use picored_core::uptime::compact;
 use picored_sim::{Command, Simulation, System, Template};
 use rand::RngExt;
 
+use crate::pair::{Layout, pair};
 use crate::setting::{length, secs, seeds, settled};
 use crate::turns::with_turns;
 
@@ -384,6 +385,48 @@ fn the_range_has_the_truth_if_a_split_loses_no_visit() {
     simulation.run(secs(100));
     range_has_the_truth(&simulation, "a split");
     assert!(simulation.lost_visits() < 0.001 && range(&simulation.uptime(0)).min < 0.5);
+}
+
+#[test]
+fn a_split_of_two_servers_is_unknown_time_and_no_outage() {
+    for layout in [Layout::Equal, Layout::Backup] {
+        for seconds in [15, 70, 280] {
+            let mut simulation = pair(1, layout, true);
+            simulation.run(secs(100));
+            simulation.close_site_paths(true);
+            simulation.cut_links([(0, 1)]);
+            simulation.run(secs(seconds));
+            simulation.mend_all();
+            simulation.close_site_paths(false);
+            simulation.run(secs(100));
+
+            for report in [0, 1].map(|machine| simulation.uptime(machine)) {
+                assert_eq!(report.outages, [], "{layout:?}, {seconds} s, {}", report.node);
+                assert!(range(&report).unknown_ms > (seconds - 10) * 1000, "{layout:?}, {seconds} s: {report:#?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_survivor_of_two_servers_records_a_real_outage() {
+    for (is_offline, seconds) in [(false, 70), (true, 70), (false, 1000)] {
+        let mut simulation = pair(1, Layout::Equal, true);
+        simulation.run(secs(100));
+        if is_offline {
+            let cuts = simulation.go_offline(&[1]);
+            simulation.run(secs(seconds));
+            simulation.go_online(&[1], &cuts);
+        } else {
+            simulation.power_off(1);
+            simulation.run(secs(seconds));
+            simulation.start(1);
+        }
+        simulation.run(secs(100));
+
+        is_about(only_outage(&simulation).length_ms, seconds);
+        assert_eq!(simulation.uptime(0).unknown, []);
+    }
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! Whether the silence of the other one of two servers was its own failure, and so counts towards `flap`.
 //!
 //! It counts once the removal has reached the provider, which shows that this node was online. It ceases to count if the other
-//! server turns out to have been running: its site has answered, or it has reached the provider too.
+//! server turns out to have been running: its site has answered, or it has reached the provider too. The uptime history asks
+//! for the latter as well.
 
 use super::Guards;
 use crate::cluster::known::Known;
@@ -22,13 +23,15 @@ pub(super) struct Silence {
     answers_since: Option<Instant>,
     /// The reports of this node's runs meanwhile. The other server needs them even if its own are newer.
     reports: Vec<Message>,
+    /// When this node last learned that the other server has reached the provider while it was silent.
+    disproved_at: Option<Instant>,
 }
 
 impl Silence {
     pub(super) fn follow_absence(&mut self, cx: Context<'_>, out: &mut Outbox) {
         if cx.known.absent.is_some() {
             let reports = std::mem::take(&mut self.reports);
-            *self = Self { began: cx.now.wall, reports, ..Self::default() };
+            *self = Self { began: cx.now.wall, reports, disproved_at: self.disproved_at, ..Self::default() };
             return;
         }
 
@@ -49,7 +52,13 @@ impl Silence {
         out.push(Effect::WeighSilence { app: app.clone(), member: member.clone(), blame: Blame::Likely });
     }
 
-    pub(super) fn record_life(&mut self, out: &mut Outbox) {
+    /// Records that the other server has reached the provider while it was silent.
+    pub(super) fn disprove(&mut self, now: Instant, out: &mut Outbox) {
+        self.disproved_at = Some(now);
+        self.record_life(out);
+    }
+
+    fn record_life(&mut self, out: &mut Outbox) {
         for (app, member) in self.counted.drain(..) {
             out.push(Effect::WeighSilence { app, member, blame: Blame::Refuted });
         }
@@ -57,6 +66,11 @@ impl Silence {
 }
 
 impl Guards {
+    /// When this node last learned that the other one of two servers was running while it was silent.
+    pub(crate) const fn silence_disproved_at(&self) -> Option<Instant> {
+        self.silence.disproved_at
+    }
+
     pub(crate) fn keep_reports(&mut self, mut reports: Vec<Message>) {
         reports.retain(|it| matches!(it, Message::RunReport(_)));
         self.silence.reports = reports;
@@ -85,7 +99,7 @@ impl Guards {
         let Silence { began, ended, .. } = self.silence;
         let is_meanwhile = began.0 < report.epoch && ended.is_none_or(|ended| report.epoch < ended.0);
         if *node != known.settings.name && report.failure.is_none() && is_meanwhile {
-            self.silence.record_life(out);
+            self.silence.disprove(known.seen.at, out);
         }
     }
 }
