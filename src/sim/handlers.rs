@@ -108,6 +108,8 @@ pub struct Handlers {
     pub provider_at: Option<(usize, IpAddr)>,
     /// Whether no machine can connect to the provider.
     pub is_provider_down: bool,
+    /// If set, a receiver's run that begins while its machine is offline fails after this time, even if it is online by then.
+    pub connect_timeout: Option<Duration>,
     /// The tokens with which dry runs fail.
     pub revoked: BTreeSet<u32>,
     /// Whether no grant says which requests only read, so that no dry run can verify a token.

@@ -13,7 +13,7 @@ use crate::protocol::receipt::Scope;
 use crate::protocol::reports::RunReport;
 use crate::types::event::{Event, EventKind};
 use crate::types::name::{AppName, NodeName};
-use crate::types::time::Now;
+use crate::types::time::{Instant, Now};
 
 /// The queues of `handler` that an event goes to, and the event as each of them gets it. A handler for certain applications
 /// hears of the members that have them. An application that was never up has nothing to publish, so its events are skipped.
@@ -71,7 +71,7 @@ impl Dispatcher {
             if let Some(member) =
                 event.member.as_ref().filter(|it| event.kind == EventKind::MemberUp && **it != known.settings.name)
             {
-                self.on_return(member);
+                self.on_return(now.at, member);
             }
             self.scheduler.out.notice(Notice::Event(event.clone()));
             self.offer(cx, event);
@@ -87,8 +87,9 @@ impl Dispatcher {
         }
     }
 
-    fn on_return(&mut self, member: &NodeName) {
+    fn on_return(&mut self, now: Instant, member: &NodeName) {
         self.guards.send_reports(member, &mut self.scheduler.out);
+        self.guards.record_return(now);
 
         // This node may be the one that is back, and have nothing left to send that would show it.
         for handler in self.guards.unreached_receivers() {

@@ -165,7 +165,7 @@ impl Dispatcher {
         scheduler.runners.record_end(known, now.at, &delivery, &end, &mut scheduler.out);
         if known.scope_mode(&delivery.key).is_some_and(|mode| mode.is_receiver()) && contact != Contact::Untried {
             let is_connect_only = matches!(read, Some((_, Read::Receiver)));
-            self.record_receiver_run(cx, &delivery, contact, is_connect_only);
+            self.record_receiver_run(cx, &delivery, took, contact, is_connect_only);
         }
         self.feeds.on_outcome(known, &mut self.scheduler, &delivery, outcome);
         self.records.record_end(known, now.at, &delivery, &end, outcome);
@@ -186,12 +186,24 @@ impl Dispatcher {
     }
 
     /// Follows what a receiver's run has shown about this node's own network.
-    fn record_receiver_run(&mut self, cx: Context<'_>, delivery: &Delivery, contact: Contact, is_connect_only: bool) {
+    fn record_receiver_run(
+        &mut self,
+        cx: Context<'_>,
+        delivery: &Delivery,
+        took: Duration,
+        contact: Contact,
+        is_connect_only: bool,
+    ) {
         let handler = &delivery.key.handler;
         self.guards.record_contact(cx, handler, contact, is_connect_only, &mut self.scheduler.out);
         if is_connect_only && contact == Contact::Connected {
             self.scheduler.runners.end_cooldown(handler, &mut self.scheduler.out);
             self.scheduler.ledger.hurry(cx.now.at, handler);
+        }
+
+        // The try may have begun while this node was still offline.
+        if contact == Contact::Failed && self.guards.has_seen_return_since(cx.now.at.before(took)) {
+            self.scheduler.runners.end_cooldown(handler, &mut self.scheduler.out);
         }
 
         // The site of a silent member may stop answering long after the time of the event.

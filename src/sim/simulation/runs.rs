@@ -29,6 +29,8 @@ pub(crate) struct Run {
     answer: Answer,
     /// Whether it calls a rolling action.
     needs_turn: bool,
+    /// Whether it has begun offline, and will not connect any more.
+    is_doomed: bool,
 }
 
 impl Simulation {
@@ -47,6 +49,9 @@ impl Simulation {
         let needs_turn = self.calls_rolling_action(machine, &handler, &invocation);
         // A run keeps trying to connect, and succeeds if the machine is online before the timeout.
         let is_offline = self.machines[machine].is_offline;
+        let is_receiver = matches!(Role::of(&handler), Role::Notifier | Role::Webhook);
+        let fails_after = self.handlers.connect_timeout.filter(|_| is_offline && is_receiver);
+        let takes = fails_after.unwrap_or(takes);
         let answer = match Role::of(&handler) {
             Role::Dns if invocation.is_read_only => Answer::good(if is_offline { RUN_TIMEOUT } else { takes }),
             Role::Dns if is_offline => Answer { takes: RUN_TIMEOUT, ..self.ask_provider(machine, &invocation, takes) },
@@ -70,7 +75,8 @@ impl Simulation {
             Role::Notifier | Role::Webhook | Role::File => Answer::good(takes),
         };
         let (end, version) = (self.now + answer.takes, self.handlers.running(machine, &handler.name));
-        let run = Box::new(Run { invocation, handler, version, began: self.now, answer, needs_turn });
+        let is_doomed = fails_after.is_some();
+        let run = Box::new(Run { invocation, handler, version, began: self.now, answer, needs_turn, is_doomed });
         self.arrivals.push(end, Arrival::RunDone { machine, life, run });
     }
 
@@ -104,7 +110,7 @@ impl Simulation {
             Some(failure) => failure,
             None => self.apply(machine, run, role),
         };
-        let is_unconnected = self.cannot_connect(machine, role);
+        let is_unconnected = self.cannot_connect(machine, run, role);
         let is_done = matches!(end, RunEnd::Done { .. });
         match role {
             Role::Dns if is_done => {
@@ -141,8 +147,8 @@ impl Simulation {
         );
     }
 
-    fn cannot_connect(&self, machine: usize, role: Role) -> bool {
-        self.machines[machine].is_offline || role == Role::Dns && self.handlers.is_provider_down
+    fn cannot_connect(&self, machine: usize, run: &Run, role: Role) -> bool {
+        run.is_doomed || self.machines[machine].is_offline || role == Role::Dns && self.handlers.is_provider_down
     }
 
     /// How a run ends because of the fence or a fault, whatever its handler would do.
@@ -155,7 +161,7 @@ impl Simulation {
         if !role.is_local() && (is_late || has_no_right && run.handler.run_on == RunOn::One) {
             return Some(RunEnd::Stopped(StopReason::Fenced, "there is no leader".into()));
         }
-        if self.cannot_connect(machine, role) && !role.is_local() {
+        if self.cannot_connect(machine, run, role) && !role.is_local() {
             return Some(RunEnd::Retry("timed out while connecting".into()));
         }
         if run.invocation.is_connect_only {

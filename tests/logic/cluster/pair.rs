@@ -136,6 +136,7 @@ fn no_storm_of_two_servers_with_failing_checks_misleads_the_chat() {
     storms(12, |seed| {
         let layout = [Layout::Equal, Layout::Backup, Layout::Single][(seed % 3) as usize];
         let mut simulation = pair_of(with_chat().with_hook(&EventKind::ALL), seed, layout, seed % 2 == 0);
+        simulation.handlers.connect_timeout = (seed % 4 < 2).then(|| secs(3));
         let mut faults = Faults::default();
         for _ in 0..simulation.rng().random_range(6..16) {
             if simulation.rng().random_ratio(1, 4) {

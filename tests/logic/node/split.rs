@@ -73,6 +73,21 @@ fn servers_that_were_offline_tell_nobody_that_the_other_one_is_down() {
 }
 
 #[test]
+fn notice_that_times_out_after_the_uplink_is_back_leaves_no_warning() {
+    for outage in (48..60).step_by(2) {
+        let mut net = with_receivers(1, 2, true);
+        net.handlers.connect_timeout = Some(Duration::from_secs(5));
+        let cuts = net.go_offline(&[0]);
+        net.run(outage * 1000);
+        net.go_online(&[0], &cuts);
+        net.run(40_000);
+
+        let handlers = net.node(1).status().handlers;
+        assert!(handlers.iter().all(|it| it.failing.is_empty()), "{outage} s: {handlers:#?}");
+    }
+}
+
+#[test]
 fn server_that_was_offline_behind_a_broken_link_tells_nobody_either() {
     let mut net = with_receivers(1, 2, false);
     net.cut([(0, 1)]);

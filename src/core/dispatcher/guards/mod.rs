@@ -21,6 +21,7 @@ use crate::protocol::receipt::Receipt;
 use crate::types::dns_report::DnsReport;
 use crate::types::event::{DeliveryId, EventKind, Origin, RunEnd};
 use crate::types::role::Contact;
+use crate::types::time::Instant;
 
 pub(super) use self::offline::await_report;
 pub(super) use self::survivor::narrow_to_own;
@@ -45,6 +46,8 @@ pub(crate) struct Guards {
     reads: BTreeMap<DeliveryId, (ScopeKey, Read)>,
     probes: offline::Probes,
     destinations: receivers::Destinations,
+    /// When a member last came up.
+    returned_at: Option<Instant>,
     survivor: survivor::Survivor,
     silence: silence::Silence,
     found: unwritten::Found,

@@ -58,6 +58,16 @@ impl Guards {
         self.destinations.iter().filter(|(_, it)| matches!(it, Destination::Unreached)).map(|(name, _)| name)
     }
 
+    /// Records that a member has come up, which may mean that this node is online again.
+    pub(crate) const fn record_return(&mut self, now: Instant) {
+        self.returned_at = Some(now);
+    }
+
+    /// Whether a member has come up since `time`.
+    pub(crate) fn has_seen_return_since(&self, time: Instant) -> bool {
+        self.returned_at.is_some_and(|at| at > time)
+    }
+
     /// Records whether a receiver's run has connected, and starts the probe if that ends a doubt.
     pub(crate) fn record_contact(
         &mut self,
