@@ -5,8 +5,17 @@ pub(crate) fn number(name: &str) -> Option<u64> {
     Some(std::env::var(name).ok()?.parse().unwrap_or_else(|_| panic!("{name} must be a number")))
 }
 
-/// The seeds of a test: the one in `PICORED_SEED`, or the first `count`, or the first `PICORED_SEEDS` if those are more.
+/// The seeds of a test that has `count` of them. A plain `cargo test` runs the first quarter, and `.ci/run` asks for all.
 pub(crate) fn seeds(count: u64) -> Vec<u64> {
+    if std::env::var_os("PICORED_ALL_SEEDS").is_some() || number("PICORED_SEEDS").is_some() {
+        all_seeds(count)
+    } else {
+        all_seeds(count.div_ceil(4))
+    }
+}
+
+/// The seed in `PICORED_SEED`, or the first `count`, or the first `PICORED_SEEDS` if those are more.
+pub(crate) fn all_seeds(count: u64) -> Vec<u64> {
     match number("PICORED_SEED") {
         Some(seed) => vec![seed],
         None => (1..=number("PICORED_SEEDS").map_or(count, |asked| asked.max(count))).collect(),
