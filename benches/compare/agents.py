@@ -15,7 +15,7 @@ import secrets
 import socket
 import subprocess
 from pathlib import Path
-from typing import Protocol
+from typing import Any, Protocol
 
 from network import Namespace, address
 
@@ -144,19 +144,23 @@ class Picored:
     def application(self, node: int) -> list[str] | None:
         return [self.program, "demo", "web", "--listen", "127.0.0.1:8080", "--name", name(node)]
 
-    def is_ready(self, node: int, host: Namespace, size: int) -> bool:
+    def get(self, node: int, path: str, timeout: float = 60) -> Any:
+        """Returns the JSON at a path of the node's admin API, or None if the node does not answer with 200."""
         with contextlib.closing(http.client.HTTPConnection("picored")) as api:
             api.sock = socket.socket(socket.AF_UNIX)
-            api.sock.settimeout(60)
+            api.sock.settimeout(timeout)
             try:
                 api.sock.connect(self.socket(node))
-                api.request("GET", "/v1/status")
+                api.request("GET", path)
                 response = api.getresponse()
-                if response.status != http.client.OK:
-                    return False
-                status = json.load(response)
+                return json.load(response) if response.status == http.client.OK else None
             except OSError:
-                return False
+                return None
+
+    def is_ready(self, node: int, host: Namespace, size: int) -> bool:
+        status = self.get(node, "/v1/status")
+        if status is None:
+            return False
         alive = [member for member in status["members"] if member["state"] == "alive"]
         return len(alive) == size and all(handler["state"] == "ready" for handler in status["handlers"])
 

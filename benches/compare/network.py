@@ -83,8 +83,8 @@ def namespace() -> Iterator[Namespace]:
 
 
 @contextlib.contextmanager
-def network(size: int) -> Iterator[dict[int, Namespace]]:
-    """Yields a connected namespace for each node, numbered from 1."""
+def routed_network(size: int) -> Iterator[tuple[Namespace, dict[int, Namespace]]]:
+    """Yields the router, and a connected namespace for each node, numbered from 1."""
     with contextlib.ExitStack() as stack:
         router = stack.enter_context(namespace())
         with router.entered(), open("/proc/sys/net/ipv4/ip_forward", "w") as forwarding:
@@ -104,4 +104,11 @@ def network(size: int) -> Iterator[dict[int, Namespace]]:
                 neighbour(ROUTER, mac(ROUTER), "eth0"),
                 f"route add {address(0)}/24 via {address(ROUTER)} dev eth0 onlink",
             )
+        yield router, hosts
+
+
+@contextlib.contextmanager
+def network(size: int) -> Iterator[dict[int, Namespace]]:
+    """Yields only the nodes of a `routed_network`."""
+    with routed_network(size) as (_, hosts):
         yield hosts

@@ -15,6 +15,7 @@ class Website:
     def __init__(self, host: Namespace) -> None:
         self.host = host
         self.responsive = threading.Event()
+        self.status = "200 OK"
         # Each of these client addresses gets one 503.
         self.fail_once_for: set[str] = set()
         self.listener: socket.socket | None = None
@@ -46,6 +47,6 @@ class Website:
         with connection, contextlib.suppress(OSError):
             connection.recv(4096)
             self.responsive.wait()
-            status = "503 Service Unavailable" if client in self.fail_once_for else "200 OK"
+            status = "503 Service Unavailable" if client in self.fail_once_for else self.status
             self.fail_once_for.discard(client)
             connection.sendall(f"HTTP/1.1 {status}\r\nContent-Length: 2\r\nConnection: close\r\n\r\nhi".encode())
