@@ -5,6 +5,7 @@ use std::time::Duration;
 use picored_sim::{Scenario, Simulation, System, Template};
 use rand::RngExt;
 
+use crate::seeds::all_seeds;
 use crate::setting::{are_in_time, length, lossy, nodes, secs, seeds};
 
 fn scenario(seed: u64, nodes: usize, loss: f64, length: Duration) -> Scenario {
@@ -111,7 +112,7 @@ fn a_crash_right_after_a_leave_is_known_in_time() {
 #[test]
 fn a_change_of_an_application_is_known_to_all_in_two_seconds() {
     let mut changes = Vec::new();
-    for seed in seeds(2) {
+    for seed in all_seeds(2) {
         let mut simulation = nodes(seed, 30);
         simulation.network.conditions = lossy(0.1);
         for round in 0..4 {
