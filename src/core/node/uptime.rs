@@ -35,9 +35,9 @@ impl Node {
         self.publisher.governor().follows_primary(app)
     }
 
-    /// When this node last learned that the other one of two servers was running while it was silent.
-    pub(crate) const fn silence_disproved_at(&self) -> Option<Instant> {
-        self.dispatcher.guards.silence_disproved_at()
+    /// Times at which the other one of two servers has reached the provider although it was silent.
+    pub(crate) fn silent_activity(&self) -> impl Iterator<Item = Instant> {
+        self.dispatcher.guards.silent_activity()
     }
 
     /// The members that this node knows only by their names.

@@ -11,6 +11,7 @@ mod recorder;
 mod report;
 mod segment;
 pub(crate) mod service;
+mod silence;
 #[cfg(test)]
 mod tests;
 mod traffic;

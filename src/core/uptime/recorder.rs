@@ -4,17 +4,15 @@
 //! failure is dated back by the time that its detection takes, and because a node notices late that it is cut off.
 //! So when the node loses its majority, the last 30 s become unknown. That time is longer with the profile `wan` or
 //! with more than 31 servers, and the segments are then written later too.
-//!
-//! The survivor of two servers cannot tell a death from a split. So it holds the other's outage back for longer, and that time
-//! becomes unknown if the other server turns out to have been running.
+//! The survivor of two servers holds the other's outage back for longer (`silence`).
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::time::Duration;
 
 use super::absence::{Absences, unseen_servers};
 use super::segment::{Period, Segment, Watch};
 use super::service::{Downtime, Service};
+use super::silence::Silence;
 use super::traffic::Traffic;
 use crate::cluster::known::{Known, PERIOD};
 use crate::node::Node;
@@ -29,8 +27,6 @@ use crate::types::uptime::Cause;
 const QUIET_SEGMENT: Duration = Duration::from_secs(600);
 /// The length of a segment with changes.
 const BUSY_SEGMENT: Duration = Duration::from_secs(20);
-/// The survivor of two servers holds the other's outage back for at most this long. A crash loses that time too.
-const MAX_SILENCE_DOUBT: Duration = Duration::from_secs(300);
 /// A sample takes time in proportion to the number of members, so the pause between two grows in the same way.
 const PAUSE_PER_MEMBER: Duration = Duration::from_millis(20);
 /// Changes that touch neither the view nor a receipt, such as another TTL, are found after this time.
@@ -63,8 +59,7 @@ struct Recording {
     revision: (u64, u64),
     /// The earliest change that is in no segment yet.
     changed: Option<Instant>,
-    /// The recent time in which this node, as the survivor of two, has taken the other server for dead.
-    silence: Option<Range<Instant>>,
+    silence: Option<Silence>,
     apps: BTreeMap<AppName, App>,
 }
 
@@ -116,8 +111,12 @@ impl Recorder {
         let is_due = age >= PAUSE_PER_MEMBER * known.view.members().len() as u32
             && (revision != recording.revision || age >= MAX_SAMPLE_AGE);
         let certain = now.at - doubt(known);
-        if let Some(start) = recording.disproved_silence(node) {
-            return self.interrupt(known, start);
+        if let Some(silence) = &mut recording.silence {
+            silence.record_activity(node.silent_activity());
+            if silence.is_due(now.at) && silence.is_split(known.failover_time() * 2) {
+                let start = silence.start;
+                return self.interrupt(known, start);
+            }
         }
         if !known.sees_majority() || is_due && has_lost_most(known) {
             return self.interrupt(known, certain);
@@ -134,10 +133,7 @@ impl Recorder {
         }
 
         recording.silence.take_if(|silence| silence.end < certain);
-        let certain = match &recording.silence {
-            Some(silence) => certain.min(silence.start.max(now.at - MAX_SILENCE_DOUBT)),
-            None => certain,
-        };
+        let certain = recording.silence.as_ref().map_or(certain, |it| certain.min(it.held_from(now.at)));
         let length = if recording.changed.is_some_and(|at| at < certain) { BUSY_SEGMENT } else { QUIET_SEGMENT };
         if certain.since(recording.start.at) >= length { recording.cut(certain) } else { None }
     }
@@ -223,20 +219,21 @@ impl Recording {
         self.follow_silence(known, now.at);
     }
 
+    /// Follows the outage of the other one of two servers.
     fn follow_silence(&mut self, known: &Known, now: Instant) {
+        if let Some(silence) = self.silence.as_mut().filter(|it| it.is_open) {
+            silence.end = now;
+            silence.is_open = false;
+        }
+
         let Some(other) = known.lost_peer() else { return };
         let track = Some(other.clone());
         let states = self.apps.values().filter_map(|app| app.tracks.get(&track)?.last());
         let outages = states.filter(|it| matches!(&it.state, Service::Down(down) if down.cause == Cause::Unreachable));
-        let Some(began) = outages.map(|it| it.at).min() else { return };
+        let Some(start) = outages.map(|it| it.at).min() else { return };
 
-        self.silence.get_or_insert(began..now).end = now;
-    }
-
-    /// The start of the recent silence, if the other server has turned out to be running since.
-    fn disproved_silence(&self, node: &Node) -> Option<Instant> {
-        let start = self.silence.as_ref()?.start;
-        (node.silence_disproved_at()? > start).then_some(start)
+        let active_at = self.silence.take().filter(|it| it.start == start).and_then(|it| it.active_at);
+        self.silence = Some(Silence { start, end: now, is_open: true, active_at });
     }
 
     fn find_change(&mut self) {

@@ -390,7 +390,7 @@ fn the_range_has_the_truth_if_a_split_loses_no_visit() {
 #[test]
 fn a_split_of_two_servers_is_unknown_time_and_no_outage() {
     for layout in [Layout::Equal, Layout::Backup] {
-        for seconds in [15, 70, 280] {
+        for seconds in [15, 24, 70, 280] {
             let mut simulation = pair(1, layout, true);
             simulation.run(secs(100));
             simulation.close_site_paths(true);
@@ -426,6 +426,33 @@ fn the_survivor_of_two_servers_records_a_real_outage() {
 
         is_about(only_outage(&simulation).length_ms, seconds);
         assert_eq!(simulation.uptime(0).unknown, []);
+    }
+}
+
+#[test]
+fn a_late_link_and_a_later_split_erase_no_real_outage() {
+    for (has_sites_closed, link_delay) in [(false, 20), (true, 5)] {
+        let mut simulation = pair(1, Layout::Equal, true);
+        simulation.run(secs(100));
+        let cuts = simulation.go_offline(&[1]);
+        simulation.run(secs(60));
+
+        simulation.cut_links([(0, 1)]);
+        simulation.close_site_paths(has_sites_closed);
+        simulation.go_online(&[1], &cuts);
+        simulation.run(secs(link_delay));
+        simulation.mend_all();
+        simulation.close_site_paths(false);
+        simulation.run(secs(12));
+
+        simulation.cut_links([(0, 1)]);
+        simulation.close_site_paths(has_sites_closed);
+        simulation.run(secs(30));
+        simulation.mend_all();
+        simulation.close_site_paths(false);
+        simulation.run(secs(100));
+
+        is_about(only_outage(&simulation).length_ms, 62);
     }
 }
 

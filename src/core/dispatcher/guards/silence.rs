@@ -21,17 +21,19 @@ pub(super) struct Silence {
     ended: Option<Wall>,
     counted: Vec<(AppName, NodeName)>,
     answers_since: Option<Instant>,
-    /// The reports of this node's runs meanwhile. The other server needs them even if its own are newer.
-    reports: Vec<Message>,
-    /// When this node last learned that the other server has reached the provider while it was silent.
-    disproved_at: Option<Instant>,
+    /// The reports of this node's first run meanwhile. The other server needs them even if its own are newer.
+    first_reports: Vec<Message>,
+    /// The same for its last run, if there were several.
+    last_reports: Vec<Message>,
+    /// The first and the last time at which the other server is known to have reached the provider meanwhile.
+    activity: Option<[Instant; 2]>,
 }
 
 impl Silence {
     pub(super) fn follow_absence(&mut self, cx: Context<'_>, out: &mut Outbox) {
         if cx.known.absent.is_some() {
-            let reports = std::mem::take(&mut self.reports);
-            *self = Self { began: cx.now.wall, reports, disproved_at: self.disproved_at, ..Self::default() };
+            let Self { first_reports, last_reports, .. } = std::mem::take(self);
+            *self = Self { began: cx.now.wall, first_reports, last_reports, ..Self::default() };
             return;
         }
 
@@ -52,9 +54,10 @@ impl Silence {
         out.push(Effect::WeighSilence { app: app.clone(), member: member.clone(), blame: Blame::Likely });
     }
 
-    /// Records that the other server has reached the provider while it was silent.
-    pub(super) fn disprove(&mut self, now: Instant, out: &mut Outbox) {
-        self.disproved_at = Some(now);
+    /// Records that the other server has reached the provider at `time`, although it was silent.
+    pub(super) fn record_activity(&mut self, time: Instant, out: &mut Outbox) {
+        let [first, last] = self.activity.unwrap_or([time; 2]);
+        self.activity = Some([first.min(time), last.max(time)]);
         self.record_life(out);
     }
 
@@ -66,14 +69,18 @@ impl Silence {
 }
 
 impl Guards {
-    /// When this node last learned that the other one of two servers was running while it was silent.
-    pub(crate) const fn silence_disproved_at(&self) -> Option<Instant> {
-        self.silence.disproved_at
+    /// Times at which the other one of two servers has reached the provider although it was silent.
+    pub(crate) fn silent_activity(&self) -> impl Iterator<Item = Instant> {
+        self.silence.activity.into_iter().flatten()
     }
 
     pub(crate) fn keep_reports(&mut self, mut reports: Vec<Message>) {
         reports.retain(|it| matches!(it, Message::RunReport(_)));
-        self.silence.reports = reports;
+        if self.silence.first_reports.is_empty() {
+            self.silence.first_reports = reports;
+        } else {
+            self.silence.last_reports = reports;
+        }
     }
 
     /// Confirms the removals once the other server is published again, and its reports have had the time to arrive.
@@ -89,7 +96,8 @@ impl Guards {
 
     /// Sends those reports to the other server, which is back.
     pub(crate) fn send_reports(&mut self, member: &NodeName, out: &mut Outbox) {
-        for message in std::mem::take(&mut self.silence.reports) {
+        let Silence { first_reports, last_reports, .. } = &mut self.silence;
+        for message in first_reports.drain(..).chain(last_reports.drain(..)) {
             out.push(Effect::Tell(member.clone(), message));
         }
     }
@@ -99,7 +107,8 @@ impl Guards {
         let Silence { began, ended, .. } = self.silence;
         let is_meanwhile = began.0 < report.epoch && ended.is_none_or(|ended| report.epoch < ended.0);
         if *node != known.settings.name && report.failure.is_none() && is_meanwhile {
-            self.silence.disprove(known.seen.at, out);
+            let age = known.seen.wall.since(Wall(report.epoch));
+            self.silence.record_activity(known.seen.at.before(age), out);
         }
     }
 }

@@ -190,7 +190,7 @@ impl Guards {
         let tries = self.survivor.tries.get_mut(key)?;
         tries.differs = published != draft.published;
         if tries.differs {
-            self.silence.disprove(cx.now.at, out);
+            self.silence.record_activity(cx.now.at, out);
         }
         tries.has_room = lacks_own
             && !known.lacks_ipv4
@@ -220,7 +220,7 @@ impl Guards {
         }
         let is_switch = *changed && tries.written == draft.revision;
         if is_switch {
-            self.silence.disprove(cx.now.at, out);
+            self.silence.record_activity(cx.now.at, out);
         } else if *changed && !draft.has_published(other) {
             self.silence.record_removal(app, other, out);
         }
