@@ -158,12 +158,21 @@ impl Node {
         self.local.need_witness(now.at, self.election.is_one_of_two(&self.known));
         let (decisions, heard) = (self.election.decisions(), self.peers.heard_at());
         let outdated = self.peers.unconfirmed_states();
-        let awake = self.peers.awake_since();
-        let was_away = awake > self.known.started && now.at.since(awake) < PERIOD;
+        let awake_since = self.peers.awake_since();
+        let was_away = awake_since > self.known.started && now.at.since(awake_since) < PERIOD;
         let unusable = &self.dispatcher.records.passed_over(&self.known);
         let ttl = &|app: &AppName| self.dispatcher.records.ttl(&self.known, app);
-        let facts =
-            &publisher::Facts { role, was_away, decisions, given_up: &given_up, heard, outdated, unusable, ttl };
+        let facts = &publisher::Facts {
+            role,
+            was_away,
+            awake_since,
+            decisions,
+            given_up: &given_up,
+            heard,
+            outdated,
+            unusable,
+            ttl,
+        };
         let changed = self.publisher.govern(&self.known, facts, now);
         self.publisher.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
         changed

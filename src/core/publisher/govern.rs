@@ -198,6 +198,7 @@ impl Publisher {
         for app in apps {
             let claims = known.view.claims(&app);
             self.adopt_with_policy(known, facts, time, &app, claims);
+            self.governor.restart_recovery(&app, &known.settings.name, facts.awake_since);
             let is_single = self.governor.policy(&app).is_some_and(|policy| policy.mode == Mode::Single);
             if is_single && role == Role::Leads {
                 awaits_recorded |= self.reunion.keep_recorded(known, now, &mut self.governor, (&app, claims));

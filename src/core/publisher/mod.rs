@@ -29,6 +29,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) given_up: &'a GivenUp,
     /// Whether this node stood still or was cut off within the last exchange of views.
     pub(crate) was_away: bool,
+    /// When this node started, or last came back from that.
+    pub(crate) awake_since: Instant,
     /// When this node last heard each member itself.
     pub(crate) heard: &'a BTreeMap<NodeName, Instant>,
     /// The members whose node state may be from before they were taken for dead.

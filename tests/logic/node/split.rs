@@ -298,6 +298,25 @@ fn primary_that_keeps_dropping_out_stays_out_unless_it_alone_is_healthy() {
 }
 
 #[test]
+fn primary_that_keeps_dropping_out_stays_out_behind_a_broken_link_until_the_backup_dies() {
+    for seed in seeds(4) {
+        let mut net = with_backup(seed);
+        for _ in 0..5 {
+            net.pause_for(0, Duration::from_secs(16));
+            net.run(24_000);
+        }
+        assert_eq!(net.record(), names([1]));
+
+        net.cut([(0, 1)]);
+        net.run(20_000);
+        assert_eq!(net.record(), names([1]));
+
+        net.kill(1);
+        net.run_until("the primary serves", 30_000, |net| net.record() == names([0]));
+    }
+}
+
+#[test]
 fn splits_do_not_count_as_flapping() {
     for seed in seeds(6) {
         let mut net = with_backup(seed);

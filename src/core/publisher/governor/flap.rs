@@ -66,6 +66,13 @@ impl Failure {
 }
 
 impl Governor {
+    /// Counts `member` as up only from `time` on. A node's own claim stays up while it stands still or is cut off.
+    pub(crate) fn restart_recovery(&mut self, app: &AppName, member: &NodeName, time: Instant) {
+        if let Some(failure) = self.apps.get_mut(app).and_then(|governed| governed.failures.get_mut(member)) {
+            failure.up_since = failure.up_since.map(|since| since.max(time));
+        }
+    }
+
     /// Sets whether the last removal of `member` counts, if that was for its silence.
     pub(crate) fn weigh_removal(&mut self, app: &AppName, member: &NodeName, blame: Blame) {
         let failure = self.apps.get_mut(app).and_then(|governed| governed.failures.get_mut(member));
