@@ -100,8 +100,8 @@ def main() -> None:
     parser.add_argument("--udp-loss", type=int, default=20, metavar="PERCENT", help="for --lossy (default: 20)")
     parser.add_argument("--tcp-loss", type=int, default=0, metavar="PERCENT", help="for --lossy (default: 0)")
     args = parser.parse_args()
-    if not 3 <= args.nodes <= MAX_NODES:
-        parser.error(f"--nodes must be from 3 to {MAX_NODES}")
+    if not 2 <= args.nodes <= MAX_NODES:
+        parser.error(f"--nodes must be from 2 to {MAX_NODES}")
     if max(args.idle, args.kills, args.lossy) <= 0:
         parser.error("nothing to measure: give --idle, --kills or --lossy")
     if not (0 <= args.udp_loss < 100 and 0 <= args.tcp_loss < 100):
