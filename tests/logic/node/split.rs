@@ -186,6 +186,25 @@ fn both_incidents_of_a_split_get_one_all_clear_also_after_a_restart() {
 }
 
 #[test]
+fn address_that_the_other_half_has_written_back_leaves_no_warning_about_the_delegation() {
+    for seconds in [250, 700] {
+        for mut net in [equal(1), with_backup(1)] {
+            split(&mut net);
+            net.run(seconds * 1000);
+            net.mend_all();
+            net.run(60_000);
+
+            for machine in 0..2 {
+                let problems = net.node(machine).status().problems;
+                assert!(problems.iter().all(|it| it.kind != ProblemKind::StillServed), "{seconds} s: {problems:#?}");
+            }
+            let ended = said(&net, "no longer resolves to") + said(&net, "are published again");
+            assert_eq!(said(&net, "Failover may have no effect"), ended, "{seconds} s");
+        }
+    }
+}
+
+#[test]
 fn redirect_to_the_usual_page_keeps_a_server_and_one_to_an_apology_does_not() {
     let mut net = equal(2);
     let address = published(1, 0)[0];

@@ -5,6 +5,8 @@
 //! looked up well after the TTL. If it is still served, it is looked up again when that answer has expired, because the
 //! resolver may have cached the record with an earlier, longer TTL. Only the second answer makes it a problem.
 //!
+//! While one of two servers is alone, the other may be writing itself back. So a problem from that time ends when they meet again.
+//!
 //! An address that picored has never written is a *stray* one. It only keeps the site from being called protected.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,6 +50,8 @@ pub(crate) struct Served {
     pub(crate) names: Vec<Watched>,
     /// When the records were last examined, and the revision of the view and the epoch of the receipts then.
     examined: (Instant, (u64, u64)),
+    /// Since when this node, as one of two, is without the other.
+    alone_since: Option<Wall>,
 }
 
 /// A published name.
@@ -282,6 +286,8 @@ impl RecordStore {
     /// Follows the written records, and starts the lookups that are due. Called about once a second.
     pub(crate) fn compare_served(&mut self, cx: Context<'_>, out: &mut Outbox) {
         let Context { known, facts, .. } = cx;
+        self.follow_peer(known, out);
+
         let (now, (examined, old_basis)) = (known.seen.at, self.served.examined);
         if !(known.is_ready() && facts.has_quorum) {
             // Other nodes may publish these addresses meanwhile.
@@ -315,6 +321,25 @@ impl RecordStore {
             }
         }
         self.report_served(now, &before, out);
+    }
+
+    /// Forgets what this node has found while it was alone, once the other one of two servers is back.
+    fn follow_peer(&mut self, known: &Known, out: &mut Outbox) {
+        if known.lost_peer().is_some() {
+            self.served.alone_since.get_or_insert(known.seen.wall);
+            return;
+        }
+        let Some(alone_since) = self.served.alone_since.take() else { return };
+
+        let before = self.served.warnings();
+        for watched in &mut self.served.names {
+            if watched.failed_since.is_some_and(|since| since >= alone_since) {
+                watched.failed_since = None;
+                watched.removed.clear();
+                watched.is_confirmed = false;
+            }
+        }
+        self.report_served(known.seen.at, &before, out);
     }
 
     /// The published names of all applications, normalized.
