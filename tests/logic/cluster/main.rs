@@ -42,5 +42,6 @@ mod troubles;
 mod turns;
 mod two;
 mod uptime;
+mod uptime_of_two;
 mod visitors;
 mod world;

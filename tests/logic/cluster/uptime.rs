@@ -10,7 +10,6 @@ use picored_core::uptime::compact;
 use picored_sim::{Command, Simulation, System, Template};
 use rand::RngExt;
 
-use crate::pair::{Layout, pair};
 use crate::setting::{length, secs, seeds, settled};
 use crate::turns::with_turns;
 
@@ -51,7 +50,7 @@ fn loss_matches(simulation: &Simulation) {
 }
 
 #[track_caller]
-fn only_outage(simulation: &Simulation) -> Outage {
+pub(crate) fn only_outage(simulation: &Simulation) -> Outage {
     let mut outages = simulation.uptime(0).outages;
     assert_eq!(outages.len(), 1, "{outages:#?}");
     outages.remove(0)
@@ -59,11 +58,11 @@ fn only_outage(simulation: &Simulation) -> Outage {
 
 /// An estimate may be off by the interval of the checks.
 #[track_caller]
-fn is_about(ms: u64, seconds: u64) {
+pub(crate) fn is_about(ms: u64, seconds: u64) {
     assert!(ms.abs_diff(seconds * 1000) <= 5000, "{ms} ms instead of {seconds} s");
 }
 
-fn range(report: &Report) -> Bounds {
+pub(crate) fn range(report: &Report) -> Bounds {
     report.apps[0].site.as_ref().unwrap().range.unwrap()
 }
 
@@ -385,75 +384,6 @@ fn the_range_has_the_truth_if_a_split_loses_no_visit() {
     simulation.run(secs(100));
     range_has_the_truth(&simulation, "a split");
     assert!(simulation.lost_visits() < 0.001 && range(&simulation.uptime(0)).min < 0.5);
-}
-
-#[test]
-fn a_split_of_two_servers_is_unknown_time_and_no_outage() {
-    for layout in [Layout::Equal, Layout::Backup] {
-        for seconds in [15, 24, 70, 280] {
-            let mut simulation = pair(1, layout, true);
-            simulation.run(secs(100));
-            simulation.close_site_paths(true);
-            simulation.cut_links([(0, 1)]);
-            simulation.run(secs(seconds));
-            simulation.mend_all();
-            simulation.close_site_paths(false);
-            simulation.run(secs(100));
-
-            for report in [0, 1].map(|machine| simulation.uptime(machine)) {
-                assert_eq!(report.outages, [], "{layout:?}, {seconds} s, {}", report.node);
-                assert!(range(&report).unknown_ms > (seconds - 10) * 1000, "{layout:?}, {seconds} s: {report:#?}");
-            }
-        }
-    }
-}
-
-#[test]
-fn the_survivor_of_two_servers_records_a_real_outage() {
-    for (is_offline, seconds) in [(false, 70), (true, 70), (false, 1000)] {
-        let mut simulation = pair(1, Layout::Equal, true);
-        simulation.run(secs(100));
-        if is_offline {
-            let cuts = simulation.go_offline(&[1]);
-            simulation.run(secs(seconds));
-            simulation.go_online(&[1], &cuts);
-        } else {
-            simulation.power_off(1);
-            simulation.run(secs(seconds));
-            simulation.start(1);
-        }
-        simulation.run(secs(100));
-
-        is_about(only_outage(&simulation).length_ms, seconds);
-        assert_eq!(simulation.uptime(0).unknown, []);
-    }
-}
-
-#[test]
-fn a_late_link_and_a_later_split_erase_no_real_outage() {
-    for (has_sites_closed, link_delay) in [(false, 20), (true, 5)] {
-        let mut simulation = pair(1, Layout::Equal, true);
-        simulation.run(secs(100));
-        let cuts = simulation.go_offline(&[1]);
-        simulation.run(secs(60));
-
-        simulation.cut_links([(0, 1)]);
-        simulation.close_site_paths(has_sites_closed);
-        simulation.go_online(&[1], &cuts);
-        simulation.run(secs(link_delay));
-        simulation.mend_all();
-        simulation.close_site_paths(false);
-        simulation.run(secs(12));
-
-        simulation.cut_links([(0, 1)]);
-        simulation.close_site_paths(has_sites_closed);
-        simulation.run(secs(30));
-        simulation.mend_all();
-        simulation.close_site_paths(false);
-        simulation.run(secs(100));
-
-        is_about(only_outage(&simulation).length_ms, 62);
-    }
 }
 
 #[test]
