@@ -99,6 +99,11 @@ impl Peers {
         }
         changes.refuted.iter().for_each(|held| self.out.notice(known.refuted(now, held)));
         for identity in changes.returned {
+            if known.lost_peer() == Some(&identity.name) && !self.is_reuniting() {
+                // It may have led alone too.
+                self.reunite(known, now.at, &identity.name, Some(identity.address));
+            }
+
             self.exchange.has_met = true;
             self.doubt_state(known, &identity);
             self.meet(known, now.at, &identity);

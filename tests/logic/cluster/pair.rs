@@ -1,5 +1,7 @@
 //! Two servers that may each act alone, and their visitors: broken links, full splits, failed uplinks and deaths.
 
+use std::time::Duration;
+
 use picored_core::config::{Mode, RunOn, TcpCheck, TwoNode};
 use picored_core::types::event::EventKind;
 use picored_sim::{CutId, Invariant, Simulation, System, Template};
@@ -7,7 +9,7 @@ use rand::RngExt;
 
 use crate::known::{assert_none, storms};
 use crate::outage::with_checks_of_init;
-use crate::setting::{secs, settled};
+use crate::setting::{secs, seeds, settled};
 use crate::troubles::{is_right, nothing_is_wrong, publishes};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +47,24 @@ pub(crate) fn pair_of(template: Template, seed: u64, layout: Layout, has_witness
     simulation.visits.has_timeouts = true;
     simulation.admit_visitors();
     simulation
+}
+
+#[test]
+fn a_backup_that_restarted_in_a_split_leaves_the_primary_in_the_record() {
+    for seed in seeds(8) {
+        let mut simulation = pair(seed, Layout::Backup, true);
+        simulation.network.conditions.delay = Duration::from_millis(80);
+        let link = simulation.cut_links([(0, 1)]);
+        simulation.power_off(1);
+        simulation.run(secs(30));
+        simulation.start(1);
+        simulation.run(secs(300));
+
+        simulation.mend(&link);
+        simulation.run(secs(100));
+        nothing_is_wrong(&simulation);
+        assert!(is_right(&simulation, &[0, 1]));
+    }
 }
 
 #[derive(Default)]
