@@ -85,7 +85,8 @@ fn check_route(address: IpAddr) -> Result<(), Reply> {
     if can_have_site && source_for(address).is_some() { Ok(()) } else { Err(Reply::NoRoute) }
 }
 
-fn title_text(body: &[u8]) -> String {
+/// The title of a page, or nothing.
+pub(crate) fn title_text(body: &[u8]) -> String {
     let page = String::from_utf8_lossy(body);
     let (_attributes, text) = title(&page).and_then(|it| it.split_once('>')).unwrap_or_default();
     Vec::from_iter(text.split_whitespace()).join(" ")

@@ -13,6 +13,7 @@ mod exec;
 mod http;
 mod request;
 mod visit;
+pub(crate) mod welcome;
 mod witness;
 
 use std::collections::BTreeMap;

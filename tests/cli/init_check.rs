@@ -159,6 +159,15 @@ fn redirect_that_leaves_the_site_or_never_ends_is_not_followed() {
 }
 
 #[test]
+fn welcome_page_of_a_web_server_is_no_good_check() {
+    for (title, is_welcome) in [("Apache2 Debian Default Page: It works", true), ("Welcome to our shop", false)] {
+        let server = Recorder::start(move |_| response(200, "", &format!("<title>{title}</title>")));
+        let (_, warnings) = with_flags(&["--check-site", &url("www.example.org", &server, "/")]);
+        assert_eq!(warnings.contains("the web server's welcome page"), is_welcome, "{warnings}");
+    }
+}
+
+#[test]
 fn terminal_gets_each_warning_before_the_next_question() {
     let dir = tempfile::tempdir().unwrap();
     let steps = [

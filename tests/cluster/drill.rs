@@ -59,12 +59,14 @@ impl Lab {
         self.site.path(&format!("dead{number}"))
     }
 
-    /// Starts a web server whose cache has the home page, whatever the query. The file `redirect` can give it a header.
+    /// Starts a web server whose cache has the home page, whatever the query. The file `redirect` can give it a header, and
+    /// `title` another title.
     fn serve(&self, number: u8) {
-        let (dead, redirect) = (self.dead(number), self.site.path("redirect"));
+        let (dead, redirect, title) = (self.dead(number), self.site.path("redirect"), self.site.path("title"));
         Listener::at((address(number), self.port)).serve(move |mut stream| {
             let is_dead = dead.exists();
             let location = fs::read_to_string(&redirect).unwrap_or_default();
+            let body = format!("<title>{}</title>", fs::read_to_string(&title).unwrap_or_else(|_| "Shop".into()));
             async move {
                 let status = match path(&read(&mut stream).await?) {
                     CACHED if !location.is_empty() => 301,
@@ -73,7 +75,7 @@ impl Lab {
                     HEALTH => 200,
                     _ => 404,
                 };
-                stream.write_all(response(status, &location, "<title>Shop</title>").as_bytes()).await.ok()
+                stream.write_all(response(status, &location, &body).as_bytes()).await.ok()
             }
         });
     }
@@ -297,6 +299,18 @@ async fn redirect_to_a_name_that_is_fixed_on_this_server_is_refused() {
 
     let lines = lab.drill(web2, &[], "partial").await;
     assert!(lines.contains("the site to which www redirects"), "{lines}");
+}
+
+#[tokio::test]
+async fn welcome_page_is_refused_only_if_the_check_sees_no_more() {
+    for (page, result) in [(CACHED, "refused"), (HEALTH, "partial")] {
+        let lab = Lab::new().await;
+        fs::write(lab.site.path("title"), "Welcome to nginx!").unwrap();
+        let [web1, _web2] = &lab.start(page, ["", ""]).await;
+
+        let lines = lab.drill(web1, &[], result).await;
+        assert!(lines.contains("the web server's welcome page"), "{lines}");
+    }
 }
 
 #[tokio::test]

@@ -74,6 +74,7 @@ def prepare(internet: Internet, computer: Machine, servers: list[Machine]) -> No
         server.run("""
             sed -i /pam_loginuid/d /etc/pam.d/{sshd,cron}
             rm -rf /var/lib/apt/lists/*
+            echo '<title>Shop</title>' > /var/www/html/index.html
             systemctl start ssh nginx
         """)
 

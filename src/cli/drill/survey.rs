@@ -5,7 +5,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-use picored_core::config::Trust;
+use picored_core::config::{Check, Trust};
 use picored_core::types::visit::Reply;
 
 use super::names::Addresses;
@@ -13,6 +13,7 @@ use super::plan::Site;
 use super::report::{Abort, Report};
 use super::visitor::{Entrance, Request, Seen, Target, Usual, Visitor, entrances};
 use crate::checks::browse::is_local;
+use crate::checks::welcome::is_welcome_page;
 
 const REPAIR: &str = "Repair the site there: its application, its certificate, or the firewall. If visitors use another \
                       port, set `port` in [[app]].";
@@ -133,6 +134,7 @@ impl Survey<'_> {
 
     async fn compare_servers(&mut self, targets: &[Target], is_proxied: bool) -> Result<(), Abort> {
         let main = &targets[0];
+        self.judge_welcome_page(main)?;
         self.report_limits(main);
 
         if is_proxied {
@@ -197,6 +199,26 @@ impl Survey<'_> {
                 self.site.own_targets.extend(working);
             }
         }
+        Ok(())
+    }
+
+    /// A welcome page leaves it to the checks to show that the other servers work. Refuses if they get that page too.
+    fn judge_welcome_page(&mut self, Target { request, usual }: &Target) -> Result<(), Abort> {
+        if !matches!(&usual.samples[0], Seen::Page(page) if is_welcome_page(&page.title)) {
+            return Ok(());
+        }
+
+        let app = &self.site.app;
+        let is_at_web_server = [80, 443, request.entrance.port()].contains(&app.check.port());
+        let has_other_page = matches!(&app.check, Check::Http(check) if check.url.path() != "/");
+        if is_at_web_server && !has_other_page {
+            let text =
+                format!("{request} gives the web server's welcome page, and the check of {} sees no more", app.name);
+            let remedy = "Point the check at a page of your application on every server, and run `picored reload`.";
+            return Err(Abort::refused(text, remedy));
+        }
+
+        self.report.limit(format!("a visit of {}: its home page is the web server's welcome page", app.name));
         Ok(())
     }
 

@@ -11,6 +11,8 @@ use super::rate_limit::RateLimit;
 use super::request::{Request, Response};
 use super::site::SiteCheck;
 use super::trial;
+use crate::checks::browse::title_text;
+use crate::checks::welcome::is_welcome_page;
 use crate::telemetry::log;
 
 /// A busy server may take this many times as long as `init` has measured.
@@ -90,6 +92,14 @@ fn reaches_application(site: &SiteCheck, last: Option<&Response>) -> Result<(), 
         return Err(format!(
             "{} may be the web server's default site. HTTPS shows another page, but its certificate lacks this name. If \
              that is your site, check it with https://, or check {OWN_PORT}",
+            site.url
+        ));
+    }
+
+    if last.is_some_and(|response| is_welcome_page(&title_text(&response.body))) {
+        return Err(format!(
+            "{} is the web server's welcome page, which also comes while the application is down: check the URL of a page \
+             of your application",
             site.url
         ));
     }
