@@ -3,6 +3,7 @@
 //! The results are persisted with the turns. They are not gossiped, and no decision reads them.
 
 use super::Node;
+use super::effect::Doubt;
 use crate::config::App;
 use crate::protocol::turn::StoredDrill;
 use crate::types::digest::Digest;
@@ -46,6 +47,12 @@ impl Node {
         let text = format!("the last drill of {} on {} failed: {}", drill.app, self.known.settings.name, drill.reason);
         let remedy = "Correct that, and repeat `picored drill`. See `picored help drills`.";
         Some(ProblemStatus { since: drill.time.clone()?, ..ProblemKind::Drill.about(&drill.app, text, remedy) })
+    }
+
+    /// A failed drill has shown that the inferred protection of `app` may be wrong.
+    pub(super) fn drill_doubt(&self, app: &AppName) -> Option<Doubt> {
+        let app = self.known.settings.apps.iter().find(|it| it.name == *app)?;
+        (self.last_drill(app).result == DrillResult::Failed).then_some(Doubt::Drill)
     }
 
     fn last_drill(&self, app: &App) -> DrillStatus {

@@ -20,6 +20,7 @@ use crate::protocol::turn::DoneCalls;
 use crate::protocol::vote::Out;
 use crate::publisher::governor::Blame;
 use crate::types::name::{AppName, HandlerName, NodeName, ValueKey};
+use crate::types::role::Cached;
 use crate::types::status::TurnStatus;
 use crate::types::tag::Text;
 use crate::types::time::{Instant, Wall};
@@ -221,6 +222,8 @@ pub(crate) enum Effect {
     Refused(HandlerName, bool),
     /// A handler has written with the token that has this fingerprint.
     WrittenWith(HandlerName, u32),
+    /// Resolvers may keep the records of a handler for this long, whatever TTL it finds after a restart.
+    Cached(HandlerName, Cached),
     /// A version of a handler has taken over.
     TookOver {
         handler: HandlerName,
@@ -328,7 +331,7 @@ pub(crate) struct Unprotected {
     pub(crate) handler: Option<HandlerName>,
 }
 
-/// What the test visits of an application, its handlers or the lookups of its names have found.
+/// What a drill of an application, its test visits, its handlers or the lookups of its names have found.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Doubt {
     /// This node's check tests another site or server.
@@ -343,6 +346,8 @@ pub(crate) enum Doubt {
     Unresolved(String),
     /// The site has not answered at an address of this member.
     Address(NodeName),
+    /// This node's last drill has failed.
+    Drill,
 }
 
 /// What one of two servers finds at the other's published addresses, the least important first.

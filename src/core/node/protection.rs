@@ -27,7 +27,7 @@ impl Node {
             is_verifiable: &|handler| dispatcher.verifiers.is_verifiable(known, handler),
             doubt: &|app| {
                 let of_dns = dns_doubts.iter().filter(|(of, _)| of == app.as_str()).map(|(_, doubt)| doubt.clone());
-                of_dns.chain(self.visits.doubt(known, app)).min()
+                of_dns.chain(self.visits.doubt(known, app)).chain(self.drill_doubt(app)).min()
             },
             can_run: &|handler, running| crate::dispatcher::can_run(known, handler, running),
         };

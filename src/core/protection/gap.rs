@@ -130,7 +130,7 @@ impl Gap<'_> {
     pub(super) fn kind(&self, known: &Known, app: &AppName) -> Option<(ProblemKind, String)> {
         Some(match self {
             _ if self.has_own_notice() => return None,
-            Self::Unproven(_) | Self::Doubt(Doubt::Unresolved(_)) => return None,
+            Self::Unproven(_) | Self::Doubt(Doubt::Unresolved(_) | Doubt::Drill) => return None,
             Self::LastMajority { .. } => (ProblemKind::LastMajority, known.settings.cluster.to_string()),
             Self::NoWriter { handler: Some(handler), is_only_one: true, .. } => {
                 (ProblemKind::OneHandler, handler.to_string())
@@ -186,6 +186,7 @@ impl Gap<'_> {
             }
             Self::Doubt(Doubt::Unresolved(name)) => format!("{name} resolves to no address"),
             Self::Doubt(Doubt::Redirect(host)) => format!("this server's check gets only a redirect to {host}"),
+            Self::Doubt(Doubt::Drill) => "this server's last drill has failed".to_owned(),
             Self::Doubt(Doubt::Check) => "this server's check may pass while the site is down".to_owned(),
             Self::Doubt(Doubt::Address(server)) => format!("a test visit has not found the site on {server}"),
             Self::NoWriter { server, handler, is_only_one } => {

@@ -4,10 +4,10 @@ use picored_core::config::{Handler, Pattern, RunOn, Source, TwoNode};
 use picored_core::permissions::policy::DnsGrant;
 use picored_core::protocol::message::MaintenanceOrder;
 use picored_core::types::event::{EventKind, RunEnd};
-use picored_core::types::status::{ProblemKind, Protection};
+use picored_core::types::status::{DrillResult, ProblemKind, Protection};
 use picored_sim::{Simulation, Template};
 
-use crate::net::{Net, chat, names, node_name};
+use crate::net::{Net, chat, names, node_name, www};
 
 const MINUTE: u64 = 60_000;
 
@@ -78,6 +78,21 @@ fn the_survivors_own_witness_counts() {
     net.checks.unwitnessed.insert(1);
     net.run(5 * MINUTE);
     assert_eq!(text(&net, 0), "not protected: if web1 dies, it stays in DNS, because web2 does not reach its witness");
+}
+
+#[test]
+fn only_a_failed_drill_puts_the_protection_in_doubt() {
+    let mut net = site(3, |_| {});
+    let mut answer_after = |result| {
+        net.with_node(0, |node, now| node.record_drill(now, &www(), result, "")).unwrap();
+        net.run(15 * MINUTE);
+        answer(&net, 0)
+    };
+
+    assert_eq!(answer_after(DrillResult::Refused), (Protection::Protected, vec![]));
+    assert_eq!(answer_after(DrillResult::Failed), (Protection::Unknown, vec![ProblemKind::Drill]));
+    assert_eq!(answer_after(DrillResult::Passed), (Protection::Protected, vec![]));
+    assert_eq!(messages(&net), [""; 0]);
 }
 
 #[test]
