@@ -225,6 +225,9 @@ impl Node {
             Effect::WrittenWith(handler, token) => {
                 self.local(now, |it, known| it.update_role(known, &handler, |role| role.written_with = Some(token)));
             }
+            Effect::Cached(handler, cached) => {
+                self.local(now, |it, known| it.update_role(known, &handler, |role| role.cached = Some(cached)));
+            }
             Effect::TookOver { handler, component, reconciles } => {
                 self.dispatcher(now, |it, _| it.on_took_over(&handler));
                 self.local(now, |it, known| it.set_component(known, &handler, component));

@@ -42,6 +42,8 @@ pub struct RunReport {
     pub component: Option<ShortDigest>,
     /// After a success, for how long an earlier write may still arrive. Earlier releases do not say.
     pub late_for: Option<Duration>,
+    /// After a success, for how long answers with an earlier and longer TTL may last. Earlier releases do not say.
+    pub cached_for: Option<Duration>,
 }
 
 /// The state that some names of a [`RunReport`] share.
@@ -78,6 +80,7 @@ impl RunReport {
         self.states.sort_by_key(|it| !it.state.is_up_to_date());
         while is_too_large(&self) && self.states.pop().is_some() {}
         self.component = self.component.filter(|_| !is_too_large(&self));
+        self.cached_for = self.cached_for.filter(|_| !is_too_large(&self));
         self.late_for = self.late_for.filter(|_| !is_too_large(&self));
         self
     }

@@ -31,7 +31,7 @@ const MAX_NAMES: usize = 400;
 /// The maximum length of a warning, in bytes.
 pub(crate) const MAX_WARNING: usize = 240;
 /// Resolvers keep no record longer than this.
-const MAX_TTL: Duration = Duration::from_secs(7 * 24 * 3600);
+pub(crate) const MAX_TTL: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// Splits the reason of a failed run before its suffix `; up to date: NAME, NAME`. The second part is empty if it has none.
 pub fn split_up_to_date(reason: &str) -> (&str, &str) {

@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::name::HandlerName;
 use super::text::list;
+use super::time::Wall;
 
 /// The kind and value of the ask that stands for the attribute `writes` of a description.
 pub const PUBLISHES: (&str, &str) = ("cluster", "publishes");
@@ -22,6 +24,25 @@ pub struct StoredRole {
     pub is_refused: bool,
     /// The fingerprint of a token with which a write has succeeded, on any node.
     pub written_with: Option<u32>,
+    /// For how long resolvers may keep its records, as of the last change of their TTL.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cached: Option<Cached>,
+}
+
+/// Resolvers may keep an answer for `length`, counted from `since`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cached {
+    /// When that was known.
+    pub since: Wall,
+    /// The time that was left then.
+    pub length: Duration,
+}
+
+impl Cached {
+    /// The time that is left. A clock that was set back does not make it longer than it was.
+    pub(crate) fn remaining(self, now: Wall) -> Duration {
+        self.length.saturating_sub(now.since(self.since))
+    }
 }
 
 /// The same for all handlers.

@@ -89,6 +89,31 @@ fn drain_of_a_proxied_name_waits_for_the_ttl_only_after_it_was_unproxied() {
 }
 
 #[test]
+fn lowered_ttl_counts_after_a_restart_and_on_a_new_server() {
+    let ends = |ttl: &str| {
+        let attributes = [("dns-record", "a.example.org"), ("dns-ttl", ttl)].map(|(key, it)| (key.into(), it.into()));
+        RunEnd::Done { changed: false, text: String::new(), attributes: attributes.into() }
+    };
+    let mut net = site_whose_runs_end(&ends("3600"), GET_ONLY);
+    net.run_ends = (0..4).map(|slot| (slot, ends("60"))).collect();
+
+    (0..3).for_each(|slot| net.kill(slot));
+    net.run(600_000);
+    (0..3).for_each(|slot| net.start_with_chat(slot, GET_ONLY));
+    net.run(50_000);
+    net.start_with_chat(3, GET_ONLY);
+    net.run(50_000);
+
+    for slot in 0..4 {
+        let wait = net.node(slot).drain_wait(DRAIN).as_secs();
+        assert!((2850..=2900).contains(&wait), "{slot}: {wait} s");
+    }
+
+    net.run(2_900_000);
+    assert!((0..4).all(|slot| net.node(slot).drain_wait(DRAIN) == Duration::from_secs(60)));
+}
+
+#[test]
 fn a_read_after_a_refused_change_is_no_all_clear_but_one_after_an_outage_is() {
     for (end, is_refusal) in
         [(RunEnd::Permanent("status 403".into()), true), (RunEnd::Retry("status 503".into()), false)]

@@ -17,10 +17,10 @@ use crate::protocol::name_state::NameState;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::{MAX_SCOPES, Receipt, Scope};
 use crate::protocol::reports::{MAX_REASON, RunFailure, RunReport, StateOfNames};
-use crate::types::dns_report::DnsReport;
+use crate::types::dns_report::{DnsReport, MAX_TTL};
 use crate::types::event::{RunEnd, StopReason};
 use crate::types::name::NodeName;
-use crate::types::role::Contact;
+use crate::types::role::{Cached, Contact};
 use crate::types::text::shorten;
 use crate::types::time::{Instant, Now, Wall};
 
@@ -70,6 +70,11 @@ pub(super) struct Success {
 }
 
 impl Success {
+    /// What is left of an earlier TTL, if that is more than the present one.
+    fn earlier_ttl(&self, now: Instant) -> Option<Duration> {
+        Some(self.cached_until.since(now)).filter(|left| *left > self.dns.ttl.unwrap_or_default())
+    }
+
     /// Until when resolvers may use the answers that this run has found, if the next run reports `next` at `now`.
     fn cached_until_after(&self, now: Instant, next: &DnsReport) -> Instant {
         // The zone's operator may have turned the proxy on only a moment ago.
@@ -114,8 +119,11 @@ impl Runs {
             let states = StateOfNames::group(self.failure.iter().flat_map(|it| it.states.iter().cloned()));
             let Self { epoch, component, .. } = *self;
             let late_for = self.late_until.map(|at| at.since(known.seen.at)).filter(|it| !it.is_zero());
+            let success = self.success.as_ref().filter(|_| self.failure.is_none());
+            let cached_for = success.and_then(|it| it.earlier_ttl(known.seen.at));
+            let app = app.clone();
             let report =
-                RunReport { handler, app: app.clone(), epoch, dns, failure, unusable, states, component, late_for };
+                RunReport { handler, app, epoch, dns, failure, unusable, states, component, late_for, cached_for };
             Message::RunReport(Box::new(report.fit(&known.settings.name)))
         };
         match (&self.failure, &self.success) {
@@ -201,6 +209,7 @@ impl RecordStore {
             states,
             component,
             late_for,
+            cached_for: None,
         };
         self.store_report(known, now, known.settings.name.clone(), report, out);
         if let Some(runs) = self.reports.get(&scope).filter(|_| known.mode(handler).has_one_runner()) {
@@ -281,8 +290,9 @@ impl RecordStore {
         self.late_writes.record_report(known, now.at, &report);
         let dns = report.dns.validated();
         let states = self.merged_states(known, &report, &dns.names);
-        let RunReport { handler, app, epoch, failure, unusable, component, late_for, .. } = report;
+        let RunReport { handler, app, epoch, failure, unusable, component, late_for, cached_for, .. } = report;
         let scope = (handler, app);
+        let own_handler = handler_of(known, &scope).map(|it| &it.name);
         let expires = expiry(known, now.at, &scope);
         let held = known.receipts.get(&scope).map(|receipt| &receipt.revision);
         let is_valid = epoch < crate::protocol::receipt::LAST_EPOCH;
@@ -304,8 +314,18 @@ impl RecordStore {
             runs.failure =
                 Some(Failure { node, since, last: now.at, is_delay, is_unreached, reason, names, states, warning });
         } else {
-            let earlier = runs.success.as_ref().map(|it| it.cached_until_after(now.at, &dns)).unwrap_or_default();
-            let cached_until = earlier.max(now.at + dns.ttl.unwrap_or_default());
+            let stored = own_handler.and_then(|name| known.stored_roles.get(name)?.cached);
+            let stored = stored.map(|it| it.remaining(now.wall)).unwrap_or_default();
+            let earlier = runs.success.as_ref().map_or(now.at + stored, |it| it.cached_until_after(now.at, &dns));
+            let reported = dns.ttl.max(cached_for).unwrap_or_default().min(MAX_TTL);
+            let cached_until = earlier.max(now.at + reported);
+
+            let length = cached_until.since(now.at);
+            let is_new_ttl = runs.success.as_ref().is_none_or(|it| it.dns.ttl != dns.ttl);
+            if let Some(name) = own_handler.filter(|_| is_new_ttl && length > stored) {
+                out.push(Effect::Cached(name.clone(), Cached { since: now.wall, length }));
+            }
+
             runs.success = Some(Success { node, time: now, dns, is_partial: false, expires, cached_until });
             runs.failure = None;
         }

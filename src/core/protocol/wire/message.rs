@@ -97,7 +97,13 @@ impl Wire for RunReport {
         self.failure.write(to);
         write_optional(
             to,
-            &[bytes(&self.unusable), bytes(&self.states), bytes(&self.component), bytes(&self.late_for)],
+            &[
+                bytes(&self.unusable),
+                bytes(&self.states),
+                bytes(&self.component),
+                bytes(&self.late_for),
+                bytes(&self.cached_for),
+            ],
             &Later::default(),
         );
     }
@@ -113,6 +119,7 @@ impl Wire for RunReport {
             states: Wire::read(from)?,
             component: Wire::read(from)?,
             late_for: Wire::read(from)?,
+            cached_for: Wire::read(from)?,
         })
     }
 }

@@ -122,6 +122,7 @@ fn one_of_each() -> Vec<Message> {
             states: Vec::new(),
             component: None,
             late_for: None,
+            cached_for: None,
         })),
         Message::DescribeHandlers(vec![tag]),
         Message::Handlers(vec![HandlerInfo {
@@ -163,6 +164,7 @@ fn largest_reports_fit_into_a_datagram() {
         states: Vec::new(),
         component: Some(handler),
         late_for: None,
+        cached_for: None,
     };
     let state = |epoch| NameState { epoch, published: Some(Members::These(vec![handler; 32])), ..NameState::UNKNOWN };
     let states = StateOfNames::group((0..8).map(state));
@@ -192,6 +194,7 @@ fn new_fields_of_a_run_report_follow_the_released_bytes() {
     report.unusable = vec![report.handler];
     report.states = StateOfNames::group([NameState::UNWRITTEN].into_iter());
     report.component = Some(report.handler);
+    report.cached_for = Some(Duration::from_secs(3600));
     let grown = Message::RunReport(report);
     assert!(grown.encode().starts_with(&released.encode()));
     assert_eq!(Message::decode(&grown.encode()), Some(grown));
