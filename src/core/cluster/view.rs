@@ -5,11 +5,13 @@
 //! that has just restarted and does not know the state yet leaves it as it was.
 
 mod claims;
+mod tags;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use self::claims::{Claims, UnreachedFamilies};
+use self::tags::Tags;
 use crate::cluster::app_health::AppHealth;
 use crate::cluster::dirty::Dirty;
 use crate::protocol::node_state::{AppState, HandlerTag, NodeState, ShortDigest, Symptom, Version};
@@ -41,6 +43,10 @@ pub struct Fact<'a> {
 /// One member of the view.
 #[derive(Clone, Debug)]
 pub struct Member {
+    /// The digest of its name.
+    pub(crate) digest: ShortDigest,
+    /// The [revision](View::revision) in which it was last updated.
+    pub(crate) revision: u64,
     /// The address at which it gossips.
     pub address: SocketAddr,
     /// Its generation.
@@ -115,6 +121,8 @@ pub struct MemberApp {
 pub struct View {
     members: BTreeMap<NodeName, Member>,
     revision: u64,
+    last_removal: u64,
+    tags: Tags,
     /// All names that were ever members, including forgotten ones.
     seen: BTreeSet<NodeName>,
     claimed: BTreeMap<AppName, BTreeSet<(IpAddr, NodeName)>>,
@@ -133,6 +141,16 @@ impl View {
     /// A number that changes whenever [`Self::members`] may have changed.
     pub const fn revision(&self) -> u64 {
         self.revision
+    }
+
+    /// The last revision in which a member has disappeared.
+    pub(crate) const fn last_removal(&self) -> u64 {
+        self.last_removal
+    }
+
+    /// The different tags that the other active members have for this handler.
+    pub(crate) fn tags_of_others(&self, handler: ShortDigest) -> impl Iterator<Item = &HandlerTag> + Clone {
+        self.tags.of(handler)
     }
 
     /// Whether a node with this name was ever a member.
@@ -209,10 +227,12 @@ impl View {
     ) -> Vec<Event> {
         self.revision += 1;
         let mut events = Vec::new();
-        let before = match dirty {
+        let before: BTreeMap<_, _> = match dirty {
             Dirty::These(names) => names.iter().filter_map(|name| self.members.remove_entry(name)).collect(),
             Dirty::All => std::mem::take(&mut self.members),
         };
+        before.iter().filter(|(name, _)| *name != own).for_each(|(_, member)| self.tags.remove(member));
+
         for fact in facts.filter(|fact| dirty.includes(fact.name)) {
             let before = before.get(fact.name);
             let member_event = member_event(wall, own, before, &fact);
@@ -234,6 +254,8 @@ impl View {
                 node_state.and_then(|node_state| node_state.departure).filter(|_| state == MemberState::Left);
             let departure = if is_stopped { Some(Departure::Stopped) } else { reported };
             let member = Member {
+                digest: before.map_or_else(|| ShortDigest::of_node(fact.name), |it| it.digest),
+                revision: self.revision,
                 address,
                 generation,
                 state,
@@ -246,7 +268,14 @@ impl View {
                 holding,
                 sees_down,
             };
+            if fact.name != own {
+                self.tags.add(&member);
+            }
             self.members.insert(fact.name.clone(), member);
+        }
+
+        if before.keys().any(|name| !self.members.contains_key(name)) {
+            self.last_removal = self.revision;
         }
         self.claims.update(&self.members, &self.unreached_families, dirty);
         events

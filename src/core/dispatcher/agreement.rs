@@ -57,6 +57,15 @@ pub fn agreed<'a>(
     Some(Agreed { config, component })
 }
 
+/// The result of [`agreed`] if there are tags, and none differs from another.
+pub(super) fn unanimous<'a>(mut tags: impl Iterator<Item = &'a HandlerTag> + Clone) -> Option<Agreed> {
+    let config = tags.clone().next()?.config;
+    let component = tags.clone().find_map(|tag| tag.component);
+
+    let agreed = Agreed { config, component };
+    tags.all(|tag| agreed.difference(tag).is_none()).then_some(agreed)
+}
+
 fn most<'a>(
     votes: impl Iterator<Item = (&'a NodeName, ShortDigest)>,
     is_last_resort: impl Fn(ShortDigest) -> bool,

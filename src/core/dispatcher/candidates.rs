@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::known::Known;
+use crate::cluster::view::Member;
 use crate::config::Handler;
-use crate::dispatcher::agreement::{Agreed, Difference, agreed};
+use crate::dispatcher::agreement::{Agreed, Difference, agreed, unanimous};
 use crate::dispatcher::ledger::ScopeKey;
 use crate::protocol::node_state::{HandlerTag, ShortDigest};
 use crate::types::name::{HandlerName, NodeName};
@@ -24,7 +25,7 @@ pub(super) struct Candidate<'a> {
     pub(super) failing: &'a [ShortDigest],
 }
 
-pub(super) fn agreed_among<'a>(
+fn agreed_among<'a>(
     known: &Known,
     handler: Option<&HandlerName>,
     claims: impl Iterator<Item = Candidate<'a>> + Clone,
@@ -43,23 +44,42 @@ fn first_rejecter<'a>(claims: impl Iterator<Item = Candidate<'a>>, component: Sh
     claims.find(|claim| claim.failing.contains(&version)).map(|claim| claim.node)
 }
 
-pub(super) fn claims<'a>(known: &'a Known, handler: &HandlerName) -> impl Iterator<Item = Candidate<'a>> + Clone {
-    let (own, name) = (&known.settings.name, ShortDigest::of_name(handler));
-    known.view.members().iter().filter_map(move |(node, member)| {
-        // This node knows its own state sooner than its view does. It goes by what it has told the others, so
-        // that all choose the same runner.
-        let (tag, ready, failing) = if node == own {
-            let node_state = known.node_states.get(own)?;
-            (node_state.handler(name)?, node_state.ready, &node_state.failing)
-        } else {
-            (member.handler(name)?, member.ready, &member.failing)
-        };
-        Some(Candidate { node, tag, ready, failing })
-    })
+fn candidate<'a>(known: &'a Known, name: ShortDigest, node: &'a NodeName, member: &'a Member) -> Option<Candidate<'a>> {
+    // This node knows its own state sooner than its view does. It goes by what it has told the others, so
+    // that all choose the same runner.
+    let (tag, ready, failing) = if *node == known.settings.name {
+        let node_state = known.node_states.get(node)?;
+        (node_state.handler(name)?, node_state.ready, &node_state.failing)
+    } else {
+        (member.handler(name)?, member.ready, &member.failing)
+    };
+    Some(Candidate { node, tag, ready, failing })
 }
 
-fn agreed_version(known: &Known, handler: &HandlerName) -> Option<Agreed> {
-    agreed_among(known, Some(handler), claims(known, handler))
+pub(super) fn claims<'a>(known: &'a Known, handler: &HandlerName) -> impl Iterator<Item = Candidate<'a>> + Clone {
+    let name = ShortDigest::of_name(handler);
+    known.view.members().iter().filter_map(move |(node, member)| candidate(known, name, node, member))
+}
+
+/// The claim of `node` among the [`claims`].
+pub(super) fn claim_of<'a>(known: &'a Known, handler: &HandlerName, node: &NodeName) -> Option<Candidate<'a>> {
+    let (node, member) = known.view.members().get_key_value(node)?;
+    candidate(known, ShortDigest::of_name(handler), node, member)
+}
+
+/// The version of `handler`, if no node has another one. This needs no pass over the members.
+fn only_version(known: &Known, handler: &HandlerName) -> Option<Agreed> {
+    let own = claim_of(known, handler, &known.settings.name).map(|it| it.tag);
+    let only = unanimous(known.view.tags_of_others(ShortDigest::of_name(handler)).chain(own));
+    debug_assert!(
+        only.is_none() || only == agreed_among(known, Some(handler), claims(known, handler)),
+        "a count of all members has the same result"
+    );
+    only
+}
+
+pub(super) fn agreed_version(known: &Known, handler: &HandlerName) -> Option<Agreed> {
+    only_version(known, handler).or_else(|| agreed_among(known, Some(handler), claims(known, handler)))
 }
 
 /// The nodes that could run `handler`, sorted by name.
@@ -111,6 +131,10 @@ pub(super) fn has_failed_everywhere(known: &Known, key: &ScopeKey) -> bool {
 }
 
 pub(super) fn find_mismatches(known: &Known, handler: &HandlerName) -> BTreeMap<NodeName, Difference> {
+    if only_version(known, handler).is_some() {
+        return BTreeMap::new();
+    }
+
     let Some(agreed) = agreed_version(known, handler) else { return BTreeMap::new() };
     claims(known, handler).filter_map(|claim| Some((claim.node.clone(), agreed.difference(claim.tag)?))).collect()
 }

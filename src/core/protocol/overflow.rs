@@ -86,9 +86,14 @@ pub(crate) fn pack<'a>(outs: &[Out], members: impl Iterator<Item = &'a NodeState
     packed
 }
 
+/// Whether `entry` stands for several applications.
+pub(crate) const fn is_packed_entry(entry: &Out) -> bool {
+    entry.weight == 0 && entry.since != 0
+}
+
 /// Whether a packed entry has `app` as out on the owner of `state`.
 pub(crate) fn is_packed_out(entries: &[Out], state: &NodeState, app: &AppName) -> bool {
-    let mut packed = entries.iter().filter(|entry| entry.weight == 0 && entry.since != 0).peekable();
+    let mut packed = entries.iter().filter(|entry| is_packed_entry(entry)).peekable();
     packed.peek().is_some()
         && state.apps.chunks(APPS_PER_ENTRY).any(|apps| {
             let Some(bit) = apps.iter().position(|it| it.name == *app) else { return false };

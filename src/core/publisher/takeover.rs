@@ -16,7 +16,7 @@ use super::{Facts, Publisher};
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::known::Known;
 use crate::protocol::node_state::ShortDigest;
-use crate::protocol::overflow::is_packed_out;
+use crate::protocol::overflow::{is_packed_entry, is_packed_out};
 use crate::protocol::receipt::{Members, Receipt};
 use crate::protocol::vote::{Out, State};
 use crate::publisher::governor::{Past, Role};
@@ -106,13 +106,14 @@ fn decided(
     receipt: Option<(Duration, &Receipt)>,
     now: Wall,
     (app, member): (ShortDigest, &NodeName),
+    digest: impl FnOnce() -> ShortDigest,
 ) -> Past {
     if state.ballot.is_none() {
         let Some((age, receipt)) = receipt.filter(|(_, it)| !it.has_published(member)) else { return Past::Published };
         return receipt.failure(age, member).map_or(Past::Out, |(ago, weight)| Past::Failed(ago, weight));
     }
     // Mostly no member is out, and the digest is not needed.
-    let member = LazyCell::new(|| ShortDigest::of_node(member));
+    let member = LazyCell::new(digest);
     match state.out.iter().find(|out| out.app == app && out.member == *member) {
         None => Past::Published,
         Some(Out { weight: 0, .. }) => Past::Out,
@@ -177,12 +178,18 @@ impl Publisher {
             Some((receipt, false)) if receipt.node == *own || facts.was_away => InReceipt::Omitted,
             _ => InReceipt::Unclear,
         };
+        let has_packed = facts.decisions.out.iter().any(is_packed_entry);
         let is_packed = |member: &NodeName| {
-            known.node_states.get(member).is_some_and(|state| is_packed_out(&facts.decisions.out, state, app))
+            has_packed
+                && known.node_states.get(member).is_some_and(|state| is_packed_out(&facts.decisions.out, state, app))
         };
-        let decision = |member: &NodeName| match decided(facts.decisions, newest, time.wall, (app_digest, member)) {
-            Past::Published if is_packed(member) => Past::Out,
-            past => past,
+        let decision = |member: &NodeName| {
+            let digest =
+                || known.view.members().get(member).map_or_else(|| ShortDigest::of_node(member), |it| it.digest);
+            match decided(facts.decisions, newest, time.wall, (app_digest, member), digest) {
+                Past::Published if is_packed(member) => Past::Out,
+                past => past,
+            }
         };
         let past = |member: &NodeName| {
             take_over(Evidence {

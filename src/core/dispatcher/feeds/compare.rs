@@ -49,16 +49,23 @@ impl Scope {
     }
 
     /// Queues the differences between the site and what the handler will have been told. Returns whether the feed has
-    /// changed. `is_settled` is false during the first seconds of a new runner, whose view may be behind.
+    /// changed. `is_settled` is false during the first seconds of a new runner, whose view may be behind. `is_complete` says
+    /// that the findings are those of all members.
     pub(super) fn compare(
         &mut self,
         pass: &Pass<'_>,
         site: &mut Site,
         findings: &[Finding<'_>],
         is_settled: bool,
+        is_complete: bool,
     ) -> bool {
         let Some(feed) = &mut self.feed else { return false };
-        let before = (feed.delivered.clone(), feed.owed.len(), feed.retry);
+        let state = |feed: &Feed| {
+            let told = Vec::from_iter(findings.iter().map(|it| feed.told(it.subject)));
+            (told, feed.delivered.len(), feed.owed.len(), feed.retry)
+        };
+        let before = state(feed);
+
         self.deaths.retain(|(death, _)| !report_missed(pass, feed, findings, death));
         let (is_retry_due, pending) = (advance_retry(feed, pass.cx.now.wall), feed.pending());
         for (finding, kind) in findings.iter().filter_map(|it| Some((it, it.kind?))) {
@@ -99,7 +106,10 @@ impl Scope {
         }
         feed.apply_silent();
         forget_subjects(feed, findings);
-        before.0 != feed.delivered || (before.1, before.2) != (feed.owed.len(), feed.retry)
+        if is_complete {
+            forget_unknown_subjects(feed, findings);
+        }
+        state(feed) != before
     }
 }
 
@@ -146,7 +156,7 @@ fn report_missed(pass: &Pass<'_>, feed: &mut Feed, findings: &[Finding<'_>], dea
     true
 }
 
-/// Drops the running members that have left the scope, and the long gone ones if they pile up.
+/// Drops the running members that have left the scope.
 fn forget_subjects(feed: &mut Feed, findings: &[Finding<'_>]) {
     let has_left_scope = |it: &&Finding<'_>| !it.belongs && it.kind == Some(EventKind::MemberUp);
     for Finding { member, .. } in findings.iter().filter(has_left_scope) {
@@ -159,6 +169,10 @@ fn forget_subjects(feed: &mut Feed, findings: &[Finding<'_>]) {
             feed.delivered.retain(|told| subjects().all(|it| it.subject != told.subject));
         }
     }
+}
+
+/// Drops the long gone members if they pile up.
+fn forget_unknown_subjects(feed: &mut Feed, findings: &[Finding<'_>]) {
     if feed.delivered.len() > findings.len() + MAX_UNKNOWN_SUBJECTS {
         let known: BTreeSet<_> = findings.iter().map(|it| it.subject).collect();
         feed.delivered.retain(|it| known.contains(&it.subject));

@@ -17,13 +17,16 @@ mod queue;
 mod replicate;
 mod site;
 mod state;
+mod unchanged;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use self::replicate::Lead;
 use self::site::Site;
+use self::unchanged::Compared;
 use crate::cluster::known::Known;
+use crate::cluster::view::Member;
 use crate::config::Handler;
 use crate::dispatcher::facts::{Context, Quorum};
 use crate::dispatcher::ledger::{Delivery, MAX_ATTEMPTS, ScopeKey};
@@ -97,10 +100,10 @@ pub(crate) struct Feeds {
     /// Whether a pass is needed now, or at the next tick.
     is_due: bool,
     is_timed: bool,
-    /// Whether the feeds have changed since they were persisted.
-    is_dirty: bool,
-    /// Until when changes without an event may wait for their write. `None` if the last write had events or deaths.
-    batch_until: Option<Instant>,
+    /// The first change of the feeds since they were persisted.
+    dirty_since: Option<Instant>,
+    /// Whether the last write had no events and no deaths, so that changes without an event may wait.
+    is_batching: bool,
 }
 
 /// How long changes that involve no event are collected for one write, such as the members that join while no handler cares.
@@ -245,11 +248,24 @@ impl Scope {
             }
             self.has_changed = true;
         }
-        if key.app.as_ref().is_none_or(|app| pass.has_set(app)) {
+        let compared = lead.compared.take();
+        let has_set = key.app.as_ref().is_none_or(|app| pass.has_set(app));
+        if has_set {
             let is_settled = now.at.since(lead.since) >= known.failover_time();
-            let findings = site.findings(pass, feed, &mut scheduler.out);
             // The other one of two servers may have acted alone too, and have called this one down.
             let is_alone = feed.handler.is_some() && quorum.heard.is_empty() && pass.cx.known.is_survivor;
+
+            let may_skip = !self.has_changed && !is_alone && self.deaths.is_empty();
+            let compared = compared.filter(|it| may_skip && it.holds(pass, feed));
+            let is_skipped = |member: Option<&Member>| compared.as_ref().is_some_and(|it| it.covers(member));
+            let findings = site.findings_where(pass, feed, &mut scheduler.out, |it| !is_skipped(it));
+            debug_assert!(
+                site.findings_where(pass, feed, &mut scheduler.out, is_skipped)
+                    .iter()
+                    .all(|it| unchanged::is_told(feed, site, it)),
+                "a comparison of all members finds nothing more"
+            );
+
             if !std::mem::replace(&mut self.has_reported_itself, is_alone) && is_alone {
                 let own = findings.iter().filter(|it| it.belongs && *it.member == known.settings.name);
                 own.for_each(|it| feed.told_mut(it.subject).belief = Belief::Unknown);
@@ -261,7 +277,7 @@ impl Scope {
                     self.has_changed = true;
                 }
             }
-            self.has_changed |= self.compare(pass, site, &findings, is_settled);
+            self.has_changed |= self.compare(pass, site, &findings, is_settled, compared.is_none());
         }
         let Some(feed) = &mut self.feed else { return };
         self.has_changed |= queue::enqueue(pass, scheduler, feed);
@@ -269,6 +285,10 @@ impl Scope {
             feed.is_alone |= feed.handler.is_some() && quorum.is_majority(|name| *name == known.settings.name);
             let has_new_head = head.as_ref() != queue::queued(scheduler, key).next().map(|it| &it.id);
             self.step(has_new_head);
+        }
+
+        if let (true, Some(feed), Some(lead)) = (has_set, &self.feed, &mut self.lead) {
+            lead.compared = Compared::new(pass, feed, site);
         }
     }
 
@@ -315,6 +335,7 @@ impl Feeds {
 
     pub(super) fn on_configured(&mut self, handler: &HandlerName) {
         self.added.insert(handler.clone());
+        self.scopes.values_mut().filter_map(|scope| scope.lead.as_mut()).for_each(|lead| lead.compared = None);
     }
 
     /// Ends this node's terms, because other nodes may have run the scopes.
@@ -410,6 +431,7 @@ impl Feeds {
             members.any(|it| it.handlers.iter().flatten().any(|tag| tag.name == handler))
         };
         let is_stored = |scope: &Scope| scope.feed.as_ref().is_some_and(|feed| feed.stamp != Stamp::default());
+        let mut is_dirty = false;
         self.scopes.retain(|tag, scope| {
             scope.lead.take_if(|_| !used.contains(tag));
             let stays = used.contains(tag)
@@ -418,15 +440,20 @@ impl Feeds {
                     None => known.seen.at.since(scope.claim_at) < known.failover_time(),
                     Some(feed) => is_stored(scope) && (known.awaits_returns || feed.handler.is_some_and(is_anywhere)),
                 };
-            self.is_dirty |= std::mem::take(&mut scope.is_dirty) || !stays && is_stored(scope);
+            is_dirty |= std::mem::take(&mut scope.is_dirty) || !stays && is_stored(scope);
             stays
         });
+        if is_dirty {
+            self.dirty_since.get_or_insert(known.seen.at);
+        }
+
         let has_work = |it: &Scope| !it.deaths.is_empty() || it.feed.as_ref().is_some_and(|feed| !feed.owed.is_empty());
         let (now, may_batch) = (known.seen.at, !known.is_leaving && !self.scopes.values().any(has_work));
-        if may_batch && self.batch_until.is_some_and(|until| now < until) {
-            self.is_timed |= self.is_dirty;
-        } else if std::mem::take(&mut self.is_dirty) {
-            self.batch_until = may_batch.then(|| now + batch_time(known));
+        let Some(since) = self.dirty_since else { return };
+        if may_batch && self.is_batching && now < since + batch_time(known) {
+            self.is_timed = true;
+        } else {
+            (self.dirty_since, self.is_batching) = (None, may_batch);
             let stored =
                 self.scopes.values().filter(|it| is_stored(it)).filter_map(|Scope { feed, deaths, .. }| {
                     Some(StoredFeed {

@@ -11,6 +11,7 @@
 use std::time::Duration;
 
 use super::queue::{self, queued};
+use super::unchanged::Compared;
 use super::{Feeds, Pass, Scope, earlier, shared_tag};
 use crate::cluster::known::Known;
 use crate::dispatcher::facts::Context;
@@ -51,6 +52,8 @@ pub(super) struct Lead {
     pub(super) is_committed: bool,
     /// A feed that was changed alone, and that the newest one does not continue.
     pub(super) fork: Option<Feed>,
+    /// The last comparison, if it has left nothing open.
+    pub(super) compared: Option<Compared>,
     /// An answer to the first question counts as step 0.
     replicas: Replicas,
 }
@@ -61,8 +64,8 @@ fn datagram_room(known: &Known) -> usize {
 
 impl Lead {
     pub(super) fn new(term: Term, since: Instant) -> Self {
-        let (newest, replicas) = Default::default();
-        Self { term, since, is_active: false, newest, head_step: 0, is_committed: false, fork: None, replicas }
+        let (newest, fork, compared, replicas) = Default::default();
+        Self { term, since, is_active: false, newest, head_step: 0, is_committed: false, fork, compared, replicas }
     }
 
     /// Whether a majority has this step. A node of an earlier release cannot answer, and is not awaited.

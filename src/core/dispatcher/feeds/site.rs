@@ -37,6 +37,8 @@ pub(super) struct Finding<'a> {
 pub(super) struct Site {
     /// The view's latest event about each subject, for its id and time.
     latest: BTreeMap<ShortDigest, Event>,
+    /// The revision of the view when the events of members that are gone were last dropped.
+    pruned: u64,
     /// The members that seem to be back: since when, and when they were last asked.
     returns: BTreeMap<NodeName, (Instant, Instant)>,
     /// Whether time alone may make a subject certain.
@@ -49,24 +51,38 @@ impl Site {
             self.latest.insert(subject(event.kind, member, event.app.as_ref()), event.clone());
         }
         let members = known.view.members();
-        self.latest.retain(|_, event| event.member.as_ref().is_some_and(|it| members.contains_key(it)));
+        if self.pruned < known.view.last_removal() {
+            self.latest.retain(|_, event| event.member.as_ref().is_some_and(|it| members.contains_key(it)));
+            self.pruned = known.view.revision();
+        }
         self.returns.retain(|name, _| members.get(name).is_some_and(|it| is_answering(it.state)));
     }
 
     /// The subjects of a scope, each member before its applications.
     pub(super) fn findings<'a>(&mut self, pass: &Pass<'a>, feed: &Feed, out: &mut Outbox) -> Vec<Finding<'a>> {
+        self.findings_where(pass, feed, out, |_| true)
+    }
+
+    /// The same for the members that `is_wanted` accepts. It gets `None` for one that was not seen since the start.
+    pub(super) fn findings_where<'a>(
+        &mut self,
+        pass: &Pass<'a>,
+        feed: &Feed,
+        out: &mut Outbox,
+        is_wanted: impl Fn(Option<&Member>) -> bool,
+    ) -> Vec<Finding<'a>> {
         let Pass { cx: Context { known, facts, .. }, handler, key, mode, .. } = *pass;
         let members = known.view.members();
         let unseen = facts.unseen.iter().map(|(name, _)| name).filter(|name| !members.contains_key(*name));
         let mut all: BTreeMap<_, _> = BTreeMap::new();
-        all.extend(members.iter().map(|(name, member)| (name, Some(member))).chain(unseen.map(|name| (name, None))));
+        let seen = members.iter().map(|(name, member)| (name, Some(member)));
+        all.extend(seen.chain(unseen.map(|name| (name, None))).filter(|(_, member)| is_wanted(*member)));
         all.retain(|name, _| !mode.is_for_subject || **name == known.settings.name);
         let is_in_scope =
             |app: &&AppName| key.app.as_ref() == Some(app) || mode.has_single_scope() && handler.sees(app);
         let mut apps_with_set = super::apps(known);
         let apps: Vec<_> = apps_with_set.iter().copied().filter(is_in_scope).collect();
         apps_with_set.retain(|app| pass.has_set(app));
-        let is_empty = feed.delivered.is_empty() && feed.owed.is_empty();
         let mut findings = Vec::new();
         for (member, seen) in all {
             let described = seen.filter(|it| it.handlers.is_some());
@@ -76,11 +92,7 @@ impl Site {
             let is_for_all = key.app.is_none() && handler.apps.is_empty();
             let belongs = apps.iter().any(|app| has(app))
                 || is_for_all && (mode.has_single_scope() || !apps_with_set.iter().any(|app| has(app)));
-            // This saves the digest, which is most of the work.
-            if !belongs && is_empty {
-                continue;
-            }
-            let subject = ShortDigest::of_node(member);
+            let subject = seen.map_or_else(|| ShortDigest::of_node(member), |it| it.digest);
             let belief = feed.expected(subject).belief;
             if !belongs && belief == Belief::Untold {
                 continue;

@@ -12,7 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::agreement::Difference;
-use crate::dispatcher::candidates::{Candidate, MAX_FAILING_NODES, agreed_among, claims, find_mismatches, include};
+use crate::dispatcher::candidates::{
+    Candidate, MAX_FAILING_NODES, agreed_version, claim_of, claims, find_mismatches, include,
+};
 use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::mode::{Mode, RunsOn};
@@ -172,12 +174,16 @@ fn choose<'a>(cx: Context<'a>, versions: &Versions, key: &ScopeKey) -> Option<&'
     if mode.is_per_node() {
         return Some(&known.settings.name);
     }
-    // Collected once: this takes all members, and it is needed for each scope at every change.
-    let claims: Vec<_> = claims(known, &key.handler).collect();
-    let agreed = agreed_among(known, Some(&key.handler), claims.iter().copied())?;
+    let agreed = agreed_version(known, &key.handler)?;
     match mode.runners {
         RunsOn::One => {
             let leader = facts.leader?;
+            let is_able = |claim: &Candidate<'_>| agreed.includes(claim.tag) && !include(claim.failing, key);
+            if let Some(claim) = claim_of(known, &key.handler, leader).filter(is_able) {
+                return Some(claim.node);
+            }
+
+            let claims: Vec<_> = claims(known, &key.handler).collect();
             // Word that the leader is ready may come later than word that it leads.
             let is_ready = |claim: &&Candidate<'_>| claim.ready || claim.node == leader;
             let may_run = claims.iter().filter(is_ready).filter(|claim| agreed.includes(claim.tag));
@@ -193,10 +199,10 @@ fn choose<'a>(cx: Context<'a>, versions: &Versions, key: &ScopeKey) -> Option<&'
             nodes.iter().copied().find(|node| *node == leader).or_else(first)
         }
         RunsOn::Agreeing | RunsOn::PerNode => {
-            let own = claims.iter().find(|claim| *claim.node == known.settings.name);
+            let own = claim_of(known, &key.handler, &known.settings.name);
             // This node's runs wait while it has only just started, or while the component is being loaded. No
             // other node would do them. For the same reason it runs either version while the nodes switch.
-            let may_run = |own: &&Candidate<'_>| {
+            let may_run = |own: &Candidate<'_>| {
                 agreed.includes(own.tag)
                     || versions.is_switching(&key.handler)
                     || (agreed.difference(own.tag).is_none() && versions.is_loading(&key.handler))
