@@ -98,6 +98,8 @@ impl Member {
 /// An application on a member.
 #[derive(Clone, Debug)]
 pub struct MemberApp {
+    /// The digest of the application on this member.
+    pub(crate) digest: ShortDigest,
     /// The state that the owner reports.
     pub state: AppState,
     /// How its checks fail.
@@ -316,6 +318,7 @@ fn apps_after(wall: Wall, before: Option<&Member>, fact: &Fact<'_>) -> BTreeMap<
         let said = if is_said_now || !is_there { app.state } else { AppState::Unknown };
         let observed = fact.observed.get(&app.name).copied().filter(|_| said == AppState::Up && is_there);
         let after = MemberApp {
+            digest: ShortDigest::of_sight(&app.name, fact.name),
             state: said,
             symptom: if has_symptoms { app.symptom } else { Symptom::Unreported },
             up: said == AppState::Up && is_there && observed.is_none(),

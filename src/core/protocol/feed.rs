@@ -215,8 +215,10 @@ impl Feed {
 
     /// The feed for a message with this much room.
     pub(crate) fn copy(&self, room: usize) -> FeedCopy {
-        let length = self.cut(MAX_FEED).map_or(0, |it| it.owed.len() as u64);
-        let feed = self.cut(room).filter(|it| it.owed.is_empty() == self.owed.is_empty());
+        let whole = self.cut(MAX_FEED);
+        let length = whole.as_ref().map_or(0, |it| it.owed.len() as u64);
+        let feed = if room == MAX_FEED { whole } else { self.cut(room) };
+        let feed = feed.filter(|it| it.owed.is_empty() == self.owed.is_empty());
         FeedCopy { stamp: self.stamp, length, feed }
     }
 }

@@ -108,7 +108,8 @@ impl Site {
                     Some(EventKind::MemberDown | EventKind::MemberLeft) => Some(EventKind::AppDown),
                     _ => described.filter(|_| is_present).and_then(|it| health(it, app)),
                 };
-                let subject = ShortDigest::of_sight(app, member);
+                let on_member = seen.and_then(|it| it.apps.get(app));
+                let subject = on_member.map_or_else(|| ShortDigest::of_sight(app, member), |it| it.digest);
                 findings.push(Finding { subject, member, app: Some(app), kind, belongs: has(app) });
             }
         }
