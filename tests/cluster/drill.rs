@@ -302,15 +302,21 @@ async fn redirect_to_a_name_that_is_fixed_on_this_server_is_refused() {
 }
 
 #[tokio::test]
-async fn welcome_page_is_refused_only_if_the_check_sees_no_more() {
-    for (page, result) in [(CACHED, "refused"), (HEALTH, "partial")] {
-        let lab = Lab::new().await;
-        fs::write(lab.site.path("title"), "Welcome to nginx!").unwrap();
-        let [web1, _web2] = &lab.start(page, ["", ""]).await;
+async fn welcome_page_proves_nothing_about_the_other_server() {
+    let lab = Lab::new().await;
+    fs::write(lab.site.path("title"), "Welcome to nginx!").unwrap();
+    let nodes = [lab.setup(1, HEALTH, ""), lab.setup(2, CACHED, "")].map(|it| lab.site.start(&it));
+    until_idle(&nodes).await;
 
-        let lines = lab.drill(web1, &[], result).await;
-        assert!(lines.contains("the web server's welcome page"), "{lines}");
-    }
+    let lines = lab.drill(&nodes[1], &[], "refused").await;
+    assert!(lines.contains("the web server's welcome page"), "{lines}");
+
+    fs::write(lab.dead(2), "").unwrap();
+    let lines = lab.drill(&nodes[0], &[], "refused").await;
+    assert!(lines.contains("/health at 127.0.0.2 gives status 502"), "{lines}");
+
+    fs::remove_file(lab.dead(2)).unwrap();
+    lab.drill(&nodes[0], &[], "partial").await;
 }
 
 #[tokio::test]

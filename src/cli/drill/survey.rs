@@ -34,7 +34,10 @@ impl Survey<'_> {
         let mut unserved = Vec::new();
         for (host, proxy) in names {
             match self.learn(host, proxy).await {
-                Ok(targets) => self.compare_servers(&targets, !proxy.is_empty()).await?,
+                Ok(mut targets) => {
+                    self.look_past_welcome_page(&mut targets).await?;
+                    self.compare_servers(&targets, !proxy.is_empty()).await?;
+                }
                 Err(reason) => unserved.push(reason),
             }
         }
@@ -134,7 +137,6 @@ impl Survey<'_> {
 
     async fn compare_servers(&mut self, targets: &[Target], is_proxied: bool) -> Result<(), Abort> {
         let main = &targets[0];
-        self.judge_welcome_page(main)?;
         self.report_limits(main);
 
         if is_proxied {
@@ -202,23 +204,36 @@ impl Survey<'_> {
         Ok(())
     }
 
-    /// A welcome page leaves it to the checks to show that the other servers work. Refuses if they get that page too.
-    fn judge_welcome_page(&mut self, Target { request, usual }: &Target) -> Result<(), Abort> {
-        if !matches!(&usual.samples[0], Seen::Page(page) if is_welcome_page(&page.title)) {
+    /// A web server's welcome page says nothing about the application, so the check's page becomes the main visit.
+    async fn look_past_welcome_page(&mut self, targets: &mut Vec<Target>) -> Result<(), Abort> {
+        let Target { request, usual } = &targets[0];
+        let (Entrance::Home(home), Seen::Page(page)) = (&request.entrance, &usual.samples[0]) else { return Ok(()) };
+        if !is_welcome_page(&page.title) {
             return Ok(());
         }
 
         let app = &self.site.app;
-        let is_at_web_server = [80, 443, request.entrance.port()].contains(&app.check.port());
-        let has_other_page = matches!(&app.check, Check::Http(check) if check.url.path() != "/");
-        if is_at_web_server && !has_other_page {
-            let text =
-                format!("{request} gives the web server's welcome page, and the check of {} sees no more", app.name);
-            let remedy = "Point the check at a page of your application on every server, and run `picored reload`.";
-            return Err(Abort::refused(text, remedy));
+        let path = if let Check::Http(check) = &app.check { check.url.path() } else { "/" };
+        if [80, 443, request.entrance.port()].contains(&app.check.port()) {
+            if path == "/" {
+                let text = format!(
+                    "{request} gives the web server's welcome page, and the check of {} sees no more",
+                    app.name
+                );
+                let remedy = "Point the check at a page of your application on every server, and run `picored reload`.";
+                return Err(Abort::refused(text, remedy));
+            }
+
+            let mut url = home.clone();
+            url.set_path(path);
+            let checked = self.sample(Entrance::Home(url), request.address).await;
+            if matches!(checked.usual.samples[0].status(), Some(..400)) {
+                targets.insert(0, checked);
+                return Ok(());
+            }
         }
 
-        self.report.limit(format!("a visit of {}: its home page is the web server's welcome page", app.name));
+        self.gap(format!("a visit of {}: its home page is the web server's welcome page", app.name));
         Ok(())
     }
 
