@@ -59,7 +59,7 @@ CORS = "add_header Access-Control-Allow-Origin * always; add_header Access-Contr
 PLAIN = "server { listen 80; location / { proxy_pass http://127.0.0.1:8080; } }"
 # New visitors never return, so their connections must not fill the clients' pools.
 ONCE = "location = /once { keepalive_timeout 0; rewrite ^ / last; }"
-# The check has the settings that `picored init` writes.
+# The check has the settings that `picored init` writes, and the page that the recipe demands.
 PICORED = """[node]
 name = "web{node}"
 bind = "{address}:7946"
@@ -73,7 +73,7 @@ seeds = {seeds}
 [[app]]
 name = "www"
 publish = ["{address}"]
-check = {{ http = "http://127.0.0.1/", headers = {{ Host = "www.example.org" }}, follow_redirects = true }}
+check = {{ http = "http://127.0.0.1/health", headers = {{ Host = "www.example.org" }}, follow_redirects = true }}
 [[handler]]
 name = "dns"
 provider = "rfc2136"
