@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use super::common::output;
 use crate::apply::{self, Settings};
 use crate::handler::read_action_secrets;
 use crate::storage::config_file;
@@ -32,6 +33,6 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         lock_dir: args.lock_dir.clone(),
         read_secrets: read_action_secrets,
     };
-    super::print(&apply::serve(&settings))?;
+    output::print(&apply::serve(&settings))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -4,7 +4,8 @@ use std::process::ExitCode;
 
 use picored_core::types::name::AppName;
 
-use super::client::Daemon;
+use super::common::client::Daemon;
+use super::common::output;
 use crate::admin::Beat;
 
 /// Report that an application of this server is healthy, or that it fails
@@ -35,7 +36,7 @@ pub(super) struct Args {
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let beaten = args.daemon.send(&Beat { app: args.app.clone(), fail: args.fail, reason: args.reason.clone() })?;
     if args.daemon.json {
-        super::print_json(&beaten)?;
+        output::print_json(&beaten)?;
     }
     Ok(ExitCode::SUCCESS)
 }

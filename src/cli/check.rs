@@ -12,7 +12,8 @@ use picored_core::config::{App, Check, Config, Spoken};
 use picored_core::types::redact::without_passwords;
 use serde::Serialize;
 
-use super::usage::UsageError;
+use super::common::arguments::UsageError;
+use super::common::output;
 use crate::apply;
 use crate::checks::Prober;
 use crate::diagnostics::config_lint::named_files;
@@ -117,11 +118,11 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         if let (Err(error), []) = (&summary, &report.errors[..]) {
             report.errors.push(Finding::plain(&format!("{error:#}")));
         }
-        super::print_json(&report)?;
+        output::print_json(&report)?;
         summary?;
     } else {
-        super::warn(&report.warnings);
-        super::print(&summary?)?;
+        output::warn(&report.warnings);
+        output::print(&summary?)?;
     }
     Ok(ExitCode::SUCCESS)
 }

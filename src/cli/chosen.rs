@@ -5,7 +5,8 @@ use std::process::ExitCode;
 
 use picored_core::types::name::AppName;
 
-use super::client::Daemon;
+use super::common::client::Daemon;
+use super::common::output;
 use crate::admin::Chosen;
 
 /// The exit code for an error with `--strict`. systemd takes every lower one from an `ExecCondition=` as "skip the job".
@@ -39,7 +40,7 @@ pub(super) struct Args {
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     match ask(args) {
         Err(error) if args.strict => {
-            super::print_error(&error);
+            output::print_error(&error);
             Ok(STRICT_ERROR.into())
         }
         result => result,
@@ -49,11 +50,11 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
 fn ask(args: &Args) -> anyhow::Result<ExitCode> {
     let choice = args.daemon.send(&Chosen { app: args.app.clone() })?;
     if args.daemon.json {
-        super::print_json(&choice)?;
+        output::print_json(&choice)?;
     } else if choice.server.is_none() {
-        super::note(&format!("{}\n", choice.text));
+        output::note(&format!("{}\n", choice.text));
     } else if io::stdout().is_terminal() {
-        super::print(&format!("{}\n", choice.text))?;
+        output::print(&format!("{}\n", choice.text))?;
     }
     Ok(match choice.server {
         _ if choice.chosen => ExitCode::SUCCESS,

@@ -5,6 +5,8 @@ use std::process::ExitCode;
 use clap::ValueEnum;
 use clap_complete::{generate, shells};
 
+use super::common::output;
+
 /// Print a completion script for your shell
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -31,6 +33,6 @@ pub(super) fn run(args: &Args, command: &mut clap::Command) -> anyhow::Result<Ex
         Shell::Zsh => generate(shells::Zsh, command, "picored", &mut text),
         Shell::Fish => generate(shells::Fish, command, "picored", &mut text),
     }
-    super::print(&String::from_utf8(text)?)?;
+    output::print(&String::from_utf8(text)?)?;
     Ok(ExitCode::SUCCESS)
 }

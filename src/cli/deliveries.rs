@@ -6,7 +6,8 @@ use picored_core::dispatcher::ledger::DEAD_LETTERS;
 use picored_core::types::status::DeliveryStatus;
 use picored_core::types::time::Wall;
 
-use super::client::Daemon;
+use super::common::client::Daemon;
+use super::common::output;
 use crate::admin::{Deliveries, client};
 use crate::daemon::driver::wall;
 use crate::diagnostics::explain::when::clock;
@@ -39,9 +40,9 @@ const _: () = assert!(DEAD_LETTERS == 32, "the help says so");
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let answer = args.daemon.ask(async |socket| client::deliveries(&socket).await)?;
     if args.daemon.json {
-        super::print_json(if args.dead { &answer.dead } else { &answer.pending })?;
+        output::print_json(if args.dead { &answer.dead } else { &answer.pending })?;
     } else {
-        super::show(&view(&answer, args.dead, wall()))?;
+        output::show(&view(&answer, args.dead, wall()))?;
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use picored_core::types::time::Wall;
 
-use super::client::Daemon;
-use super::maintenance::duration;
+use super::common::arguments::duration;
+use super::common::client::Daemon;
 use crate::admin::client;
 use crate::daemon::driver::wall;
 use crate::diagnostics::explain::{self, when};

@@ -4,7 +4,8 @@ use std::process::ExitCode;
 
 use picored_core::types::name::NodeName;
 
-use super::client::Daemon;
+use super::common::client::Daemon;
+use super::common::output;
 use crate::admin::Forget;
 use crate::admin::client::{self, ClientError};
 
@@ -37,8 +38,8 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let mut refused = Vec::new();
     for member in &args.members {
         match args.daemon.ask(async |socket| Ok(client::send(&socket, &Forget { member: member.clone() }).await))? {
-            Ok(answer) if args.daemon.json => super::print_json(&answer)?,
-            Ok(answer) => super::print(&format!("{} is forgotten\n", answer.member))?,
+            Ok(answer) if args.daemon.json => output::print_json(&answer)?,
+            Ok(answer) => output::print(&format!("{} is forgotten\n", answer.member))?,
             Err(error @ ClientError::Refused { .. }) => refused.push(error.to_string()),
             Err(error) => return Err(error.into()),
         }

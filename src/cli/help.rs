@@ -5,8 +5,7 @@ use std::fmt::Write;
 use clap::Command;
 use clap::builder::StyledStr;
 
-/// Help is wrapped at the terminal's width, or at this one.
-pub(super) const MAX_WIDTH: usize = 100;
+use super::common::output::MAX_WIDTH;
 
 /// Verbs under their headings.
 type Groups = &'static [(&'static str, &'static [&'static str])];

@@ -6,8 +6,9 @@ use std::time::Duration;
 use picored_core::types::name::HoldName;
 use picored_core::types::status::MemberStatus;
 
-use super::client::Daemon;
-use super::maintenance::duration;
+use super::common::arguments::duration;
+use super::common::client::Daemon;
+use super::common::output;
 use crate::admin::client;
 use crate::admin::{Held, Hold, Release};
 use crate::daemon::driver::wall;
@@ -69,13 +70,13 @@ fn with_remedy(error: anyhow::Error, daemon: &Daemon, name: &HoldName) -> anyhow
 /// Prints `text`, and the holds that this server has now.
 fn report(daemon: &Daemon, mut text: String, holds: &[Held]) -> anyhow::Result<ExitCode> {
     if daemon.json {
-        super::print_json(&holds)?;
+        output::print_json(&holds)?;
         return Ok(ExitCode::SUCCESS);
     }
     text.extend(holds.iter().map(|Held { name, until }| match until {
         Some(until) => format!("{name} is held until {}\n", clock(until, wall())),
         None => format!("{name} is held until `picored release {name}`\n"),
     }));
-    super::print(&text)?;
+    output::print(&text)?;
     Ok(ExitCode::SUCCESS)
 }

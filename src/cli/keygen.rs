@@ -6,7 +6,9 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 
-use super::signing_key::{self, Password};
+use super::common::folder::make_folder_of;
+use super::common::output;
+use super::common::signing_key::{self, Password};
 use crate::storage::state_dir;
 
 /// Make a new cluster key or signing key
@@ -40,15 +42,15 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         let public = signing_key::create(path, if args.no_password { Password::None } else { Password::Ask })?;
         let public_path = signing_key::public_path(path);
         let (path, public_path) = (path.display(), public_path.display());
-        super::print(&format!("private key  {path}\npublic key   {public_path}: {public}\n"))?;
+        output::print(&format!("private key  {path}\npublic key   {public_path}: {public}\n"))?;
         return Ok(ExitCode::SUCCESS);
     }
     let key = state_dir::new_key();
     let Some(path) = &args.out else {
-        super::print(&(state_dir::encode_key(&key) + "\n"))?;
+        output::print(&(state_dir::encode_key(&key) + "\n"))?;
         return Ok(ExitCode::SUCCESS);
     };
-    super::make_folder_of(path)?;
+    make_folder_of(path)?;
     match state_dir::create_key_file(path, &key) {
         Ok(()) => Ok(ExitCode::SUCCESS),
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => bail!(

@@ -8,9 +8,10 @@ use anyhow::bail;
 use picored_core::config::Spoken;
 use picored_core::types::status::{Protection, Status, state};
 
-use super::client::Daemon;
-use super::countdown::Countdown;
-use super::maintenance::{LONG_WAIT, TTL_CAUSE};
+use super::common::client::Daemon;
+use super::common::countdown::Countdown;
+use super::common::drain::{LONG_WAIT, TTL_CAUSE, warn_of_dry_runs};
+use super::common::output;
 use crate::admin::client::{self, ClientError};
 use crate::admin::{Leave, Leaving};
 use crate::diagnostics::explain::names;
@@ -70,7 +71,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     };
     // With --now, the daemon can end before it has answered once more.
     let last = if args.now && last.node.is_empty() { before.clone() } else { last };
-    super::maintenance::warn_of_dry_runs(&last);
+    warn_of_dry_runs(&last);
     let must_leave = |app: &str| !answer.kept.iter().any(|kept| kept == app);
     // With --now the daemon ends before the others act. So its last status shows no fault, unless one was known before.
     let is_unprotected =
@@ -87,12 +88,12 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let abandoned = abandoned.map(|app| format!("no other server is healthy, so visitors of {app} may get errors now"));
     match abandoned.or(in_dns).or(in_file).map(|doubt| format!("{node} has left, but {doubt}")) {
         Some(doubt) if !args.now => bail!(doubt),
-        doubt => super::warn(doubt.as_slice()),
+        doubt => output::warn(doubt.as_slice()),
     }
     if args.daemon.json {
-        super::print_json(&answer)?;
+        output::print_json(&answer)?;
     } else {
-        super::print(&format!("{node} has left\n"))?;
+        output::print(&format!("{node} has left\n"))?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -150,17 +151,17 @@ fn print(answer: &Leaving, status: &Status) {
             ""
         };
         // The reader may have gone; the node leaves anyway.
-        let _ = super::print(&format!("{app} is healthy on no other server, so its addresses stay in DNS{end}\n"));
+        let _ = output::print(&format!("{app} is healthy on no other server, so its addresses stay in DNS{end}\n"));
     }
     if let Some(wait) = answer.drain_wait_ms.filter(|_| answer.kept.is_empty()) {
         let wait = Duration::from_secs(wait.div_ceil(1000));
-        let _ = super::print(&format!(
+        let _ = output::print(&format!(
             "{} is leaving: it stops {} after its addresses have left DNS\n",
             answer.node,
             Spoken(wait)
         ));
         if wait > LONG_WAIT {
-            super::note(&format!("{TTL_CAUSE}, unless `drain_wait` is set. `picored leave --now` ends it\n"));
+            output::note(&format!("{TTL_CAUSE}, unless `drain_wait` is set. `picored leave --now` ends it\n"));
         }
     }
 }

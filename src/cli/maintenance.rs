@@ -6,15 +6,18 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::bail;
-use picored_core::config::{Drain, Spoken, parse_duration};
+use picored_core::config::{Drain, Spoken};
 use picored_core::protocol::node_state::AppState;
 use picored_core::types::maintenance::Note;
 use picored_core::types::name::{AppName, NodeName};
-use picored_core::types::status::{Status, TurnPhase, TurnStatus};
+use picored_core::types::status::{TurnPhase, TurnStatus};
 
-use super::client::{Daemon, Location};
-use super::countdown::Countdown;
-use super::usage::UsageError;
+use super::common::arguments::{UsageError, duration};
+use super::common::client::{Daemon, Location};
+use super::common::countdown::Countdown;
+use super::common::drain::{LONG_WAIT, TTL_CAUSE, warn_of_dry_runs};
+use super::common::output;
+use super::common::runtime::runtime;
 use crate::admin::client::{self, ClientError};
 use crate::admin::{Maintained, Maintenance};
 use crate::daemon::driver::wall;
@@ -114,16 +117,7 @@ struct Target {
 
 /// How long to wait until the addresses are out of DNS and managed files.
 const MAX_RECEIPT_WAIT: Duration = Duration::from_secs(30);
-/// A longer wait for resolvers is explained, and counted down in these steps.
-pub(super) const LONG_WAIT: Duration = Duration::from_secs(120);
-pub(super) const TTL_CAUSE: &str =
-    "The wait is the record's TTL, or what remains of an earlier and longer one, plus the provider's lag";
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-
-pub(super) fn duration(text: &str) -> Result<Duration, &'static str> {
-    let limit = parse_duration(text).filter(|limit| !limit.is_zero());
-    limit.ok_or("write whole numbers with d, h, m, s or ms, the longest unit first, such as 1h30m")
-}
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     match &args.verb {
@@ -148,7 +142,7 @@ fn switch(args: &Target, on: Option<&OnArgs>) -> anyhow::Result<ExitCode> {
         args.daemon.ask(async |socket| Ok(wait_until_gone(&socket, server, &ordered, wait).await))??;
     }
     if args.daemon.json {
-        super::print_json(&answer)?;
+        output::print_json(&answer)?;
         return Ok(ExitCode::SUCCESS);
     }
     let mut text = String::new();
@@ -186,7 +180,7 @@ fn switch(args: &Target, on: Option<&OnArgs>) -> anyhow::Result<ExitCode> {
     if text.is_empty() {
         text += &format!("nothing is in maintenance{place}\n");
     }
-    super::print(&text)?;
+    output::print(&text)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -225,33 +219,21 @@ fn in_maintenance(args: &Target) -> anyhow::Result<Vec<String>> {
 }
 
 fn run_in_turn(args: &RunArgs) -> anyhow::Result<ExitCode> {
-    let result = super::runtime()?.block_on(super::turn::run(
-        args.daemon.socket()?,
-        &args.command,
-        args.reboot,
-        args.timeout,
-    ))?;
-    super::note(&(result + "\n"));
+    let result =
+        runtime()?.block_on(super::turn::run(args.daemon.socket()?, &args.command, args.reboot, args.timeout))?;
+    output::note(&(result + "\n"));
     Ok(ExitCode::SUCCESS)
-}
-
-/// A drain does not wait for a handler with `dry_run`, so it may end while visitors still come.
-pub(super) fn warn_of_dry_runs(status: &Status) {
-    let dry = status.handlers.iter().filter(|handler| handler.role.dry_run);
-    let warning =
-        |name| format!("{name} has `dry_run = true`: if it manages a record or a file, the server may stay in it");
-    super::warn(&dry.map(|handler| warning(&handler.name)).collect::<Vec<_>>());
 }
 
 /// Waits for resolvers to forget `server`, and shows the time that is left.
 async fn count_down(wait: Duration, server: &str, mut cause: String) {
     let mut left = wait;
     loop {
-        super::note(&format!("waiting {} until resolvers have forgotten {server}\n", Spoken(left)));
+        output::note(&format!("waiting {} until resolvers have forgotten {server}\n", Spoken(left)));
         if left <= LONG_WAIT {
             return Countdown::new(left, server).sleep(left).await;
         }
-        super::note(&std::mem::take(&mut cause));
+        output::note(&std::mem::take(&mut cause));
         Countdown::new(left, server).sleep(LONG_WAIT).await;
         left -= LONG_WAIT;
     }

@@ -5,6 +5,8 @@ use std::process::ExitCode;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
 
+use super::common::output;
+
 /// Print the manual page
 ///
 /// All verbs are on one page, each with its own section.
@@ -32,7 +34,7 @@ pub(super) fn run(command: clap::Command) -> anyhow::Result<ExitCode> {
         }
     }
     man.render_version_section(&mut page)?;
-    super::print(&String::from_utf8(page)?)?;
+    output::print(&String::from_utf8(page)?)?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -8,7 +8,8 @@ use picored_core::types::status::{AppStatus, MemberStatus, Status, state};
 use picored_core::types::tag::{self, Tags};
 use picored_core::types::time::Wall;
 
-use super::client::Daemon;
+use super::common::client::Daemon;
+use super::common::output;
 use crate::admin::client;
 use crate::daemon::driver::wall;
 use crate::diagnostics::explain::when::with_clock_times;
@@ -48,10 +49,10 @@ fn parse_tag(tag: &str) -> Result<(TagKey, tag::Text), String> {
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     if args.daemon.json {
         let members = args.daemon.ask(async |socket| client::members(&socket).await)?;
-        super::print_json(&with_tags(&members, &args.tags))?;
+        output::print_json(&with_tags(&members, &args.tags))?;
     } else {
         let status = args.daemon.ask(async |socket| client::status(&socket).await)?.status;
-        super::show(&view(&status, &args.tags, args.verbose, wall()))?;
+        output::show(&view(&status, &args.tags, args.verbose, wall()))?;
     }
     Ok(ExitCode::SUCCESS)
 }

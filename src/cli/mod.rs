@@ -1,4 +1,5 @@
-//! The command line: each verb has its own file; here are the entry point, the exit code and the output that they share.
+//! The command line: each verb has its own file, and `common` has what they share. Here are the entry point and the
+//! exit code.
 //!
 //! Standard output has the answer (with `run`, the log), standard error has errors and warnings. Verbs decide nothing:
 //! they read a config or ask a daemon, and call the part of the program that does the work.
@@ -7,9 +8,8 @@ mod apply;
 mod beat;
 mod check;
 mod chosen;
-mod client;
+mod common;
 mod completions;
-mod countdown;
 mod deliveries;
 mod drill;
 mod events;
@@ -26,15 +26,12 @@ mod man;
 pub mod manual;
 mod members;
 mod notify;
-mod operator;
 mod redeliver;
 mod reload;
 mod run;
-mod signing_key;
 mod sim;
 #[cfg(test)]
 mod snapshots;
-mod ssh;
 mod status;
 mod turn;
 mod uptime;
@@ -42,26 +39,18 @@ mod usage;
 mod values;
 mod why;
 
-use std::fs::DirBuilder;
-use std::io::{self, Write};
-use std::os::unix::fs::DirBuilderExt;
-use std::path::Path;
 use std::process::ExitCode;
 
-use anyhow::Context;
 use clap::{CommandFactory, Parser, Subcommand};
-use tracing::Level;
 
-use crate::telemetry::log::{Format, is_journal, printable, with_level};
-use crate::terminal::{Screen, Style, View};
-
-/// At most this many threads wait for slow name lookups and for commands that start from a slow disk. A handler or a check
-/// takes two at most, so the daemon's own work always finds one. Threads exist only while they are needed.
-const BLOCKING_THREADS: usize = 16 + 2 * (picored_core::config::MAX_HANDLERS + picored_core::config::MAX_APPS);
+use self::common::arguments::UsageError;
+use self::common::quoting::shell_word;
+use self::common::runtime::runtime;
+use self::common::{output, ssh};
 
 /// Keeps a site reachable when servers fail: DNS failover with sandboxed WebAssembly handlers
 #[derive(Parser)]
-#[command(name = "picored", version = VERSION, max_term_width = help::MAX_WIDTH, after_help = AFTER_HELP)]
+#[command(name = "picored", version = VERSION, max_term_width = output::MAX_WIDTH, after_help = AFTER_HELP)]
 struct Cli {
     #[command(subcommand)]
     verb: Verb,
@@ -141,20 +130,9 @@ pub fn main() -> ExitCode {
         Err(code) => Ok(code),
     };
     done.unwrap_or_else(|error| {
-        print_error(&error);
-        if error.is::<usage::UsageError>() { usage::EXIT_CODE.into() } else { ExitCode::FAILURE }
+        output::print_error(&error);
+        if error.is::<UsageError>() { usage::EXIT_CODE.into() } else { ExitCode::FAILURE }
     })
-}
-
-/// Writes an error to standard error, if anything still reads it. Its text may come from the network.
-fn print_error(error: &anyhow::Error) {
-    for line in format!("error: {error:#}").lines().map(printable) {
-        let line = match is_journal(io::stderr()) {
-            true => with_level(Level::ERROR, Format::Text, &line),
-            false => fitted(&line),
-        };
-        let _ = writeln!(io::stderr(), "{line}");
-    }
 }
 
 /// Runs any verb except the daemon. This is a separate function so that the daemon does not reserve their stack space.
@@ -164,7 +142,7 @@ fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
         Verb::Run(args) => run::run(args),
         Verb::Demo(args) => {
             let program = std::env::args_os().next().unwrap_or_else(|| "picored".into());
-            runtime().and_then(|runtime| runtime.block_on(crate::demo::run(args, &init::shell_word(program.as_ref()))))
+            runtime().and_then(|runtime| runtime.block_on(crate::demo::run(args, &shell_word(program.as_ref()))))
         }
         Verb::Check(args) => check::run(&args),
         Verb::Keygen(args) => keygen::run(&args),
@@ -201,66 +179,6 @@ fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
     }
 }
 
-/// One thread is enough: the work here is nearly all waiting, and every further thread costs memory.
-fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
-    let mut builder = tokio::runtime::Builder::new_current_thread();
-    // The buffer for I/O events is never freed, so it is small.
-    Ok(builder.enable_all().max_io_events_per_tick(64).max_blocking_threads(BLOCKING_THREADS).build()?)
-}
-
-/// Creates the folder for `file` if it is missing.
-fn make_folder_of(file: &Path) -> anyhow::Result<()> {
-    let Some(folder) = file.parent().filter(|folder| !folder.as_os_str().is_empty()) else { return Ok(()) };
-    let made = DirBuilder::new().recursive(true).mode(0o755).create(folder);
-    made.with_context(|| format!("cannot make the folder {}", folder.display()))
-}
-
-/// Writes to standard output. It is no error if a reader such as `head` stops early.
-fn print(text: &str) -> anyhow::Result<()> {
-    let mut out = io::stdout().lock();
-    match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error.into()),
-        _ => Ok(()),
-    }
-}
-
-/// Writes a view to standard output, fitted to it.
-fn show(view: &View) -> anyhow::Result<()> {
-    print(&view.render(Screen::stdout().layout()))
-}
-
-/// Writes to standard error, if anything still reads it.
-fn note(text: &str) {
-    let _ = io::stderr().write_all(text.as_bytes());
-}
-
-/// Writes warnings to standard error, if anything still reads it.
-fn warn(warnings: &[String]) {
-    for warning in warnings {
-        for line in format!("warning: {warning}").lines() {
-            let _ = writeln!(io::stderr(), "{}", fitted(&printable(line)));
-        }
-    }
-}
-
-/// A line of a message, wrapped at words if standard error is a terminal. Indented lines quote a config or a command, so
-/// they stay whole.
-fn fitted(line: &str) -> String {
-    let screen = Screen::stderr();
-    let is_prose = line.starts_with(|it: char| it.is_alphabetic() || it == '`');
-    if is_prose && screen.is_live() { screen.layout().wrap(Style::Plain, 2, line) } else { line.to_owned() }
-}
-
-/// Writes the value as indented JSON.
-fn print_json(value: &impl serde::Serialize) -> anyhow::Result<()> {
-    print(&(serde_json::to_string_pretty(value)? + "\n"))
-}
-
-/// The start of a component's digest, enough to tell the versions of one handler apart.
-fn short(version: &str) -> &str {
-    version.get(..12).unwrap_or(version)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -268,20 +186,5 @@ mod tests {
     #[test]
     fn command_line_is_consistent() {
         command().debug_assert();
-    }
-
-    #[test]
-    fn text_in_any_script_is_shown_as_typed() {
-        for text in [
-            "नई डिस्क",
-            "เปลี่ยนดิสก์",
-            "ディスク\u{3000}交換",
-            "disque\u{a0}: change\u{301}",
-            "می\u{200c}شود",
-            "\u{26a0}\u{fe0f}",
-        ] {
-            assert_eq!(printable(text), text);
-        }
-        assert_eq!(printable("\u{202e}\u{2066}\u{85}"), r"\u{202e}\u{2066}\u{85}");
     }
 }

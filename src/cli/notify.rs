@@ -8,7 +8,8 @@ use anyhow::bail;
 use picored_core::types::name::HandlerName;
 use picored_core::types::status::{HandlerStatus, Status, state};
 
-use super::client::Daemon;
+use super::common::client::Daemon;
+use super::common::output;
 use crate::admin::{HandlerRun, TestNotice, client};
 use crate::telemetry::log::add_line;
 
@@ -61,14 +62,14 @@ pub(super) fn run(Args { verb: Verb::Test(args) }: &Args) -> anyhow::Result<Exit
     let runs = runs.collect::<anyhow::Result<Vec<_>>>()?;
     let is_sent = |run: &HandlerRun| run.ended_as.as_deref() == Some("done");
     if args.daemon.json {
-        super::print_json(&runs)?;
+        output::print_json(&runs)?;
     } else {
         let mut text = String::new();
         for run in &runs {
             let result = if is_sent(run) { "test message sent".into() } else { format!("not sent: {}", run.text) };
             add_line(&mut text, &format!("{}: {result}", run.handler));
         }
-        super::print(&text)?;
+        output::print(&text)?;
     }
     Ok(if runs.iter().all(is_sent) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

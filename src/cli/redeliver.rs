@@ -4,7 +4,8 @@ use std::process::ExitCode;
 
 use picored_core::types::event::DeliveryId;
 
-use super::client::Daemon;
+use super::common::client::Daemon;
+use super::common::output;
 use crate::admin::Redeliver;
 
 /// Try a delivery again that was given up
@@ -29,9 +30,9 @@ pub(super) struct Args {
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let answer = args.daemon.send(&Redeliver { delivery: args.delivery.clone() })?;
     if args.daemon.json {
-        super::print_json(&answer)?;
+        output::print_json(&answer)?;
     } else {
-        super::print(&format!("{} will run again for {}\n", answer.delivery, answer.scope))?;
+        output::print(&format!("{} will run again for {}\n", answer.delivery, answer.scope))?;
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use anyhow::bail;
 
-use super::client::Daemon;
+use super::common::client::Daemon;
+use super::common::output;
 use crate::admin::client::{self, ClientError};
 use crate::admin::{Preview, Reload, Reloaded};
 use crate::telemetry::log::printable;
@@ -56,10 +57,10 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         }
     })?;
     if args.daemon.json {
-        super::print_json(&answer)?;
+        output::print_json(&answer)?;
     } else {
-        super::print(&text(&answer))?;
-        super::warn(&answer.warnings);
+        output::print(&text(&answer))?;
+        output::warn(&answer.warnings);
     }
     if answer.plan.needs_restart() {
         bail!(

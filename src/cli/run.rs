@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use super::common::runtime::runtime;
 use crate::storage::config_file;
 use crate::telemetry::log;
 
@@ -39,7 +40,7 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     log::init(args.log_format, args.log_level)?;
     crate::sys::memory::forbid_core_dumps();
     crate::sys::memory::prepare();
-    let runtime = super::runtime()?;
+    let runtime = runtime()?;
     let ended = runtime.block_on(crate::daemon::run(config, args.config));
     // Do not wait for a name lookup whose resolver is slow.
     runtime.shutdown_background();

@@ -10,7 +10,8 @@ use picored_core::types::status::{
 };
 use picored_core::types::time::Wall;
 
-use super::client::Daemon;
+use super::common::client::Daemon;
+use super::common::output;
 use crate::admin::{Deliveries, NodeStatus, client};
 use crate::daemon::driver::wall;
 use crate::diagnostics::explain::verdict::{self, Section, Verdict};
@@ -48,11 +49,11 @@ pub(super) struct Args {
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     if args.check {
         let (verdict, text) = check(ask(&args.daemon), wall());
-        super::print(&text)?;
+        output::print(&text)?;
         return Ok(ExitCode::from(verdict as u8));
     }
     if args.daemon.json {
-        super::print_json(&args.daemon.ask(async |socket| client::status(&socket).await)?)?;
+        output::print_json(&args.daemon.ask(async |socket| client::status(&socket).await)?)?;
     } else {
         let (status, deliveries) = ask(&args.daemon)?;
         let screen = Screen::stdout();
@@ -61,7 +62,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
             Some(_) => view(&status, &deliveries, Form::Compact, true, wall()),
             None => view(&status, &deliveries, Form::Lines, args.verbose, wall()),
         };
-        super::show(&view)?;
+        output::show(&view)?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -265,7 +266,7 @@ fn handler_rows(handler: &HandlerStatus, status: &Status, is_verbose: bool, now:
     if *state == state::Handler::Starting && version.is_none() {
         about += &format!(" {}", attention::load_progress(name, status));
     } else if is_verbose || version.is_none() {
-        about += &format!(" {}", version.as_deref().map_or("no component", super::short));
+        about += &format!(" {}", version.as_deref().map_or("no component", output::short));
         about.extend((!pin.is_empty()).then(|| format!(" ({pin})")));
     }
     about.extend(handler.role.publishes.then_some("; publishes"));

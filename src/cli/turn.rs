@@ -15,8 +15,10 @@ use picored_core::types::status::{Status, TurnPhase, TurnProgress, TurnStep, Tur
 use ring::rand::SystemRandom;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
-use tokio::signal::unix::{self, SignalKind};
 
+use super::common::drain::warn_of_dry_runs;
+use super::common::interrupts::Interrupts;
+use super::common::output;
 use crate::admin::Turn;
 use crate::admin::client::{self, ClientError};
 use crate::sys::ancestors;
@@ -26,25 +28,6 @@ use crate::telemetry::log::printable;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// For how long the daemon may be away, as when the command upgrades it.
 const MAX_DAEMON_ABSENCE: Duration = Duration::from_secs(120);
-
-/// SIGINT, SIGTERM and SIGHUP. While this value exists, none of them ends the process by itself.
-pub(super) struct Interrupts([unix::Signal; 3]);
-
-impl Interrupts {
-    pub(super) fn new() -> std::io::Result<Self> {
-        let [interrupt, terminate, hangup] = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()];
-        Ok(Self([unix::signal(interrupt)?, unix::signal(terminate)?, unix::signal(hangup)?]))
-    }
-
-    pub(super) async fn next(&mut self) -> Signal {
-        let [interrupt, terminate, hangup] = &mut self.0;
-        tokio::select! {
-            _ = interrupt.recv() => Signal::INT,
-            _ = terminate.recv() => Signal::TERM,
-            _ = hangup.recv() => Signal::HUP,
-        }
-    }
-}
 
 /// The requests of one turn.
 struct Caller {
@@ -70,7 +53,7 @@ impl Caller {
             match self.send(step.clone()).await {
                 Ok(TurnProgress::Pending(text)) => {
                     if text == previous && text != shown {
-                        super::note(&format!("{} {}\n", self.server, printable(&text)));
+                        output::note(&format!("{} {}\n", self.server, printable(&text)));
                         shown.clone_from(&text);
                     }
                     (previous, answered) = (text, Instant::now());
@@ -128,7 +111,7 @@ pub(super) async fn run(
         bail!("cannot run {name}: there is no such program, or you may not execute it");
     }
     let status = client::status(&socket).await?.status;
-    super::maintenance::warn_of_dry_runs(&status);
+    warn_of_dry_runs(&status);
     let (server, is_nested) = (status.node.clone(), running_work(&status).is_some_and(is_within));
     let random = ring::rand::generate(&SystemRandom::new()).ok().context("the system gives no random numbers")?;
     let request = TurnRequest {
@@ -162,7 +145,7 @@ pub(super) async fn run(
             Err(anyhow::anyhow!("{name} was not started: {server} got no turn within {}. See `picored status`", Spoken(limit)))
         }
         granted = caller.wait(TurnStep::Request) => granted.and_then(|()| {
-            super::note(&format!("{server} has its turn, and runs {name}\n"));
+            output::note(&format!("{server} has its turn, and runs {name}\n"));
             spawn()
         }),
     };

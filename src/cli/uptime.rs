@@ -6,8 +6,9 @@ use std::time::Duration;
 use picored_core::types::name::AppName;
 use picored_core::types::uptime::Query;
 
-use super::client::Daemon;
-use super::maintenance::duration;
+use super::common::arguments::duration;
+use super::common::client::Daemon;
+use super::common::output;
 use crate::admin::client;
 use crate::daemon::driver::wall;
 use crate::diagnostics::{explain, uptime};
@@ -53,9 +54,9 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         );
     }
     if args.daemon.json {
-        super::print_json(&report)?;
+        output::print_json(&report)?;
     } else {
-        super::show(&uptime::view(&report, wall()))?;
+        output::show(&uptime::view(&report, wall()))?;
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -7,7 +7,8 @@ use std::process::ExitCode;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, CommandFactory, Parser};
 
-use super::init::shell_word;
+use super::common::arguments::duration;
+use super::common::quoting::shell_word;
 use super::{Cli, Verb, chosen, help, maintenance};
 
 /// The exit code for a wrong command line, which is also clap's.
@@ -27,11 +28,6 @@ const FOREIGN_VERBS: [(&[&str], &str); 11] = [
     (&["upgrade", "update"], "for picored, see `picored help upgrade`\nfor a handler, run `picored handler upgrade`"),
     (&["docs", "manual"], "`picored help manual` lists the pages of the manual"),
 ];
-
-/// A mistake in the command line that only the verb can find. The program exits with [`EXIT_CODE`].
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub(super) struct UsageError(pub(super) String);
 
 /// Returns the verb to run, or prints help or an error and returns the exit code.
 #[inline(never)]
@@ -140,7 +136,7 @@ fn remedy(words: &[OsString], error: &clap::Error) -> Option<String> {
     }
     if is_verb(words, &["maintenance", "on"]) {
         let time = words.iter().skip_while(|word| *word != "--wait").nth(1)?.to_str()?;
-        return maintenance::duration(time).ok().map(|_| format!("to wait for that time, write --wait={time}"));
+        return duration(time).ok().map(|_| format!("to wait for that time, write --wait={time}"));
     }
     if !is_verb(words, &["maintenance", "run"]) || stray.starts_with('-') || words.contains(&"--".into()) {
         return None;

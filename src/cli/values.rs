@@ -14,9 +14,10 @@ use picored_core::types::tag::{MAX_TEXT_LEN, Text};
 use picored_core::types::text::list;
 use picored_core::types::value_status::{NodeResult, ResultState, ValueResults, ValueStatus};
 
-use super::client::Daemon;
-use super::maintenance::duration;
-use super::operator::{Server, SigningArgs, now_ms, pause};
+use super::common::arguments::duration;
+use super::common::client::Daemon;
+use super::common::operator::{Server, SigningArgs, now_ms, pause};
+use super::common::output;
 use crate::admin::{PollResults, SetValue, UnsetValue, client};
 use crate::diagnostics::explain::order::problems_first;
 use crate::telemetry::log::printable;
@@ -171,16 +172,16 @@ pub(super) fn get(args: &GetArgs) -> anyhow::Result<ExitCode> {
     let text = |status: &ValueStatus| status.value.as_ref().map(ToString::to_string).unwrap_or_default();
     let ignored = values.iter().filter(|it| it.is_ignored && args.key.as_ref().is_none_or(|key| *key == it.key));
     let ignored = ignored.map(|it| format!("this server's handlers ignore {}: it lacks a valid signature", it.key));
-    super::warn(&ignored.collect::<Vec<_>>());
+    output::warn(&ignored.collect::<Vec<_>>());
     match (&args.key, args.daemon.json) {
-        (None, true) => super::print_json(&values)?,
+        (None, true) => output::print_json(&values)?,
         (None, false) => {
             let rows = values.iter().map(|status| [status.key.to_string(), text(status), status.node.to_string()]);
-            super::show(&Table::with_header(["KEY", "VALUE", "SET ON"]).rows(rows).into())?;
+            output::show(&Table::with_header(["KEY", "VALUE", "SET ON"]).rows(rows).into())?;
         }
         (Some(key), is_json) => match values.iter().find(|status| status.key == *key) {
-            Some(status) if is_json => super::print_json(status)?,
-            Some(status) => super::print(&(text(status) + "\n"))?,
+            Some(status) if is_json => output::print_json(status)?,
+            Some(status) => output::print(&(text(status) + "\n"))?,
             None => anyhow::bail!("{key} is not set: `picored get` lists the values"),
         },
     }
@@ -190,7 +191,7 @@ pub(super) fn get(args: &GetArgs) -> anyhow::Result<ExitCode> {
 /// Prints a write that the daemon has accepted, and its results on the other servers.
 fn report(server: &Server, daemon: &Daemon, write: &ValueStatus, wait: &Wait) -> anyhow::Result<ExitCode> {
     if !daemon.json {
-        super::print(&(describe(write) + "\n"))?;
+        output::print(&(describe(write) + "\n"))?;
     }
     let (started, mut shown) = (Instant::now(), Vec::new());
     let mut timeout = wait.timeout.unwrap_or(DEFAULT_TIMEOUT);
@@ -213,15 +214,15 @@ fn report(server: &Server, daemon: &Daemon, write: &ValueStatus, wait: &Wait) ->
             break results;
         }
         if started.elapsed() >= QUIET_TIME {
-            super::note(&progress(&results.results, &shown));
+            output::note(&progress(&results.results, &shown));
             shown = results.results;
         }
         pause(POLL_INTERVAL).map_err(goes_on)?;
     };
     if !wait.wait {
-        super::warn(&warnings(write, &results));
+        output::warn(&warnings(write, &results));
         if daemon.json {
-            super::print_json(write)?;
+            output::print_json(write)?;
         }
         return Ok(ExitCode::SUCCESS);
     }
@@ -229,16 +230,16 @@ fn report(server: &Server, daemon: &Daemon, write: &ValueStatus, wait: &Wait) ->
         anyhow::bail!(replaced);
     }
     if daemon.json {
-        super::print_json(&results)?;
+        output::print_json(&results)?;
     } else {
         let row = |it: &NodeResult| [it.node.to_string(), it.result.state.as_str().to_owned(), it.result.text.clone()];
         let is_open = |it: &NodeResult| !matches!(it.result.state, ResultState::Done | ResultState::NoHandler);
         let rows = problems_first(&results.results, is_open).into_iter().map(row);
-        super::show(&Table::with_header(["SERVER", "RESULT", "DETAILS"]).rows(rows).into())?;
+        output::show(&Table::with_header(["SERVER", "RESULT", "DETAILS"]).rows(rows).into())?;
     }
     let unread = unread(&results);
     if !wait.strict {
-        super::warn(unread.as_slice());
+        output::warn(unread.as_slice());
     }
     failure(&results, timeout)
         .or(unread.filter(|_| wait.strict))

@@ -14,8 +14,9 @@ use picored_core::types::time::Wall;
 use picored_core::types::uptime::{Outage, Query, Report};
 use serde::Serialize;
 
-use super::client::Daemon;
-use super::usage::UsageError;
+use super::common::arguments::UsageError;
+use super::common::client::Daemon;
+use super::common::output;
 use crate::admin::{Deliveries, client};
 use crate::daemon::driver::wall;
 use crate::diagnostics::explain::standing::Standing;
@@ -111,9 +112,9 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         choices()
     );
     // The rest is useful even if the history cannot be read.
-    let report = args.history.then(|| outages(&args.daemon, name).inspect_err(super::print_error).ok()?).flatten();
+    let report = args.history.then(|| outages(&args.daemon, name).inspect_err(output::print_error).ok()?).flatten();
     if args.daemon.json {
-        super::print_json(&Why { outages: report.map(|it| it.outages), ..why })?;
+        output::print_json(&Why { outages: report.map(|it| it.outages), ..why })?;
     } else {
         let now = wall();
         let mut view = view(name, &status, &deliveries, args.verbose, now);
@@ -123,7 +124,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         if args.history {
             why.add_events(&mut view, &status.node, now);
         }
-        super::show(&view)?;
+        output::show(&view)?;
     }
     Ok(ExitCode::SUCCESS)
 }

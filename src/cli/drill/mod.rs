@@ -43,8 +43,9 @@ use self::plan::Plan;
 use self::report::{Abort, Report};
 use self::turn::Turn;
 use self::visitor::Visitor;
-use super::client::Daemon;
-use super::turn::Interrupts;
+use super::common::client::Daemon;
+use super::common::interrupts::Interrupts;
+use super::common::runtime::runtime;
 use crate::admin::client;
 use crate::telemetry::events::{Happening, Wanted};
 
@@ -91,7 +92,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         _ => None,
     };
     let socket = args.daemon.socket()?;
-    let runtime = super::runtime()?;
+    let runtime = runtime()?;
     let status = runtime.block_on(client::status(&socket))?.status;
 
     let config = args.daemon.config()?.context("a drill needs the daemon's config: use sudo, or add --config FILE")?;

@@ -12,6 +12,7 @@ use serde::Serialize;
 use super::printer::Printer;
 use crate::admin::RecordDrill;
 use crate::admin::client::ClientError;
+use crate::cli::common::output;
 use crate::terminal::{Screen, Style, View};
 
 /// The column in which the text of a step begins.
@@ -216,7 +217,7 @@ impl Report {
         self.printer.print(self.summary(result));
         self.printer.flush();
         if self.is_json {
-            crate::cli::print_json(&serde_json::json!({
+            output::print_json(&serde_json::json!({
                 "node": self.server,
                 "result": result,
                 "steps": self.steps,

@@ -17,7 +17,7 @@ use super::plan::{self, Site};
 use super::report::Abort;
 use super::visitor::RETRY_PAUSE;
 use crate::admin::{Maintenance, client};
-use crate::cli::turn::Interrupts;
+use crate::cli::common::interrupts::Interrupts;
 
 /// For how long an unfinished stop command may go on, and the daemon may take to hear of the end.
 const GRACE: Duration = Duration::from_secs(10);

@@ -10,7 +10,8 @@ use picored_core::types::name::HandlerName;
 use super::cluster::{ClusterArgs, SectionArgs};
 use super::component::{Component, parse};
 use super::{inspect, running, section, upgrade};
-use crate::cli::client::Daemon;
+use crate::cli::common::client::Daemon;
+use crate::cli::common::output;
 use crate::terminal::Screen;
 
 /// Fetch a handler's component from a registry, and run it on this server
@@ -94,10 +95,10 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         let description = described.map_err(anyhow::Error::msg)?;
         let section = section::granting(name, component.shown(), &description, &config);
         if daemon.json {
-            crate::cli::print_json(&serde_json::json!({ "handler": name.as_str(), "section": section }))?;
+            output::print_json(&serde_json::json!({ "handler": name.as_str(), "section": section }))?;
         } else {
-            crate::cli::note(&(report.view().render(Screen::stderr().layout()) + "\n"));
-            crate::cli::print(&section)?;
+            output::note(&(report.view().render(Screen::stderr().layout()) + "\n"));
+            output::print(&section)?;
         }
         let then = if matches!(parse(component.shown())?, Source::Oci(_)) {
             format!(", then `picored handler add {name}`")
@@ -109,7 +110,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     if !daemon.json {
         let approved = running::locked(&config, handler).with_approvals(handler.clone());
         let (report, described) = inspect::look(&approved, &component, true)?;
-        crate::cli::show(&report.view())?;
+        output::show(&report.view())?;
         described.map_err(anyhow::Error::msg)?;
     }
     upgrade::send(name, &component, daemon)

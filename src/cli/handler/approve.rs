@@ -6,7 +6,7 @@ use picored_core::types::name::HandlerName;
 
 use super::cluster::ClusterArgs;
 use crate::admin::Approve;
-use crate::cli::client::Daemon;
+use crate::cli::common::client::Daemon;
 
 /// Approve a new component that waits, so that it replaces the running one
 ///

@@ -3,21 +3,22 @@
 //! A component from a registry has passed the rules of the config's `[[registry]]` by the time this value exists. Its
 //! folder belongs to this process and is removed with the value. Called by the verbs that take a component.
 
-use std::fs::{self, DirBuilder};
-use std::future::Future;
-use std::os::unix::fs::DirBuilderExt;
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::path::Path;
 
 use anyhow::{Context, bail};
 use picored_core::config::{Config, Reference, Registry, SignatureScheme, Signers, Source};
 use picored_core::types::digest::Digest;
-use tokio::signal::unix::{SignalKind, signal};
 
 use crate::admin::Provenance;
+use crate::cli::common::folder::Folder;
+use crate::cli::common::interrupts::unless_interrupted;
 use crate::handler::MAX_COMPONENT_BYTES;
 use crate::registry::{self, Keys};
 use crate::storage::config_file;
-use crate::storage::state_dir;
+
+/// The name of a component in its temporary folder.
+const FILE_NAME: &str = "component.wasm";
 
 /// A component on this machine.
 pub(super) struct Component {
@@ -74,7 +75,7 @@ impl Component {
         let mut rules = config.map_or_else(Registry::unlisted, |config| config.registry(reference));
         rules.require = rules.require.or_else(|| demanded.cloned());
         let folder = Folder::new()?;
-        let path = folder.component();
+        let path = folder.path().join(FILE_NAME);
         let fetched =
             unless_interrupted(async { Ok(registry::fetch(reference, &rules, MAX_COMPONENT_BYTES, &path).await?) })?;
         let named = fetched.reference.to_string();
@@ -90,7 +91,7 @@ impl Component {
             reference: own_file(&Source::File(path.to_owned())),
             signer: Some(signer(path, &bytes, signers)?),
         };
-        let copy = folder.component();
+        let copy = folder.path().join(FILE_NAME);
         fs::write(&copy, bytes).with_context(|| format!("cannot write {}", copy.display()))?;
         Ok(Self { named, source: Source::File(copy), provenance, _folder: Some(folder) })
     }
@@ -151,47 +152,4 @@ fn read(path: &Path, limit: u64) -> anyhow::Result<Vec<u8>> {
         bail!("{} is larger than {} MiB: is it the right file?", path.display(), limit >> 20);
     }
     Ok(bytes)
-}
-
-/// Runs `work` until it ends or a signal stops it, so that temporary folders are removed in both cases.
-pub(in crate::cli) fn unless_interrupted<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
-    crate::cli::runtime()?.block_on(async {
-        let (mut end, mut hangup) = (signal(SignalKind::terminate())?, signal(SignalKind::hangup())?);
-        tokio::select! {
-            done = work => done,
-            _ = tokio::signal::ctrl_c() => bail!("interrupted"),
-            _ = end.recv() => bail!("interrupted"),
-            _ = hangup.recv() => bail!("interrupted"),
-        }
-    })
-}
-
-/// A temporary folder that only this user can open; removed when dropped.
-pub(in crate::cli) struct Folder(PathBuf);
-
-impl Folder {
-    pub(in crate::cli) fn new() -> anyhow::Result<Self> {
-        let id: String = state_dir::new_key()[..8].iter().map(|byte| format!("{byte:02x}")).collect();
-        let path = std::env::temp_dir().join(format!("picored-{id}"));
-        let made = DirBuilder::new().mode(0o700).create(&path);
-        made.with_context(|| {
-            format!("cannot create the folder {}: set TMPDIR to a folder that you can write to", path.display())
-        })?;
-        Ok(Self(path))
-    }
-
-    pub(in crate::cli) fn path(&self) -> &Path {
-        &self.0
-    }
-
-    fn component(&self) -> PathBuf {
-        self.0.join("component.wasm")
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        // A leftover temporary directory is harmless.
-        let _ = fs::remove_dir_all(&self.0);
-    }
 }

@@ -11,6 +11,7 @@ use picored_core::config::Source;
 use serde_json::Value;
 
 use super::component::Component;
+use crate::cli::common::output;
 use crate::handler::{anatomy, check_description, with_description};
 use crate::storage::config_file;
 
@@ -45,7 +46,7 @@ pub(super) fn run(Args { program, description, out }: &Args) -> anyhow::Result<E
     let described = with_description(&Component::get(source, None, None)?.read()?, &json)
         .map_err(anyhow::Error::msg)
         .with_context(|| format!("cannot store {} in {shown}", description.display()))?;
-    crate::cli::warn(&check_description(&json).unwrap_or_default());
+    output::warn(&check_description(&json).unwrap_or_default());
 
     let out = out.as_ref().unwrap_or(program);
     let shown = out.display();
@@ -55,7 +56,7 @@ pub(super) fn run(Args { program, description, out }: &Args) -> anyhow::Result<E
         .and_then(|()| fs::set_permissions(&draft, fs::metadata(program)?.permissions()))
         .and_then(|()| fs::rename(&draft, out));
     written.inspect_err(|_| _ = fs::remove_file(&draft)).with_context(|| format!("cannot write {shown}"))?;
-    crate::cli::print(&format!("wrote the description into {shown}\n"))?;
+    output::print(&format!("wrote the description into {shown}\n"))?;
     Ok(ExitCode::SUCCESS)
 }
 

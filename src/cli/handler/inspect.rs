@@ -17,7 +17,8 @@ use serde::Serialize;
 use super::component::{Component, parse, rules};
 use super::running::{self, Basis};
 use super::script_text;
-use super::with_host;
+use crate::cli::common::host::with_host;
+use crate::cli::common::output;
 use crate::handler::{Anatomy, Description, LoadError, anatomy};
 use crate::terminal::View;
 
@@ -76,7 +77,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
                 if own.is_ok_and(|own| {
                     own.derived.deferred.is_none() && own.grant_sections() != running.0.grant_sections()
                 }) {
-                    crate::cli::note(
+                    output::note(
                         "note: the config has other grants: it was not reloaded, or a signed section overrides it\n",
                     );
                 }
@@ -97,9 +98,9 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let (mut report, described) = look(&handler, &component, args.handler.is_some())?;
     report.basis = args.handler.is_some().then_some(basis);
     if args.json {
-        crate::cli::print_json(&report)?;
+        output::print_json(&report)?;
     } else {
-        crate::cli::show(&report.view())?;
+        output::show(&report.view())?;
     }
     match described {
         Ok(_) => Ok(ExitCode::SUCCESS),
@@ -121,8 +122,8 @@ fn print_script(
     } else {
         script.text()
     };
-    crate::cli::note(&script.note());
-    crate::cli::print(&text)?;
+    output::note(&script.note());
+    output::print(&text)?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use picored_core::config::{Config, Source};
 
-use super::{running, with_host};
+use super::running;
 use crate::admin::client;
+use crate::cli::common::host::with_host;
+use crate::cli::common::runtime::runtime;
 use crate::diagnostics::config_lint;
 use crate::handler::Secrets;
 
@@ -16,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 /// Warnings about a config that is well formed, each with a remedy.
 pub(in crate::cli) fn doubts(config: &Config) -> Vec<String> {
     let failed = |error: anyhow::Error| vec![format!("not all of the config was looked at: {error:#}")];
-    let mut found = crate::cli::runtime().map_or_else(failed, |runtime| {
+    let mut found = runtime().map_or_else(failed, |runtime| {
         let found = runtime.block_on(async {
             // The cluster's size is unknown unless a daemon runs with this config.
             let asked = client::status(&config.node.admin_socket).await.ok().map(|node| node.status);

@@ -5,7 +5,8 @@ use std::process::ExitCode;
 use picored_core::types::status::{HandlerStatus, PinStatus, RolloutStatus, Status};
 
 use crate::admin::client;
-use crate::cli::client::Daemon;
+use crate::cli::common::client::Daemon;
+use crate::cli::common::output;
 use crate::diagnostics::explain::{self, rollouts};
 use crate::terminal::{Style, Table, Text, View};
 
@@ -33,9 +34,9 @@ pub(super) struct Args {
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let Status { handlers, rollouts, .. } = args.daemon.ask(async |socket| client::status(&socket).await)?.status;
     if args.daemon.json {
-        crate::cli::print_json(&handlers)?;
+        output::print_json(&handlers)?;
     } else {
-        crate::cli::show(&view(&handlers, &rollouts))?;
+        output::show(&view(&handlers, &rollouts))?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -85,7 +86,7 @@ fn row(handler: &HandlerStatus) -> [Text; 6] {
         || "-".into(),
         |digest| {
             let semver: String = handler.lock.semver.iter().flat_map(|it| it.chars().take(MAX_SEMVER_CHARS)).collect();
-            format!("{semver} {} {}", crate::cli::short(digest), handler.pin).trim_start().into()
+            format!("{semver} {} {}", output::short(digest), handler.pin).trim_start().into()
         },
     );
     let state = if handler.state.is_empty() { Style::Yellow.of("compiling") } else { explain::handler_state(handler) };

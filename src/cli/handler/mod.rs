@@ -7,7 +7,6 @@ mod cluster;
 mod component;
 mod describe;
 mod dev;
-mod host;
 mod inspect;
 mod language;
 mod lint;
@@ -29,14 +28,13 @@ mod verify;
 
 use std::process::ExitCode;
 
-pub(super) use self::component::{Folder, unless_interrupted};
-pub(super) use self::host::with_host;
 pub(super) use self::lint::doubts;
 pub(super) use self::notes::notes;
 
 use clap::Subcommand;
 use picored_core::types::status::{GainStatus, HeldStatus};
 
+use super::common::output;
 use crate::admin::HandlerChange;
 use crate::terminal::View;
 
@@ -97,9 +95,9 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
 /// Prints the result of installing a component. The exit code is a failure if the component waits for approval.
 fn show(change: &HandlerChange, json: bool) -> anyhow::Result<ExitCode> {
     if json {
-        crate::cli::print_json(change)?;
+        output::print_json(change)?;
     } else {
-        crate::cli::show(&changed(change))?;
+        output::show(&changed(change))?;
     }
     Ok(if change.held.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
@@ -130,7 +128,7 @@ fn held(label: &str, handler: &str, status: &HeldStatus) -> View {
     let HeldStatus { version, says, reason, is_older, gains } = status;
     let older = if *is_older { ", an older version" } else { "" };
     let mut view = View::default();
-    view.item(label, format!("{} ({says}{older}) waits for approval: {reason}", crate::cli::short(version)));
+    view.item(label, format!("{} ({says}{older}) waits for approval: {reason}", output::short(version)));
     for GainStatus { right, standing, remedy } in gains {
         let standing = standing.as_deref().map(|standing| format!(" ({standing})")).unwrap_or_default();
         view.statement(format!("new: {right}{standing}"));

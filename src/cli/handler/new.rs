@@ -9,6 +9,8 @@ use anyhow::{Context, bail};
 use picored_core::types::name::HandlerName;
 
 use super::language::Language;
+use crate::cli::common::output;
+use crate::cli::common::quoting::shell_word;
 
 /// Create a project for your own handler
 ///
@@ -64,10 +66,10 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let (source, handler) = (lang.source(name), lang.handler(name));
     let steps = if lang.needs_no_build() { &[][..] } else { &[lang.setup, "picored handler build"] };
     let steps: String = steps.iter().filter(|step| !step.is_empty()).map(|step| format!("  {step}\n")).collect();
-    crate::cli::print(&format!(
+    output::print(&format!(
         "{shown} has a working handler: its code is in {source}, its test cases are in cases.toml. Next:\n  \
          cd {}\n{steps}  picored handler test {handler} cases.toml\n",
-        crate::cli::init::shell_word(folder)
+        shell_word(folder)
     ))?;
     Ok(ExitCode::SUCCESS)
 }

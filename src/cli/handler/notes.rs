@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use picored_core::config::{Config, Defaults, Handler, SecretSource, Source};
 use picored_core::permissions::lock::Pin;
 
-use super::{running, with_host};
+use super::running;
+use crate::cli::common::host::with_host;
 use crate::telemetry::log::add_line;
 
 /// One line for each note.

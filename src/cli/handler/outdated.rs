@@ -12,10 +12,11 @@ use picored_core::permissions::lock::{compare_versions, is_older};
 use picored_core::types::status::HandlerStatus;
 use serde::Serialize;
 
-use super::component::unless_interrupted;
 use super::upgrade::loaded_handlers;
-use crate::cli::client::Daemon;
-use crate::cli::init::shell_word;
+use crate::cli::common::client::Daemon;
+use crate::cli::common::interrupts::unless_interrupted;
+use crate::cli::common::output;
+use crate::cli::common::quoting::shell_word;
 use crate::registry;
 use crate::terminal::View;
 
@@ -65,9 +66,9 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     })?;
 
     if args.daemon.json {
-        crate::cli::print_json(&all)?;
+        output::print_json(&all)?;
     } else {
-        crate::cli::show(&view(&all))?;
+        output::show(&view(&all))?;
     }
 
     ensure!(all.iter().all(|it| it.error.is_none()), "not all handlers could be compared");

@@ -11,9 +11,12 @@ use picored_core::types::name::HandlerName;
 use serde::Serialize;
 
 use super::cluster::Instructions;
-use super::component::{Component, Folder, unless_interrupted};
+use super::component::Component;
 use super::{build, inspect, section, test};
-use crate::cli::signing_key::SigningKey;
+use crate::cli::common::folder::Folder;
+use crate::cli::common::interrupts::unless_interrupted;
+use crate::cli::common::output;
+use crate::cli::common::signing_key::SigningKey;
 use crate::handler::{Anatomy, Description, anatomy, is_script, with_arguments};
 use crate::registry::{self, Artifact, Content, Minisig, Pushed};
 use crate::storage::config_file;
@@ -94,7 +97,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     fs::write(&copy, &bytes).with_context(|| format!("cannot write {}", copy.display()))?;
     let component = Component::get(Source::File(copy.clone()), None, None)?;
     let description = inspect::look(&inspect::nothing_granted(), &component, false)?.1.map_err(anyhow::Error::msg)?;
-    crate::cli::warn(&description.warnings);
+    output::warn(&description.warnings);
 
     let found = anatomy(component.source())?;
     let mut keys = String::new();
@@ -106,7 +109,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         {
             bytes = with_arguments(&bytes, &script).map_err(anyhow::Error::msg)?;
             fs::write(&copy, &bytes).with_context(|| format!("cannot write {}", copy.display()))?;
-            crate::cli::note("note: the `args` of the cases become part of the published file\n");
+            output::note("note: the `args` of the cases become part of the published file\n");
         }
     }
 
@@ -147,11 +150,11 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let (reference, sha256) = (pinned.to_string(), component.digest()?.to_string());
     let published = Published { reference, sha256, public_key, section, cluster_command, delegations };
     if args.json {
-        crate::cli::print_json(&published)?;
+        output::print_json(&published)?;
     } else {
         let Published { reference, section, .. } = published;
         let then = format!("# Then run `picored reload` and `picored handler add {name}` on each server.");
-        crate::cli::print(&format!("# published {reference}\n\n{section}\n{then}\n\n{comments}"))?;
+        output::print(&format!("# published {reference}\n\n{section}\n{then}\n\n{comments}"))?;
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -14,7 +14,9 @@ use picored_core::config::{Config, ConfigFile, stock};
 use picored_core::types::name::HandlerName;
 
 use super::cluster::ClusterArgs;
-use crate::cli::client::Daemon;
+use crate::cli::common::arguments::UsageError;
+use crate::cli::common::client::Daemon;
+use crate::cli::common::output;
 use crate::storage::config_file::{Sources, USUAL};
 
 /// Remove a handler's section from the config
@@ -47,7 +49,7 @@ pub(super) fn run(Args { name, daemon, cluster }: &Args) -> anyhow::Result<ExitC
     }
     if daemon.json || daemon.named_socket().is_some() {
         let conflict = "--socket and --json go with --cluster: without it, this command only edits the config";
-        bail!(crate::cli::usage::UsageError(conflict.into()));
+        bail!(UsageError(conflict.into()));
     }
     let path = daemon.named_config().unwrap_or(Path::new(USUAL));
     let mut sources = Sources::read(path)?;
@@ -71,7 +73,7 @@ pub(super) fn run(Args { name, daemon, cluster }: &Args) -> anyhow::Result<ExitC
         }
     }
     replace(path, &rest).with_context(|| format!("cannot write {}", path.display()))?;
-    crate::cli::print(&format!("removed {name} from {}. Run `picored reload` to stop it\n", path.display()))?;
+    output::print(&format!("removed {name} from {}. Run `picored reload` to stop it\n", path.display()))?;
     Ok(ExitCode::SUCCESS)
 }
 

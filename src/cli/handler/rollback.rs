@@ -7,7 +7,8 @@ use picored_core::types::status::PinStatus;
 
 use super::cluster::ClusterArgs;
 use crate::admin::{Rollback, client};
-use crate::cli::client::Daemon;
+use crate::cli::common::client::Daemon;
+use crate::cli::common::output;
 
 /// Go back to the last component of a handler that was seen to work
 ///
@@ -45,7 +46,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     };
     if was_signed && pin(args).is_some_and(is_unsigned) {
         let name = &args.name;
-        crate::cli::warn(&[format!("{name} now runs a component without a verified signature, unlike the one before")]);
+        output::warn(&[format!("{name} now runs a component without a verified signature, unlike the one before")]);
     }
     super::show(&change, args.daemon.json)
 }

@@ -12,7 +12,9 @@ use picored_core::types::event::EventKind;
 use picored_core::types::name::{AppName, HandlerName, NodeName};
 
 use crate::admin::{HandlerRun, LastFailure, Record, RecordedFailure, Run};
-use crate::cli::client::Daemon;
+use crate::cli::common::arguments::UsageError;
+use crate::cli::common::client::Daemon;
+use crate::cli::common::output;
 use crate::diagnostics::denial;
 use crate::telemetry::log::printable;
 
@@ -86,7 +88,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let is_stdout = path == Path::new("-");
     if is_stdout && daemon.json {
         let conflict = "`--write-case -` and --json both need standard output: name a file";
-        bail!(crate::cli::usage::UsageError(conflict.into()));
+        bail!(UsageError(conflict.into()));
     }
     // Checked again when the file is created, but by then the requests have been sent.
     if !is_stdout && path.symlink_metadata().is_ok() {
@@ -100,20 +102,20 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         (case.with_context(|| format!("the run cannot be replayed: {}", printable(&ran.text)))?, Some(ran))
     };
     if is_stdout {
-        crate::cli::print(&case)?;
+        output::print(&case)?;
         return Ok(ran.as_ref().map_or(ExitCode::SUCCESS, exit_code));
     }
     create(path, &case).with_context(|| format!("cannot write {}", path.display()))?;
     let code = match &ran {
         Some(ran) => show(ran, args)?,
         None if daemon.json => {
-            crate::cli::print_json(&RecordedFailure { handler: name.to_string(), case })?;
+            output::print_json(&RecordedFailure { handler: name.to_string(), case })?;
             ExitCode::SUCCESS
         }
         None => ExitCode::SUCCESS,
     };
     if !daemon.json {
-        crate::cli::print(&format!("wrote {0}; to replay it: picored handler test HANDLER {0}\n", path.display()))?;
+        output::print(&format!("wrote {0}; to replay it: picored handler test HANDLER {0}\n", path.display()))?;
     }
     Ok(code)
 }
@@ -126,9 +128,9 @@ fn create(path: &Path, text: &str) -> io::Result<()> {
 
 fn show(ran: &HandlerRun, args: &Args) -> anyhow::Result<ExitCode> {
     if args.daemon.json {
-        crate::cli::print_json(ran)?;
+        output::print_json(ran)?;
     } else {
-        crate::cli::print(&text(ran, args.dry_run))?;
+        output::print(&text(ran, args.dry_run))?;
     }
     Ok(exit_code(ran))
 }

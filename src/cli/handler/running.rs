@@ -8,6 +8,7 @@ use picored_core::types::name::HandlerName;
 use serde::Serialize;
 
 use crate::admin::{ReadBase, client};
+use crate::cli::common::runtime::runtime;
 use crate::storage::state_dir::Components;
 
 /// Where a report's component and grants come from.
@@ -43,14 +44,13 @@ pub(super) fn find(config: &Config, name: &HandlerName) -> Option<(Handler, Basi
 
 /// Whether the daemon answers, and runs `name` by a signed order.
 pub(super) fn is_signed(config: &Config, name: &HandlerName) -> bool {
-    let handlers =
-        crate::cli::runtime().ok().and_then(|it| it.block_on(client::handlers(&config.node.admin_socket)).ok());
+    let handlers = runtime().ok().and_then(|it| it.block_on(client::handlers(&config.node.admin_socket)).ok());
     handlers.iter().flatten().any(|handler| handler.name == name.as_str() && handler.signed.is_some())
 }
 
 fn ask_daemon(config: &Config, name: &HandlerName) -> Option<Handler> {
     let command = ReadBase { handler: name.clone() };
-    let base = crate::cli::runtime().ok()?.block_on(client::send(&config.node.admin_socket, &command)).ok()?;
+    let base = runtime().ok()?.block_on(client::send(&config.node.admin_socket, &command)).ok()?;
     Handler::parse_section(&base.running_section?).ok()
 }
 

@@ -12,7 +12,8 @@ use super::component::Component;
 use super::script_text::HIDDEN_SCRIPT;
 use super::upgrade;
 use crate::admin::{Approve, HandlerChange, Provenance, Reload, client};
-use crate::cli::client::Daemon;
+use crate::cli::common::client::Daemon;
+use crate::cli::common::output;
 use crate::telemetry::log::printable;
 
 /// Make each handler run the component that the config names
@@ -75,12 +76,11 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         matches!(handler.source, Source::File(_)) && find(&before, handler).is_some_and(has_component)
     });
     report.handlers.extend(files.into_iter().map(|handler| sync(args, &config, handler, find(&before, handler))));
-    let reload =
-        daemon.send(&Reload { dry_run: *dry_run }).inspect_err(|_| crate::cli::note(&report.lines(*dry_run)))?;
+    let reload = daemon.send(&Reload { dry_run: *dry_run }).inspect_err(|_| output::note(&report.lines(*dry_run)))?;
     if reload.plan.needs_restart() {
         bail!("only a restart can apply a change of {}: restart picored", reload.plan.restart.join(", "));
     }
-    crate::cli::warn(&reload.warnings);
+    output::warn(&reload.warnings);
     let after = upgrade::loaded_handlers(daemon, |_| true)?;
     let rollouts = daemon.ask(async |socket| client::status(&socket).await)?.status.rollouts;
     let is_removed_by_order = |handler: &Handler| {
@@ -91,9 +91,9 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     report.reloaded = reload.plan.changes.iter().any(|change| change.change != Kind::Held);
     report.changed = report.reloaded || report.handlers.iter().any(|synced| synced.changed);
     if daemon.json {
-        crate::cli::print_json(&report)?;
+        output::print_json(&report)?;
     } else {
-        crate::cli::print(&(report.lines(*dry_run) + if report.changed { "changed\n" } else { "unchanged\n" }))?;
+        output::print(&(report.lines(*dry_run) + if report.changed { "changed\n" } else { "unchanged\n" }))?;
     }
     Ok(if report.handlers.iter().all(|it| it.error.is_none()) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
@@ -138,7 +138,7 @@ fn install(args: &Args, config: &Config, handler: &Handler, status: &HandlerStat
         bail!("{source} was rolled back: change `source`, or try it again with --retry");
     }
     if !handler.args.is_empty() && !crate::handler::anatomy(component.source())?.args.is_empty() {
-        crate::cli::warn(&[format!("{name}: {HIDDEN_SCRIPT}")]);
+        output::warn(&[format!("{name}: {HIDDEN_SCRIPT}")]);
     }
     if args.dry_run {
         return Ok(Some(component.digest()?.to_string()));

@@ -8,9 +8,11 @@ use picored_core::config::case::{Case, Cases};
 use picored_core::config::{Handler, Source};
 use serde::Serialize;
 
+use super::build;
 use super::component::{Component, parse, rules};
 use super::inspect::nothing_granted;
-use super::{build, with_host};
+use crate::cli::common::host::with_host;
+use crate::cli::common::output;
 use crate::handler::{Difference, Verdict};
 use crate::storage::case_file;
 use crate::telemetry::log::{self, printable};
@@ -91,9 +93,9 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let component = Component::get(parse(&source)?, config.as_ref(), None)?;
     let report = try_cases(component.source(), &files, args.fields)?;
     if args.json {
-        crate::cli::print_json(&report)?;
+        output::print_json(&report)?;
     } else {
-        crate::cli::print(&report.text())?;
+        output::print(&report.text())?;
     }
     Ok(if report.failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
@@ -102,7 +104,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
 pub(super) fn must_pass(source: &Source, files: &[PathBuf]) -> anyhow::Result<Vec<Case>> {
     let files = read(files)?;
     let report = try_cases(source, &files, false)?;
-    crate::cli::note(&report.text());
+    output::note(&report.text());
     anyhow::ensure!(report.failed == 0, "a case has failed");
     Ok(files.into_iter().flat_map(|(_, cases)| cases.cases).collect())
 }

@@ -9,12 +9,14 @@ use picored_core::types::name::HandlerName;
 use picored_core::types::status::{HandlerStatus, PinStatus};
 
 use super::cluster::{ClusterArgs, SectionArgs};
-use super::component::{Component, parse, unless_interrupted};
+use super::component::{Component, parse};
 use super::script_text;
 use super::verify::minisign_keys;
 use crate::admin::client::{self, ClientError};
 use crate::admin::{HandlerChange, Provenance, ReadBase, Upgrade};
-use crate::cli::client::Daemon;
+use crate::cli::common::client::Daemon;
+use crate::cli::common::interrupts::unless_interrupted;
+use crate::cli::common::output;
 use crate::handler::anatomy;
 
 /// How often a daemon that has just started is asked whether its handlers are loaded.
@@ -135,7 +137,7 @@ pub(super) fn demanded(config: &Config, name: &HandlerName, daemon: &Daemon) -> 
 pub(super) fn send(name: &HandlerName, component: &Component, daemon: &Daemon) -> anyhow::Result<ExitCode> {
     let bytes = component.read()?;
     if was_rolled_back(&running(name, daemon)?, component)? {
-        crate::cli::warn(&[format!("{} was rolled back before, and is installed again", component.shown())]);
+        output::warn(&[format!("{} was rolled back before, and is installed again", component.shown())]);
     }
     warn_about_args(name, component, daemon);
     show_change(name, &install(name, bytes, component.provenance(), daemon)?, daemon)
@@ -146,7 +148,7 @@ pub(super) fn show_change(name: &HandlerName, change: &HandlerChange, daemon: &D
     let code = super::show(change, daemon.json)?;
     let is_replaced = change.before.as_ref().is_some_and(|before| *before != change.version);
     if is_replaced && !daemon.json && running(name, daemon).is_ok_and(|it| it.role.publishes && it.run_on == "one") {
-        crate::cli::print(SUGGEST_DRILL)?;
+        output::print(SUGGEST_DRILL)?;
     }
     Ok(code)
 }
@@ -157,7 +159,7 @@ fn warn_about_args(name: &HandlerName, component: &Component, daemon: &Daemon) {
     let section = daemon.send(&ReadBase { handler: name.clone() }).ok().and_then(|base| base.section);
     if section.is_some_and(|text| Handler::parse_section(&text).is_ok_and(|section| !section.args.is_empty())) {
         let has_script = anatomy(component.source()).is_ok_and(|found| !found.args.is_empty());
-        crate::cli::warn(&script_text::warnings_about_args(component.provenance().signer.is_some(), has_script));
+        output::warn(&script_text::warnings_about_args(component.provenance().signer.is_some(), has_script));
     }
 }
 
@@ -181,7 +183,7 @@ pub(super) fn install(
     };
     match upload(true)? {
         Ok(HandlerChange { downgrade: Some([old, new]), .. }) => {
-            crate::cli::warn(&[format!("{name} is about to be downgraded from {old} to {new}")]);
+            output::warn(&[format!("{name} is about to be downgraded from {old} to {new}")]);
         }
         // The daemon is of 0.2.0, which lacks the parameter.
         Err(ClientError::Refused { status: 400, .. }) => {}

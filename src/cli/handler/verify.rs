@@ -8,6 +8,7 @@ use picored_core::config::{Config, SignatureScheme, Signers, Source};
 use serde::Serialize;
 
 use super::component::{Component, parse};
+use crate::cli::common::output;
 use crate::handler::anatomy;
 use crate::telemetry::log::printable;
 
@@ -65,12 +66,12 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let sha256 = anatomy.digest.iter().map(|byte| format!("{byte:02x}")).collect();
     let verdict = Verdict { source: component.shown().to_owned(), size: anatomy.size, sha256, signer };
     if args.json {
-        crate::cli::print_json(&verdict)?;
+        output::print_json(&verdict)?;
     } else {
         let Verdict { source, size, sha256, signer } = &verdict;
         let signer = signer.as_deref().unwrap_or("not checked: no [[registry]] in the config requires a signature");
         let text = format!("source     {source}\nsize       {size} bytes\nsha256     {sha256}\nsigned by  {signer}\n");
-        crate::cli::print(&text.lines().map(|line| format!("{}\n", printable(line))).collect::<String>())?;
+        output::print(&text.lines().map(|line| format!("{}\n", printable(line))).collect::<String>())?;
     }
     Ok(ExitCode::SUCCESS)
 }

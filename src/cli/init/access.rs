@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use picored_core::permissions::policy::{Cidr, Grant, Host, Origin, Scheme, Target};
 
-use super::text::quoted;
+use crate::cli::common::quoting::quoted;
 
 /// How a handler reaches a URL.
 pub(super) struct Access<'a> {

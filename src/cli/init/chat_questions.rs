@@ -10,7 +10,7 @@ use super::chat::{Chat, ChatService, validate_secret};
 use super::prompt::Question;
 use super::questions::Questions;
 use super::trial;
-use crate::cli::usage::UsageError;
+use crate::cli::common::arguments::UsageError;
 use crate::sys::small_file;
 
 /// A secret that is not in its file yet.

@@ -9,7 +9,8 @@ use picored_core::permissions::policy::{Host, Target};
 use super::access::Access;
 use super::answers::place;
 use super::providers::Provider;
-use super::text::{quoted, setting};
+use super::text::setting;
+use crate::cli::common::quoting::quoted;
 
 /// A record at a provider.
 #[derive(Clone, Debug)]

@@ -13,7 +13,7 @@ use super::prompt::Question;
 use super::providers::Provider;
 use super::questions::{Questions, RECORD_QUESTION, joined};
 use super::{Choice, provider_trial, trial};
-use crate::cli::usage::UsageError;
+use crate::cli::common::arguments::UsageError;
 
 /// Stands for a zone's id until the token has found it, because a section without one is invalid.
 const UNKNOWN_ID: &str = "unknown";

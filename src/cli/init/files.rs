@@ -9,6 +9,8 @@ use anyhow::Context;
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 use rustix::io::Errno;
 
+use crate::cli::common::folder::make_folder_of;
+
 /// The files and directories that this run has created. They are removed unless [`Self::keep`] is called.
 #[derive(Debug, Default)]
 pub(super) struct NewFiles {
@@ -27,7 +29,7 @@ impl NewFiles {
     pub(super) fn folder_of(&mut self, file: &Path) -> anyhow::Result<()> {
         let missing: Vec<_> =
             file.ancestors().skip(1).take_while(|folder| is_free(folder)).map(Path::to_owned).collect();
-        let made = crate::cli::make_folder_of(file);
+        let made = make_folder_of(file);
         self.made.extend(missing.into_iter().rev());
         made
     }

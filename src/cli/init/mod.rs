@@ -42,11 +42,9 @@ use self::plan::Plan;
 use self::prompt::Asker;
 use self::questions::Questions;
 use self::service::Service;
-use super::handler::unless_interrupted;
+use super::common::interrupts::unless_interrupted;
+use super::common::output;
 use crate::storage::state_dir;
-
-pub(super) use self::next::shell_word;
-pub(super) use self::text::quoted;
 
 /// The default path of the cluster's key.
 const KEY: &str = "/etc/picored/key";
@@ -234,7 +232,7 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     }
     said += &next::page(&answers, &here);
     said += &next::drill(&args, &answers, &here);
-    super::print(&said)?;
+    output::print(&said)?;
     Ok(ExitCode::SUCCESS)
 }
 

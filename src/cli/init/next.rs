@@ -9,6 +9,7 @@ use rustix::fs::{Access, access};
 
 use super::answers::{Answers, Check, NONE, PAGE, PORT, address_of, target};
 use super::{Args, KEY, service};
+use crate::cli::common::quoting::shell_word;
 use crate::storage::config_file::USUAL;
 
 /// How this server is started.
@@ -268,22 +269,4 @@ fn flags(args: &Args, answers: &Answers) -> Vec<String> {
 
 fn absolute(file: &Path) -> String {
     std::path::absolute(file).unwrap_or_else(|_| file.to_owned()).to_string_lossy().into_owned()
-}
-
-/// Quotes a path or another word for a shell, if necessary.
-pub(in crate::cli) fn shell_word(path: &Path) -> String {
-    let text = path.to_string_lossy();
-    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:@".contains(c);
-    if text.chars().all(plain) { text.into_owned() } else { format!("'{}'", text.replace('\'', "'\\''")) }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_shell_takes_a_path_as_one_word() {
-        assert_eq!(shell_word(Path::new("/a b'c")), "'/a b'\\''c'");
-        assert_eq!(shell_word(Path::new("root@203.0.113.5:/etc/picored/key")), "root@203.0.113.5:/etc/picored/key");
-    }
 }

@@ -9,7 +9,7 @@ use picored_core::permissions::signature::OperatorKey;
 use super::answers::{Answers, NONE};
 use super::prompt::Question;
 use super::questions::Questions;
-use super::text::quoted;
+use crate::cli::common::quoting::quoted;
 use crate::storage::state_dir;
 
 /// The answers for `[operator]`.

@@ -11,7 +11,7 @@ use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, 
 use zeroize::Zeroizing;
 
 use super::answers::has_credentials;
-use crate::cli::usage::UsageError;
+use crate::cli::common::arguments::UsageError;
 use crate::telemetry::log::printable;
 
 /// Longest secret that can be pasted, in bytes: more than any that is accepted.

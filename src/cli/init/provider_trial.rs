@@ -22,7 +22,7 @@ use super::answers::{Answers, Check, UNNAMED_CHECK};
 use super::dns::{self, Dns};
 use super::request::Request;
 use super::zone::{Entry, Zone};
-use crate::cli::handler::with_host;
+use crate::cli::common::host::with_host;
 use crate::diagnostics::config_lint::scene;
 use crate::handler::{Host, MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError, Secrets};
 use crate::sys::small_file;

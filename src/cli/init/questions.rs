@@ -11,7 +11,7 @@ use super::prompt::{Asker, Question};
 use super::service::{self, Service};
 use super::witness::two_server_warning;
 use super::{Args, Choice, trial};
-use crate::cli::usage::UsageError;
+use crate::cli::common::arguments::UsageError;
 use crate::diagnostics::config_lint;
 
 /// The question for `--record`.

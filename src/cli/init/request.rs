@@ -17,6 +17,7 @@ use tokio::net::TcpStream;
 use tokio::time::{timeout, timeout_at};
 use url::{Position, Url};
 
+use crate::cli::common::runtime::runtime;
 use crate::net::tls::{self, Tls};
 
 /// The limit for the whole request. It outlasts a slow page, or a silent first resolver.
@@ -66,7 +67,7 @@ impl Response {
 impl Request<'_> {
     pub(super) fn send(&self) -> Reply {
         let mut has_name = false;
-        let response = crate::cli::runtime().and_then(|runtime| {
+        let response = runtime().and_then(|runtime| {
             let ended = runtime.block_on(async { timeout(TIMEOUT, self.connect_and_ask(&mut has_name)).await });
             // Do not wait for a thread that is blocked on a silent resolver.
             runtime.shutdown_background();

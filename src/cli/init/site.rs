@@ -9,7 +9,7 @@ use std::time::Duration;
 use url::{Position, Url};
 
 use super::request::{Reply, Request, Response, authority};
-use super::text::quoted;
+use crate::cli::common::quoting::quoted;
 use crate::net::tls::SET_CA_FILE;
 
 /// The addresses that mean "this server" in a config that is copied to others.

@@ -12,6 +12,7 @@ use super::prompt::Question;
 use super::questions::{Questions, RECORD_QUESTION, joined};
 use super::site::{self, LOOPBACK, Site};
 use super::{check_trial, dns, own_address};
+use crate::cli::common::quoting::shell_word;
 
 /// The endings of names that visitors on the internet cannot use.
 const LOCAL_DOMAINS: [&str; 6] = [".localhost", ".localdomain", ".local", ".internal", ".lan", ".home.arpa"];
@@ -263,7 +264,7 @@ impl Questions<'_> {
             Check::Given(text) => text,
         };
         let remedy = match meaning(text, records, false) {
-            Meaning::Site(url) => format!("write --check-site {}", super::shell_word(url.as_str().as_ref())),
+            Meaning::Site(url) => format!("write --check-site {}", shell_word(url.as_str().as_ref())),
             Meaning::Port(port) => format!("write --check {}", SocketAddr::new(LOOPBACK[0], port)),
             Meaning::Literal => {
                 let url = Url::parse(text).ok().filter(|url| url.port().is_none() && !records.is_empty())?;

@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use picored_core::config::DEFAULT_ADMIN_SOCKET;
 
 use super::answers::{Answers, Check, PAGE, PORT, is_url};
+use crate::cli::common::quoting::quoted;
 
 /// The whole file.
 pub(super) fn config(answers: &Answers) -> String {
@@ -139,27 +140,9 @@ pub(super) fn setting(key: &str, value: Option<&str>) -> String {
     value.map(|value| format!("{key} = {}\n", quoted(value))).unwrap_or_default()
 }
 
-/// A text as a basic string of TOML.
-pub(in crate::cli) fn quoted(text: &str) -> String {
-    let mut out = String::from("\"");
-    for c in text.chars() {
-        match c {
-            '"' | '\\' => out.extend(['\\', c]),
-            c if c.is_control() => out += &format!("\\u{:04X}", u32::from(c)),
-            c => out.push(c),
-        }
-    }
-    out + "\""
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn no_text_ends_its_string() {
-        assert_eq!(quoted("a\"\\\n"), "\"a\\\"\\\\\\u000A\"");
-    }
 
     #[test]
     fn the_example_in_the_comments_is_a_good_config() {

@@ -11,8 +11,9 @@ use std::time::Duration;
 use picored_core::config::{App, Config};
 use picored_core::permissions::policy::{Host, Target, closed_range};
 
-use super::text::quoted;
 use crate::checks::Prober;
+use crate::cli::common::quoting::quoted;
+use crate::cli::common::runtime::runtime;
 
 /// How long a name may take to be looked up, also if the first resolvers are silent.
 const LOOKUP: Duration = Duration::from_secs(15);
@@ -48,7 +49,7 @@ pub(super) fn private_addresses(target: &Target) -> Vec<IpAddr> {
 
 /// The addresses of a host name, in order and each once. Empty if the lookup fails.
 pub(super) fn lookup(name: &str) -> Vec<IpAddr> {
-    let Ok(runtime) = crate::cli::runtime() else { return Vec::new() };
+    let Ok(runtime) = runtime() else { return Vec::new() };
     let found = runtime.block_on(async { tokio::time::timeout(LOOKUP, tokio::net::lookup_host((name, 0))).await });
     // Do not wait for a thread that is blocked on a silent resolver.
     runtime.shutdown_background();
@@ -60,7 +61,7 @@ pub(super) fn lookup(name: &str) -> Vec<IpAddr> {
 fn probe<T>(app: &App, work: impl AsyncFnOnce(&Prober) -> T) -> Result<T, String> {
     let apps = std::slice::from_ref(app);
     let prober = Prober::new(apps, Arc::default()).map_err(|errors| errors[0].to_string())?;
-    let runtime = crate::cli::runtime().map_err(|error| error.to_string())?;
+    let runtime = runtime().map_err(|error| error.to_string())?;
     let result = runtime.block_on(work(&prober));
     // Do not wait for a thread that is blocked on a silent resolver.
     runtime.shutdown_background();

@@ -9,7 +9,7 @@ use anyhow::{bail, ensure};
 use picored_core::config::{App, Check, CheckProtocol, Config, ConfigFile, MAX_SEEDS};
 
 use super::{Args, seeds};
-use crate::cli::init::quoted;
+use crate::cli::common::quoting::quoted;
 use crate::net::interfaces;
 
 /// The address at which other servers reach the server with `config`.

@@ -19,6 +19,7 @@ use picored_core::types::name::{AppName, NodeName};
 use self::files::Service;
 pub(super) use self::files::has_service;
 use self::script::Script;
+use super::common::output;
 use crate::storage::config_file::{self, DropIns, Sources};
 
 /// Print the commands that set up one more server
@@ -66,7 +67,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     for (path, file) in sources.paths.into_iter().zip(sources.files) {
         if path != main && drop_in::is_per_server(&file) {
             // Warn at once, because this may explain an error below.
-            super::warn(drop_in::left_behind(&file, &here).as_slice());
+            output::warn(drop_in::left_behind(&file, &here).as_slice());
         } else {
             paths.push(path);
             shared.push(file);
@@ -87,7 +88,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let user = std::env::var("SUDO_USER").ok().filter(|user| !user.is_empty() && user != "root");
     let from = drop_in::gossip_address(&here);
     let script = Script { user, from, to: args.address, main, service, copied: paths, own_path, own_text };
-    super::print(&script.text())?;
-    super::warn(&warnings);
+    output::print(&script.text())?;
+    output::warn(&warnings);
     Ok(ExitCode::SUCCESS)
 }

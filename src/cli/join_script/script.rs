@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use ring::digest::{SHA256, digest};
 
 use super::files::{PACKAGED_UNIT, Service};
-use crate::cli::init::shell_word;
+use crate::cli::common::quoting::shell_word;
 use crate::storage::config_file;
 
 /// How long the script waits for the join.

@@ -11,6 +11,7 @@ use picored_core::types::status::state;
 use super::Args;
 use super::drop_in::gossip_address;
 use crate::admin::client;
+use crate::cli::common::runtime::runtime;
 use crate::storage::state_dir::StateDir;
 
 const CONSEQUENCE: &str = "it counts for the majority, and can prevent a failover";
@@ -78,7 +79,7 @@ pub(super) fn inherited(args: &Args, here: &Config, shared: &[ConfigFile], warni
 
 /// The gossip address of each server that the daemon knows.
 fn known_servers(args: &Args, here: &Config) -> anyhow::Result<Vec<(SocketAddr, Presence)>> {
-    let status = crate::cli::runtime()?.block_on(client::status(&here.node.admin_socket))?.status;
+    let status = runtime()?.block_on(client::status(&here.node.admin_socket))?.status;
     let is_replaced = |name: &str| args.name.as_ref().is_some_and(|new| new.as_str() == name);
 
     let mut servers = Vec::new();

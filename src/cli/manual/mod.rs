@@ -12,8 +12,9 @@ use std::process::ExitCode;
 use picored_core::config::nearest;
 
 use self::format::{BOLD, CODE, CODE_BLOCK, DIM, GAP, HEADING, PAGE, PARAGRAPH, PLAIN, ROW};
-use super::help::MAX_WIDTH;
-use super::usage::UsageError;
+use super::common::arguments::UsageError;
+use super::common::output;
+use super::common::output::MAX_WIDTH;
 use crate::terminal::{Layout, Screen, Style, Table, Text, View};
 
 /// All pages, as `embed.rs` has written them.
@@ -33,7 +34,7 @@ pub(super) fn run(topic: &str) -> anyhow::Result<ExitCode> {
     let width = if screen.is_live() { layout.width.min(MAX_WIDTH) } else { layout.width };
     let text = view(topic)?.render(Layout { width, ..layout });
     if !screen.is_live() || !pager::show(&text) {
-        super::print(&text)?;
+        output::print(&text)?;
     }
     Ok(ExitCode::SUCCESS)
 }

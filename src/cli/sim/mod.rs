@@ -20,6 +20,7 @@ use picored_sim::{Conditions, Fault, Progress, Scenario, ScenarioError, System, 
 use ring::rand::SecureRandom;
 
 use self::fault::{MAX_HOURS, MIN_HOURS, parse_hours};
+use super::common::output;
 
 /// At most this many nodes are simulated, because each of them holds a view of all.
 const MAX_NODES: u16 = 1000;
@@ -119,9 +120,9 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         Err(error) => bail!("{}", complaint(&error, &scenario)),
     };
     if args.json {
-        super::print_json(&print::as_json(scenario.system, args.hours, &report))?;
+        output::print_json(&print::as_json(scenario.system, args.hours, &report))?;
     } else {
-        super::print(&print::as_text(scenario.system, args.hours, args.loss, &report, &simulation))?;
+        output::print(&print::as_text(scenario.system, args.hours, args.loss, &report, &simulation))?;
     }
     Ok(ExitCode::SUCCESS)
 }

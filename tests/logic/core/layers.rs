@@ -69,6 +69,18 @@ const SHELL: &[Layer] = &[
     separate("command line", "cli"),
 ];
 
+/// A verb may call another for that verb's own job, as `why` shows events. All else that they share is in `common`.
+const COMMAND_LINE: &[Layer] = &[
+    separate("shared by the verbs", "common"),
+    separate("verbs that do their job for others too", "events handler join_script turn"),
+    separate(
+        "verbs",
+        "apply beat check chosen completions deliveries drill forget hold init keygen leave maintenance man members \
+         notify redeliver reload run sim status uptime values why",
+    ),
+    together("the whole command line", "mod help manual usage snapshots"),
+];
+
 fn sources(path: &Path, found: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(path).unwrap() {
         let path = entry.unwrap().path();
@@ -105,7 +117,7 @@ fn place(layers: &[Layer], path: &str) -> Option<(usize, &'static str)> {
 /// Replaces each `super::` that leads to the folder under test by `prefix`. `path` is the file's place in that folder.
 fn with_absolute_paths(text: &str, path: &str, prefix: &str) -> String {
     let depth = path.trim_end_matches("::mod").split("::").count();
-    text.replace(&format!("use {}", "super::".repeat(depth)), &format!("use crate::{prefix}"))
+    text.replace(&"super::".repeat(depth), &format!("crate::{prefix}"))
 }
 
 /// Checks the modules in `root`, whose paths in their crate start with `prefix`.
@@ -116,7 +128,7 @@ fn check(root: &str, prefix: &str, layers: &[Layer]) {
     for file in files {
         let path = file.strip_prefix(&root).unwrap().with_extension("").to_str().unwrap().replace('/', "::");
         // Other crates, and the roots of this one.
-        if ["core", "sim", "lib", "main"].contains(&path.split("::").next().unwrap()) {
+        if prefix.is_empty() && ["core", "sim", "lib", "main"].contains(&path.split("::").next().unwrap()) {
             continue;
         }
         let Some((layer, module)) = place(layers, &path) else {
@@ -154,6 +166,11 @@ fn the_shell_keeps_its_layers() {
 #[test]
 fn the_dispatcher_keeps_its_layers() {
     check("dispatcher", "dispatcher::", DISPATCHER);
+}
+
+#[test]
+fn the_command_line_keeps_its_layers() {
+    check("../cli", "cli::", COMMAND_LINE);
 }
 
 #[test]

@@ -16,6 +16,7 @@ use std::{env, fs, io};
 use anyhow::{Context, bail};
 
 use super::language::{Language, Tool};
+use crate::cli::common::output;
 
 /// In a build command, the placeholder for the path of the component.
 const COMPONENT: &str = "{COMPONENT}";
@@ -47,7 +48,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
             format!("built {shown}, {} KB\n", found?.len().div_ceil(1000))
         }
     };
-    crate::cli::print(&report)?;
+    output::print(&report)?;
     Ok(ExitCode::SUCCESS)
 }
 

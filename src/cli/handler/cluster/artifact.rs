@@ -8,8 +8,10 @@ use anyhow::{Context, bail};
 use picored_core::config::{Config, Derived, Handler, Reference, Registry, Reviewed, Source};
 use picored_core::types::digest::Digest;
 
-use super::super::component::{Component, Folder, unless_interrupted};
+use super::super::component::Component;
 use super::super::inspect;
+use crate::cli::common::folder::Folder;
+use crate::cli::common::interrupts::unless_interrupted;
 use crate::handler::{Description, MAX_COMPONENT_BYTES};
 use crate::operator::{Evidence, Target};
 use crate::registry;

@@ -28,12 +28,14 @@ use self::base::Base;
 pub(super) use self::draft::SectionArgs;
 pub(super) use self::instructions::Instructions;
 use self::review::Review;
-use super::component::{parse, unless_interrupted};
+use super::component::parse;
 use crate::admin::{ReadBase, client};
-use crate::cli::client::Daemon;
-use crate::cli::maintenance::duration;
-use crate::cli::operator::{Server, SigningArgs, now_ms};
-use crate::cli::signing_key::SigningKey;
+use crate::cli::common::arguments::duration;
+use crate::cli::common::client::Daemon;
+use crate::cli::common::interrupts::unless_interrupted;
+use crate::cli::common::operator::{Server, SigningArgs, now_ms};
+use crate::cli::common::output;
+use crate::cli::common::signing_key::SigningKey;
 use crate::operator::{Goal, Order, Target};
 
 /// The flags of every verb that has `--cluster`.
@@ -272,7 +274,7 @@ impl Session<'_> {
 }
 
 fn confirm(question: &str) -> anyhow::Result<bool> {
-    crate::cli::note(&format!("{question} [y/N] "));
+    output::note(&format!("{question} [y/N] "));
     // Read on another thread, so that Ctrl-C ends the command.
     let (typed, answer) = tokio::sync::oneshot::channel();
     std::thread::spawn(move || typed.send(io::stdin().lines().next()));

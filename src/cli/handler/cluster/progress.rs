@@ -13,7 +13,8 @@ use serde_json::json;
 use super::super::upgrade::SUGGEST_DRILL;
 use super::review::Review;
 use crate::admin::client;
-use crate::cli::operator::{Server, pause};
+use crate::cli::common::operator::{Server, pause};
+use crate::cli::common::output;
 use crate::operator::{Goal, Order};
 use crate::telemetry::log::printable;
 use crate::terminal::Table;
@@ -34,7 +35,7 @@ pub(super) fn follow(
         for NodeProgress { node, step, .. } in &status.nodes {
             if shown.insert(node.clone(), *step) != Some(*step) && *step != Step::Waiting {
                 let elapsed = started.elapsed().as_secs_f32();
-                crate::cli::note(&format!("{elapsed:>6.1}s  {}: {step}\n", printable(node)));
+                output::note(&format!("{elapsed:>6.1}s  {}: {step}\n", printable(node)));
             }
         }
         let is_undecided = runs_at_once && status.phase == Phase::Probation && !status.has_succeeded;
@@ -61,9 +62,9 @@ pub(super) fn unchanged(server: &Server, handler: &HandlerName, json: bool) -> a
     if json {
         // An order that was rolled back has this goal only as its fallback.
         let status = in_force.as_ref().filter(|it| it.phase != Phase::RolledBack);
-        crate::cli::print_json(&json!({ "handler": handler, "changed": false, "rollout": status }))?;
+        output::print_json(&json!({ "handler": handler, "changed": false, "rollout": status }))?;
     } else {
-        crate::cli::print(&format!("{handler} is already as requested: nothing was signed\n"))?;
+        output::print(&format!("{handler} is already as requested: nothing was signed\n"))?;
     }
     match in_force.and_then(|status| servers(&status, |step| step == Step::Refused)) {
         Some(names) => bail!("it does not run on {names}: `picored status` says why"),
@@ -76,7 +77,7 @@ pub(super) fn report(order: &Order, review: &Review, status: &RolloutStatus, jso
     let (handler, target, failure) = (&order.handler, order.goal.target(), failure(status));
     let changed = matches!(status.phase, Phase::Probation | Phase::Confirmed);
     if json {
-        crate::cli::print_json(&json!({
+        output::print_json(&json!({
             "handler": handler,
             "changed": changed,
             "version": target.and_then(|target| target.digest),
@@ -88,9 +89,7 @@ pub(super) fn report(order: &Order, review: &Review, status: &RolloutStatus, jso
         }))?;
     } else {
         let row = |it: &NodeProgress| [it.node.clone(), it.step.to_string(), it.reason.clone()];
-        crate::cli::show(
-            &Table::with_header(["SERVER", "RESULT", "DETAILS"]).rows(status.nodes.iter().map(row)).into(),
-        )?;
+        output::show(&Table::with_header(["SERVER", "RESULT", "DETAILS"]).rows(status.nodes.iter().map(row)).into())?;
     }
     if let Some(failure) = failure {
         bail!(failure);
@@ -104,12 +103,12 @@ pub(super) fn report(order: &Order, review: &Review, status: &RolloutStatus, jso
             Goal::Config => "follows the config again".into(),
         };
         let done = status.nodes.iter().filter(|node| node.step == Step::Done).count();
-        crate::cli::print(&format!("{handler} {state} on {done} of {} servers\n", status.nodes.len()))?;
+        output::print(&format!("{handler} {state} on {done} of {} servers\n", status.nodes.len()))?;
         if review.needs_drill {
-            crate::cli::print(SUGGEST_DRILL)?;
+            output::print(SUGGEST_DRILL)?;
         }
     }
-    crate::cli::warn(&warnings(status, target.is_some()));
+    output::warn(&warnings(status, target.is_some()));
     Ok(ExitCode::SUCCESS)
 }
 

@@ -17,6 +17,7 @@ use super::super::script_text;
 use super::artifact::Artifact;
 use super::base::Base;
 use super::unasked;
+use crate::cli::common::output;
 use crate::handler::want_status;
 use crate::operator::{Goal, Order, Target};
 use crate::telemetry::log::printable;
@@ -139,7 +140,7 @@ pub(super) fn show(text: &str) {
     for line in text.lines() {
         let is_long = textwrap::core::display_width(line) > layout.width;
         let line = if is_long { layout.wrap(Style::Plain, CONTINUATION_INDENT, line) } else { line.to_owned() };
-        crate::cli::note(&(line + "\n"));
+        output::note(&(line + "\n"));
     }
 }
 

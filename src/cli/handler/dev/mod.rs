@@ -16,7 +16,7 @@ use anyhow::Context;
 use self::watch::{Outputs, Stamps};
 use super::build;
 use super::language::Language;
-use crate::cli::print;
+use crate::cli::common::output::print;
 use crate::storage::case_file;
 use crate::telemetry::log::printable;
 

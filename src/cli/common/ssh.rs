@@ -14,7 +14,8 @@ use std::thread;
 use anyhow::{Context, bail};
 
 use super::client::Daemon;
-use super::handler::Folder;
+use super::folder::Folder;
+use super::output;
 use crate::admin::client;
 use crate::telemetry::log::printable;
 
@@ -25,16 +26,16 @@ const MAX_NOISE_BYTES: u64 = 64 << 10;
 
 /// Connect standard input and output to the admin socket: the far end of --ssh
 #[derive(Debug, clap::Args)]
-pub(super) struct BridgeArgs {
+pub(in crate::cli) struct BridgeArgs {
     #[command(flatten)]
     daemon: Daemon,
 }
 
-pub(super) fn bridge(BridgeArgs { daemon }: &BridgeArgs) -> anyhow::Result<ExitCode> {
+pub(in crate::cli) fn bridge(BridgeArgs { daemon }: &BridgeArgs) -> anyhow::Result<ExitCode> {
     // Fails with the usual advice if there is no daemon.
     daemon.ask(async |socket| client::handlers(&socket).await)?;
     let socket = daemon.socket()?;
-    super::print(GREETING)?;
+    output::print(GREETING)?;
     let (mut input, mut output) = (io::stdin().lock(), io::stdout());
     while read_frame(&mut input).is_ok() {
         let stream = UnixStream::connect(&socket).with_context(|| format!("cannot connect to {}", socket.display()))?;
@@ -44,7 +45,7 @@ pub(super) fn bridge(BridgeArgs { daemon }: &BridgeArgs) -> anyhow::Result<ExitC
 }
 
 /// A local socket that leads to a server's admin socket.
-pub(super) struct Tunnel {
+pub(in crate::cli) struct Tunnel {
     ssh: Child,
     socket: PathBuf,
     _folder: Folder,
@@ -52,7 +53,7 @@ pub(super) struct Tunnel {
 
 impl Tunnel {
     /// Logs in to `host`. `socket` is the admin socket there, if it is not that of the usual config.
-    pub(super) fn open(host: &str, sudo: bool, socket: Option<&Path>) -> anyhow::Result<Self> {
+    pub(in crate::cli) fn open(host: &str, sudo: bool, socket: Option<&Path>) -> anyhow::Result<Self> {
         let folder = Folder::new()?;
         let local = folder.path().join("ssh.sock");
         let listener = UnixListener::bind(&local).with_context(|| format!("cannot listen on {}", local.display()))?;
@@ -82,7 +83,7 @@ impl Tunnel {
         Ok(tunnel)
     }
 
-    pub(super) fn socket(&self) -> &Path {
+    pub(in crate::cli) fn socket(&self) -> &Path {
         &self.socket
     }
 }

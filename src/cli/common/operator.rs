@@ -7,7 +7,7 @@ use anyhow::{Context, bail};
 use picored_core::config::Config;
 
 use super::client::Daemon;
-use super::handler::unless_interrupted;
+use super::interrupts::unless_interrupted;
 use super::signing_key::SigningKey;
 use super::ssh::Tunnel;
 use crate::admin::Command;
@@ -19,7 +19,7 @@ const KEY_VARIABLE: &str = "PICORED_OPERATOR_KEY";
 
 /// The verb must have an argument with the ID `signed`.
 #[derive(Debug, clap::Args)]
-pub(super) struct SigningArgs {
+pub(in crate::cli) struct SigningArgs {
     /// The operator's private key. Set PICORED_KEY_PASSWORD to avoid the prompt for its password [default:
     /// $PICORED_OPERATOR_KEY, or ~/.config/picored/operator.key]
     #[arg(long = "key", value_name = "FILE", requires = "signed")]
@@ -34,14 +34,14 @@ pub(super) struct SigningArgs {
 }
 
 /// The server through which a signed change enters the cluster. Its answers are not trusted.
-pub(super) struct Server {
+pub(in crate::cli) struct Server {
     socket: PathBuf,
     tunnel: Option<(String, Tunnel)>,
 }
 
 impl SigningArgs {
     /// Opens the private key, and asks for its password if it has one.
-    pub(super) fn key(&self) -> anyhow::Result<SigningKey> {
+    pub(in crate::cli) fn key(&self) -> anyhow::Result<SigningKey> {
         if let Some(path) = self.key_file.clone().or_else(|| std::env::var_os(KEY_VARIABLE).map(PathBuf::from)) {
             return SigningKey::open(&path);
         }
@@ -57,14 +57,14 @@ impl SigningArgs {
     }
 
     /// The cluster's config, if this machine has a copy. With `--ssh`, the usual path may belong to another cluster.
-    pub(super) fn config(&self, daemon: &Daemon) -> anyhow::Result<Option<Config>> {
+    pub(in crate::cli) fn config(&self, daemon: &Daemon) -> anyhow::Result<Option<Config>> {
         match self.ssh {
             Some(_) => daemon.named_config().map(config_file::read).transpose(),
             None => daemon.config(),
         }
     }
 
-    pub(super) fn connect(&self, daemon: &Daemon) -> anyhow::Result<Server> {
+    pub(in crate::cli) fn connect(&self, daemon: &Daemon) -> anyhow::Result<Server> {
         let Some(host) = &self.ssh else { return Ok(Server { socket: daemon.socket()?, tunnel: None }) };
         let tunnel = Tunnel::open(host, self.sudo, daemon.named_socket())?;
         Ok(Server { socket: tunnel.socket().to_owned(), tunnel: Some((host.clone(), tunnel)) })
@@ -73,7 +73,10 @@ impl SigningArgs {
 
 impl Server {
     /// Runs `question` with the socket's path.
-    pub(super) fn ask<T>(&self, question: impl AsyncFnOnce(&Path) -> Result<T, ClientError>) -> anyhow::Result<T> {
+    pub(in crate::cli) fn ask<T>(
+        &self,
+        question: impl AsyncFnOnce(&Path) -> Result<T, ClientError>,
+    ) -> anyhow::Result<T> {
         let answer = unless_interrupted(async { Ok(question(&self.socket).await) })?;
         answer.map_err(|error| match (error, &self.tunnel) {
             (ClientError::Refused { status: 403, text, .. }, Some((host, _))) => {
@@ -87,13 +90,13 @@ impl Server {
         })
     }
 
-    pub(super) fn send<C: Command<Body = ()>>(&self, command: &C) -> anyhow::Result<C::Response> {
+    pub(in crate::cli) fn send<C: Command<Body = ()>>(&self, command: &C) -> anyhow::Result<C::Response> {
         self.ask(async |socket| client::send(socket, command).await)
     }
 }
 
 /// Waits between two requests. Signal handlers are installed by then, so a plain sleep would ignore Ctrl-C.
-pub(super) fn pause(time: Duration) -> anyhow::Result<()> {
+pub(in crate::cli) fn pause(time: Duration) -> anyhow::Result<()> {
     unless_interrupted(async {
         tokio::time::sleep(time).await;
         Ok(())
@@ -101,13 +104,13 @@ pub(super) fn pause(time: Duration) -> anyhow::Result<()> {
 }
 
 /// Where the private key is unless the operator says otherwise.
-pub(super) fn usual_key_path() -> Option<PathBuf> {
+pub(in crate::cli) fn usual_key_path() -> Option<PathBuf> {
     let named = std::env::var_os("XDG_CONFIG_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
     Some(named.or_else(|| Some(std::env::home_dir()?.join(".config")))?.join("picored/operator.key"))
 }
 
 /// The time in Unix milliseconds, which orders signed changes.
-pub(super) fn now_ms() -> u64 {
+pub(in crate::cli) fn now_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use picored_core::config::{Config, DEFAULT_ADMIN_SOCKET};
 
+use super::runtime::runtime;
 use crate::admin::Command;
 use crate::admin::client::{self, ClientError};
 use crate::storage::config_file;
@@ -59,7 +60,7 @@ impl Daemon {
         &self,
         question: impl AsyncFnOnce(PathBuf) -> Result<T, ClientError>,
     ) -> anyhow::Result<T> {
-        Ok(super::runtime()?.block_on(question(self.socket()?))?)
+        Ok(runtime()?.block_on(question(self.socket()?))?)
     }
 
     /// Its admin socket.

@@ -9,26 +9,26 @@ use crate::terminal::Screen;
 const TICK: Duration = Duration::from_millis(250);
 
 /// The wait until resolvers have forgotten a server. Its line is erased when it is dropped.
-pub(super) struct Countdown {
+pub(in crate::cli) struct Countdown {
     end: Instant,
     server: String,
     screen: Screen,
 }
 
 impl Countdown {
-    pub(super) fn new(wait: Duration, server: &str) -> Self {
+    pub(in crate::cli) fn new(wait: Duration, server: &str) -> Self {
         Self { end: Instant::now() + wait, server: server.to_owned(), screen: Screen::stderr() }
     }
 
     /// Shows the time that is left.
-    pub(super) fn show(&self) {
+    pub(in crate::cli) fn show(&self) {
         let left = Duration::from_secs(self.end.saturating_duration_since(Instant::now()).as_secs() + 1);
         // The drain goes on if the terminal is gone.
         let _ = self.screen.progress(&format!("{} left until {} has drained", Spoken(left), self.server));
     }
 
     /// Keeps the line up to date for `time`.
-    pub(super) async fn sleep(self, time: Duration) {
+    pub(in crate::cli) async fn sleep(self, time: Duration) {
         let end = Instant::now() + time;
         while let Some(left) = end.checked_duration_since(Instant::now()) {
             self.show();

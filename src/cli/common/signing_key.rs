@@ -13,13 +13,15 @@ use base64::prelude::BASE64_STANDARD;
 use minisign::{KeyPair, PublicKey, SecretKey};
 use zeroize::Zeroizing;
 
+use super::folder::make_folder_of;
+
 /// The environment variable that replaces the password prompt.
-pub(super) const PASSWORD_VARIABLE: &str = "PICORED_KEY_PASSWORD";
+pub(in crate::cli) const PASSWORD_VARIABLE: &str = "PICORED_KEY_PASSWORD";
 const MAX_KEY_BYTES: u64 = 16 << 10;
 
 /// How a new key is protected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Password {
+pub(in crate::cli) enum Password {
     /// Encrypt it with a password from the environment or the terminal.
     Ask,
     /// Store it unencrypted.
@@ -27,14 +29,14 @@ pub(super) enum Password {
 }
 
 /// A decrypted private key.
-pub(super) struct SigningKey {
+pub(in crate::cli) struct SigningKey {
     secret: SecretKey,
     public: PublicKey,
 }
 
 impl SigningKey {
     /// Reads a key file, and asks for its password if it has one.
-    pub(super) fn open(path: &Path) -> anyhow::Result<Self> {
+    pub(in crate::cli) fn open(path: &Path) -> anyhow::Result<Self> {
         let shown = path.display();
         let mut text = Zeroizing::new(String::new());
         let read = File::open(path).and_then(|file| file.take(MAX_KEY_BYTES).read_to_string(&mut text));
@@ -56,7 +58,7 @@ impl SigningKey {
     }
 
     /// Returns the text of a `.minisig` file. The signature covers `trusted_comment` too, which must be one line.
-    pub(super) fn sign(&self, bytes: &[u8], trusted_comment: &str) -> anyhow::Result<String> {
+    pub(in crate::cli) fn sign(&self, bytes: &[u8], trusted_comment: &str) -> anyhow::Result<String> {
         if trusted_comment.contains(char::is_control) {
             bail!("the comment of a signature must be one line: {trusted_comment:?}");
         }
@@ -66,19 +68,19 @@ impl SigningKey {
     }
 
     /// The public key in base64, as in the last line of its `.pub` file.
-    pub(super) fn public(&self) -> String {
+    pub(in crate::cli) fn public(&self) -> String {
         self.public.to_base64()
     }
 }
 
 /// The path of the public key that [`create`] writes beside a private one.
-pub(super) fn public_path(private: &Path) -> PathBuf {
+pub(in crate::cli) fn public_path(private: &Path) -> PathBuf {
     private.with_added_extension("pub")
 }
 
 /// Writes a new private key to `path` and its public key to [`public_path`], and returns the public key in base64.
 /// Neither file may exist.
-pub(super) fn create(path: &Path, protection: Password) -> anyhow::Result<String> {
+pub(in crate::cli) fn create(path: &Path, protection: Password) -> anyhow::Result<String> {
     let public_path = public_path(path);
     if let Some(taken) = [path, &public_path].into_iter().find(|path| path.symlink_metadata().is_ok()) {
         bail!("{} exists already and was not changed: name another file, or move this one away", taken.display());
@@ -87,7 +89,7 @@ pub(super) fn create(path: &Path, protection: Password) -> anyhow::Result<String
         Password::Ask => KeyPair::generate_encrypted_keypair(Some(new_password()?)),
         Password::None => KeyPair::generate_unencrypted_keypair(),
     }?;
-    super::make_folder_of(path)?;
+    make_folder_of(path)?;
     write_new(path, 0o600, &Zeroizing::new(sk.to_box(Some("picored signing key"))?.into_string()))?;
     write_new(&public_path, 0o644, &pk.to_box()?.into_string()).inspect_err(|_| drop(fs::remove_file(path)))?;
     Ok(pk.to_base64())

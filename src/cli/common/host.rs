@@ -2,7 +2,8 @@
 
 use anyhow::Context;
 
-use super::component::{Folder, unless_interrupted};
+use super::folder::Folder;
+use super::interrupts::unless_interrupted;
 use crate::handler::{Host, HostConfig, Limits, Secrets};
 use crate::storage::state_dir;
 use crate::storage::user_cache::UserCache;

@@ -1,0 +1,15 @@
+//! The parts that several verbs need. Nothing here imports a verb.
+
+pub(super) mod arguments;
+pub(super) mod client;
+pub(super) mod countdown;
+pub(super) mod drain;
+pub(super) mod folder;
+pub(super) mod host;
+pub(super) mod interrupts;
+pub(super) mod operator;
+pub(super) mod output;
+pub(super) mod quoting;
+pub(super) mod runtime;
+pub(super) mod signing_key;
+pub(super) mod ssh;
