@@ -354,3 +354,25 @@ async fn state_directory_of_0_6_0_opens_whole() {
     assert_eq!(node.told(&["get", "motd"]).await, (Some(0), "hello\n".into(), String::new()));
     assert_undamaged(&node, &setup.state_dir);
 }
+
+/// All nodes were killed after a failed drill had been recorded. It counts only for the same check and publisher, so this
+/// test has fixed ports. Nothing needs to listen there.
+#[tokio::test]
+async fn state_directory_of_0_7_0_opens_whole() {
+    let site = Site::new();
+    let dns = format!(
+        "provider = \"powerdns\"\napi = \"http://127.0.0.1:9\"\nzone = \"example.org\"\nrecord = \"www\"\ntoken_file = {:?}",
+        secret(&site, "pdns.key", KEY)
+    );
+    let check = r#"{ http = "http://127.0.0.1:9/", headers = { Host = "www.example.org" }, follow_redirects = true }"#;
+    let setup = site.setup("web1", "127.0.0.1:0").app_checked(check, APP).short_handler(&dns);
+    restore("0.7.0", &setup.state_dir).await;
+    DirBuilder::new().mode(0o700).create(setup.state_dir.join("cache")).unwrap();
+    warm_cache::copy_to(&setup.state_dir.join("cache"));
+
+    let node = start(&site, &setup);
+    node.shows("who was there", |status| (status.known_size == 3).then_some(())).await;
+    let drill = node.shows("the drill", |status| status.drills.first().cloned()).await;
+    assert_eq!((drill.result.as_str(), drill.reason.as_str()), ("failed", "the check still passes"));
+    assert_undamaged(&node, &setup.state_dir);
+}

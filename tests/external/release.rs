@@ -22,7 +22,7 @@ fn error_for(version: &str) -> String {
 
 #[test]
 fn a_version_is_released_only_once() {
-    for (version, is_used) in [("0.1.0", true), ("0.6.0", true), ("10.4.0", false), ("0.4.0-rc.1", false)] {
+    for (version, is_used) in [("0.1.0", true), ("0.7.0", true), ("10.4.0", false), ("0.4.0-rc.1", false)] {
         let error = error_for(version);
         assert_eq!(error.contains(&format!("{version} is released already")), is_used, "{error}");
     }
