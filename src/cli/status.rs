@@ -137,6 +137,9 @@ fn short_view(status: &Status, problems: &[ProblemStatus], form: Form, now: Wall
     for rollout in status.rollouts.iter().filter(|rollout| !rollout.is_settled()) {
         view.paragraph(format!("Rollout of {}", rollouts::summary(rollout)));
     }
+    if explain::is_witness_unused(status) && form != Form::Folded {
+        view.paragraph("The witness is unused: with more than two servers, only a majority decides.");
+    }
 
     let state = if status.state == state::Node::Joined { String::new() } else { format!(" ({})", status.state) };
     let leader = status.leader.as_ref().map_or("it knows of no leader".into(), |it| format!("{} leads", it.name));
@@ -239,7 +242,8 @@ fn server_rows(status: &Status, now: Wall) -> Vec<Row> {
     let gone: Vec<_> = gone.map(|member| format!("{} ({})", member.name, member.shown_state())).collect();
     rows.extend((!gone.is_empty()).then(|| ("gone", gone.join(", ").into())));
     rows.extend(compiling.iter().map(|handler| ("compiling", format!("handler {handler}").into())));
-    rows.extend(witness.iter().map(|witness| ("witness", format!("{}, {}", witness.address, witness.state).into())));
+    let unused = if explain::is_witness_unused(status) { ", unused with more than two servers" } else { "" };
+    rows.extend(witness.iter().map(|it| ("witness", format!("{}, {}{unused}", it.address, it.state).into())));
     rows.extend(renewed.iter().map(|it| ("renewed", format!("{}: {it}", moment(&it.time, now)).into())));
     rows
 }
@@ -306,7 +310,7 @@ fn size(bytes: Option<u64>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use picored_core::types::status::AppStatus;
+    use picored_core::types::status::{AppStatus, MemberStatus, WitnessStatus};
 
     use super::*;
     use crate::diagnostics::explain::tests::{noon, server, site};
@@ -343,6 +347,35 @@ mod tests {
         let text = in_terminal(&outage(&[]), 24);
         assert_eq!(text.matches("failing, in DNS").count(), 3, "{text}");
         assert_eq!(text.matches("its check fails").count(), 1, "{text}");
+    }
+
+    #[test]
+    fn a_terminal_gets_one_line_for_all_departed_servers_that_are_out_of_dns() {
+        let mut status = site();
+        let gone =
+            |number| MemberStatus { departure: Some(state::Departure::Forgotten), ..server(number, "left", "up") };
+        status.members.extend((10..30).map(gone));
+        status.receipts[0].published.push("web29".into());
+
+        let text = in_terminal(&status, 50);
+        assert!(text.contains("\n  gone: web10, web11, web12 and 16 more\n"), "{text}");
+        assert!(text.contains("gone, in DNS") && !text.contains("web13"), "{text}");
+    }
+
+    #[test]
+    fn a_witness_matters_only_to_two_servers() {
+        for (known_size, is_used) in [(2, true), (4, false)] {
+            let witness = Some(WitnessStatus { address: "192.0.2.9:443".into(), state: "down".into() });
+            let status = Status { witness, known_size, ..site() };
+
+            for text in [in_terminal(&status, 50), text(&node(status), &Deliveries::default(), noon())] {
+                assert_eq!(
+                    (text.contains("443 does not answer"), text.contains("unused")),
+                    (is_used, !is_used),
+                    "{text}"
+                );
+            }
+        }
     }
 
     #[test]

@@ -31,7 +31,8 @@ pub(super) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Pro
     found.extend(status.update_warnings.iter().map(update_warning));
     found.extend(super::selection::findings(status));
     found.extend(not_returned(status));
-    found.extend(status.witness.iter().filter(|witness| witness.state == state::Health::Down).map(|witness| {
+    let witness = status.witness.iter().filter(|_| !super::is_witness_unused(status));
+    found.extend(witness.filter(|witness| witness.state == state::Health::Down).map(|witness| {
         let text = format!(
             "the witness {} does not answer: if one of the two servers fails now, nothing changes",
             witness.address

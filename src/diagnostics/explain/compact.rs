@@ -6,12 +6,23 @@ use picored_core::types::text::list;
 use picored_core::types::time::Wall;
 
 use super::standing::{Standing, receipts};
-use super::{describe, heading, standings};
+use super::{Application, describe, heading, standings};
 use crate::terminal::{Table, Text, View};
 
-/// Describes one application.
+/// The line about departed servers names this many.
+const MAX_DEPARTED_NAMES: usize = 3;
+
+/// Describes one application. The servers that are gone and out of DNS share one line.
 pub(crate) fn view(status: &Status, app: &str, now: Wall) -> View {
-    describe(status, app, false, now, |servers| rows(servers, now))
+    let mut application = Application::of(status, app, now);
+
+    let departed = application.servers.extract_if(.., |it| !it.standing.counts());
+    let departed = Vec::from_iter(departed.map(|it| it.standing.member));
+    if !departed.is_empty() {
+        application.notes.insert(0, format!("gone: {}", list(&departed, MAX_DEPARTED_NAMES)));
+    }
+
+    describe(status, application, false, |servers| rows(servers, now))
 }
 
 /// The first line of an application's view.

@@ -185,11 +185,11 @@ impl<'a> Site<'a> {
 
 /// Describes one application. With `all`, every server gets a line, however many there are.
 pub(crate) fn view(status: &Status, app: &str, all: bool, now: Wall) -> View {
-    describe(status, app, all, now, |servers| table(servers, now).into())
+    describe(status, Application::of(status, app, now), all, |servers| table(servers, now).into())
 }
 
-fn describe(status: &Status, app: &str, all: bool, now: Wall, rows: impl Fn(&[(&str, &Standing)]) -> View) -> View {
-    let Application { heading, servers, notes, drill, .. } = Application::of(status, app, now);
+fn describe(status: &Status, application: Application, all: bool, rows: impl Fn(&[(&str, &Standing)]) -> View) -> View {
+    let Application { name: app, heading, servers, notes, drill } = application;
     let mut view = View::default();
     view.heading(heading);
     let all = all || servers.len() <= FEW || servers.iter().any(|it| it.standing.is_replica());
@@ -379,10 +379,16 @@ fn no_majority(status: &Status) -> Option<String> {
         )),
         _ => Some(format!(
             "{counts}; changes nothing, and may not know the latest changes. Check the network of this server. If the \
-             others are gone for good, run {}.",
+             others are gone for good, run {}. That is safe only if they are really off: servers that run behind a broken link \
+             would write DNS too.",
             forget(status)
         )),
     }
+}
+
+/// Whether the config has a witness that decides nothing, because only two servers need one.
+pub(crate) fn is_witness_unused(status: &Status) -> bool {
+    status.witness.is_some() && status.known_size > 2
 }
 
 /// The command that removes the dead members.
