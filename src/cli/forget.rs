@@ -13,7 +13,7 @@ use crate::admin::client::{self, ClientError};
 ///
 /// A server that is down or stopped still counts when picored works out whether a majority is alive. Without a
 /// majority, picored removes nothing from DNS. As long as there is a majority, picored forgets such a server by itself
-/// after 72 hours. A stopped server already loses its vote after one hour.
+/// after 72 hours, or within seconds if it had `leave_on_stop`. One of two servers never forgets the other by itself.
 ///
 /// This command forgets the servers now, and their addresses leave DNS at once. Use it only for servers that are really
 /// off. If a forgotten server comes back, it joins the cluster again.

@@ -188,6 +188,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         two_node: cluster.two_node,
         witness: cluster.witness.clone(),
         test_visits: cluster.test_visits,
+        leave_on_stop: node.leave_on_stop,
         governor: *governor,
         turns: config.turn_rules(),
         machine_boot: boot_id(),

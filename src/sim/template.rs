@@ -50,6 +50,10 @@ pub struct Template {
     pub has_operator_key: bool,
     /// How many of the first machines are seeds.
     pub seeds: usize,
+    /// A name that has the addresses of the running machines, and is the only seed.
+    pub seed_name: Option<String>,
+    /// Whether the machines are not expected back.
+    pub leave_on_stop: bool,
 }
 
 /// The name of a machine, numbered from 0: `web1` is the first.
@@ -143,6 +147,8 @@ impl Template {
             handlers: vec![handler],
             has_operator_key: false,
             seeds: 2,
+            seed_name: None,
+            leave_on_stop: false,
         }
     }
 
@@ -255,6 +261,10 @@ impl Template {
     }
 
     pub(crate) fn seeds(&self) -> Vec<Seed> {
+        if let Some(name) = &self.seed_name {
+            return vec![Seed::Name(name.clone(), address(0, 0).port())];
+        }
+
         (0..self.seeds).map(|machine| Seed::Address(address(machine, 0))).collect()
     }
 }

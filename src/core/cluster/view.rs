@@ -57,6 +57,8 @@ pub struct Member {
     pub is_stopped: bool,
     /// Why its state is `left`, if that is known.
     pub departure: Option<Departure>,
+    /// Whether it has died, and was forgotten early because it had `leave_on_stop`.
+    pub is_lost: bool,
     /// Its applications.
     pub apps: BTreeMap<AppName, MemberApp>,
     /// Whether it reports that it can run handlers now.
@@ -80,6 +82,11 @@ impl Member {
     /// Whether it has left for good, or was forgotten.
     pub fn is_gone(&self) -> bool {
         self.state == MemberState::Left && self.departure != Some(Departure::Stopped)
+    }
+
+    /// Its state for handlers and histories, to which a lost member is a dead one.
+    pub const fn reported_state(&self) -> MemberState {
+        if self.is_lost { MemberState::Down } else { self.state }
     }
 
     /// The member's entry for this handler, if the member is active and has it.
@@ -263,6 +270,7 @@ impl View {
                 state,
                 is_stopped,
                 departure,
+                is_lost: state == MemberState::Left && node_state.is_some_and(NodeState::is_lost),
                 apps,
                 ready,
                 handlers,
@@ -299,6 +307,7 @@ fn member_event(wall: Wall, own: &NodeName, before: Option<&Member>, fact: &Fact
     let kind = match (was_active, fact.state) {
         _ if fact.name == own => return None,
         (false, state) if state.is_active() => EventKind::MemberUp,
+        (true, MemberState::Left) if fact.node_state.is_some_and(NodeState::is_lost) => EventKind::MemberDown,
         (true, MemberState::Left) => EventKind::MemberLeft,
         (true, MemberState::Down) => EventKind::MemberDown,
         _ => return None,

@@ -31,9 +31,9 @@ pub(crate) fn snapshot(cx: Context<'_>, handler: &Handler, about: Option<&AppNam
         state: if known.mode(handler).has_single_scope() && member.state.is_active() {
             MemberState::Alive
         } else {
-            member.state
+            member.reported_state()
         },
-        departure: member.departure,
+        departure: member.departure.filter(|_| !member.is_lost),
         address: member.address.ip(),
         tags: tags(name),
     };

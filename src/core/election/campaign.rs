@@ -330,8 +330,11 @@ impl Election {
         let is_unfit = matches!(ask.phase, Phase::Promise(_))
             && from.connection().is_some()
             && self.has_better_connectivity(known, sender);
-        let is_early =
-            matches!(ask.phase, Phase::Promise((None, _))) && self.size.misses_old_majority && !self.has_had_leader();
+        let is_early = self.size.misses_old_majority
+            && match &ask.phase {
+                Phase::Promise((ballot, _)) => ballot.is_none() && !self.has_had_leader() || self.doubts_voters(known),
+                Phase::Lease(..) => false,
+            };
         let before = self.lead.stamp();
         let is_new = self.lead.promised() != Some(&ask.ballot);
         let mut answer = if is_unfit || is_early { self.lead.refuse(ask) } else { self.lead.on_ask(now.at, ask) };

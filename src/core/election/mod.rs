@@ -16,6 +16,7 @@
 //!   and removes no dead member before more than half of all have answered.
 //! - A member that stops has its addresses removed first, and keeps its vote for an hour. One of two gives its vote up.
 //!   Its node state says why it went (`departure`), so it stays in managed files even without a vote.
+//! - A dead member that had `leave_on_stop` loses its vote within seconds, while three voters remain (`lost`).
 //! - Of two nodes, the survivor leads alone with `trust-survivor`, or while its witness answers.
 //!
 //! Changes of leader:
@@ -33,6 +34,7 @@
 mod campaign;
 mod follow;
 pub mod lease;
+mod lost;
 mod size;
 mod voters;
 
@@ -78,6 +80,8 @@ pub(crate) struct Election {
     size: size::State,
     /// Which members do not answer each voter, and when the voter said so.
     silent: BTreeMap<NodeName, (Instant, Vec<ShortDigest>)>,
+    /// The dead voter that this leader is about to drop.
+    lost_voter: Option<NodeName>,
     rng: StdRng,
     pub(crate) out: Outbox,
 }
@@ -90,6 +94,7 @@ impl Election {
             follow: follow::State::default(),
             size: size::State::default(),
             silent: BTreeMap::new(),
+            lost_voter: None,
             rng,
             out: Outbox::default(),
         }

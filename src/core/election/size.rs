@@ -25,12 +25,14 @@ pub(super) struct State {
     /// Since when enough nodes are there to elect a leader.
     pub(super) enough_since: Option<Instant>,
     /// The members that have left for good or were forgotten, and when this node first knew of it.
-    left_since: BTreeMap<NodeName, Instant>,
+    pub(super) left_since: BTreeMap<NodeName, Instant>,
     /// The same for the members that are stopped.
     pub(super) stopped_since: BTreeMap<NodeName, Instant>,
     /// Whether this node knows of no leader, and misses half of the members that it had before its start. They may have
     /// one, and the nodes that are here may have lost their votes without knowing it.
     pub(super) misses_old_majority: bool,
+    /// Whether a leader has had a majority at any time since this node's start.
+    was_led: bool,
 }
 
 impl Election {
@@ -68,7 +70,9 @@ impl Election {
         let counted = &mut self.size;
         counted.has_seen_all |= listed.max(known.remembered.len()) >= known.settings.expect;
         (counted.known_size, counted.seen, counted.at) = (size, seen, now);
-        self.size.misses_old_majority = !self.has_had_leader() && self.misses_remembered(known, &gone);
+        self.size.was_led |= known.sees_majority();
+        self.size.misses_old_majority =
+            (!self.has_had_leader() || self.doubts_voters(known)) && self.misses_remembered(known, &gone);
         self.record_left(known, now);
         // What a member granted before it left may still count.
         let is_over = |since: Instant| now.since(since) >= self.lead.lease();
@@ -81,6 +85,12 @@ impl Election {
         let has_enough = seen > self.lead.needed() || self.may_go_on_alone(known, facts);
         let enough_since = self.size.enough_since.filter(|_| has_enough);
         self.size.enough_since = enough_since.or(has_enough.then_some(now));
+    }
+
+    /// Whether the voters that others name may be older than this node's memory. Members that were forgotten behind a
+    /// cut still take themselves for voters, and must not win over a node that has restarted on their side.
+    pub(super) fn doubts_voters(&self, known: &Known) -> bool {
+        !self.size.was_led && known.is_fleet()
     }
 
     fn record_left(&mut self, known: &Known, now: Instant) {

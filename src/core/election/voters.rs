@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::lost::MIN_VOTERS;
 use super::{Election, Facts};
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
@@ -95,6 +96,12 @@ impl Election {
             unseen.extend(self.unseen_voters(known).filter(|name| !is_remembered(name)));
         }
         there.extend(unseen.into_iter().map(|name| (true, true, false, name)));
+
+        if let Some(lost) = &self.lost_voter {
+            let remaining = there.iter().filter(|(.., name)| *name != lost && self.lead.counts(name)).count();
+            there.retain(|(.., name)| *name != lost || remaining < MIN_VOTERS);
+        }
+
         there.sort();
         there.truncate(MAX_VOTERS);
         there.into_iter().map(|(.., name)| name.clone()).collect()

@@ -1,7 +1,8 @@
 //! Forgetting members that are gone for good.
 //!
 //! A node that is down or stopped is a member until it is forgotten. That happens by itself after 72 h, while there is a
-//! leader. A stopped one only loses its vote earlier. To forget a member, a node gossips in its place that it has left.
+//! leader and this node is not alone. A stopped one only loses its vote earlier, and `node::lost` hurries for one that had
+//! `leave_on_stop`. To forget a member, a node gossips in its place that it has left.
 //! If the member returns, it has a newer generation and is a member again.
 
 use super::Local;
@@ -40,7 +41,9 @@ impl Local {
         turn: Option<Version>,
     ) -> Result<(), ForgetError> {
         let generation = match known.view.members().get(name) {
-            Some(member) if member.is_gone() && member.holding.is_empty() && turn.is_none() => return Ok(()),
+            Some(member) if member.is_gone() && !member.is_lost && member.holding.is_empty() && turn.is_none() => {
+                return Ok(());
+            }
             Some(member) if matches!(member.state, MemberState::Down | MemberState::Left) => member.generation,
             Some(member) => return Err(ForgetError::NotDown(name.clone(), member.state)),
             // A member that was not seen since this node started is missed all the same. Other nodes may have heard of
@@ -53,14 +56,28 @@ impl Local {
             },
         };
         let state = Self::gone_state(known, name, generation);
-        let (boot, sequence) =
-            turn.map(|(boot, sequence)| (boot, sequence.saturating_add(1))).unwrap_or_default().max(state.version());
-        known.spread(now.at, NodeState { boot, sequence, turn: None, ..state });
+        known.spread(now.at, without_turn(state, turn));
         Ok(())
     }
 
-    /// Forgets the members that have been down or stopped for [`FORGET_AFTER`], if this node sees a majority. Their
-    /// turns stay open.
+    /// Forgets a dead member that had `leave_on_stop`. Its turn stays open.
+    pub(crate) fn forget_lost(known: &mut Known, now: Instant, name: &NodeName) {
+        if let Some(member) = known.view.members().get(name) {
+            let state = Self::gone_state(known, name, member.generation);
+            known.spread(now, NodeState { is_transient: true, ..state });
+        }
+    }
+
+    /// Ends the `turn` of a member that is gone, which is open since this node state.
+    pub(crate) fn end_turn(known: &mut Known, now: Instant, name: &NodeName, turn: Version) {
+        if let Some(said) = known.node_states.get(name).cloned() {
+            let state = NodeState { sequence: said.sequence.saturating_add(1), ..said };
+            known.spread(now, without_turn(state, Some(turn)));
+        }
+    }
+
+    /// Forgets the members that have been down or stopped for [`FORGET_AFTER`], if this node may. Their turns
+    /// stay open.
     pub(crate) fn forget_the_long_gone(known: &mut Known, now: Instant) {
         for (name, generation) in Self::long_gone(known, now) {
             known.spread(now, Self::gone_state(known, &name, generation));
@@ -72,8 +89,8 @@ impl Local {
         let is_long = |name: &NodeName| {
             known.membership.verdict(name).is_some_and(|verdict| now.since(verdict.since) >= FORGET_AFTER)
         };
-        let down = known.view.members().iter().filter(|(_, member)| !member.state.is_active() && !member.is_gone());
-        let gone = down.filter(|(name, _)| known.sees_majority() && is_long(name));
+        let down = known.view.members().iter().filter(|(_, it)| it.is_lost || !it.state.is_active() && !it.is_gone());
+        let gone = down.filter(|(name, _)| known.may_forget() && is_long(name));
         gone.map(|(name, member)| (name.clone(), member.generation)).collect()
     }
 
@@ -91,7 +108,15 @@ impl Local {
         node_state.sequence = node_state.sequence.saturating_add(1);
         (node_state.leaving, node_state.keeps_vote) = (Some(generation), false);
         node_state.departure = Some(Departure::Forgotten);
+        node_state.is_transient = false;
         node_state.holding.clear();
         node_state
     }
+}
+
+/// `state` without a turn, in a version that outranks the one with this `turn`.
+fn without_turn(state: NodeState, turn: Option<Version>) -> NodeState {
+    let (boot, sequence) =
+        turn.map(|(boot, sequence)| (boot, sequence.saturating_add(1))).unwrap_or_default().max(state.version());
+    NodeState { boot, sequence, turn: None, ..state }
 }

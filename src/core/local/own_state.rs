@@ -97,6 +97,7 @@ impl Local {
             leaving: self.leaving.as_ref().map(|_| known.membership.identity().generation),
             keeps_vote: self.leaving.as_ref().is_some_and(|leaving| leaving.keeps_vote),
             departure: self.leaving.as_ref().map(|leaving| leaving.departure),
+            is_transient: known.settings.leave_on_stop,
             apps,
             // Other owners know these.
             ready: false,

@@ -53,11 +53,13 @@ pub enum Safeguard {
     SecondProbe,
     /// The incidents that two servers have opened while they were apart all outlast their meeting.
     LoneIncidents,
+    /// A dead member that loses its vote is forgotten too, so that it does not count again after a restart.
+    Forgetting,
 }
 
 impl Safeguard {
     /// All defences.
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 24] = [
         Self::DownNoticeFilter,
         Self::BuddyNotice,
         Self::Confirmations,
@@ -81,6 +83,7 @@ impl Safeguard {
         Self::SurvivorRetries,
         Self::SecondProbe,
         Self::LoneIncidents,
+        Self::Forgetting,
     ];
 }
 

@@ -28,6 +28,7 @@ mod drills;
 pub(crate) mod effect;
 mod jobs;
 mod keys;
+mod lost;
 mod orders;
 #[cfg(debug_assertions)]
 mod probe;
@@ -358,6 +359,7 @@ impl Node {
         self.dispatcher(now, |it, cx| it.records.compare_served(cx, &mut it.scheduler.out));
         self.tick_visits(now);
         self.local(now, Local::update_remote_handlers);
+        self.follow_fleet(now);
         self.election(now, |it, known, _| it.update_voters(known, now));
         for name in self.election.dropped_voters(now.at) {
             Local::end_vote(&mut self.known, now.at, &name);

@@ -137,6 +137,7 @@ impl Node {
             self.carry_out(now, Effect::Reconcile(apps.map(|(app, _)| app.clone()).collect()));
         }
         self.settle(now);
+        self.peers(now, |it, known| it.remember(known, now.at));
         Ok(())
     }
 

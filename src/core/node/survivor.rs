@@ -2,7 +2,6 @@
 
 use super::Node;
 use super::effect::Effect;
-use crate::config::TwoNode;
 use crate::membership::ablation::Safeguard;
 use crate::types::name::NodeName;
 use crate::types::snapshot::MemberState;
@@ -12,9 +11,12 @@ use crate::types::time::Now;
 impl Node {
     /// Whether the cluster has two servers, and the config lets this one act without the other.
     fn may_become_survivor(&self) -> bool {
-        let settings = &self.known.settings;
-        (settings.two_node == TwoNode::TrustSurvivor || settings.witness.is_some())
-            && self.election.known_size(&self.known) == 2
+        self.known.may_act_alone() && self.election.known_size(&self.known) == 2
+    }
+
+    /// The other one of two servers, if it was stopped and has handed its vote over.
+    pub(super) fn stopped_peer(&self) -> Option<&NodeName> {
+        self.known.find_stopped_peer().filter(|_| self.election.known_size(&self.known) == 1)
     }
 
     /// What a split would cost two such servers.
@@ -37,10 +39,11 @@ impl Node {
     /// Asks for the sites of the missing member, and acts on a change of their answers.
     pub(super) fn watch_absent(&mut self, now: Now) {
         let absent = self.absent_member().cloned();
-        if absent != self.known.absent {
-            self.known.absent = absent;
+        let stopped = self.stopped_peer().filter(|_| self.known.may_act_alone()).cloned();
+        if absent != self.known.absent || stopped != self.known.stopped_peer {
+            (self.known.absent, self.known.stopped_peer) = (absent, stopped);
             self.dispatcher(now, |it, cx| it.guards.follow_absence(cx, &mut it.scheduler.out));
-        } else if absent.is_none() {
+        } else if self.known.missing_peer().is_none() {
             return;
         }
         let mut answering =
@@ -54,7 +57,7 @@ impl Node {
 
         let before = std::mem::replace(&mut self.known.answering, answering);
         let changed = Vec::from_iter(&before ^ &self.known.answering);
-        let Some(member) = self.known.absent.clone().filter(|_| !changed.is_empty()) else { return };
+        let Some(member) = self.known.missing_peer().filter(|_| !changed.is_empty()).cloned() else { return };
         if !before.is_subset(&self.known.answering) {
             // This node's own network may be the cause.
             self.local.doubt_witness(now.at);

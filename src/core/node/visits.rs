@@ -11,7 +11,7 @@ impl Node {
     }
 
     pub(super) fn tick_visits(&mut self, now: Now) {
-        let is_pair = self.election.known_size(&self.known) == 2;
+        let is_pair = self.election.known_size(&self.known) == 2 || self.stopped_peer().is_some();
         self.visits.tick(&self.known, now, is_pair, || self.dispatcher.records.published_names(&self.known));
         self.visits.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
 

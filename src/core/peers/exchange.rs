@@ -80,6 +80,8 @@ pub(crate) struct State {
     deserted_names: BTreeSet<(String, u16)>,
     /// The members as they were last kept for the next start.
     pub(super) remembered: BTreeSet<Place>,
+    /// The voters when this node last had a leader. Empty unless a member has `leave_on_stop`.
+    pub(super) voters: BTreeSet<NodeName>,
     /// How many members were known by name at the last count.
     pub(super) named_members: usize,
     /// Whether a member has come up or moved since then.
@@ -276,6 +278,28 @@ impl Peers {
         }
         let wait = self.heal.look_after(now).map_or(wait, |soon| soon.min(wait));
         self.exchange.next_contact = now + wait;
+    }
+
+    /// Whether a new server with this node's config could not join, because its seeds were servers that have gone. Only a
+    /// node with `leave_on_stop` expects such servers.
+    pub(crate) fn has_lost_all_seeds(&self, known: &Known) -> bool {
+        let (settings, exchange) = (&known.settings, &self.exchange);
+        let is_seed = settings.seeds.contains(&Seed::Address(settings.advertise));
+        if !settings.leave_on_stop || is_seed || !exchange.named.is_empty() || !known.sees_majority() {
+            return false;
+        }
+
+        let mut gone = &exchange.seed_addresses & &exchange.deserted;
+        for (name, member) in known.view.members().iter().filter(|(_, it)| exchange.is_seed(&it.address)) {
+            let is_expected_back = !member.is_gone() && !known.is_transient(name);
+            if member.state.is_active() || is_expected_back {
+                return false;
+            }
+            gone.insert(member.address);
+        }
+
+        // A seed that has answered may be a member at another of its addresses.
+        !gone.is_empty() && exchange.seed_addresses.difference(&gone).all(|seed| !self.reach.has_answered(seed))
     }
 
     /// Seeds that have never answered since this node started to look for them, and whose address no member has.

@@ -16,6 +16,7 @@ use crate::membership::FORGET_AFTER;
 use crate::node::boundary::Output;
 use crate::protocol::identity::{Identity, Place};
 use crate::protocol::node_state::NodeState;
+use crate::protocol::vote::MAX_VOTERS;
 use crate::protocol::wire;
 use crate::types::name::NodeName;
 use crate::types::snapshot::MemberState;
@@ -73,17 +74,22 @@ impl Peers {
         // member that was not seen since the start.
         let taken = LazyCell::new(|| Self::taken(known));
         let is_replaced = |identity: &Identity| taken.since(identity.address, identity.generation);
+        let stopped_peer = known.find_stopped_peer().filter(|_| known.may_act_alone());
+        let is_gone = |name: &NodeName| known.is_forgotten(name) && stopped_peer != Some(name);
         let there = known.membership.members().filter(|(identity, standing)| {
             let has_left = known.node_states.has_left(identity);
             let is_away = has_left || standing.down;
-            !(has_left && known.is_forgotten(&identity.name) || is_away && is_replaced(identity))
+            !(has_left && is_gone(&identity.name) || is_away && is_replaced(identity))
         });
         let there = there.map(|(identity, _)| identity).chain([known.membership.identity()]);
         let there = there.map(|identity| (identity.name.clone(), identity.address));
         let mut there: BTreeSet<_> = there.chain(self.exchange.unseen.iter().cloned()).collect();
         if self.heal.look_after(now).is_some() {
             there.retain(|(name, _)| self.exchange.remembered.iter().all(|(kept, _)| kept != name));
-            there.extend(self.exchange.remembered.iter().filter(|(name, _)| !known.is_forgotten(name)).cloned());
+            there.extend(self.exchange.remembered.iter().filter(|(name, _)| !is_gone(name)).cloned());
+        }
+        if known.is_fleet() {
+            there.retain(|(name, _)| self.is_admitted(known, name));
         }
         let (old, new) = (there.intersection(&self.exchange.remembered), there.difference(&self.exchange.remembered));
         let members: BTreeSet<_> = old.chain(new).take(MAX_REMEMBERED).cloned().collect();
@@ -91,6 +97,26 @@ impl Peers {
             self.out.output(Output::Remember(members.iter().cloned().collect()));
             self.exchange.remembered = members;
         }
+    }
+
+    /// Remembers the `voters` of a leader that has a majority.
+    pub(crate) fn remember_voters(&mut self, known: &Known, now: Instant, voters: BTreeSet<NodeName>) {
+        if voters != self.exchange.voters {
+            self.exchange.voters = voters;
+            self.remember(known, now);
+        }
+    }
+
+    /// Whether a member of a fleet may be remembered. A forgotten member that this node meets behind a cut must not make a
+    /// majority with it after a restart, so a new name waits for its vote.
+    fn is_admitted(&self, known: &Known, name: &NodeName) -> bool {
+        let State { voters, remembered, .. } = &self.exchange;
+        let is_new_node = known.remembered.is_empty() && voters.is_empty();
+        if is_new_node || voters.len() >= MAX_VOTERS {
+            return true;
+        }
+
+        *name == known.settings.name || voters.contains(name) || remembered.iter().any(|(other, _)| other == name)
     }
 
     /// Which generation was last at each address. This goes through all members, so call it only if a member is
@@ -149,7 +175,7 @@ impl Peers {
         // A new member at the address of a missing one is that node under a new name.
         let is_known =
             |(name, address): &Place| members.contains_key(name) || known.is_forgotten(name) || is_new(address);
-        let (hidden, has_majority) = (self.hidden(known, now).len(), known.sees_majority());
+        let (hidden, has_majority) = (self.hidden(known, now).len(), known.may_forget());
         let exchange = &mut self.exchange;
         let seeds = exchange.count_seeds(known.settings.advertise, &at_seeds);
         let unseen = exchange.count_unseen(now, has_majority, is_known).max(hidden);

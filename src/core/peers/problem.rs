@@ -32,6 +32,7 @@ const AT_REST: Duration = Duration::from_secs(5);
 enum Subject {
     Seed(SocketAddr),
     SeedName(String, u16),
+    LastSeed,
     Udp,
     Tcp,
     Address,
@@ -44,7 +45,7 @@ enum Subject {
 impl Subject {
     const fn kind(&self) -> ProblemKind {
         match self {
-            Self::Seed(_) | Self::SeedName(..) => ProblemKind::Seed,
+            Self::Seed(_) | Self::SeedName(..) | Self::LastSeed => ProblemKind::Seed,
             Self::Udp => ProblemKind::Udp,
             Self::Tcp => ProblemKind::Tcp,
             Self::Address => ProblemKind::Address,
@@ -61,13 +62,13 @@ impl Subject {
             Self::SeedName(name, port) => format!("{name}:{port}"),
             Self::Handler(handler) => handler.to_string(),
             Self::Udp | Self::Tcp | Self::Address | Self::Strangers => known.settings.name.to_string(),
-            Self::NoHandler | Self::Overflow => known.settings.cluster.to_string(),
+            Self::LastSeed | Self::NoHandler | Self::Overflow => known.settings.cluster.to_string(),
         }
     }
 
     /// Whether the problem has already lasted long enough when it is found.
     const fn is_certain(&self) -> bool {
-        matches!(self, Self::Udp | Self::Tcp | Self::Address)
+        matches!(self, Self::LastSeed | Self::Udp | Self::Tcp | Self::Address)
     }
 }
 
@@ -172,6 +173,12 @@ impl Peers {
             let remedy = "Check the name in cluster.seeds, and the DNS resolver of this server.".to_owned();
             (Subject::SeedName(name.clone(), *port), (text, remedy))
         }));
+
+        if self.has_lost_all_seeds(known) {
+            let text = "all seeds are gone, so a new server with this config cannot join";
+            let remedy = "Put a name that leads to the running servers into cluster.seeds, here and in the image.";
+            found.push((Subject::LastSeed, (text.to_owned(), remedy.to_owned())));
+        }
         found
     }
 

@@ -45,7 +45,7 @@ const KEYS_BYTES: usize = 10;
 /// The maximum size of the digest of a node's report about rollouts.
 const ROLLOUTS_BYTES: usize = 11;
 /// The maximum size of what a node says about its departure, files, actions and turn.
-const LOCAL_BYTES: usize = 16;
+const LOCAL_BYTES: usize = 17;
 /// The maximum size of the symptoms of all applications: two numbers with a bit for each.
 const SYMPTOMS_BYTES: usize = 20;
 /// A process uses at most this many generations above its boot; the boot of the next process is higher.
@@ -308,6 +308,8 @@ pub struct NodeState {
     pub survivor_rule: SurvivorRule,
     /// The applications that the owner observes without having them.
     pub observes: Vec<ShortDigest>,
+    /// Whether the owner has `leave_on_stop`. It stays set when the leader forgets the owner for that reason.
+    pub is_transient: bool,
     /// What only a later release can read.
     pub later: Later,
 }
@@ -341,6 +343,7 @@ impl NodeState {
             work: None,
             survivor_rule: SurvivorRule::Undecided,
             observes: Vec::new(),
+            is_transient: false,
             later: Later::default(),
         }
     }
@@ -353,6 +356,11 @@ impl NodeState {
     /// Whether the owner counts for no majority: it has left, was forgotten, or has lost its vote after a stop.
     pub const fn is_gone(&self) -> bool {
         self.leaving.is_some() && !self.keeps_vote
+    }
+
+    /// Whether the owner has died, and was forgotten early because it had `leave_on_stop`.
+    pub fn is_lost(&self) -> bool {
+        self.is_transient && self.departure == Some(Departure::Forgotten)
     }
 
     /// Whether the owner wrote it in the process that has this generation: the boot itself or a renewal of it.

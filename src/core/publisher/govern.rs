@@ -125,6 +125,9 @@ impl Publisher {
                 AppCondition::MemberDown if known.site_answers(app, member) && (needs_other || is_in_dns(member)) => {
                     (claim.standing, claim.is_answering) = (AppCondition::Up, true);
                 }
+                AppCondition::TakenOut if needs_other && known.stopped_site_answers(app, member) => {
+                    (claim.standing, claim.is_answering) = (AppCondition::Up, true);
+                }
                 AppCondition::MemberDown if published.contains(member) && !self.given_up.contains(member) => {
                     let since = *self.unconfirmed.entry(member.clone()).or_insert(now);
                     if now.since(since) < timeout {

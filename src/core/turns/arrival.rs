@@ -78,7 +78,10 @@ impl Turns {
             let has_nothing_to_deploy = !rolling.deployed.is_empty() && self.releases.is_current(facts);
             let has_caught_up = (is_done || has_nothing_to_deploy) && !is_in_turn;
             let mut failed = self.registry.iter().filter(|(_, record)| record.has_failed(known));
-            let has_failed = failed.any(|(_, record)| record.turn.work == TurnWork::Action);
+            let has_failed = failed.any(|(_, record)| {
+                let is_lost_newcomer = record.absent_since.is_some() && releases::is_rolled_out(known, facts);
+                record.turn.work == TurnWork::Action && !is_lost_newcomer
+            });
             if has_caught_up || has_failed || policy::old_release(known).is_some() {
                 self.arrival = Arrival::Over;
             }

@@ -100,7 +100,7 @@ impl Turns {
     /// Why a drain that has begun must not lead to the work.
     pub(super) fn drain_obstacle(&self, known: &Known, facts: &Facts<'_>, own: &Own) -> Option<Obstacle> {
         let (name, apps) = (&known.settings.name, Vec::from_iter(&own.drain.must_leave));
-        self.stop(known, (name, own.turn.has_failed), own.turn.job)
+        self.stop(known, facts, (name, own.turn.has_failed), own.turn.job)
             .or_else(|| self.danger(known, facts, name, own.turn.work, &apps))
     }
 

@@ -123,7 +123,7 @@ impl Turns {
         (work, job): Work,
         apps: &[&AppName],
     ) -> Option<Obstacle> {
-        self.stop(known, (member, is_repair), job)
+        self.stop(known, facts, (member, is_repair), job)
             .or_else(|| self.rival(known, member, job).filter(|_| !is_repair))
             .or_else(|| old_release(known).cloned().map(Obstacle::OldRelease))
             .or_else(|| self.danger(known, facts, member, work, apps))
@@ -134,6 +134,7 @@ impl Turns {
     pub(super) fn stop(
         &self,
         known: &Known,
+        facts: &Facts<'_>,
         (member, is_repair): (&NodeName, bool),
         job: ShortDigest,
     ) -> Option<Obstacle> {
@@ -151,7 +152,7 @@ impl Turns {
         } else {
             rivals.find(|(_, record)| record.has_failed(known)).map(|(holder, _)| Obstacle::Failed(holder.clone()))
         };
-        rival.or_else(|| watch::worse(known, member, job).filter(|_| !is_repair).cloned().map(Obstacle::Worse))
+        rival.or_else(|| watch::worse(known, facts, member, job).filter(|_| !is_repair).cloned().map(Obstacle::Worse))
     }
 
     /// Several turns may be open only for one job, and after a member has done that job well.

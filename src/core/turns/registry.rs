@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::Turns;
 use super::own::Own;
+use super::{Facts, Turns, releases};
 use crate::cluster::known::Known;
 use crate::membership::ablation::Safeguard;
 use crate::node::effect::Effect;
@@ -173,6 +173,23 @@ impl Turns {
                 });
             }
         }
+    }
+
+    pub(crate) fn has_holders(&self) -> bool {
+        !self.registry.is_empty()
+    }
+
+    /// The turns that nobody will end, and that protect nobody: the holder had `leave_on_stop` and is gone, and the others
+    /// have the release already.
+    pub(crate) fn abandoned(&self, known: &Known, facts: &Facts<'_>) -> Vec<(NodeName, Version)> {
+        let mut turns = Vec::new();
+        for (holder, record) in self.registry.iter() {
+            let is_gone = record.absent_since.is_some() && known.is_transient(holder) && known.is_forgotten(holder);
+            if is_gone && record.turn.work == TurnWork::Action && releases::is_rolled_out(known, facts) {
+                turns.push((holder.clone(), record.turn.version));
+            }
+        }
+        turns
     }
 
     /// The node state of `member` that has its open turn, if it has one.

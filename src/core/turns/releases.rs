@@ -64,6 +64,26 @@ pub(super) fn is_deployed_elsewhere(known: &Known, facts: &Facts<'_>) -> bool {
     })
 }
 
+/// Whether all members that serve have the current values. A deploy then only brings others up to date, so stopping it
+/// would protect nobody.
+pub(super) fn is_rolled_out(known: &Known, facts: &Facts<'_>) -> bool {
+    let mut is_proven = false;
+    for key in keys(known).into_iter().filter(|key| deployers(known, key).next().is_some()) {
+        let Some(text) = current(facts, key) else { continue };
+        let serving = Vec::from_iter(deployers(known, key).filter(|(name, _)| serves(known, name)));
+        if serving.is_empty() || serving.iter().any(|(_, deployed)| **deployed != abbreviate(&text)) {
+            return false;
+        }
+        is_proven = true;
+    }
+    is_proven
+}
+
+fn serves(known: &Known, member: &NodeName) -> bool {
+    let apps = &known.view.members()[member].apps;
+    (apps.is_empty() || apps.values().any(|app| app.up)) && known.work(member).is_none_or(|it| !it.is_held_back)
+}
+
 #[derive(Debug)]
 pub(super) struct Releases(pub(super) StoredReleases);
 

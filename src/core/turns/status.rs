@@ -210,7 +210,7 @@ impl Turns {
             })
         };
         let name = &known.settings.name;
-        let state = match (own.turn.phase, self.stop(known, (name, false), own.turn.job)) {
+        let state = match (own.turn.phase, self.stop(known, facts, (name, false), own.turn.job)) {
             (TurnPhase::Failed, _) if !own.is_action() => ResultState::Blocked,
             (TurnPhase::Failed, _) if self.follow_up(known, facts, own).is_none() => {
                 let failure = own.failure.as_deref().unwrap_or_default();

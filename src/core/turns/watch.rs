@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::own::Own;
 use super::recovery::{MAX_RELAPSES, is_shared, judged};
-use super::{Facts, Turns, queue};
+use super::{Facts, Turns, queue, releases};
 use crate::cluster::known::Known;
 use crate::membership::ablation::Safeguard;
 use crate::protocol::node_state::{AppState, ShortDigest};
@@ -90,9 +90,9 @@ impl Watch {
 
 /// The members that are watched after this work, each with whether it has got worse or has died.
 fn watched(known: &Known, job: ShortDigest) -> impl Iterator<Item = (&NodeName, bool)> {
-    known.view.members().iter().filter(|(_, it)| !it.is_gone()).filter_map(move |(name, member)| {
+    known.view.members().iter().filter(|(_, it)| !it.is_gone() || it.is_lost).filter_map(move |(name, member)| {
         let report = known.work(name).filter(|report| report.watched == Some(job))?;
-        Some((name, report.is_worse || member.state == MemberState::Down))
+        Some((name, report.is_worse || member.reported_state() == MemberState::Down))
     })
 }
 
@@ -100,10 +100,18 @@ pub(super) fn is_watched_elsewhere(known: &Known, job: ShortDigest) -> bool {
     watched(known, job).any(|(name, _)| *name != known.settings.name)
 }
 
-/// A member that keeps `member` from doing this work. Nothing is saved by stopping one that has just done it too.
-pub(super) fn worse<'a>(known: &'a Known, member: &NodeName, job: ShortDigest) -> Option<&'a NodeName> {
+/// A member that keeps `member` from doing this work. Nothing is saved by stopping one that has just done it too. Nor
+/// does a dead member with `leave_on_stop` stop a newcomer from getting the release that all others have.
+pub(super) fn worse<'a>(
+    known: &'a Known,
+    facts: &Facts<'_>,
+    member: &NodeName,
+    job: ShortDigest,
+) -> Option<&'a NodeName> {
     let has_done_it = known.work(member).is_some_and(|report| report.watched == Some(job));
-    watched(known, job).find(|(_, is_worse)| *is_worse && !has_done_it).map(|(name, _)| name)
+    let is_catching_up = || known.work(member).is_some_and(|it| it.is_pending) && releases::is_rolled_out(known, facts);
+    let is_excused = |name: &NodeName| known.is_transient(name) && !known.is_active(name) && is_catching_up();
+    watched(known, job).find(|(name, is_worse)| *is_worse && !has_done_it && !is_excused(name)).map(|(name, _)| name)
 }
 
 impl Turns {

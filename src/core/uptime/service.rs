@@ -46,7 +46,7 @@ impl Service {
         let reason = || known.check_failure(app, server).unwrap_or_default();
         let term = known.node_states.get(server).and_then(|state| state.app(app)?.maintenance.as_ref());
         let note = term.and_then(|term| term.note.as_ref()).map(ToString::to_string).unwrap_or_default();
-        let (cause, detail, is_serving) = match (member.state, seen.state, turn) {
+        let (cause, detail, is_serving) = match (member.reported_state(), seen.state, turn) {
             (MemberState::Down, ..) if turn.is_none_or(|it| it.work != TurnWork::Reboot) => {
                 (Cause::Unreachable, "", false)
             }

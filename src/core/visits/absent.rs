@@ -48,7 +48,13 @@ fn period(known: &Known) -> Duration {
 fn addresses(known: &Known, app: &App, member: &NodeName) -> Vec<IpAddr> {
     let mut addresses = match known.node_states.get(member) {
         Some(state) => {
-            let report = state.app(&app.name).filter(|it| it.state == AppState::Up);
+            // A stop shows as maintenance, but without the term of an operator's order.
+            let is_only_stopped = known.stopped_peer.is_some()
+                && state.is_stopping
+                && state.turn.is_none_or(|turn| !turn.has_failed)
+                && known.check_failure(&app.name, member).is_none();
+            let report = state.app(&app.name);
+            let report = report.filter(|it| it.state == AppState::Up || is_only_stopped && it.maintenance.is_none());
             let report = report.filter(|it| it.selection.as_ref().is_none_or(|it| it.mode != Mode::Primary));
             report.map(|it| it.publish.clone()).unwrap_or_default()
         }
@@ -76,7 +82,7 @@ fn expects_ipv4(known: &Known, app: &App, addresses: &[IpAddr], earlier: Option<
 impl Absent {
     /// Forgets the answers that are too old, or all if no member is missing.
     pub(super) fn update(&mut self, known: &Known, now: Instant) {
-        if known.absent.is_none() {
+        if known.missing_peer().is_none() {
             *self = Self::default();
         } else {
             self.due.get_or_insert(now);
@@ -108,7 +114,7 @@ impl Absent {
         let mut questions = Vec::new();
         // On one machine, no answer shows that it came from the other server.
         let is_trial = known.membership.identity().address.ip().is_loopback();
-        let Some(member) = known.absent.as_ref().filter(|_| known.settings.test_visits && !is_trial) else {
+        let Some(member) = known.missing_peer().filter(|_| known.settings.test_visits && !is_trial) else {
             return questions;
         };
 

@@ -35,7 +35,7 @@ impl Simulation {
                 self.on_stream(machine, output);
             }
             // No name has an address, unless a test answers with `Input::Resolved`.
-            Output::Resolve { .. } => self.network.traffic.lookups += 1,
+            Output::Resolve { name, port } => self.look_up_seed(machine, name, port),
             Output::LookUpRecord(name) => self.look_up_record(machine, name),
             Output::Check { number, app } => self.check(machine, number, &app),
             Output::AskWitness { number, app } => self.ask_witness(machine, number, &app),

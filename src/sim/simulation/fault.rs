@@ -25,6 +25,15 @@ impl Simulation {
         self.end(machine, true);
     }
 
+    /// Destroys a machine that has `leave_on_stop`. The others may stop counting it ten seconds later.
+    pub fn terminate(&mut self, machine: usize) {
+        self.power_off(machine);
+
+        let state = &mut self.machines[machine];
+        (state.is_removed, state.counts_until) = (true, self.now + Duration::from_secs(10));
+        self.record_change();
+    }
+
     pub(super) fn end(&mut self, machine: usize, crashed: bool) {
         self.end_recorder(machine, crashed);
         let state = &mut self.machines[machine];

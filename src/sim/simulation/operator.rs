@@ -56,6 +56,7 @@ impl Simulation {
             two_node: template.two_node,
             witness: template.witness.clone(),
             test_visits: true,
+            leave_on_stop: template.leave_on_stop,
             governor: template.governor,
             turns: template.turns.clone(),
             machine_boot: state.boots.to_string(),

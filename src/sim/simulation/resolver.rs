@@ -26,6 +26,16 @@ pub struct Resolver {
 }
 
 impl Simulation {
+    /// Answers for the template's seed name. Tests answer for other names themselves.
+    pub(super) fn look_up_seed(&mut self, machine: usize, name: String, port: u16) {
+        self.network.traffic.lookups += 1;
+
+        if self.template.seed_name.as_ref() == Some(&name) {
+            let addresses = self.machines.iter().filter(|it| it.runs()).map(|it| it.address).collect();
+            self.schedule_input(machine, LOOKUP_TAKES, Input::Resolved { name, port, addresses });
+        }
+    }
+
     pub(super) fn look_up_record(&mut self, machine: usize, name: String) {
         let Resolver { forced, cache: (addresses, expires), lookups } = &mut self.resolver;
         *lookups += 1;

@@ -230,6 +230,11 @@ fn without_the_question_tcp_only_nodes_are_called_down() {
 }
 
 #[test]
+fn without_forgetting_servers_that_have_lost_their_votes_elect_a_second_leader() {
+    assert!((1..=100).any(|seed| crate::fleet::elects_two(seed, Safeguards::without(Safeguard::Forgetting))));
+}
+
+#[test]
 fn every_safeguard_has_its_test() {
     let text = [include_str!("controls.rs"), include_str!("invariants.rs")].concat();
     for safeguard in Safeguard::ALL {

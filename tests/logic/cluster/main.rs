@@ -14,6 +14,7 @@ mod controls;
 mod dns_watch;
 mod events;
 mod files;
+mod fleet;
 mod governor;
 mod growth;
 mod healing;

@@ -100,6 +100,7 @@ fn any_node_state(rng: &mut StdRng) -> Report {
         work: None,
         local_health: Default::default(),
         survivor_rule: Default::default(),
+        is_transient: false,
         keeps_vote: false,
         departure: None,
         reasons: Default::default(),

@@ -6,7 +6,8 @@ use crate::net::{Net, chat, seeds};
 
 const LOST: &str = "web3 has no majority: it reaches 1 of 3 servers, but not web1 and web2. Unless the missing servers have a \
                     majority of their own, failover has stopped. At the last known update, www.example.org had web1, web2 \
-                    and web3. Start them, or repair the network. Only if they are gone for good, run `picored forget web1 \
+                    and web3. Start them, or repair the network. Only if they are gone for good, and not just out of \
+                    reach, run `picored forget web1 \
                     web2` on web3.";
 
 fn site(seed: u64, count: usize) -> Net {

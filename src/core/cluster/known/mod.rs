@@ -4,6 +4,7 @@ pub(crate) mod cost;
 mod evidence;
 pub(crate) mod handlers;
 mod observers;
+mod pair;
 mod published;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -91,6 +92,8 @@ pub(crate) struct Known {
     pub(crate) is_survivor: bool,
     /// The other one of two servers, while it is suspected, down or unseen, and the config lets this node act alone.
     pub(crate) absent: Option<NodeName>,
+    /// The same while it is stopped. It may be back behind a broken link, but nothing reports it as a failure.
+    pub(crate) stopped_peer: Option<NodeName>,
     /// The applications whose site still answers on that server.
     pub(crate) answering: BTreeSet<AppName>,
     /// Whether a site answers there only over IPv6, and this node does not reach its witness over IPv4 either.
@@ -149,6 +152,7 @@ impl Known {
             led_since: None,
             is_survivor: false,
             absent: None,
+            stopped_peer: None,
             answering: BTreeSet::new(),
             lacks_ipv4: false,
             awaits_returns: true,
@@ -181,16 +185,6 @@ impl Known {
         self.view.members().get(member).is_some_and(|it| it.state.is_active())
     }
 
-    /// The [absent](Self::absent) member, once it is more than a suspect.
-    pub(crate) fn lost_peer(&self) -> Option<&NodeName> {
-        self.absent.as_ref().filter(|other| !self.is_active(other))
-    }
-
-    /// Whether `member` is silent, while `app` still answers at its published address.
-    pub(crate) fn site_answers(&self, app: &AppName, member: &NodeName) -> bool {
-        self.answering.contains(app) && self.absent.as_ref() == Some(member)
-    }
-
     /// Whether there was a leader at the last look.
     pub(crate) const fn sees_majority(&self) -> bool {
         self.led_since.is_some()
@@ -209,6 +203,21 @@ impl Known {
     /// Whether a member has a release that elects leaders, as far as this node knows.
     pub(crate) fn can_answer(&self, name: &NodeName) -> bool {
         self.node_states.get(name).is_none_or(|node_state| node_state.release.has_leader())
+    }
+
+    /// Whether a member has `leave_on_stop`.
+    pub(crate) fn is_transient(&self, name: &NodeName) -> bool {
+        self.node_states.get(name).is_some_and(|it| it.is_transient)
+    }
+
+    /// Whether any member has `leave_on_stop`, so that the voters change without an operator.
+    pub(crate) fn is_fleet(&self) -> bool {
+        self.node_states.iter().any(|it| it.is_transient)
+    }
+
+    /// Whether this node may forget members by itself. A node that is alone may be the one that is cut off.
+    pub(crate) fn may_forget(&self) -> bool {
+        self.sees_majority() && self.membership.active().next().is_some()
     }
 
     /// Whether a member has left for good or was forgotten.

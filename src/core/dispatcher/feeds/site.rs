@@ -127,6 +127,7 @@ impl Site {
         let (kind, is_certain) = match member.map(|it| it.state) {
             None => (EventKind::MemberDown, !known.awaits_returns),
             Some(MemberState::Down) => (EventKind::MemberDown, is_dead(pass, name)),
+            Some(MemberState::Left) if member.is_some_and(|it| it.is_lost) => (EventKind::MemberDown, true),
             Some(MemberState::Left) => (EventKind::MemberLeft, true),
             Some(MemberState::Suspect) => return None,
             _ if member.is_some_and(|it| it.handlers.is_none()) => return None,
@@ -165,7 +166,7 @@ impl Site {
             let seen = known.view.members().get(member);
             // The generation of a member that has not returned from a restart of all nodes is not known.
             let of_member = |kind| view::member_event_id(kind, member, seen.map_or(step, |it| it.generation));
-            let id = match (app, seen.map(|it| it.state), known.node_states.get(member)) {
+            let id = match (app, seen.map(Member::reported_state), known.node_states.get(member)) {
                 (None, ..) => of_member(kind),
                 (Some(app), Some(state), Some(report)) if state.is_active() => view::app_event_id(kind, app, report),
                 (Some(app), Some(MemberState::Left), _) => format!("{}/{app}", of_member(EventKind::MemberLeft)),

@@ -11,6 +11,9 @@
 //!
 //! A survivor whose own check fails, or that has lost IPv4, never takes the record back: it has nothing better to offer.
 //!
+//! A stopped server may be back behind a broken link, so it counts too. But its site also answers while only its daemon is
+//! off. So a healthy survivor still writes each change, such as the removal that the stop has asked for.
+//!
 //! A run that must not write reads the record instead, so that the receipt stays true. That costs no additional request.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -78,7 +81,7 @@ pub(super) struct Survivor {
 
 /// The application of `key` and the missing server, once that is more than a suspect.
 fn contest<'a>(known: &'a Known, key: &'a ScopeKey) -> Option<(&'a AppName, &'a NodeName)> {
-    key.app.as_ref().zip(known.lost_peer())
+    key.app.as_ref().zip(known.lost_peer().or(known.stopped_peer.as_ref()))
 }
 
 /// The priorities of this node and of `other`, unless both are published together. An unknown one counts as the best.
@@ -131,17 +134,20 @@ impl Guards {
     pub(super) fn yields_record(&mut self, cx: Context<'_>, records: &mut RecordStore, key: &ScopeKey) -> bool {
         let Context { known, facts, now } = cx;
         let Some((app, other)) = contest(known, key) else { return false };
+        let is_stopped = known.stopped_peer.is_some();
         if !self.survivor.tries.contains_key(key) {
             let receipt = known.receipts.get(&(ShortDigest::of_name(&key.handler), app.clone()));
             let written = receipt.map(|it| it.revision.clone()).unwrap_or_default();
             self.survivor.tries.insert(key.clone(), Tries { written, ..Tries::default() });
-            // If the other server runs, it is about to write too.
-            records.await_late_writes(known, now.at, key);
+            if !is_stopped {
+                // If the other server runs, it is about to write too.
+                records.await_late_writes(known, now.at, key);
+            }
         }
-        let (rank, answers) = (self.survivor.rank(cx, app, other), known.site_answers(app, other));
+        let (rank, answers) = (self.survivor.rank(cx, app, other), known.answering.contains(app));
         let tries = self.survivor.tries.entry(key.clone()).or_default();
         let is_repeat = tries.written == rendezvous::revision(facts.governor.wanted(app).unwrap_or_default());
-        if answers && !tries.has_answered {
+        if answers && !tries.has_answered && !is_stopped {
             // If it has just recovered, it is about to write itself back.
             records.await_late_writes(known, now.at, key);
         }
@@ -155,9 +161,10 @@ impl Guards {
         match rank {
             _ if !known.safeguards.has(Safeguard::SurvivorRetries) => is_repeat,
             _ if is_repeat && known.lacks_ipv4 => true,
-            _ if is_futile && (is_repeat || tries.differs) => true,
+            _ if is_futile && (is_repeat || tries.differs || answers) => true,
             Rank::First => false,
             _ if tries.has_room => false,
+            _ if answers && is_stopped => is_repeat,
             _ if answers => is_repeat || !facts.governor.is_published(app, other),
             Rank::Equal => false,
             Rank::Second => is_repeat && !tries.has_answered && now.at < tries.next,
@@ -221,7 +228,7 @@ impl Guards {
         let is_switch = *changed && tries.written == draft.revision;
         if is_switch {
             self.silence.record_activity(cx.now.at, out);
-        } else if *changed && !draft.has_published(other) {
+        } else if *changed && !draft.has_published(other) && cx.known.stopped_peer.is_none() {
             self.silence.record_removal(app, other, out);
         }
         let switches = if *changed { tries.switches.saturating_add(1) } else { 0 };
@@ -249,8 +256,10 @@ impl Guards {
                 };
                 (format!("{other} has undone its change of {app}, so both were running"), next)
             };
-            let remedy =
-                format!("Check that picored runs on {other}, and the network between them. Until then, {own} {next}.");
+            let remedy = format!(
+                "Check that picored runs on {other}, and the network between them. Until then, {own} {next}. If {other} \
+                 is gone for good, run `picored forget {other}`."
+            );
             Some(ProblemKind::Split.about(app, format!("{own} cannot reach {other}, but {text}"), remedy))
         };
         known.view.apps().filter_map(problem).collect()

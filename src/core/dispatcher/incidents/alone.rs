@@ -23,7 +23,7 @@ impl Incidents {
     /// Follows a notice that this node has sent.
     pub(super) fn record_alone(&mut self, known: &Known, handler: ShortDigest, changes: &Changes) {
         let Some(key) = key(known, handler) else { return };
-        let is_alone = known.absent.is_some() && known.safeguards.has(Safeguard::LoneIncidents);
+        let is_alone = known.missing_peer().is_some() && known.safeguards.has(Safeguard::LoneIncidents);
 
         let mut open = self.notified.remove(&key).map(|list| list.open).unwrap_or_default();
         for (subject, reported) in changes {

@@ -185,8 +185,8 @@ impl Incidents {
         };
         Some(format!(
             "{own} has no majority: it reaches {} of {} servers, but not {}. Unless the missing servers have a majority of \
-             their own, failover has stopped.{} Start them, or repair the network. Only if they are gone for good, run \
-             `picored forget {names}` on {own}.",
+             their own, failover has stopped.{} Start them, or repair the network. Only if they are gone for good, and not \
+             just out of reach, run `picored forget {names}` on {own}.",
             reached.len(),
             reached.len() + missing.len(),
             wording::servers(&missing),

@@ -35,6 +35,8 @@ pub struct Settings {
     pub witness: Option<TcpCheck>,
     /// Whether to make test visits.
     pub test_visits: bool,
+    /// Whether this server is not expected back once it has stopped or died.
+    pub leave_on_stop: bool,
     /// How careful removals are.
     pub governor: GovernorRules,
     /// The rules for turns.

@@ -59,6 +59,7 @@ pub struct Report {
     work: Option<Box<WorkReport>>,
     survivor_rule: SurvivorRule,
     observes: Vec<ShortDigest>,
+    is_transient: bool,
     later: Later,
 }
 
@@ -92,7 +93,7 @@ struct Description {
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
     optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, departure, has_files, local_health, turn,
-        refused, intermittent, work, survivor_rule, observes;
+        refused, intermittent, work, survivor_rule, observes, is_transient;
     later
 });
 fields!(growing Description {
@@ -245,6 +246,7 @@ impl From<&NodeState> for Report {
             turn: node_state.turn,
             work: node_state.work.clone(),
             survivor_rule: node_state.survivor_rule,
+            is_transient: node_state.is_transient,
             observes: node_state.observes.clone(),
             refused: apps_with(node_state, Symptom::Refused),
             intermittent: apps_with(node_state, Symptom::Intermittent),
@@ -337,6 +339,7 @@ impl Report {
             turn: self.turn,
             work: self.work,
             survivor_rule: self.survivor_rule,
+            is_transient: self.is_transient,
             observes: self.observes,
             tags,
             later,

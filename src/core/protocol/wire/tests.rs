@@ -302,7 +302,7 @@ fn the_largest_config_fits() {
     largest.node = NodeName::new(&longest).unwrap();
     largest.keys = Some(two_keys());
     (largest.has_files, largest.local_health, largest.turn) = (true, LocalHealth::Failing, Some(largest_turn()));
-    largest.departure = Some(Departure::Forgotten);
+    (largest.departure, largest.is_transient) = (Some(Departure::Forgotten), true);
     let tag = ShortDigest::new(&[1; 32]);
     largest.handlers = vec![largest.handlers[0]; MAX_HANDLERS];
     (largest.failing, largest.holding, largest.sees_down) =
@@ -357,7 +357,8 @@ fn observed_applications_follow_the_released_bytes_and_fit_beside_tags() {
 fn departure_follows_the_released_bytes() {
     let plain = NodeState { leaving: Some(1), keeps_vote: true, ..node_state("web1", 1, 7, AppState::Up) };
     for departure in Departure::ALL {
-        let said = NodeState { departure: Some(departure), ..plain.clone() };
+        let said =
+            NodeState { departure: Some(departure), is_transient: departure == Departure::Forgotten, ..plain.clone() };
         let (released, bytes) = (bytes(&Report::from(&plain)), bytes(&Report::from(&said)));
         assert!(bytes[1..].starts_with(&released[1..]));
         assert_eq!(Report::read(&mut &bytes[..]).unwrap().complete(None), Some(said));

@@ -34,6 +34,8 @@ const CALM_DIVISOR: u32 = 5;
 const REPEAT_WINDOW: Duration = Duration::from_secs(1800);
 /// A failure that begins within the TTL and this time after a removal may be caused by it.
 const EFFECT_MARGIN: Duration = Duration::from_secs(60);
+/// If only one member remained, that time ends this soon after the return. Its checks need a while to show an overload.
+const RETURN_MARGIN: Duration = Duration::from_secs(20);
 
 type Claims = BTreeMap<NodeName, AppHealth>;
 
@@ -140,6 +142,12 @@ impl Governor {
     pub(crate) fn record_removals(&mut self, now: Instant, ttl: &dyn Fn(&AppName) -> Duration) {
         for (app, governed) in &mut self.apps {
             let (state, published) = (&mut governed.shared, &governed.published);
+            for (member, removal) in &mut state.removals {
+                if removal.is_up && removal.remaining.len() < 2 && published.contains_key(member) {
+                    removal.until = removal.until.min(now + RETURN_MARGIN);
+                }
+            }
+
             for member in state.leaving.extract_if(.., |member| !published.contains_key(member)) {
                 // Failed members are about to leave too, unless there are no others.
                 let (failed, healthy): (Vec<_>, Vec<_>) =
