@@ -62,6 +62,8 @@ pub(crate) struct Answer<'a> {
     gap: Option<Gap<'a>>,
     /// Whether it is published in DNS, and not only elsewhere.
     is_dns: bool,
+    /// Whether the record follows a primary, which picored never promotes.
+    needs_promotion: bool,
 }
 
 /// Judges each application that a member has.
@@ -72,7 +74,12 @@ pub(crate) fn assess<'a>(known: &'a Known, facts: &Facts<'a>) -> Vec<Answer<'a>>
     let answers = apps.map(|app| {
         let publishers = (facts.publishers)(app);
         let question = Question { known, facts, app, publishers: &publishers, absences: &absences };
-        Answer { app, gap: question.gap(), is_dns: publishers.iter().any(|it| it.is_dns) }
+        Answer {
+            app,
+            gap: question.gap(),
+            is_dns: publishers.iter().any(|it| it.is_dns),
+            needs_promotion: facts.governor.follows_primary(app),
+        }
     });
     answers.collect()
 }
@@ -307,8 +314,11 @@ impl Answer<'_> {
 
     /// The answer without its subject, such as `not protected: ...`.
     fn text(&self) -> String {
-        let protected = || "protected against the failure of any one server".to_owned();
-        self.gap.as_ref().map_or_else(protected, |gap| gap.text(if self.is_dns { "in DNS" } else { "published" }))
+        match &self.gap {
+Some(gap) => gap.text(if self.is_dns { "in DNS" } else { "published" }),
+None if self.needs_promotion => "protected, but not automatically: if the primary fails, a person or another tool must promote a standby".to_owned(),
+None => "protected against the failure of any one server".to_owned(),
+}
     }
 
     pub(crate) fn status(&self) -> ProtectionStatus {

@@ -4,7 +4,7 @@ use picored_core::config::Mode;
 use picored_core::node::Notice;
 use picored_core::protocol::node_state::{NodeState, Release};
 use picored_core::publisher::governor::Gate;
-use picored_core::types::status::{AppStatus, TurnPhase};
+use picored_core::types::status::{AppStatus, Protection, TurnPhase};
 use picored_sim::{Command, Simulation};
 
 use crate::net::{Net, names, node_name, seeds};
@@ -252,4 +252,17 @@ fn status_names_a_leader_that_takes_the_mode_for_single() {
     let release = Release { major: 0, minor: 3, patch: 0 };
     node.merge_state(NodeState { sequence: state.sequence + 1, release, ..state });
     assert_eq!(node.status().selections[0].ignored_by, Some(node_name(leader).to_string()));
+}
+
+#[test]
+fn protection_says_who_must_promote() {
+    let net = database(1, 3);
+
+    for machine in 0..3 {
+        let status = net.node(machine).status();
+        let answer = &status.protection[0];
+        assert!(answer.text.contains("a person or another tool must promote"), "{answer:?}");
+        assert_eq!(answer.state, Protection::Protected);
+        assert!(status.problems.is_empty(), "{:?}", status.problems);
+    }
 }
