@@ -159,6 +159,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
     let clock = Clock::new();
     let (maintenance, holds) = (state.maintenance(), state.holds());
     let stored = Stored {
+        is_newcomer: state.is_newcomer(&remembered),
         remembered,
         claimed: state.claimed(),
         receipts: state.read_json(&files::RECEIPTS),

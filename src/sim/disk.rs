@@ -48,6 +48,8 @@ pub struct Disk {
     pub generation: u64,
     /// The members of the cluster.
     pub remembered: Vec<Place>,
+    /// Whether it has the mark of `join-script`.
+    pub is_newcomer: bool,
     /// The addresses that members have published.
     pub claimed: OwnedAddresses,
     /// What was published last.

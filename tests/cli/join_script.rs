@@ -213,3 +213,43 @@ fn second_site_of_the_manual_is_one_file_for_all_servers() {
         assert_eq!((shop.name.as_str(), shop.publish), ("shop", vec![address.into()]));
     }
 }
+
+#[test]
+fn only_the_first_run_marks_the_server_as_a_newcomer() {
+    let (site, new) = (Site::new(), tempfile::tempdir().unwrap());
+    let (script, _) = join_script(&site.config(&site.good()), &["127.0.0.4", "--name", "web4"]);
+    let state = new.path().join(site.at("state").strip_prefix("/").unwrap());
+
+    assert!(run(&script, &site, new.path()).status.success());
+    assert!(state.join("newcomer").exists());
+    assert_eq!(fs::metadata(&state).unwrap().permissions().mode() & 0o777, 0o700);
+
+    fs::remove_dir_all(&state).unwrap();
+    assert!(run(&script, &site, new.path()).status.success());
+    assert!(!state.exists());
+}
+
+#[test]
+fn backup_ranks_after_this_server_in_each_application() {
+    let site = Site::new();
+    let shop = "[[app]]\nname = \"shop\"\npriority = 3\ncheck = { ttl = \"30s\" }\n";
+    let main = format!("{}\n{shop}", site.good());
+    let arguments = ["127.0.0.4", "--name", "web4", "--backup"];
+
+    let (script, warnings) = join_script(&site.config(&main), &arguments);
+    assert!(!warnings.contains("priority"), "{warnings}");
+    let drop_in = script.split_once("<<'END' &&\n").unwrap().1.split_once("END\n").unwrap().0;
+    let files = [
+        ConfigFile { name: "picored.toml".into(), text: main },
+        ConfigFile { name: "local.toml".into(), text: drop_in.into() },
+    ];
+    let apps = Config::from_files(&files, "host").unwrap().apps;
+    assert_eq!([apps[0].selection.priority, apps[1].selection.priority], [2, 4]);
+    assert_eq!(apps[1].publish, apps[0].publish);
+
+    let config = site.config(&site.good());
+    fs::create_dir(site.at("picored.d")).unwrap();
+    fs::write(site.at("picored.d/shop.toml"), shop).unwrap();
+    let error = complaint(1, &[&["join-script", "--config", &config], &arguments[..]].concat());
+    assert!(error.contains("shop.toml: move that line to"), "{error}");
+}

@@ -1,5 +1,5 @@
-//! The drop-in with a new server's own values: its name, its gossip address, its seeds, its published addresses, and
-//! the address of a check that has this server's.
+//! The drop-in with a new server's own values: its name, its gossip address, its seeds, its published addresses, a
+//! backup's priority, and the address of a check that has this server's.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -108,17 +108,27 @@ pub(super) fn text(
     for name in args.publish.iter().filter_map(|(app, _)| app.as_ref()) {
         ensure!(apps.iter().any(|app| app.name == *name), "--publish: the shared config has no application {name}");
     }
+    ensure!(
+        !args.backup || !apps.is_empty(),
+        "--backup: the shared config has no application: run this on the primary"
+    );
     let names_addresses = |app: &App| with_publish.contains(app.name.as_str());
     let has_default = apps.iter().any(|app| names_addresses(app));
     for app in apps {
+        let mut heading = format!("\n[[app]]\nname = \"{}\"", app.name);
+        if args.backup {
+            heading += &format!("\npriority = {}", backup_priority(app, shared)?);
+        }
+
         // A section that takes its addresses from the others does so on the new server too.
         let is_given = args.publish.iter().any(|(name, _)| name.as_ref() == Some(&app.name));
         if has_default && !names_addresses(app) && !is_given && own_check(here, app).is_none() {
+            lines.extend(args.backup.then_some(heading));
             continue;
         }
 
         let published = publish(args, app, own.ip())?;
-        lines.push(format!("\n[[app]]\nname = \"{}\"\npublish = {}", app.name, list(&published)));
+        lines.push(format!("{heading}\npublish = {}", list(&published)));
         let Some((kind, old)) = own_check(here, app) else { continue };
         let sets_it =
             |file: &ConfigFile| file.keys().iter().any(|key| key[..] == ["app", app.name.as_str(), "check", kind]);
@@ -134,6 +144,22 @@ pub(super) fn text(
         }
     }
     Ok(lines.join("\n") + "\n")
+}
+
+/// The priority after this server's. The validation of the new config refuses one that is too large.
+fn backup_priority(app: &App, shared: &[ConfigFile]) -> anyhow::Result<u16> {
+    // Only one drop-in may set a key.
+    for file in &shared[1..] {
+        ensure!(
+            file.keys().iter().all(|key| key[..] != ["app", app.name.as_str(), "priority"]),
+            "--backup: the new server would copy the `priority` of {} from {}: move that line to {}",
+            app.name,
+            file.name,
+            shared[0].name
+        );
+    }
+
+    Ok(u16::from(app.selection.priority) + 1)
 }
 
 /// The key and the address of a check that connects to an address.
@@ -211,10 +237,7 @@ pub(super) fn copied_priorities(shared: &[ConfigFile], there: &Config) -> Vec<St
     let copied =
         there.apps.iter().filter(|app| keys.iter().any(|key| key[..] == ["app", app.name.as_str(), "priority"]));
     let warning = |App { name, selection, .. }: &App| {
-        format!(
-            "the new server copies priority = {} for {name}: to rank it differently, set `priority` in the new drop-in",
-            selection.priority
-        )
+        format!("the new server copies priority = {} for {name}: to rank it lower, add --backup", selection.priority)
     };
     copied.map(warning).collect()
 }

@@ -30,10 +30,13 @@ use crate::storage::config_file::{self, DropIns, Sources};
 /// names. It then writes a drop-in with the new server's name and addresses, starts the service there, and waits for the
 /// join. The script contains no secret, and can be run again. It keeps a working picored, and stops if the new server has
 /// a different version of any other file. `join-script` itself changes nothing.
+///
+/// The new server publishes nothing until it has joined for the first time.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   sudo picored join-script 203.0.113.8 --name web4
+  sudo picored join-script 203.0.113.2 --name web2 --backup
   sudo picored join-script 10.0.0.8 --publish 203.0.113.8 \\
     --publish mail=203.0.113.108")]
 pub(super) struct Args {
@@ -47,6 +50,10 @@ pub(super) struct Args {
     /// new server's ADDRESS, if this server publishes only its own address]
     #[arg(long, value_name = "[APP=]ADDRESS", value_parser = parse_publish)]
     publish: Vec<(Option<AppName>, IpAddr)>,
+    /// Make the new server a backup, which is in DNS only while this one is out. Each application gets the `priority`
+    /// after this server's. Use it only for shared or unchanging data
+    #[arg(long)]
+    backup: bool,
     /// This server's config
     #[arg(long, value_name = "FILE", default_value = config_file::USUAL)]
     config: PathBuf,
@@ -80,14 +87,22 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let there = Config::from_files(&shared, "new-server")
         .map_err(|errors| anyhow::anyhow!("the new server's config would have errors\n{errors}"))?;
     warnings.extend(drop_in::stale_addresses(&here, &there));
-    warnings.extend(drop_in::copied_priorities(&shared, &there));
+    if !args.backup {
+        warnings.extend(drop_in::copied_priorities(&shared, &there));
+    }
     paths.extend(files::named_by(&there, &mut warnings));
     let service = Service::find(&main).context("cannot find the files of the service")?;
     paths.extend(service.iter().flat_map(|service| service.units.clone()));
 
+    let state_dir = there.node.state_dir;
+    if state_dir.is_relative() {
+        warnings.push(format!("state_dir {} is a relative path, so the script cannot make the new server wait for its first join: open the \
+             port before you start it", state_dir.display()));
+    }
+
     let user = std::env::var("SUDO_USER").ok().filter(|user| !user.is_empty() && user != "root");
     let from = drop_in::gossip_address(&here);
-    let script = Script { user, from, to: args.address, main, service, copied: paths, own_path, own_text };
+    let script = Script { user, from, to: args.address, main, service, copied: paths, own_path, own_text, state_dir };
     output::print(&script.text())?;
     output::warn(&warnings);
     Ok(ExitCode::SUCCESS)

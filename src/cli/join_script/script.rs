@@ -11,6 +11,7 @@ use ring::digest::{SHA256, digest};
 use super::files::{PACKAGED_UNIT, Service};
 use crate::cli::common::quoting::shell_word;
 use crate::storage::config_file;
+use crate::storage::state_dir::StateDir;
 
 /// How long the script waits for the join.
 const JOIN_SECONDS: u32 = 40;
@@ -37,6 +38,8 @@ pub(super) struct Script {
     /// The path of the new server's own drop-in.
     pub(super) own_path: PathBuf,
     pub(super) own_text: String,
+    /// The new server's state directory.
+    pub(super) state_dir: PathBuf,
 }
 
 impl Script {
@@ -46,7 +49,11 @@ impl Script {
             Some(program) => steps.extend([self.provide_program(program), self.add_user()]),
             None => steps.push(self.require_program()),
         }
-        steps.extend([self.copy_files(), self.write_drop_in()]);
+        steps.push(self.copy_files());
+        if self.state_dir.is_absolute() {
+            steps.push(self.mark_as_newcomer());
+        }
+        steps.push(self.write_drop_in());
 
         let heading = match self.copied_program() {
             Some(_) => "Run this on a computer that can log in to both servers.",
@@ -162,6 +169,28 @@ impl Script {
         format!("ssh -n \"$from\" {pack} |\nssh \"$to\" {unpack} &&")
     }
 
+    /// Makes the daemon wait for its first join. A server that has its drop-in was set up before, and may have joined since.
+    ///
+    /// The daemon refuses another user's state directory, so a new one gets the owner that it has on this server.
+    fn mark_as_newcomer(&self) -> String {
+        let (sudo, own_path) = (self.sudo(), word(&self.own_path));
+        let (folder, mark) = (word(&self.state_dir), word(self.state_dir.join(StateDir::NEWCOMER)));
+        let usual_owner = if self.service.is_some() { "picored" } else { "" };
+
+        let find_owner = word(format!("{sudo}stat -L -c %U {folder} 2> /dev/null || echo {usual_owner}"));
+        let write = word(format!(
+            r#"set -e
+  read -r owner
+  if {sudo}test -e {own_path}; then exit; fi
+  if ! {sudo}test -e {folder}; then
+    {sudo}install -d -m 700 {folder}
+    if id "$owner" > /dev/null 2>&1; then {sudo}chown "$owner" {folder}; fi
+  fi
+  {sudo}install -m 644 /dev/null {mark}"#
+        ));
+        format!("ssh -n \"$from\" {find_owner} |\nssh \"$to\" {write} &&")
+    }
+
     fn write_drop_in(&self) -> String {
         let (sudo, path) = (self.sudo(), word(&self.own_path));
         let write = word(format!("{sudo}test -e {path} || {sudo}install -D -m 644 /dev/stdin {path}"));
@@ -195,7 +224,8 @@ impl Script {
     fi
   done
   {picored} status{config} >&2 || {sudo}journalctl --unit picored --lines 10 --no-pager >&2 || true
-  echo "{to} is set up, but has not joined. Check that picored runs on {from}," \
+  echo "{to} is set up, but has not joined, and a new server publishes nothing before that." \
+    "Check that picored runs on {from}," \
     "and that port {port} is open between the servers for UDP and TCP. Then run this again" >&2
   exit 1"#
         ));

@@ -491,6 +491,9 @@ impl Peers {
     /// - no member is heard for a while, and it holds all that one peer holds;
     /// - it has no seeds, or their members were forgotten, and nobody speaks to it;
     /// - it is one of two nodes that may act alone, and hears nobody for a while.
+    ///
+    /// A newcomer's patience never ends. Silence most likely means that its port is still closed, and it knows no other
+    /// server's addresses, so it could not even ask for their sites before it published itself.
     fn consider_joined(&mut self, known: &mut Known, now: Instant) {
         if known.is_joined() {
             return;
@@ -505,7 +508,7 @@ impl Peers {
         let names = known.settings.seeds.iter().filter(|seed| matches!(seed, Seed::Name(..))).count();
         let matches = |seed: &SocketAddr| matched.iter().any(|peer| peer.address == Some(*seed) && is_told(peer));
         let all_seeds = names == 0 && self.exchange.seed_addresses.difference(&self.exchange.aliases).all(matches);
-        let patience_over = !member_heard && !is_recent(self.exchange.started);
+        let patience_over = !known.is_newcomer && !member_heard && !is_recent(self.exchange.started);
         let found = !matched.is_empty() && (by_member || (all_seeds && !member_heard) || patience_over);
         let unheard = self.exchange.peers.is_empty() && known.membership.active().next().is_none();
         let is_alone = self.exchange.is_seedless(known.settings.advertise)

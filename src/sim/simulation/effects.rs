@@ -71,7 +71,10 @@ impl Simulation {
                 let disk = &mut self.machines[machine].disk;
                 disk.generation = generation.max(disk.generation);
             }
-            Output::Remember(members) => self.persist(machine, |disk| disk.remembered = members),
+            Output::Remember(members) => {
+                self.machines[machine].disk.is_newcomer = false;
+                self.persist(machine, |disk| disk.remembered = members);
+            }
             Output::KeepClaimed(claimed) => self.persist(machine, |disk| disk.claimed = claimed),
             Output::KeepReceipts(receipts) => self.persist(machine, |disk| disk.receipts = receipts),
             Output::KeepNotified(notified) => self.persist(machine, |disk| disk.notified = notified),

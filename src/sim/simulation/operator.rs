@@ -37,6 +37,15 @@ impl Simulation {
         machine
     }
 
+    /// Adds a machine as the script of `picored join-script` does.
+    pub fn add_newcomer(&mut self) -> usize {
+        let machine = self.machines.len();
+        let settings = self.settings(machine);
+        self.start_from(machine, settings.advertise, settings, Stored { is_newcomer: true, ..Stored::default() });
+        self.machines[machine].disk.is_newcomer = true;
+        machine
+    }
+
     /// The settings that a program on this machine would start with now. The machine need not exist yet.
     pub fn settings(&mut self, machine: usize) -> Settings {
         let new = Machine::new(machine);
@@ -75,6 +84,7 @@ impl Simulation {
 
         Stored {
             remembered: disk.remembered.clone(),
+            is_newcomer: disk.is_newcomer,
             claimed: disk.claimed.clone(),
             receipts: disk.receipts.clone(),
             notified: disk.notified.clone(),

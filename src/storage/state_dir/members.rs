@@ -1,6 +1,10 @@
 //! The members that a node knew when it last ran: their addresses, and what they published. Part of the state
 //! directory. The daemon reads it when it starts.
+//!
+//! The script of `picored join-script` marks a new server with an empty file, which lasts until the first join. The mark is
+//! no config key, because the wait for that join would then return whenever the state directory is lost.
 
+use std::fs;
 use std::net::IpAddr;
 use std::path::Path;
 
@@ -19,6 +23,21 @@ fn parse_members(text: &str) -> Option<Vec<Place>> {
 }
 
 impl StateDir {
+    /// The name of the file that marks a server before its first join.
+    pub(crate) const NEWCOMER: &str = "newcomer";
+
+    /// Whether this server still waits for its first join. A release that does not know the mark leaves it behind, but
+    /// has `remembered` members once it has joined.
+    pub fn is_newcomer(&self, remembered: &[Place]) -> bool {
+        let mark = self.path.join(Self::NEWCOMER);
+        if remembered.is_empty() {
+            return mark.exists();
+        }
+
+        let _ = fs::remove_file(mark);
+        false
+    }
+
     /// Reads the members persisted by [`Self::remember`].
     pub fn remembered(&self) -> Vec<Place> {
         self.read_kept(&files::MEMBERS, parse_members).map(|(places, _)| places).unwrap_or_default()
@@ -30,8 +49,12 @@ impl StateDir {
         parse_members(std::str::from_utf8(&bytes).ok()?)
     }
 
-    /// Persists the members' addresses, for a start at which no seed responds.
+    /// Persists the members' addresses, for a start at which no seed responds. This server is then no newcomer.
     pub fn remember(&self, members: &[Place]) {
+        // This works on a full disk too, where the list cannot be written.
+        let mark = self.path.join(Self::NEWCOMER);
+        tokio::task::spawn_blocking(move || fs::remove_file(mark));
+
         self.writer
             .write(files::MEMBERS.name, members.iter().map(|(name, address)| format!("{name} {address}\n")).collect());
     }
@@ -68,13 +91,25 @@ impl StateDir {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use picored_core::protocol::node_state::ShortDigest;
     use picored_core::protocol::receipt::{Members, Receipt};
     use picored_core::types::name::HandlerName;
 
     use super::*;
+
+    #[test]
+    fn mark_of_a_newcomer_is_void_after_a_join_under_an_older_release() {
+        let dir = tempfile::tempdir().unwrap();
+        let state = StateDir::open(dir.path()).unwrap();
+        assert!(!state.is_newcomer(&[]), "a lost state directory has no mark");
+
+        fs::write(dir.path().join(StateDir::NEWCOMER), "").unwrap();
+        assert!(state.is_newcomer(&[]));
+
+        let member = (NodeName::new("web1").unwrap(), "192.0.2.1:7946".parse().unwrap());
+        assert!(!state.is_newcomer(&[member]));
+        assert!(!state.is_newcomer(&[]), "the mark does not return with the loss of the list");
+    }
 
     #[tokio::test]
     async fn owned_addresses_persist_and_a_damaged_file_is_ignored() {

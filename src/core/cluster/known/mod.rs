@@ -70,6 +70,8 @@ pub(crate) struct Known {
     pub(crate) claims: OwnedAddresses,
     /// The members when this node last ran.
     pub(crate) remembered: Vec<Place>,
+    /// Whether this node was set up to join a running cluster, and had never joined it before this start.
+    pub(crate) is_newcomer: bool,
     /// The receipts of that time, until this node has joined and merged them into `receipts`.
     pub(crate) stored_receipts: Vec<Receipt>,
     pub(crate) stored_roles: StoredRoles,
@@ -139,6 +141,7 @@ impl Known {
             handlers: handlers::Handlers::default(),
             claims: OwnedAddresses::new(),
             remembered: Vec::new(),
+            is_newcomer: false,
             stored_receipts: Vec::new(),
             stored_roles: StoredRoles::new(),
             restart_note: None,

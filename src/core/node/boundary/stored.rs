@@ -23,6 +23,9 @@ pub struct Stored {
     /// The members when this node last ran, with their addresses, as [`Output::Remember`](super::Output::Remember) gave them. While the node
     /// looks for its cluster it greets them like seeds, but it does not wait for them.
     pub remembered: Vec<Place>,
+    /// Whether this node was set up to join a running cluster, and has never joined it. The first
+    /// [`Output::Remember`](super::Output::Remember) ends that.
+    pub is_newcomer: bool,
     /// The addresses that members published before this start, by application, as [`Output::KeepClaimed`](super::Output::KeepClaimed) gave it.
     pub claimed: OwnedAddresses,
     /// The receipts from when this node last ran, as [`Output::KeepReceipts`](super::Output::KeepReceipts) gave it.
