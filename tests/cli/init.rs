@@ -24,6 +24,8 @@ const FILES: [&str; 5] = ["init", "--out", "p.toml", "--key", "etc/key"];
 /// The prompt below the plan, and the answer that accepts it.
 pub(super) const PLAN: &str = "the number of a line to change it";
 pub(super) const ACCEPT: (&str, &str) = (PLAN, "");
+/// The question about local data. A dialogue without it answers by flag.
+pub(super) const DATA: &str = "data that only this server has";
 
 /// A website, and at the same address the API of a PowerDNS that has the zone example.org and this [`KEY`].
 pub(super) struct Server {
@@ -61,7 +63,7 @@ pub(crate) fn silent() -> (String, OwnedFd) {
 }
 
 /// The command for `init` in `dir`, with picored in the `PATH`.
-fn installed(dir: &Path, args: &[&str]) -> Command {
+pub(super) fn installed(dir: &Path, args: &[&str]) -> Command {
     let mut command = command(&[&FILES, args].concat());
     let programs = Path::new(env!("CARGO_BIN_EXE_picored")).parent().unwrap();
     command.current_dir(dir).env_remove("SUDO_USER").env("PATH", programs);
@@ -91,7 +93,12 @@ pub(super) fn talk(dir: &Path, args: &[&str], answers: &[(&str, &str)]) -> Ended
 /// Like [`talk`], but leaves `init` running.
 pub(super) fn at_terminal(dir: &Path, args: &[&str], answers: &[(&str, &str)]) -> Terminal {
     // Never a service: the machine is not the test's.
-    let mut terminal = Terminal::start(&mut installed(dir, &[&["--service", "no"], args].concat()));
+    let mut command = installed(dir, &[&["--service", "no"], args].concat());
+    if answers.iter().all(|(prompt, _)| *prompt != DATA) {
+        command.arg("--local-data=no");
+    }
+
+    let mut terminal = Terminal::start(&mut command);
     for (prompt, answer) in answers {
         terminal.answer(prompt, answer);
     }

@@ -142,7 +142,7 @@ fn site_without_a_certificate_yet_gets_its_https_check_and_a_warning() {
     let front = redirecting(format!("https://{}/", closed.replace("127.0.0.1", "www.example.org")));
     let (check, warnings) = with_flags(&["--check-site", &url("www.example.org", &front, "/")]);
     assert!(check.starts_with(&format!("{{ http = \"https://{closed}/\"")), "{check}");
-    assert!(warnings.contains("connection refused") && warnings.contains("picored help certificates"), "{warnings}");
+    assert!(warnings.contains("connection refused"), "{warnings}");
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn terminal_gets_each_warning_before_the_next_question() {
         ("Paste it here", "", "publishes 10.0.0.5 (private)"),
         ("chat for notices", "", "resolvers may"),
         (PLAN, "6", ""),
-        ("a URL, or HOST:PORT", "https://www.example.org/", "picored help certificates"),
+        ("a URL, or HOST:PORT", "https://www.example.org/", ""),
         (PLAN, "12", "a dead server stays in DNS, and `picored status` warns"),
         ("The witness", "none", "with two servers, a dead one stays published"),
         (PLAN, "", ""),

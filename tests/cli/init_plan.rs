@@ -6,7 +6,7 @@ use std::path::Path;
 use picored_testkit::http::{Recorder, response};
 use serde_json::json;
 
-use super::init::{ACCEPT, PLAN, at_terminal, init, talk, written};
+use super::init::{ACCEPT, DATA, PLAN, at_terminal, init, talk, written};
 use super::names;
 
 const TOKEN: &str = "a-token-for-this-test";
@@ -57,6 +57,7 @@ fn dialogue(name: &str) -> Vec<(&str, &str)> {
         ("visitors use", name),
         ("Paste it", TOKEN),
         ("chat for", ""),
+        (DATA, "no"),
     ]
 }
 
@@ -65,7 +66,7 @@ fn record(dir: &Path) -> String {
 }
 
 #[test]
-fn six_answers_take_over_a_site_whose_name_is_a_cname() {
+fn seven_answers_take_over_a_site_whose_name_is_a_cname() {
     let (dir, api) = (tempfile::tempdir().unwrap(), cloudflare());
     let answers = [dialogue("www.example.org"), vec![ACCEPT]].concat();
     let ended = talk(dir.path(), &Vec::from_iter(flags(&api).split(' ')), &answers);

@@ -9,6 +9,7 @@ mod dev;
 mod drop_ins;
 mod handler;
 mod init;
+mod init_advice;
 mod init_check;
 mod init_plan;
 mod init_witness;

@@ -243,6 +243,7 @@ def start_proxies(setup: Setup, scheme: str, servers: list[Server]) -> None:
     expected = check_line(first.fill_in(setup.check))
     config, said = first.init_with_flags()
     assert expected in config and "application behind the web server seems to be down" in said, config + said
+    assert ("picored help certificates" in said) == (scheme == "https"), said
     for server in servers:
         server.start_application()
         server.wait_for_status(scheme, 200)
@@ -250,6 +251,7 @@ def start_proxies(setup: Setup, scheme: str, servers: list[Server]) -> None:
         config, said = first.init_with_flags(environment=f"SSL_CERT_FILE={ROOT}/tests/tls/ca.pem")
         assert expected.replace(" }\n", ", tls_skip_verify = true }\n") in config, config
         assert "issuer is unknown" in said and "fails now" not in said, said
+        assert "picored help certificates" not in said, "an origin certificate is not renewed by a challenge"
     config, said = first.init_with_flags(f"--publish {first.ipv4} --publish {first.ipv6}")
     assert f'publish = ["{first.ipv4}", "{first.ipv6}"]' in config and "fails now" not in said, config + said
     assert (f"does not answer at {first.ipv6}" in said) != setup.has_ipv6, said

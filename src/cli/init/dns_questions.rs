@@ -10,7 +10,7 @@ use super::answers::{Answers, NONE};
 use super::dns::{self, Dns};
 use super::plan::Plan;
 use super::prompt::Question;
-use super::providers::Provider;
+use super::providers::{OTHER_PROVIDERS, Provider};
 use super::questions::{Questions, RECORD_QUESTION, joined};
 use super::{Choice, provider_trial, trial};
 use crate::cli::common::arguments::UsageError;
@@ -65,7 +65,12 @@ impl Questions<'_> {
         let text = format!("The DNS provider: {}, or none yet", Provider::names());
         let which = question("--dns", &text, &args.dns, Some(old.map_or("", |old| old.provider.name)));
         let read = |text: &str| if matches!(text, "" | NONE) { Ok(None) } else { Provider::find(text).map(Some) };
-        let Some(provider) = self.ask.ask(which, read, |_| Ok(()))? else { return Ok(None) };
+        let Some(provider) = self.ask.ask(which, read, |_| Ok(()))? else {
+            if args.dns.is_none() {
+                self.ask.warn([OTHER_PROVIDERS.to_owned()])?;
+            }
+            return Ok(None);
+        };
         let old = old.filter(|old| old.provider.name == provider.name);
 
         let finds_id = provider.name == "cloudflare" && args.zone_id.is_none() && self.tries();

@@ -4,6 +4,7 @@
 //! the plan is accepted, and then all files or none. A file that is there already is never overwritten.
 
 mod access;
+mod advice;
 mod answers;
 mod chat;
 mod chat_questions;
@@ -55,7 +56,8 @@ const STACK_BYTES: usize = 8 << 20;
 
 /// Set up a server: its config, the cluster's key, its DNS record, its service
 ///
-/// At a terminal, the command asks for the site's name, the number of servers, the DNS provider and a chat for notices.
+/// At a terminal, the command asks for the site's name, the number of servers, the DNS provider and a chat for notices,
+/// and whether visitors change data that only this server has.
 /// It reads the zone, finds the site on this server, and shows its plan with each change to DNS. You can change any line.
 ///
 /// A script uses the flags. It can also pipe in four answers, one on each line: this server's name, its public addresses,
@@ -119,6 +121,10 @@ pub(super) struct Args {
     /// none]
     #[arg(long, value_name = "HOST:PORT")]
     witness: Option<String>,
+    /// Whether visitors change data that only this server has, such as uploads or an SQLite database. The answer changes
+    /// the next steps, but not the config [default: asked on the first server at a terminal, otherwise no]
+    #[arg(long, value_name = "WHETHER", num_args = 0..=1, default_missing_value = "yes")]
+    local_data: Option<Choice>,
     /// Run picored as a systemd service that starts at boot and has a user of its own [default: yes at a terminal,
     /// otherwise no]
     #[arg(long, value_name = "WHETHER", num_args = 0..=1, default_missing_value = "yes")]
@@ -194,7 +200,8 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
         state_dir::cluster_keys(Some(&args.key))?;
     }
     let program = std::env::current_exe().context("cannot find this program's own file")?;
-    let (Plan { answers, token, chat_secret, service, .. }, mut said) = interruptible_dialogue(args.clone())?;
+    let (Plan { answers, token, chat_secret, service, has_local_data, .. }, mut said) =
+        interruptible_dialogue(args.clone())?;
 
     let group = service.as_ref().map(Service::group).transpose()?;
     let mut files = NewFiles::of_group(group);
@@ -223,6 +230,9 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     let here = next::Here::new(&program, service.is_some(), &answers.config().map_err(anyhow::Error::msg)?);
     said += &(done.join("\n") + "\n");
     said += &next::here(&args, &answers, &here);
+    if has_local_data {
+        said += advice::LOCAL_DATA;
+    }
     // Scripts that answer only the first four questions keep their short output.
     if Asker::new(args.yes).talks() || here.has_service || answers.dns.is_some() || answers.chat.is_some() {
         said += &next::firewall();
@@ -230,7 +240,9 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
             said += &next::others(&args, &answers, &program, &here);
         }
     }
+    said += &advice::certificates(&answers, has_local_data);
     said += &next::page(&answers, &here);
+    said += advice::heartbeat(&answers);
     said += &next::drill(&args, &answers, &here);
     output::print(&said)?;
     Ok(ExitCode::SUCCESS)

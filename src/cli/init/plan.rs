@@ -31,6 +31,8 @@ pub(super) struct Plan {
     pub(super) token: Option<Zeroizing<String>>,
     pub(super) chat_secret: Option<Zeroizing<String>>,
     pub(super) service: Option<Service>,
+    /// Whether visitors change data that only this server has.
+    pub(super) has_local_data: bool,
 }
 
 impl Plan {
@@ -82,6 +84,7 @@ impl Questions<'_> {
             token: None,
             chat_secret: None,
             service,
+            has_local_data: false,
         };
         self.dns(&mut plan)?;
 
@@ -98,10 +101,12 @@ impl Questions<'_> {
         self.select_names(&mut plan);
 
         plan.answers = self.check(&plan.answers, &plan.names)?;
+        self.warn_of_other_sites(&plan)?;
         self.lint_cluster(&plan.answers)?;
         plan.answers = self.witness(plan.answers)?;
         plan.answers.page = self.page(false)?;
         self.set_chat(&mut plan)?;
+        plan.has_local_data = self.has_local_data(&plan.answers)?;
         Ok(plan)
     }
 

@@ -203,11 +203,10 @@ impl Provider {
     /// Finds a provider by name.
     pub(super) fn find(name: &str) -> Result<&'static Self, String> {
         let plain = name.to_lowercase().replace([' ', '-'], "");
-        PROVIDERS.iter().find(|provider| provider.name == plain).ok_or_else(|| {
-            let is_server = ["bind", "bind9", "knot", "nsupdate"].contains(&plain.as_str());
-            let hint = if is_server { ". For BIND and Knot, answer rfc2136" } else { "" };
-            format!("`{name}` is not one of: {}, none{hint}", Self::names())
-        })
+        PROVIDERS
+            .iter()
+            .find(|provider| provider.name == plain)
+            .ok_or_else(|| format!("`{name}` is not one of: {}, none. {}", Self::names(), alternative(&plain)))
     }
 
     /// The names of all providers, with commas between them.
@@ -218,6 +217,21 @@ impl Provider {
     /// Where its token is kept, beside the cluster's key.
     pub(super) fn token_file(&self, key: &Path) -> PathBuf {
         key.with_file_name(self.file)
+    }
+}
+
+/// The ways to use a provider that is not built in.
+pub(super) const OTHER_PROVIDERS: &str = "Another provider needs a CNAME, or a script from `picored handler new --dns NAME`. \
+    There are examples for IONOS, GoDaddy and netcup: see `picored help setups.a-provider-that-is-not-built-in`";
+
+/// What to do instead of answering `name`.
+fn alternative(name: &str) -> String {
+    match name {
+        "bind" | "bind9" | "knot" | "nsupdate" => "For BIND and Knot, answer rfc2136".to_owned(),
+        "ionos" | "godaddy" | "netcup" => format!(
+            "Answer none, and then start from the example script: `picored handler new --dns --example {name} dns-{name}`"
+        ),
+        _ => OTHER_PROVIDERS.to_owned(),
     }
 }
 

@@ -71,6 +71,9 @@ impl Questions<'_> {
             let questions = Questions { args: &args, ..*self };
             questions.change(plan, line)?;
             questions.select_names(plan);
+            if matches!(line, Line::Names | Line::Check) {
+                questions.warn_of_other_sites(plan)?;
+            }
         }
     }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 use url::{Position, Url};
 
 use super::request::{Reply, Request, Response, authority};
+use crate::checks::browse::title_text;
 use crate::cli::common::quoting::quoted;
 use crate::net::tls::SET_CA_FILE;
 
@@ -30,7 +31,7 @@ pub(super) struct SiteCheck {
     /// A proxy redirects even if its application is dead, so this is off only if the redirects lead away from the site.
     pub(super) follows_redirects: bool,
     /// The certificate has the site's name, but this machine does not know its issuer.
-    skips_verification: bool,
+    pub(super) skips_verification: bool,
     /// The site demands HTTPS, but leaves it to a CDN. So the check sends [`FORWARDED`].
     is_forwarded: bool,
 }
@@ -106,6 +107,22 @@ impl SiteCheck {
         let Some(other @ (200, _)) = page(&secure, self.address, &secure) else { return false };
         let own = page(&self.url, self.address, &self.url);
         own != Some(other) && own == page(&self.url, self.address, &unknown_site())
+    }
+
+    /// Whether the home page of `name` differs from that of the checked site. Titles are compared, because the rest of a
+    /// page may change with each request.
+    pub(super) fn shows_another_page(&self, name: &str) -> bool {
+        let Some(own) = self.url.host_str().and_then(|host| self.home_page(host)) else { return false };
+        self.home_page(name).is_some_and(|other| other != own)
+    }
+
+    /// The status and the title that a visitor of `name` gets on this server in the end.
+    fn home_page(&self, name: &str) -> Option<(u16, String)> {
+        let mut url = self.url.join("/").ok()?;
+        url.set_host(Some(name)).ok()?;
+
+        let last = Self { url, follows_redirects: true, ..self.clone() }.responses().pop()?;
+        Some((last.status, title_text(&last.body)))
     }
 
     /// Sets `skips_verification` if nothing else is known to be wrong with the certificate.

@@ -241,13 +241,7 @@ impl Questions<'_> {
             // The trial has reported a redirect that is not followed.
             contacts &= site.follows_redirects;
         }
-        self.lint(&answers.of_good_size(), contacts)?;
-
-        self.ask.warn(check.is_https().then(|| {
-            "behind round-robin DNS, a certificate authority may send its challenge to any of the servers. See \
-             `picored help certificates` for how each of them gets a certificate"
-                .to_owned()
-        }))
+        self.lint(&answers.of_good_size(), contacts)
     }
 
     /// A warning if the check may test another server or another site.

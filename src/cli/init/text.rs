@@ -67,10 +67,7 @@ seeds = [{}]
 key_file = {}
 # How many servers there will be. DNS changes only while more than half of them see each other.
 {expect}
-{witness}# For servers in different places: more patient, but a dead server leaves DNS after about 40 s instead of 5 s.
-# Others: \"lan\" (the default), \"local\", \"fast\".
-# profile = \"wan\"
-",
+{witness}",
         quoted(cluster),
         seeds.iter().map(|seed| quoted(seed)).collect::<Vec<_>>().join(", "),
         quoted(&key.to_string_lossy()),

@@ -1,0 +1,95 @@
+//! What `picored init` says about data, certificates, a heartbeat, a second application and other providers.
+
+use std::fs;
+
+use picored_testkit::http::{Recorder, response};
+
+use super::command;
+use super::init::{ACCEPT, DATA, PLAN, init, installed, talk};
+use super::terminal::Terminal;
+
+const SERVER: &str = "--name=web1 --publish=203.0.113.5 --expect=3";
+const SITE: &str = "--try=no --check=https://127.0.0.1/ --dns=none --chat=none";
+
+/// All that `init --yes` prints with these further flags.
+fn said(flags: &str) -> String {
+    let dir = tempfile::tempdir().unwrap();
+    let output = init(dir.path(), "", &Vec::from_iter(format!("--yes {SERVER} {flags}").split(' ')));
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+#[test]
+fn local_data_changes_the_next_steps_but_not_the_config() {
+    let flags = format!("{SERVER} {SITE}");
+    let flags = Vec::from_iter(flags.split(' '));
+    let scripted = tempfile::tempdir().unwrap();
+    assert!(init(scripted.path(), "", &[&flags[..], &["--yes"]].concat()).status.success());
+    let config = fs::read_to_string(scripted.path().join("p.toml")).unwrap();
+    assert!(!config.contains("mode") && !config.contains("profile"), "{config}");
+
+    for (answer, has_data) in [("yes", true), ("", true), ("no", false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let ended = talk(dir.path(), &flags, &[(DATA, answer), ACCEPT]);
+        assert_eq!(ended.shown.contains("would lose writes"), has_data, "{}", ended.shown);
+        assert_eq!(fs::read_to_string(dir.path().join("p.toml")).unwrap(), config);
+
+        let (before_the_join, after) = ended.result.split_once("each other server").unwrap();
+        for text in ["a database that all servers share", "picored help standby"] {
+            assert_eq!(before_the_join.contains(text), has_data, "{text} in {}", ended.result);
+        }
+        assert!(after.contains("picored help certificates") && after.contains("DNS challenge"), "{after}");
+        assert_eq!(after.contains("or with the standby recipe"), has_data, "{after}");
+    }
+}
+
+#[test]
+fn neither_a_later_server_nor_a_complete_command_is_asked_about_data() {
+    for (flags, has_plan) in [("--seed=203.0.113.6", true), ("--seed=none --web=no", false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let flags = format!("--service=no {SERVER} {SITE} {flags}");
+        let mut terminal = Terminal::start(&mut installed(dir.path(), &Vec::from_iter(flags.split(' '))));
+        if has_plan {
+            terminal.answer(PLAN, "");
+        }
+
+        let ended = terminal.end();
+        assert!(ended.code == Some(0) && !ended.shown.contains(DATA), "{}", ended.shown);
+    }
+}
+
+#[test]
+fn next_steps_name_pages_that_open() {
+    let said = said("--try=no --local-data --check=127.0.0.1:8080 --dns=hetzner --record=www.example.org");
+
+    for page in ["standby", "certificates", "heartbeat"] {
+        assert!(said.contains(&format!("picored help {page}")), "{page} in {said}");
+        assert!(command(&["help", page]).output().unwrap().status.success(), "{page}");
+    }
+}
+
+#[test]
+fn only_a_name_with_another_page_is_pointed_to_a_second_site() {
+    let server = Recorder::start(|request| {
+        let host = request.lines().find(|line| line.to_lowercase().starts_with("host: ")).unwrap();
+        match host["host: ".len()..].split_once('.').unwrap() {
+            ("cal", _) => response(200, "", "<title>Calendar</title>"),
+            ("old", rest) => response(301, &format!("location: http://www.{rest}/\r\n"), ""),
+            _ if request.starts_with("GET /health") => response(200, "", "well"),
+            _ => response(200, "", &format!("<title>Shop</title>{host}")),
+        }
+    });
+    let check = format!("--check-site=http://www.example.org:{}/health", server.address().port());
+
+    let said = said(&format!("{check} --zone=example.org --record=www,cal,old,alias,*"));
+    assert!(said.contains("cal.example.org shows another page"), "{said}");
+    assert_eq!(said.matches("Add a second site").count(), 1, "{said}");
+}
+
+#[test]
+fn unknown_provider_is_pointed_to_a_script() {
+    for (provider, advice) in [("GoDaddy", "--dns --example godaddy"), ("namecheap", "picored handler new --dns NAME")]
+    {
+        let said = said(&format!("--try=no --dns={provider}"));
+        assert!(said.contains(advice), "{said}");
+    }
+}
