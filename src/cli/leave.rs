@@ -12,9 +12,11 @@ use super::common::client::Daemon;
 use super::common::countdown::Countdown;
 use super::common::drain::{LONG_WAIT, TTL_CAUSE, warn_of_dry_runs};
 use super::common::output;
+use super::join_script::has_service;
 use crate::admin::client::{self, ClientError};
 use crate::admin::{Leave, Leaving};
 use crate::diagnostics::explain::names;
+use crate::storage::config_file;
 
 /// How often to look whether the node has stopped.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -23,7 +25,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 ///
 /// Its addresses leave DNS first. The daemon then waits until resolvers have forgotten them, and stops. That takes the
 /// record's TTL plus the provider's lag, up to an hour, or `drain_wait` if the config sets it. When this command has
-/// ended, you can stop the website too.
+/// ended, you can stop the website too. Disable the service, or the next boot puts the server back into DNS.
 ///
 /// If only failing servers would be left, the command fails at once and changes nothing. It also fails if DNS or a managed
 /// file may still have the addresses after the server has left. With --now, it does not fail, but warns if DNS cannot
@@ -33,7 +35,9 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// After this, the server no longer counts for the majority. A server that you only stop, as for a reboot, keeps its vote,
 /// except that one of two servers hands its vote to the other.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Examples:\n  picored leave && systemctl stop nginx\n  picored leave --now")]
+#[command(
+    after_help = "Examples:\n  picored leave && systemctl disable picored && systemctl stop nginx\n  picored leave --now"
+)]
 pub(super) struct Args {
     #[command(flatten)]
     daemon: Daemon,
@@ -94,8 +98,21 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         output::print_json(&answer)?;
     } else {
         output::print(&format!("{node} has left\n"))?;
+        if is_service(&args.daemon) {
+            output::print(
+                "run `systemctl disable picored`, or the next boot puts it back into the cluster and into DNS\n",
+            )?;
+        }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Whether systemd starts this daemon, as far as the flags tell.
+fn is_service(daemon: &Daemon) -> bool {
+    match daemon.named_config() {
+        Some(config) => has_service(config),
+        None => daemon.named_socket().is_none() && has_service(Path::new(config_file::USUAL)),
+    }
 }
 
 /// An application that this server publishes, and whose visitors would go to failing servers without it.

@@ -196,7 +196,7 @@ fn draining_primary_leaves_after_the_backup_has_entered() {
 }
 
 #[test]
-fn hold_prevents_failover_and_failback() {
+fn hold_prevents_failover_but_not_the_return_of_the_primary() {
     let mut site = Site::new(1, &[1, 2, 3], &Selection::default());
     site.hold("www", true);
     assert_eq!(site.set_app(0, false), NOTHING);
