@@ -79,6 +79,18 @@ fn help_shows_pages_sections_and_keys_of_the_manual() {
 }
 
 #[test]
+fn help_prints_each_file_of_the_recipes_unchanged() {
+    for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/examples/recipes")).unwrap() {
+        let path = entry.unwrap().path();
+        let name = path.file_name().unwrap().to_str().unwrap();
+        assert_eq!(said(&["help", name]), std::fs::read_to_string(&path).unwrap(), "{name}");
+    }
+
+    assert!(said(&["help", "standby"]).contains("[help\u{a0}standby.sh]"));
+    assert!(error_of(2, "help acme.toml").contains("picored help acme-nginx.toml"));
+}
+
+#[test]
 fn help_opens_a_section_without_its_page_unless_several_pages_have_one() {
     assert_eq!(said(&["help", "uninstall"]), said(&["help", "install.uninstall"]));
     assert_eq!(said(&["help", "replace", "a", "token"]), said(&["help", "operations.replace-a-token"]));

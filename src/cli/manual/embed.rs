@@ -11,10 +11,10 @@ use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 
 use crate::format::{BOLD, CODE, CODE_BLOCK, DIM, GAP, HEADING, PAGE, PARAGRAPH, PLAIN, ROW, topic};
 
-/// A recipe is useless without its files from this folder, so they are shown at the end of its page.
+/// A recipe is useless without its files from this folder, so each is a topic, and the configs also end its page.
 const RECIPES: &str = "examples/recipes";
 
-/// Writes `manual.txt` to `OUT_DIR`.
+/// Writes `manual.txt` and `recipes.txt` to `OUT_DIR`.
 pub(crate) fn generate() {
     println!("cargo::rerun-if-changed={RECIPES}");
     let mut files = Vec::new();
@@ -34,6 +34,21 @@ pub(crate) fn generate() {
     }
     let out = env::var_os("OUT_DIR").expect("cargo sets OUT_DIR");
     fs::write(Path::new(&out).join("manual.txt"), lines).expect("OUT_DIR is writable");
+    fs::write(Path::new(&out).join("recipes.txt"), recipe_files()).expect("OUT_DIR is writable");
+}
+
+/// Each file in [`RECIPES`], unchanged, after a line with [`PAGE`] and its name.
+fn recipe_files() -> String {
+    let entries = fs::read_dir(RECIPES).expect("the recipes can be listed");
+    let names = BTreeSet::from_iter(entries.map(|entry| entry.expect("the recipes can be listed").file_name()));
+
+    let mut files = String::new();
+    // An editor's swap file is hidden.
+    for name in names.iter().map(|name| name.to_string_lossy()).filter(|name| !name.starts_with('.')) {
+        let text = fs::read_to_string(format!("{RECIPES}/{name}")).unwrap_or_else(|error| panic!("{name}: {error}"));
+        let _ = write!(files, "{PAGE}{name}\n{text}");
+    }
+    files
 }
 
 fn find_pages(path: &Path, pages: &mut Vec<PathBuf>) {
@@ -61,7 +76,7 @@ struct Page<'a> {
     /// Where the open links lead.
     links: Vec<String>,
     is_code: bool,
-    /// The linked files in [`RECIPES`].
+    /// The linked configs in [`RECIPES`].
     recipe_files: BTreeSet<String>,
 }
 
@@ -154,8 +169,11 @@ impl Page<'_> {
             _ if file.is_empty() => return,
             topic if self.topics.contains(&topic) => format!("[help\u{a0}{topic}{anchor}]"),
             _ if path.starts_with(RECIPES) && Path::new(&*path).is_file() => {
-                self.recipe_files.insert(path.into_owned());
-                "[below]".to_owned()
+                // A script would be longer than its page.
+                if Path::new(file).extension().is_none_or(|extension| extension != "sh") {
+                    self.recipe_files.insert(path.to_string());
+                }
+                format!("[help\u{a0}{}]", &path[RECIPES.len() + 1..])
             }
             _ => format!("[source:\u{a0}{path}]"),
         };

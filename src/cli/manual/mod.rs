@@ -3,6 +3,7 @@
 //! A topic is a page, such as `dns`. After a dot, it names a part of that page: a section by the words of its heading, as in
 //! `dns.how-long-it-takes`, or the rows of its tables that describe a name, as in `config.drain_wait`. The page can
 //! be left out if no other page has a section of that name. `moved.txt` keeps the topics of earlier releases working.
+//! The name of a recipe's file, such as `acme.conf`, prints that file unchanged.
 
 mod format;
 mod pager;
@@ -19,15 +20,21 @@ use crate::terminal::{Layout, Screen, Style, Table, Text, View};
 
 /// All pages, as `embed.rs` has written them.
 const MANUAL: &str = include_str!(concat!(env!("OUT_DIR"), "/manual.txt"));
+const RECIPE_FILES: &str = include_str!(concat!(env!("OUT_DIR"), "/recipes.txt"));
 const MOVED: &str = include_str!("moved.txt");
 const CODE_INDENT: usize = 4;
 
 /// Whether `picored help` can show `topic`.
 pub fn has_topic(topic: &str) -> bool {
-    view(topic).is_ok()
+    recipe_file(topic).is_some() || view(topic).is_ok()
 }
 
 pub(super) fn run(topic: &str) -> anyhow::Result<ExitCode> {
+    if let Some(text) = recipe_file(topic) {
+        output::print(text)?;
+        return Ok(ExitCode::SUCCESS);
+    }
+
     let screen = Screen::stdout();
     let layout = screen.layout();
     // Long lines of prose are hard to read, however wide the terminal is.
@@ -42,6 +49,15 @@ pub(super) fn run(topic: &str) -> anyhow::Result<ExitCode> {
 /// Each page's topic and lines.
 fn pages() -> impl Iterator<Item = (&'static str, &'static str)> {
     MANUAL.split(PAGE).filter_map(|page| page.split_once('\n'))
+}
+
+/// The name and the text of each file that belongs to a recipe.
+fn recipe_files() -> impl Iterator<Item = (&'static str, &'static str)> {
+    RECIPE_FILES.split(PAGE).filter_map(|file| file.split_once('\n'))
+}
+
+fn recipe_file(name: &str) -> Option<&'static str> {
+    recipe_files().find(|(it, _)| *it == name).map(|(_, text)| text)
 }
 
 /// Each topic that the manual no longer has, with the topic that has its subject now.
@@ -101,7 +117,9 @@ fn unknown(word: &str) -> UsageError {
     let verbs = program.get_subcommands().filter(|verb| !verb.is_hide_set()).map(clap::Command::get_name);
     let names = Vec::from_iter(verbs.chain(pages().map(|(name, _)| name).filter(|name| !name.starts_with(word))));
     let similar = nearest(word, &names).into_iter().map(|name| format!("\n  picored help {name}"));
-    let guesses: String = similar.chain(guesses).collect();
+    let files = recipe_files().filter(|(name, _)| name.starts_with(word));
+    let files = files.map(|(name, _)| format!("\n  picored help {name}"));
+    let guesses: String = similar.chain(guesses).chain(files).collect();
     let guesses = if guesses.is_empty() { guesses } else { format!(" You may mean:{guesses}") };
     UsageError(format!("there is no verb or page {word}. `picored help manual` lists the pages.{guesses}"))
 }
