@@ -113,7 +113,7 @@ class Site:
 def follow_recipe(server: Machine) -> None:
     [printed], [check], [firewall, nginx, drop_in] = map(STEPS.blocks, ["nginx", "toml", "sh"])
     assert printed == (ROOT / "examples/recipes/backups.conf").read_text(), "the page does not print backups.conf"
-    server.run(f"cp /mnt/recipes/backups.* .\n{firewall}{nginx}", USER)
+    server.run(f"picored help backups.conf > backups.conf\n{firewall}{nginx}", USER)
     server.write("/etc/picored.d/check.toml", check)
     server.run(drop_in, USER)
     wait_for(f"{server.name} has two backups", lambda: server.attempt(f"cat {LIST}").stdout.count("backup;") == 2)

@@ -12,7 +12,8 @@ from abc import ABC, abstractmethod
 
 from internet import SERVICES, Internet, wait_for_lists
 from machines import USER, Machine, network, on_each, report, wait_for
-from pages import ROOT, sections
+from pages import sections
+from reader import served_certificate
 
 PAGE = sections("docs/recipes/certificates.md")
 
@@ -38,9 +39,8 @@ class Nginx(Recipe):
 
     def __init__(self, client: str) -> None:
         section = PAGE["nginx with certbot or lego"]
-        port_80, self.site = section.blocks("nginx")
-        assert port_80 == (ROOT / "examples/recipes/acme.conf").read_text(), "the page does not print acme.conf"
-        self.install, self.add_list, certbot, lego, _lego_5 = section.blocks("sh")
+        [self.site] = section.blocks("nginx")
+        self.install, self.add_list, _existing, certbot, lego, _lego_5, _dry_run = section.blocks("sh")
         if client == "certbot":
             self.first_order, self.renewal = certbot, "systemctl start certbot.service"
         else:
@@ -115,12 +115,11 @@ class Site:
     def start(self, server: Machine, drop_in: str = "") -> None:
         """Starts the web server with the recipe's port 80, and picored without the recipe."""
         server.write("/var/www/html/index.html", server.name)
-        server.run("cp /mnt/recipes/acme* .", USER)
+        server.run("install /mnt/picored /usr/local/bin/")
         self.recipe.serve_port_80(server)
         server.write("/etc/picored/key", self.key)
         server.write("/etc/picored/dns-token", self.internet.dns_token)
         server.run(f"""
-            install /mnt/picored /usr/local/bin/
             chmod 600 /etc/picored/*
             picored init --yes --service --publish {server.ipv4} --check http://127.0.0.1/ --expect 3 \\
                 --seed {self.gossip_address(self.servers[server.number == 1])} \\
@@ -141,13 +140,9 @@ class Site:
         wait_for(f"{server.name} serves HTTPS", lambda: self.internet.visit(server) == server.name)
 
     def renew(self, server: Machine) -> None:
-        def served() -> str:
-            connect = "openssl s_client -connect 127.0.0.1:443 -servername www.example.org 2> /dev/null"
-            return server.run(f"{connect} | openssl x509 -noout -serial")
-
-        old = served()
+        old = served_certificate(server)
         self.recipe.renew(server)
-        wait_for(f"{server.name} serves a new certificate", lambda: served() != old)
+        wait_for(f"{server.name} serves a new certificate", lambda: served_certificate(server) != old)
 
     def answer(self, server: Machine, path: str) -> str:
         return self.internet.machine.run(

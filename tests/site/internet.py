@@ -10,6 +10,8 @@ import json
 from machines import Machine, Network, wait_for
 
 ACME = "acme-v02.api.letsencrypt.org"
+# For `certbot renew --dry-run`.
+STAGING = "acme-staging-v02.api.letsencrypt.org"
 # The name server and the chat. `picored init` allows a private address, but none that is reserved for documentation.
 SERVICES = "10.0.0.53"
 # Below the 30 days at which certbot and lego renew, so that their usual commands renew at once.
@@ -35,7 +37,7 @@ http {{
     proxy_set_header Host $host;
     server {{
         listen 443 ssl;
-        server_name {ACME};
+        server_name {ACME} {STAGING};
         location = /directory {{ proxy_pass https://127.0.0.1:14000/dir; }}
         location / {{ proxy_pass https://127.0.0.1:14000; }}
     }}
@@ -71,7 +73,7 @@ class Internet:
         self.machine = machine = lan.boot("internet", 254)
         machine.write("/etc/bind/named.conf", NAMED)
         machine.write("/var/lib/bind/example.org", f"{ZONE}www A 203.0.113.1\nns1 A {SERVICES}\nntfy A {SERVICES}\n")
-        machine.write("/var/lib/bind/letsencrypt.org", f"{ZONE}{ACME}. A {machine.ipv4}\n")
+        machine.write("/var/lib/bind/letsencrypt.org", f"{ZONE}* A {machine.ipv4}\n")
         machine.write("/etc/nginx/nginx.conf", NGINX)
         machine.write("/etc/pebble.json", json.dumps({"pebble": PEBBLE}))
         # pebble adds no delays or errors of its own, and reuses as few validations as it can.
@@ -81,7 +83,8 @@ class Internet:
             key='-x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90'
             openssl req $key -keyout ca.key -out ca.crt -subj /CN=internet
             openssl req $key -keyout /etc/internet.key -out /etc/internet.crt -subj /CN=server -CA ca.crt -CAkey ca.key \\
-                -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:{ACME},DNS:ntfy.example.org,IP:127.0.0.1
+                -addext basicConstraints=CA:FALSE \\
+                -addext subjectAltName=DNS:{ACME},DNS:{STAGING},DNS:ntfy.example.org,IP:127.0.0.1
             systemd-run named -f -n 1 -u bind
             systemd-run -p StandardOutput=append:/var/log/pebble.log -E PEBBLE_AUTHZREUSE=0 -E PEBBLE_VA_NOSLEEP=1 \\
                 -E PEBBLE_WFE_NONCEREJECT=0 pebble -config /etc/pebble.json -dnsserver {machine.ipv4}:53
