@@ -66,6 +66,8 @@ highest() { printf '%s\n' "$@" | sort -n | tail -n 1; }
 on_other() { "${SSH[@]}" -n "$OTHER" "$@"; }
 dns_addresses() { getent --service dns ahosts "$SITE" | cut -d ' ' -f 1; }
 
+require_setup() { [[ -L $STATE/state ]] || fail "run \`standby set-up\` on the server that has the data first"; }
+
 # Sets other_role to active, standby or unreachable, and sets other_term.
 ask_other() {
     local answer
@@ -98,11 +100,17 @@ lock() {
     flock "${@:2}" "$descriptor"
 }
 
+# Each server takes its own lock before it tests the other's, so two takeovers cannot both get past this.
+require_idle_other() {
+    on_other "mkdir -p $RUN && flock --nonblock $RUN/takeover.lock true" ||
+        fail "a takeover or a setup is running on $OTHER, or OTHER in $CONFIG is this server"
+    ask_other
+    [[ $other_role != unreachable ]] || fail "$OTHER has stopped answering: try again"
+}
+
 check_state() {
-    local node
-    node=$(picored status --json | jq -r .node) || return
-    picored members --json |
-        jq -er --arg node "$node" --arg app "$APP" '.[] | select(.name == $node).apps[] | select(.name == $app).state'
+    picored status --json |
+        jq -er --arg app "$APP" '.node as $node | .members[] | select(.name == $node).apps[] | select(.name == $app).state'
 }
 
 wait_for_check() {
@@ -125,7 +133,7 @@ may_start() {
         rm -f "$STATE/replaced-in-dns"
     elif [[ ! -e $RUN/took-over ]]; then
         addresses=$(dns_addresses) || fail "$SERVICE waits until $OTHER or DNS answers"
-        # This is persisted, because the record can change back while the servers are separated.
+        # This is persisted, so that a later change of the record cannot bring old data back.
         if grep -qxF "$OTHER" <<<"$addresses"; then touch "$STATE/replaced-in-dns"; fi
         [[ ! -e $STATE/replaced-in-dns ]] ||
             fail "$SERVICE waits for $OTHER, which was in DNS. If it is dead, run \`standby take-over --force\`"
@@ -148,7 +156,7 @@ require_data() {
     local database
     [[ -d $DATA && -n $(ls -A "$DATA") ]] || fail "$DATA is missing or empty: check DATA in $CONFIG"
     for database in "${SQLITE[@]}"; do
-        [[ -f $DATA/$database ]] || fail "$DATA/$database is missing: check SQLITE in $CONFIG"
+        [[ -f $DATA/$database && ! -L $DATA/$database ]] || fail "$DATA/$database is no regular file: check SQLITE in $CONFIG"
     done
 }
 
@@ -163,7 +171,7 @@ snapshot_databases() {
 
     for database in "${SQLITE[@]}"; do
         free=$(df --block-size=1 --output=avail "$STATE" | tail -n 1)
-        ((free > 2 * $(stat -L -c %s "$DATA/$database"))) || fail "$STATE has too little space for a copy of $database"
+        ((free > 2 * $(stat -c %s "$DATA/$database"))) || fail "$STATE has too little space for a copy of $database"
 
         # Without the transaction, each write would make the backup start again.
         sqlite3 -bail -readonly -cmd '.timeout 30000' "$DATA/$database" \
@@ -220,6 +228,7 @@ copy_certificates() {
 
 # The timer runs this on both servers.
 copy() {
+    require_setup
     lock data
     ask_other
     if is_active && ((other_term < $(own_term))); then
@@ -275,19 +284,17 @@ replace_data() {
 
 take_over() {
     local force=${1:-}
-    lock takeover --nonblock || fail "a takeover is already running"
-    lock data
+    require_setup
+    lock takeover --nonblock || fail "a takeover or a setup is already running"
     check_state >/dev/null || fail "DNS would not follow, because picored does not check $APP here"
 
     ask_other
     if [[ $other_role == unreachable ]]; then
         [[ -n $force ]] || fail "$OTHER does not answer. If it is dead, switch it off and run \`standby take-over --force\`"
     else
-        # Each server takes its own lock before it tests the other's, so two takeovers cannot both get past this.
-        on_other "mkdir -p $RUN && flock --nonblock $RUN/takeover.lock true" || fail "a takeover is running on $OTHER"
-        ask_other
-        [[ $other_role != unreachable ]] || fail "$OTHER has stopped answering: try again"
+        require_idle_other
     fi
+    lock data
 
     if ((other_term > $(own_term) && other_term >= $(copy_term))); then
         replace_data stage_live_data
@@ -306,9 +313,11 @@ take_over() {
         fail "this server is active, but its check fails: see \`picored why $APP\`, or take over on $OTHER again"
     fi
     echo "$HOSTNAME is active. Visitors follow within the TTL of $SITE."
+    [[ $other_role == unreachable ]] || on_other systemctl start --no-block standby-copy || true
 }
 
 status() {
+    require_setup
     ask_other
     echo "$HERE (this server): $(own_state | cut -d : -f 1)"
     echo "$OTHER: $other_role"
@@ -380,10 +389,9 @@ install_files() {
 }
 
 set_up() {
-    [[ $HERE != "$OTHER" ]] || fail "HERE and OTHER in $CONFIG must differ"
+    lock takeover --nonblock || fail "a takeover or a setup is already running"
     check_server
-    ask_other
-    [[ $other_role != unreachable ]] || fail "$OTHER has stopped answering: try again"
+    require_idle_other
     if is_active; then
         ((other_term < $(own_term))) || fail "$OTHER has taken over: run this there"
     elif [[ -L $STATE/state ]] || on_other test -L "$STATE/state"; then
@@ -395,7 +403,7 @@ set_up() {
     check_databases_are_listed
     [[ -z $CERTIFICATES || -d $CERTIFICATES ]] || fail "$CERTIFICATES is missing: correct CERTIFICATES in $CONFIG"
 
-    "${SSH[@]}" "$OTHER" install /dev/stdin "$PROGRAM" <"$PROGRAM"
+    "${SSH[@]}" "$OTHER" "install /dev/stdin $PROGRAM" <"$PROGRAM"
     sed -e "s/^HERE=.*/HERE=$OTHER/" -e "s/^OTHER=.*/OTHER=$HERE/" "$CONFIG" |
         "${SSH[@]}" "$OTHER" install -m 644 /dev/stdin "$CONFIG"
     on_other "$PROGRAM" check-server
@@ -406,6 +414,7 @@ set_up() {
     fi
     install_files
     on_other "$PROGRAM" install-files
+    on_other "$PROGRAM" become-standby
     on_other "$PROGRAM" copy
     echo "$HOSTNAME is active, and $OTHER has a copy."
 }

@@ -6,6 +6,7 @@ All machines end when the test does, however it ends. Needs root.
 
 import ctypes
 import os
+import signal
 import subprocess
 import tempfile
 import time
@@ -66,6 +67,12 @@ class Machine:
     def __init__(self, name: str, number: int, shared: Path) -> None:
         self.name, self.number = name, number
         self.ipv4, self.ipv6 = f"203.0.113.{number}", f"2001:db8::{number}"
+        self.shared = shared
+        self.start()
+
+    def start(self) -> None:
+        name, number, shared = self.name, self.number, self.shared
+        (shared / f"{name}.booted").unlink(missing_ok=True)
         self.boot = subprocess.Popen([ROOT / ".ci/boot", shared, name], stdin=subprocess.PIPE, text=True)
         assert self.boot.stdin
         with self.boot.stdin as script:
@@ -119,6 +126,26 @@ class Machine:
 
     def unplug(self) -> None:
         ip(f"link set port{self.number} down")
+
+    def plug_in(self) -> None:
+        ip(f"link set port{self.number} up")
+
+    def power_off(self, directories: list[str]) -> None:
+        """Ends all processes without warning, and keeps these directories for the next boot."""
+        ip(f"link delete port{self.number}")
+        self.run(f"""
+            echo 1 > /sys/fs/cgroup/system.slice/cgroup.freeze
+            until grep -q 'frozen 1' /sys/fs/cgroup/system.slice/cgroup.events; do sleep 0.1; done
+            tar --create --format posix --numeric-owner --file /mnt/{self.name}.tar {" ".join(directories)}
+        """)
+        os.kill(self.systemd, signal.SIGKILL)
+        self.boot.wait()
+
+    def power_on(self, early_script: str) -> None:
+        """Boots a new systemd with the kept directories, runs the script, and starts the enabled units."""
+        self.start()
+        self.run(f"tar --extract --numeric-owner --file /mnt/{self.name}.tar --directory /")
+        self.run(f"{early_script}\nsystemctl daemon-reload; systemctl start multi-user.target timers.target")
 
 
 class Network:

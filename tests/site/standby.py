@@ -1,0 +1,316 @@
+#!/usr/bin/env python3
+"""Follows docs/recipes/standby.md with a real application, while a visitor counts the acknowledged writes.
+
+Usage: PICORED=target/debug/picored tests/site/standby.py radicale|isso [TRIAL...]
+
+Each run has the setup, the join and a switchover. The trials add faults.
+"""
+
+import argparse
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from internet import SERVICES, Internet
+from machines import USER, Machine, network, report, wait_for
+from pages import sections
+from reader import Reader, served_certificate
+from writers import PORT, Application, Isso, Radicale, Writer
+
+PAGE = sections("docs/recipes/standby.md")
+INSTALL, SET_UP, STATUS = PAGE["Set it up"].blocks("sh")
+[TAKE_OVER] = PAGE["Switch over"].blocks("sh")
+[FORCE] = PAGE["If the active server is dead"].blocks("sh")
+STATE = "/var/lib/standby"
+UNBLOCK = "nft delete table inet test"
+
+
+def block(packets: str) -> str:
+    chain = "add table inet test; add chain inet test in { type filter hook input priority 0; }"
+    return f"nft '{chain}; add rule inet test in {packets} drop'"
+
+
+def refuses(server: Machine, command: str, reason: str) -> None:
+    result = server.attempt(command, USER)
+    assert result.returncode != 0 and reason in result.stdout, f"{command} should fail with `{reason}`:\n{result.stdout}"
+
+
+@contextmanager
+def full_disk(server: Machine, directory: str) -> Iterator[None]:
+    """Puts the directory on a disk that has 8 kB left."""
+    server.run(f"""
+        mount --mkdir -t tmpfs -o size=100m none /small
+        cp -a {directory} /small/content
+        fallocate --length $(($(df -k --output=avail /small | tail -n 1) - 8))KiB /small/filler
+        mount --bind /small/content {directory}
+    """)
+    yield
+    server.run(f"umount {directory}; rsync -aHI --delete /small/content/ {directory}; umount /small")
+
+
+class Site:
+    """At first, both servers run the application, and picored runs on the one that has the visitors."""
+
+    def __init__(self, internet: Internet, application: Application) -> None:
+        self.internet, self.application, self.service = internet, application, application.service
+        self.reader = reader = Reader(internet)
+        self.active, self.standby = reader.servers
+        self.writer = Writer(application)
+        # The writes that forced takeovers have left on the old server.
+        self.left_behind: set[str] = set()
+
+        for server, other in [reader.servers, reader.servers[::-1]]:
+            application.install(server)
+            server.run(f"""
+                systemctl enable ssh nginx {self.service}
+                systemctl start {self.service}
+                mkdir -p .ssh
+                ssh-keygen -q -t ed25519 -N '' -f .ssh/standby
+                printf 'StrictHostKeyChecking accept-new\\nIdentityFile ~/.ssh/standby\\n' > .ssh/config
+            """)
+            other.write("/root/.ssh/authorized_keys", server.run("cat .ssh/standby.pub"))
+        proxy = f"proxy_pass http://127.0.0.1:{PORT}"
+        reader.serve_https("nginx", f"location = / {{ {proxy}{application.front_page}; }} location /app/ {{ {proxy}/; }}")
+        self.writer.start(self.active)
+        self.writer.wait_for_writes()
+
+        reader.init(has_data=True)
+        self.active.run(reader.printed("picored help standby"), USER)
+        self.active.run(INSTALL, USER)
+        self.configure(SERVICE=self.service, DATA=application.data, SQLITE=f"({application.databases})")
+
+    def configure(self, **settings: str) -> None:
+        for key, value in settings.items():
+            self.active.run(f"sed -i 's|^{key}=.*|{key}={value}|' /etc/standby.conf")
+
+    def take_over(self, command: str = TAKE_OVER) -> None:
+        self.standby.run(command, USER)
+        self.active, self.standby = self.standby, self.active
+
+    def power_off(self, server: Machine) -> None:
+        kept = ["/etc", "/root/.ssh", f"/home/{USER}", "/usr/local/bin", STATE, "/var/lib/picored"]
+        server.power_off([*kept, f"/var/lib/{self.service}"])
+
+    def power_on(self, server: Machine, early_script: str = "") -> None:
+        server.power_on(f"ip route add {SERVICES} dev eth0\n{early_script}")
+
+    def copied(self) -> set[str]:
+        return self.application.stored(self.standby, f"{STATE}/copy/data")
+
+    def verify(self, event: str) -> None:
+        self.internet.wait_for_record(self.active)
+        self.writer.wait_for_writes()
+        lost = self.writer.missing_from(self.active) - self.left_behind
+        assert not lost, f"{event} lost {sorted(lost)}"
+        report(f"{event}: 0 of {len(self.writer.acknowledged)} writes lost")
+
+
+def mistakes(site: Site) -> None:
+    server = site.active
+    config = server.run("cat /etc/standby.conf")
+    server.run("mkdir /srv/other; sqlite3 /srv/other/state 'CREATE TABLE t(x)'")
+    server.run("cat .ssh/standby.pub >> .ssh/authorized_keys")
+    refuses(server, "sudo standby copy", "set-up")
+    for settings, reason in [
+        ({"SERVICE": "nothing"}, "correct SERVICE"),
+        ({"APP": "nothing"}, "correct APP"),
+        ({"DATA": "/srv/nothing"}, "missing or empty"),
+        ({"DATA": "/tmp"}, "mount point"),
+        ({"DATA": "/srv/other", "SQLITE": "()"}, "'state' is a SQLite database"),
+        ({"SQLITE": "(/srv/other/state)"}, "within DATA"),
+        ({"OTHER": "203.0.113.3"}, "cannot log in"),
+        ({"OTHER": server.ipv4}, "is this server"),
+    ]:
+        site.configure(**settings)
+        refuses(server, SET_UP, reason)
+        server.write("/etc/standby.conf", config)
+
+    server.write("/etc/picored.d/shallow.toml", '[[app]]\nname = "shallow"\ncheck = { tcp = "127.0.0.1:443" }\n')
+    server.run("picored reload")
+    site.configure(APP="shallow")
+    refuses(server, SET_UP, f"passes without {site.service}")
+    refuses(site.standby, SET_UP, "that server has the data")
+    server.write("/etc/standby.conf", config)
+    server.run("test ! -e /etc/picored.d/standby.toml; rm /etc/picored.d/shallow.toml; picored reload")
+    site.verify("ten refused setups")
+
+
+def join(site: Site) -> None:
+    site.active.run(SET_UP, USER)
+    site.writer.start(site.standby)
+    site.reader.join()
+    for server in site.reader.servers:
+        server.run("systemctl start standby-copy")
+    wait_for("the status is OK", lambda: site.active.succeeds(STATUS))
+    refuses(site.standby, SET_UP, "not active")
+    site.verify("the setup and the join")
+
+
+def restarts(site: Site) -> None:
+    for server in site.reader.servers:
+        server.run(f"systemctl restart {site.service} picored")
+    site.verify("a restart on each server")
+
+    site.active.run(f"systemctl stop picored nginx {site.service}")
+    site.power_off(site.active)
+    site.power_on(site.active)
+    site.verify("a reboot")
+
+    site.power_off(site.active)
+    site.power_off(site.standby)
+    site.power_on(site.active, block("udp sport 53"))
+    assert not site.active.succeeds(f"systemctl is-active {site.service}"), "it started without asking anybody"
+    site.active.run(UNBLOCK)
+    site.verify("a power cut, after which DNS answers late and the standby stays off")
+
+    site.power_on(site.standby)
+    site.standby.run("touch /run/booted")
+    wait_for("the timer makes a copy", lambda: site.standby.succeeds(f"test {STATE}/copy/term -nt /run/booted"))
+    site.verify("the standby's return")
+
+
+def split(site: Site) -> None:
+    site.active.run(block(f"ip saddr {site.standby.ipv4}"))
+    wait_for("both notice", lambda: all('"down_since"' in it.run("picored members --json") for it in site.reader.servers))
+    refuses(site.standby, TAKE_OVER, "does not answer")
+    for server in site.reader.servers:
+        server.run(f"systemctl restart {site.service}")
+    site.verify("a split with restarts")
+    site.active.run(UNBLOCK)
+
+
+def failed_copies(site: Site) -> None:
+    active, standby, data = site.active, site.standby, site.application.data
+    standby.run("systemctl stop standby-copy.timer; standby copy")
+    good = site.copied()
+    site.writer.wait_for_writes()
+    active.run(f"head -c 20M /dev/urandom > {data}/upload")
+
+    with full_disk(standby, STATE):
+        refuses(standby, "sudo standby copy", "No space left")
+    assert site.copied() == good
+    with full_disk(standby, f"/var/lib/{site.service}"):
+        refuses(standby, TAKE_OVER, "No space left")
+    if site.application.databases:
+        active.run(f"rm -r {STATE}/databases")
+        with full_disk(active, STATE):
+            refuses(standby, "sudo standby copy", "too little space")
+        assert site.copied() == good
+
+    standby.run(block("tcp sport 22 quota over 10 mbytes") + "; systemctl start --no-block standby-copy")
+    wait_for("the copy is under way", lambda: standby.succeeds(f"ls {STATE}/copy.*/data/.upload.*"))
+    standby.run(f"systemctl kill --signal KILL standby-copy; {UNBLOCK}")
+    assert site.copied() == good
+
+    active.run(f"rm {data}/upload")
+    standby.run("standby copy")
+    assert site.copied() > good and len(standby.run(f"ls -d {STATE}/copy.*").split()) == 1
+    standby.run("systemctl start standby-copy.timer")
+    site.verify("full disks and a killed copy, which left the last good copy")
+
+
+def interrupt_switchover(site: Site) -> None:
+    drop_in = f"/run/systemd/system/{site.service}.service.d/slow.conf"
+    site.active.write(drop_in, f"[Service]\nExecStopPost=sh -c 'while test -e {drop_in}; do sleep 0.1; done'\n")
+    site.active.run("systemctl daemon-reload")
+    site.standby.run("systemd-run --collect --unit switchover standby take-over")
+    wait_for("the application stops", lambda: not site.active.succeeds(f"systemctl is-active {site.service}"))
+    refuses(site.active, TAKE_OVER, "is running on")
+    site.standby.run("systemctl kill --signal KILL switchover")
+    site.active.run(f"rm {drop_in}; systemctl daemon-reload")
+
+
+def interruptions(site: Site) -> None:
+    interrupt_switchover(site)
+    site.active.run(TAKE_OVER, USER)
+    site.verify("an abandoned switchover")
+
+    interrupt_switchover(site)
+    site.take_over()
+    site.verify("a repeated switchover")
+
+
+def renewal(site: Site) -> None:
+    old = served_certificate(site.active)
+    site.active.run("systemctl start certbot.service")
+    site.standby.run("standby copy")
+    wait_for("both serve a new one", lambda: old != served_certificate(site.active) == served_certificate(site.standby))
+    site.verify("a renewal, which reached the standby")
+
+
+def death(site: Site) -> None:
+    old, data = site.active, site.application.data
+    site.standby.run("systemctl stop standby-copy.timer; standby copy")
+    copied = site.copied()
+    site.writer.wait_for_writes()
+    site.power_off(old)
+    site.take_over(FORCE)
+    site.active.run("systemctl start standby-copy.timer")
+    missing = site.writer.missing_from(site.active) - site.left_behind
+    assert missing and missing.isdisjoint(copied), "exactly the writes after the last copy should be missing"
+    site.left_behind |= missing
+    site.verify(f"a forced takeover, apart from {len(missing)} writes after the last copy")
+
+    site.power_on(old, block(f"ip saddr {site.active.ipv4}"))
+    wait_for("its DNS handler runs twice", lambda: old.run("journalctl -u picored").count("ended handler=dns") >= 2)
+    old.run("standby copy")
+    assert site.internet.record() == [site.active.ipv4], "the old server took DNS back"
+    site.verify("the old server's return, cut off from the new one")
+
+    old.run(f"{UNBLOCK}; systemctl restart {site.service}; standby copy")
+    assert missing <= site.application.stored(old, data)
+    site.take_over()
+    assert missing <= site.application.stored(old, old.run(f"ls -d {data}.until-*").split()[-1])
+    site.verify(f"the way back, with those {len(missing)} still on the old server's disk")
+
+
+def outage(site: Site) -> None:
+    """The operator takes over by force, although the old server has only lost its network."""
+    old = site.active
+    site.standby.run("standby copy")
+    site.writer.wait_for_writes()
+    old.unplug()
+    site.take_over(FORCE)
+    site.internet.wait_for_record(site.active)
+
+    old.plug_in()
+    wait_for("the old server steps down", lambda: old.attempt(f"systemctl is-active {site.service}").stdout == "inactive\n")
+    assert site.internet.record() == [site.active.ipv4], "the old server took DNS back"
+    missing = site.writer.missing_from(site.active) - site.left_behind
+    assert missing <= site.application.stored(old, site.application.data)
+    site.left_behind |= missing
+    site.verify(f"a forced takeover from a running server, apart from {len(missing)} writes on its disk")
+
+
+def replacement(site: Site) -> None:
+    site.standby.run("systemctl stop standby-copy.timer standby-copy")
+    site.standby.run(f"rm -r {STATE} /etc/standby.conf /usr/local/bin/standby")
+    site.active.run(SET_UP, USER)
+    site.take_over()
+    site.verify("a switchover to a standby that was set up anew")
+
+
+TRIALS = {it.__name__: it for it in [renewal, restarts, split, failed_copies, interruptions, death, outage, replacement]}
+
+
+def main() -> None:
+    names = ["mistakes", *TRIALS]
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("application", choices=["radicale", "isso"])
+    parser.add_argument("trials", nargs="*", choices=["none", *names], default="none")
+    arguments = parser.parse_args()
+    chosen = arguments.trials
+
+    with network() as lan:
+        site = Site(Internet(lan), Radicale() if arguments.application == "radicale" else Isso())
+        if "mistakes" in chosen:
+            mistakes(site)
+        join(site)
+        site.take_over()
+        site.verify("a switchover")
+        for name, trial in TRIALS.items():
+            if name in chosen:
+                trial(site)
+
+
+if __name__ == "__main__":
+    main()
