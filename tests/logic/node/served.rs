@@ -8,8 +8,9 @@ use picored_core::types::event::RunEnd;
 use picored_core::types::lookup::LookupResult;
 use picored_core::types::status::ProblemKind;
 use picored_sim::published;
+use rand::RngExt;
 
-use crate::net::{Net, names};
+use crate::net::{Net, names, seeds, www};
 
 fn all_addresses() -> Vec<IpAddr> {
     (0..3).map(|machine| published(machine, 0)[0]).collect()
@@ -118,11 +119,11 @@ fn proxied_record_and_skipped_lookup_are_ignored() {
 }
 
 #[test]
-fn answer_cached_with_an_earlier_ttl_is_no_problem_and_lookups_end() {
+fn answer_cached_with_an_earlier_ttl_is_no_problem_and_costs_one_lookup() {
     let mut net = after_removal(None);
     net.resolver.cache = (all_addresses(), net.now().at + Duration::from_secs(600));
     assert_eq!(net.messages(1000), [""; 0]);
-    assert_eq!(net.resolver.lookups, 3 * 3, "after the start, after the removal, and after the expiry");
+    assert_eq!(net.resolver.lookups, 3 * (3 + 2), "after the start, the removal and the expiry, and two regular ones");
 }
 
 #[test]
@@ -190,4 +191,82 @@ fn address_of_another_application_under_the_same_name_is_not_foreign() {
     (0..3).for_each(|machine| net.start_with_chat(machine, |_, _| {}));
     net.run(90_000);
     assert_protection(&net, "any one server");
+}
+
+/// Three servers with a stock handler, which reports this sum of the TTL and the lag.
+fn reporting_ttl(seconds: &str) -> Net {
+    let mut net = Net::new(1);
+    net.configure(|it| drop(it.handlers[0].config.insert("ttl".into(), "60".into())));
+    net.resolver.forced = answer(all_addresses());
+    report(&mut net, ("dns-ttl", seconds));
+    (0..3).for_each(|machine| net.start_with_chat(machine, |_, _| {}));
+    net
+}
+
+#[test]
+fn name_is_looked_up_after_the_lag_and_then_once_in_each_period() {
+    let mut net = reporting_ttl("180");
+    net.run(145_000);
+    assert_eq!(net.resolver.lookups, 0);
+    net.run(55_000);
+    assert_eq!(net.resolver.lookups, 3);
+    assert_eq!((net.messages(900), net.resolver.lookups), (Vec::new(), 3 * 4));
+}
+
+#[test]
+fn later_change_of_the_answers_is_noticed_unless_they_are_internal() {
+    let mut net = reporting_ttl("60");
+    net.run(100_000);
+    for (addresses, expected) in [
+        ("203.0.113.99", "resolves to 203.0.113.99, which picored has not written"),
+        ("10.0.0.7 127.0.1.1 ::1 fd00::7 100.64.0.7 0.0.0.0", "any one server"),
+        ("", "resolves to no address"),
+        ("10.0.0.7 2001:db8:9::9", "resolves to 2001:db8:9::9, which picored has not written"),
+    ] {
+        net.resolver.forced = answer(addresses.split_whitespace().map(|it| it.parse().unwrap()).collect());
+        net.run(310_000);
+        assert_protection(&net, expected);
+    }
+}
+
+#[test]
+fn internal_or_empty_answer_is_no_all_clear() {
+    for addresses in [vec![[10, 0, 0, 7].into()], vec![]] {
+        let mut net = after_removal(answer(all_addresses()));
+        assert_eq!(net.messages(300).len(), 1);
+        net.resolver.forced = answer(addresses);
+        assert_eq!(net.messages(200), [""; 0]);
+        net.resolver.forced = None;
+        assert_eq!(net.messages(70), ["All clear: www.example.org no longer resolves to a removed address."]);
+    }
+}
+
+/// The layout, the failovers before and after the move, and their lengths are drawn.
+#[test]
+fn old_copy_of_the_zone_gets_an_all_clear_only_after_its_repair() {
+    for seed in seeds(4) {
+        let mut net = Net::new(seed);
+        net.configure(|it| it.priorities = vec![1, 1 + (seed % 2) as u8, 2]);
+        (0..3).for_each(|machine| net.start_with_chat(machine, |_, _| {}));
+        net.run(60_000);
+
+        let fail_over = |net: &mut Net, times: u32| {
+            let mut messages = Vec::new();
+            for is_up in (0..times).flat_map(|_| [false, true]) {
+                net.set_apps(0, is_up);
+                let seconds = net.rng().random_range(300..400);
+                messages.extend(net.messages(seconds));
+            }
+            ["no effect", "no longer resolves"].map(|words| messages.iter().filter(|it| it.contains(words)).count())
+        };
+        let (before, after) = (net.rng().random_range(0..2), net.rng().random_range(1..3));
+        assert_eq!(fail_over(&mut net, before), [0, 0], "seed {seed}");
+
+        net.resolver.forced =
+            answer(all_addresses().into_iter().filter(|it| net.addresses(&www()).contains(it)).collect());
+        assert_eq!(fail_over(&mut net, after), [1, 0], "seed {seed}");
+
+        net.resolver.forced = None;
+        assert_eq!(fail_over(&mut net, 1), [0, 1], "seed {seed}");
+    }
 }
