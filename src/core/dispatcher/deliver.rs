@@ -114,8 +114,10 @@ impl Dispatcher {
 
     /// Reconciles a scope that this node takes over, as it does not know what became of its deliveries.
     fn take_over(&mut self, cx: Context<'_>, key: &ScopeKey) {
-        // `single` queues the first run of a single scope.
-        if cx.known.scope_mode(key).is_some_and(|mode| !mode.has_single_scope()) {
+        if self.records.repeats_refusal(cx, key) {
+            self.records.postpone(key);
+        } else if cx.known.scope_mode(key).is_some_and(|mode| !mode.has_single_scope()) {
+            // `single` queues the first run of a single scope.
             self.scheduler.reconcile_scope(cx, key);
         }
         super::guards::await_report(cx, &mut self.scheduler, key);

@@ -47,6 +47,7 @@ impl Dispatcher {
             }
             if before.is_some_and(|before| before != handler) {
                 self.scheduler.ledger.reset(now.at, &handler.name);
+                self.records.forget_refusals(&handler.name);
                 self.single.start_over(&handler.name);
                 // `single` queues the run of a single scope.
                 if !known.mode(handler).has_single_scope() {
@@ -62,6 +63,7 @@ impl Dispatcher {
     /// Forgets the failures of the previous version of `handler`.
     pub(crate) fn on_took_over(&mut self, handler: &HandlerName) {
         self.records.forget_ignored_report(handler);
+        self.records.forget_refusals(handler);
         self.incidents.resume();
         self.scheduler.runners.end_cooldown(handler, &mut self.scheduler.out);
         self.feeds.mark_due();

@@ -47,6 +47,8 @@ const STAGGER: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 struct Verifier {
     access: Option<ProviderAccess>,
+    /// Whether its token has just replaced another one.
+    is_access_new: bool,
     /// The access with which the dry runs in progress have started.
     running: Option<ProviderAccess>,
     /// When to verify outside of the rotation.
@@ -118,6 +120,7 @@ impl Verifiers {
 
     pub(crate) fn on_access(&mut self, known: &Known, now: Instant, handler: &HandlerName, access: ProviderAccess) {
         let Some(verifier) = self.0.get_mut(handler) else { return };
+        verifier.is_access_new |= verifier.access.is_some_and(|before| before.token != access.token);
         if verifier.access.replace(access) != Some(access) {
             let rank = known.view.members().keys().take_while(|name| **name <= known.settings.name).count();
             let due = now + STAGGER * (rank as u32 + position(known, handler));
@@ -135,6 +138,12 @@ impl Verifiers {
             let Some(verifier) = self.0.get_mut(name) else { continue };
             if !is_verifiable && verifier.access.is_some() && verifier.reached.is_none() {
                 verifier.doubt(&mut scheduler.out);
+            }
+
+            // A new token may end a refusal, whose pause can be long by now.
+            let is_access_new = std::mem::take(&mut verifier.is_access_new);
+            if is_access_new && records.failing(known).any(|scope| scope.0 == ShortDigest::of_name(name)) {
+                scheduler.reconcile(cx, name);
             }
 
             let is_able = verifier.running.is_none() && verifier.access.is_some_and(|it| it.has_declared_reads);

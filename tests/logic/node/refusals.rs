@@ -66,3 +66,39 @@ fn try_after_a_refusal_obeys_retry_after() {
     net.run_ends.clear();
     net.run_until("the dead server is out", 20_000, |net| net.record() == names([1]));
 }
+
+#[test]
+fn servers_that_are_all_refused_slow_down_and_one_that_may_write_still_takes_a_new_event() {
+    for seed in seeds(4) {
+        for handler in ["dns-desec", "ok"] {
+            let count = 3 + (seed % 2) as usize;
+            let mut net = refused(seed, handler, count);
+            net.run(100_000);
+
+            net.trace.lines.clear();
+            let length = net.rng().random_range(1_200_000..2_400_000);
+            net.run(length);
+            // The pause doubles four or five times.
+            let runs = net.runs().len();
+            assert!(runs <= 5 * (count - 1), "seed {seed}, {handler}: {runs} runs");
+
+            let repaired = net.rng().random_range(1..count);
+            net.run_ends.remove(&repaired);
+            net.maintain(1, true, None).unwrap();
+            net.trace.lines.clear();
+            net.run_until("the new set is tried", 5000, |net| !net.runs().is_empty());
+            net.run_until("it is written", 70_000, |net| net.record() == names(2..count));
+        }
+    }
+}
+
+#[test]
+fn new_token_ends_the_pause() {
+    let mut net = refused(1, "dns-desec", 3);
+    net.handlers.tokens = [(1, 1), (2, 1)].into();
+    net.run(1_500_000);
+
+    net.run_ends.clear();
+    net.handlers.tokens = [(1, 2), (2, 2)].into();
+    net.run_until("the dead server is out", 70_000, |net| net.record() == names(1..3));
+}

@@ -65,6 +65,7 @@ pub(super) struct Records<'a> {
     pub(super) failure: Option<&'a Failure>,
     /// Whether the last run that this node has heard of since its start succeeded.
     pub(super) works: bool,
+    is_receipt_unproven: bool,
     pub(super) ttl: Option<Duration>,
 }
 
@@ -80,7 +81,7 @@ impl Records<'_> {
 
     /// Whether the last run succeeded only because it had nothing to write, after a change was refused.
     pub(super) fn is_unproven(&self) -> bool {
-        self.success.is_some_and(|run| run.dns.warning.as_deref() == Some(UNPROVEN))
+        self.is_receipt_unproven || self.success.is_some_and(|run| run.dns.warning.as_deref() == Some(UNPROVEN))
     }
 
     fn failure_status(&self, known: &Known) -> Option<DnsFailure> {
@@ -221,6 +222,11 @@ impl RecordStore {
         due.extend(self.refusals.take_due(now));
         due.retain(&is_own);
         due.extend(self.rechecks.take_due(now, is_own));
+
+        let (paused, due): (Vec<_>, _) = due.into_iter().partition(|key| self.is_paused(known, now, key));
+        for key in &paused {
+            self.postpone(key);
+        }
         due
     }
 
@@ -279,6 +285,7 @@ impl RecordStore {
             states: failure.into_iter().flat_map(|it| &it.states).collect(),
             receipt: known.receipts.get(&scope).filter(|_| has_receipts),
             success,
+            is_receipt_unproven: runs.is_some_and(|runs| runs.is_receipt_unproven(known, &scope)),
             works: runs.is_some() && failure.is_none(),
             failure: failure.filter(|it| !it.is_delay || now.since(it.since) >= MAX_DELAY),
             ttl: reported_ttl.or_else(|| compat::ttl(&own?.config)),

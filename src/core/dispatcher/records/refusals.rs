@@ -3,15 +3,21 @@
 //! Providers sometimes refuse a valid token for a few seconds, and the survivor of two servers has no stand-in that would try.
 //! The pause doubles until the regular `reconcile` comes as soon, so a lasting refusal costs only a few runs of the quota. The
 //! ledger still obeys a pause that the provider has asked for. Other handlers' `permanent` means that no try follows.
+//!
+//! Nodes that all fail keep passing the scope to each other, and each takeover asks for reconciles. With any handler, those wait for
+//! the end of this node's pause. Another published set is written at once.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::RecordStore;
 use crate::cluster::known::Known;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::ScopeKey;
-use crate::protocol::receipt::Receipt;
+use crate::dispatcher::rendezvous;
+use crate::protocol::receipt::{Receipt, Scope};
 use crate::types::event::RunEnd;
+use crate::types::name::HandlerName;
 use crate::types::time::Instant;
 
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
@@ -19,11 +25,13 @@ const FIRST_PAUSE: Duration = Duration::from_secs(5);
 /// The refusals of one change.
 #[derive(Debug)]
 struct Refusal {
+    scope: Scope,
     /// The revision of the refused set.
     revision: String,
     /// The epoch of the receipt at that time. It changes when any node has written the record.
     confirmed: Option<u64>,
     pause: Duration,
+    paused_until: Instant,
     retry_at: Option<Instant>,
 }
 
@@ -53,6 +61,32 @@ impl Refusals {
 }
 
 impl RecordStore {
+    /// Whether this node was refused in `key`, its pause lasts, and no run has succeeded since.
+    pub(super) fn is_paused(&self, known: &Known, now: Instant, key: &ScopeKey) -> bool {
+        let Some(refusal) = self.refusals.0.get(key) else { return false };
+        let confirmed = known.receipts.get(&refusal.scope).map(|receipt| receipt.epoch);
+        now < refusal.paused_until && confirmed == refusal.confirmed && self.failure(known, &refusal.scope).is_some()
+    }
+
+    /// Whether a run in `key` would only repeat a refused one before the end of the pause.
+    pub(crate) fn repeats_refusal(&self, cx: Context<'_>, key: &ScopeKey) -> bool {
+        let Some(refusal) = self.refusals.0.get(key) else { return false };
+        let wanted = cx.facts.governor.wanted(&refusal.scope.1).unwrap_or_default();
+        self.is_paused(cx.known, cx.now.at, key) && refusal.revision == rendezvous::revision(wanted)
+    }
+
+    /// Plans a reconcile for the end of the pause.
+    pub(crate) fn postpone(&mut self, key: &ScopeKey) {
+        if let Some(refusal) = self.refusals.0.get_mut(key) {
+            refusal.retry_at = Some(refusal.paused_until);
+        }
+    }
+
+    /// Forgets the refusals of `handler`, because it has another version or config.
+    pub(crate) fn forget_refusals(&mut self, handler: &HandlerName) {
+        self.refusals.0.retain(|key, _| key.handler != *handler);
+    }
+
     /// Plans another try if the run that was to publish `draft` has been refused.
     pub(crate) fn retry_if_refused(
         &mut self,
@@ -62,7 +96,7 @@ impl RecordStore {
         draft: &Receipt,
         end: &RunEnd,
     ) {
-        let Some(handler) = known.handler(key).filter(|handler| handler.is_stock_dns()) else { return };
+        let Some(handler) = known.handler(key) else { return };
         let Refusals(refusals) = &mut self.refusals;
 
         match end {
@@ -78,8 +112,10 @@ impl RecordStore {
                     _ => FIRST_PAUSE,
                 };
 
-                let retry_at = (pause < handler.reconcile_every).then(|| now + pause);
-                refusals.insert(key.clone(), Refusal { revision: draft.revision.clone(), confirmed, pause, retry_at });
+                let paused_until = now + pause.min(handler.reconcile_every);
+                let retry_at = (handler.is_stock_dns() && pause < handler.reconcile_every).then_some(paused_until);
+                let (scope, revision) = (draft.scope(), draft.revision.clone());
+                refusals.insert(key.clone(), Refusal { scope, revision, confirmed, pause, paused_until, retry_at });
             }
             // The ledger retries these.
             RunEnd::Retry(_) | RunEnd::RetryAfter(..) | RunEnd::Stopped(..) => {}

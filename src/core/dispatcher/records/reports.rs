@@ -111,6 +111,12 @@ impl Runs {
         self.failure.as_ref().filter(|failure| !is_later && !is_over(failure))
     }
 
+    /// Whether a receipt has ended a refusal without changing anything, and the report of its run has not arrived yet.
+    pub(super) fn is_receipt_unproven(&self, known: &Known, scope: &Scope) -> bool {
+        let is_unchanged = known.receipts.get(scope).is_some_and(|it| self.refused_at.as_ref() == Some(&it.revision));
+        is_unchanged && self.failure.is_some() && self.failure(known, scope).is_none()
+    }
+
     /// The messages that describe the last run.
     fn messages(&self, known: &Known, scope: &Scope) -> Vec<Message> {
         let (handler, app) = scope.clone();
