@@ -27,7 +27,7 @@ impl Dispatcher {
         let Context { known, facts, .. } = cx;
         let (versions, ledger) = (&self.scheduler.versions, &self.scheduler.ledger);
         let waiting = known.settings.handlers.iter().filter(|it| match known.mode(it) {
-            _ if self.incidents.has_majority_notice(&it.name) => false,
+            _ if self.incidents.has_unfenced_notice(cx, it) => false,
             _ if versions.is_loading(&it.name) => true,
             // It would give up one event after the other.
             mode if mode.queues_events && versions.awaits_rollback(&it.name) => true,

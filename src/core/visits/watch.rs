@@ -49,10 +49,12 @@ fn others<'a>(known: &'a Known, app: &'a App) -> impl Iterator<Item = (&'a NodeN
 
 impl Port {
     /// Its member, if that says that it serves `app`. Any other failure has its own problem.
+    ///
+    /// A suspect counts, because a server that has lost its address is suspected again and again.
     fn server<'a>(&self, known: &'a Known, app: &App) -> Option<&'a Member> {
         let member = known.view.members().get(&self.member)?;
         let is_up = member.apps.get(&app.name).is_some_and(|it| it.up && it.state == AppState::Up);
-        (is_up && matches!(member.state, MemberState::Alive | MemberState::Degraded)).then_some(member)
+        (is_up && member.state.is_active()).then_some(member)
     }
 
     fn finish(&mut self, known: &Known, app: &App, now: Instant, connection: Connection) {
@@ -113,7 +115,8 @@ impl Watch {
             port.failures = None;
         }
 
-        let port = self.ports.iter_mut().find(|it| it.schedule.is_due(now) && it.server(known, app).is_some())?;
+        let is_heard = |port: &Port| port.server(known, app).is_some_and(|it| it.state != MemberState::Suspect);
+        let port = self.ports.iter_mut().find(|it| it.schedule.is_due(now) && is_heard(it))?;
         port.schedule.start(now, number);
         Some(match known.settings.witness.as_ref().filter(|_| port.needs_witness) {
             Some(witness) => Question::Witness(witness.clone(), Family::of(port.address.ip())),
@@ -142,9 +145,9 @@ impl Watch {
                     app.name
                 ),
                 remedy: format!(
-                    "Visitors may fail there too, and picored does not remove {member} for this. Check its firewall and its \
-                     uplink, or take it out with `picored maintenance on --server {member}`. If you have blocked only {own} \
-                     on purpose, `picored reload` on {own} accepts that."
+                    "Visitors may fail there too, and picored does not remove {member} for this. Check its firewall, its \
+                     uplink and whether it still has that address, or run `picored maintenance on` there. If you have blocked \
+                     only {own} on purpose, `picored reload` on {own} accepts that."
                 ),
             };
         }

@@ -2,6 +2,9 @@
 //!
 //! Only the node that sees this knows of it, and the runner may be the one that is cut off. So that node sends the notice and its
 //! all-clear itself, and persists the incident in a list of its own.
+//!
+//! A leader whose address has changed is still heard, but gets no answers, so it gives this node no right to send. The notice
+//! therefore passes the fence, with the same handlers as that of a lost majority.
 
 use super::{Incidents, wording};
 use crate::config::Handler;
@@ -20,6 +23,12 @@ pub(super) fn list_key(handler: &Handler) -> ShortDigest {
     ShortDigest::of_scope(&handler.name, "lost address")
 }
 
+/// Without a leader, a handler must not get the chance to change DNS or this machine.
+fn may_pass_fence(cx: Context<'_>, handler: &Handler) -> bool {
+    let mode = cx.known.mode(handler);
+    mode.is_notifier && !mode.has_single_scope() && !handler.is_publisher()
+}
+
 impl Incidents {
     pub(crate) fn set_addresses(&mut self, now: Wall, news: AddressNews) {
         if self.addresses.as_ref().is_none_or(|(_, before)| *before != news) {
@@ -34,11 +43,23 @@ impl Incidents {
         self.has_majority_notice(handler) || config.is_some_and(|it| self.address_notice(cx, it).is_some())
     }
 
+    /// Whether the next run of `handler` need not wait for a leader.
+    pub(in crate::dispatcher) fn has_unfenced_notice(&self, cx: Context<'_>, handler: &Handler) -> bool {
+        self.has_majority_notice(&handler.name)
+            || self.addresses.as_ref().is_some_and(|(_, news)| !news.is_empty())
+                && may_pass_fence(cx, handler)
+                && self.address_notice(cx, handler).is_some()
+    }
+
     /// The notice about addresses that this node must send with `handler`.
     pub(super) fn address_notice(&self, cx: Context<'_>, handler: &Handler) -> Option<Event> {
-        let (since, news) = self.addresses.as_ref().filter(|_| cx.known.is_ready() && cx.facts.has_quorum)?;
+        let (since, news) = self.addresses.as_ref().filter(|_| cx.known.is_ready())?;
         let own = &cx.known.settings.name;
         let is_open = self.notified.contains_key(&list_key(handler));
+        let origin = if may_pass_fence(cx, handler) { Origin::MajorityNotice } else { Origin::Notice };
+        if !cx.facts.has_quorum && (is_open || origin.needs_leader()) {
+            return None;
+        }
 
         let worst = news.iter().filter(|(app, _)| handler.sees(app)).map(|(_, state)| state).max();
         let (state, text) = match (worst, is_open) {
@@ -61,6 +82,6 @@ impl Incidents {
             wording::message(&text),
         ];
         let event = Event::new(id, EventKind::Reconcile, None, None, cx.now.wall);
-        Some(Event { attributes, origin: Origin::Notice, ..event })
+        Some(Event { attributes, origin, ..event })
     }
 }
