@@ -286,3 +286,17 @@ async fn a_rolling_action_without_a_turn_ends_the_run_as_busy_whatever_the_guest
         assert_eq!(found, (expected, !rolling), "{guest}: {end:?}");
     }
 }
+
+#[tokio::test]
+async fn test_message_by_an_action_is_not_called_sent() {
+    let scene = Scene::new(
+        "actions = [\"mail\"]\nconfig = { action = \"mail\" }\n[action.mail]\ncommand = [\"/bin/touch\", \"FOLDER/sent\"]",
+    )
+    .await;
+    let end = scene.loaded.test_notice(event(), snapshot()).await;
+    assert!(matches!(&end, RunEnd::Permanent(why) if why.contains("a test skips those")), "{end:?}");
+    assert!(!scene.path("sent").exists());
+
+    done(run(&scene.loaded).await);
+    assert!(scene.path("sent").exists());
+}

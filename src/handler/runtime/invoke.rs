@@ -13,6 +13,7 @@ use wasmtime::component::Instance;
 use crate::handler::capabilities::http::{RefusedWrite, Throttled};
 use crate::handler::capabilities::{Capabilities, Report, Run};
 use crate::handler::egress::Egress;
+use crate::handler::egress::stub::Mode;
 use crate::handler::load::code::Pre;
 use crate::handler::load::script::Script;
 use crate::handler::plain;
@@ -26,6 +27,9 @@ use crate::handler::runtime::text::{SHORT, abridge, clean, clean_attributes, cle
 
 /// The longest text that a run may return. Only its beginning is shown.
 const MAX_OUTCOME_BYTES: usize = 64 << 10;
+/// The result of a test message whose handler has called `put` or `run`.
+const UNTESTED_ACTION: &str =
+    "the handler uses an action or a file, and a test skips those. Only a real incident tries them";
 
 pub(super) async fn invoke(
     pre: &Pre,
@@ -77,6 +81,10 @@ pub(super) async fn invoke(
         end = retry;
     } else if let Some(write) = state.capabilities.http.refused_write() {
         report_refused(&mut end, &write, section);
+    }
+    let is_passed_test = matches!((state.egress.mode(), &end), (Mode::TestNotice, RunEnd::Done { .. }));
+    if is_passed_test && state.capabilities.local.is_used() {
+        end = RunEnd::Permanent(UNTESTED_ACTION.into());
     }
     let mut report = state.capabilities.finish(matches!(end, RunEnd::Done { .. })).await;
     report.trace.script_error = script_error;
