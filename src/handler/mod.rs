@@ -46,6 +46,7 @@ pub use self::load::compile::CompileError;
 pub use self::load::description::{Description, Usual};
 pub use self::load::inspect::{Anatomy, ScriptAnatomy, anatomy};
 pub use self::load::script::{NotAScript, is_script, pack as pack_script};
+pub use self::load::shortage::Shortage;
 pub(crate) use self::load::source::builtin;
 pub use self::plain::description::with_description;
 pub(crate) use self::plain::description::{check_description, with_arguments};
@@ -60,6 +61,7 @@ pub use picored_core::permissions::wants::Want;
 
 use self::capabilities::keyvalue::{Stored, Stores};
 use self::egress::fence::Right;
+use self::load::backoff::Backoff;
 use self::load::cache::Cache;
 use self::load::code::Codes;
 use self::load::engine::{Backtraces, Ticker};
@@ -246,6 +248,7 @@ pub(crate) struct Shared {
     codes: Codes,
     compiler: PathBuf,
     compilations: Queue,
+    backoff: Backoff,
     limits: Limits,
     memory: Arc<MemoryBudget>,
     log_rates: Arc<LogRates>,
@@ -312,6 +315,7 @@ impl Host {
                 codes: Codes::default(),
                 compiler,
                 compilations: Queue::default(),
+                backoff: Backoff::default(),
                 memory: MemoryBudget::new(&limits),
                 log_rates: Arc::default(),
                 limits,
@@ -336,6 +340,11 @@ impl Host {
     /// The handler whose component is being compiled. Other compilations wait for it.
     pub fn compiling(&self) -> Option<HandlerName> {
         self.shared.compilations.running()
+    }
+
+    /// Ends the pauses of the components whose compilation has run out of memory or CPU time.
+    pub fn retry_compilations(&self) {
+        self.shared.backoff.clear();
     }
 
     /// The handlers that have a run which waits for memory.

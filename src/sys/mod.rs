@@ -2,6 +2,7 @@
 
 pub(crate) mod accounts;
 pub(crate) mod ancestors;
+pub(crate) mod available_memory;
 pub(crate) mod children;
 pub(crate) mod file_stamp;
 pub mod memory;

@@ -311,3 +311,21 @@ async fn a_compiler_without_memory_says_so() {
     }
     assert!(ends.iter().any(|end| end.contains("out of memory: compiling this")), "{ends:#?}");
 }
+
+#[tokio::test]
+async fn only_a_compiler_without_memory_waits_for_its_next_try() {
+    for (then, expected) in [("kill -9 $$", 1), ("kill -TERM $$", 3)] {
+        let directory = TempDir::new().unwrap();
+        let compiler = Compiler::new(directory.path(), then);
+        let host = host_with(&directory.path().join("cache"), &compiler.program, [1; 32], Limits::default());
+        let load = async || host.load(&handler(fixture("ok"))).await.err().unwrap().to_string();
+
+        let first = load().await;
+        assert_eq!([load().await, load().await], [first.as_str(); 2]);
+        assert_eq!(compiler.calls(), expected);
+
+        host.retry_compilations();
+        load().await;
+        assert_eq!(compiler.calls(), expected + 1);
+    }
+}

@@ -207,6 +207,7 @@ impl Driver {
             return drop(reply.send(Err(refusal)));
         }
         slot.commands.insert(*last_ticket, Command { upload: upload.map(Arc::new), reply });
+        self.handlers.host.retry_compilations();
         self.request_version(name, request);
     }
 

@@ -137,6 +137,7 @@ impl Driver {
         if self.reload.current.is_none() && !self.reload.waiting.is_empty() {
             let (path, config) = (self.reload.path.clone(), self.reload.config.clone());
             let (host, state_dir) = (self.handlers.host().clone(), self.state.path().to_owned());
+            host.retry_compilations();
             let status = self.node.status();
             // This node's own applications are those of the new config.
             let others = status.members.iter().filter(|member| member.name != status.node);

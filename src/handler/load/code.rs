@@ -220,6 +220,8 @@ async fn compiled(
     handler: &Handler,
     wasm: &Wasm,
 ) -> Result<Entry, LoadError> {
+    host.backoff.check(Instant::now(), &wasm.digest).map_err(|error| compile_error(handler, error))?;
+
     let failed = |error| code_error(handler, error);
     let (code, started) = loop {
         let code = Cache::draft().map_err(|error| failed(error.to_string()))?;
@@ -227,6 +229,7 @@ async fn compiled(
         let started = Instant::now();
         tokio::select! {
             result = compile(&host.compiler, Layout::of(&host.engine), wasm, output, permit.is_background()) => {
+                host.backoff.record(Instant::now(), wasm.digest, &result);
                 result.map_err(|error| compile_error(handler, error))?;
                 break (code, started);
             }

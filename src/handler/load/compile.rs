@@ -20,10 +20,12 @@ use tokio::process::{ChildStderr, ChildStdin, Command};
 use crate::handler::load::engine::{self, Layout};
 use crate::handler::load::module_check;
 use crate::handler::load::proposals;
+use crate::handler::load::shortage::{self, Shortage};
 use crate::handler::load::size_check;
 use crate::handler::load::source::Wasm;
 use crate::handler::runtime::limits::{MAX_COMPONENT_BYTES, compiler};
 use crate::handler::runtime::text::clean;
+use crate::sys::available_memory::available_memory;
 use crate::sys::children;
 use crate::sys::oom;
 
@@ -62,15 +64,8 @@ pub enum CompileError {
     #[error("{0}")]
     Unfit(String),
     /// The compiler exceeded its memory limit, or was killed because the machine or the service ran out of memory.
-    #[error(
-        "out of memory: compiling this takes more than {} MB; a compiler may use {} MB, if the machine and the \
-         service's MemoryMax= have them free",
-        peak_bytes.div_ceil(1 << 20), compiler::MEMORY_BYTES >> 20
-    )]
-    Memory {
-        /// The compiler's peak memory use.
-        peak_bytes: u64,
-    },
+    #[error("out of memory: {0}")]
+    Memory(Shortage),
     /// The compiler exceeded its CPU time limit.
     #[error("the compiler used more than {} s of CPU time", compiler::CPU_SECONDS)]
     Cpu,
@@ -94,6 +89,7 @@ pub(crate) async fn compile(
     output: File,
     is_background: bool,
 ) -> Result<(), CompileError> {
+    let available_before = available_memory();
     let mut command = Command::new(program);
     command
         .arg("compile-component")
@@ -114,12 +110,20 @@ pub(crate) async fn compile(
         let _ = setpriority_process(Some(pid), BACKGROUND_NICE);
     }
     let peak_bytes = AtomicU64::new(0);
+    let shortage_with = |available_bytes| Shortage {
+        component_bytes: component.length,
+        peak_bytes: peak_bytes.load(Ordering::Relaxed),
+        available_bytes,
+    };
     let work = async { tokio::try_join!(feed(component, stdin), message(stderr), async { Ok(child.wait().await?) }) };
     let ((), message, status) = tokio::select! {
         done = tokio::time::timeout(compiler::WALL, work) => done.map_err(|_| CompileError::Wall)??,
         never = oom::watch(pid, &peak_bytes) => match never {},
+        () = shortage::watch(component.length, available_memory) => {
+            return Err(CompileError::Memory(shortage_with(available_before)));
+        }
     };
-    classify_exit(status, &message, peak_bytes.load(Ordering::Relaxed))
+    classify_exit(status, &message, shortage_with(None))
 }
 
 /// Writes the component to the compiler's stdin. An early exit is not an error here, because the exit status explains
@@ -147,16 +151,16 @@ async fn message(stderr: Option<ChildStderr>) -> Result<String, CompileError> {
     Ok(clean(&String::from_utf8_lossy(&bytes).trim().replace('\n', "; "), MAX_MESSAGE_BYTES))
 }
 
-fn classify_exit(status: ExitStatus, message: &str, peak_bytes: u64) -> Result<(), CompileError> {
+fn classify_exit(status: ExitStatus, message: &str, shortage: Shortage) -> Result<(), CompileError> {
     // The messages of the allocator and of wasmtime when an allocation fails.
     let out_of_memory =
         ["memory allocation of", "annot allocate memory", "out of memory"].iter().any(|words| message.contains(words));
     match status.signal().and_then(Signal::from_named_raw) {
         None if status.success() => Ok(()),
         None if status.code() == Some(EXIT_UNFIT.into()) => Err(CompileError::Unfit(message.to_owned())),
-        _ if out_of_memory => Err(CompileError::Memory { peak_bytes }),
+        _ if out_of_memory => Err(CompileError::Memory(shortage)),
         // Assume the OOM killer: the daemon's own limits were handled before this point.
-        Some(Signal::KILL) => Err(CompileError::Memory { peak_bytes }),
+        Some(Signal::KILL) => Err(CompileError::Memory(shortage)),
         Some(Signal::XCPU) => Err(CompileError::Cpu),
         Some(Signal::XFSZ) => Err(CompileError::Output),
         Some(signal) => Err(CompileError::Killed(signal.as_raw())),
@@ -250,15 +254,16 @@ mod tests {
     #[test]
     fn exit_status_is_mapped_to_the_cause_of_failure() {
         let exit = |code: i32| ExitStatus::from_raw(code << 8);
-        assert!(classify_exit(exit(0), "", 0).is_ok());
-        let refused = classify_exit(exit(1), "bad magic number", 0).unwrap_err();
+        let shortage = Shortage { component_bytes: 0, peak_bytes: 300 << 20, available_bytes: None };
+        assert!(classify_exit(exit(0), "", shortage).is_ok());
+        let refused = classify_exit(exit(1), "bad magic number", shortage).unwrap_err();
         assert_eq!(refused.to_string(), "the compiler refused it: bad magic number");
-        assert!(classify_exit(exit(3), "", 0).unwrap_err().to_string().contains("exit status: 3"));
+        assert!(classify_exit(exit(3), "", shortage).unwrap_err().to_string().contains("exit status: 3"));
         let memory =
-            classify_exit(ended_by(Signal::ABORT), "memory allocation of 7 bytes failed", 300 << 20).unwrap_err();
+            classify_exit(ended_by(Signal::ABORT), "memory allocation of 7 bytes failed", shortage).unwrap_err();
         assert!(memory.to_string().starts_with("out of memory: compiling this takes more than 300 MB; "), "{memory}");
-        assert!(matches!(classify_exit(ended_by(Signal::XCPU), "", 0), Err(CompileError::Cpu)));
-        assert!(matches!(classify_exit(ended_by(Signal::XFSZ), "", 0), Err(CompileError::Output)));
-        assert!(matches!(classify_exit(ended_by(Signal::KILL), "", 0), Err(CompileError::Memory { .. })));
+        assert!(matches!(classify_exit(ended_by(Signal::XCPU), "", shortage), Err(CompileError::Cpu)));
+        assert!(matches!(classify_exit(ended_by(Signal::XFSZ), "", shortage), Err(CompileError::Output)));
+        assert!(matches!(classify_exit(ended_by(Signal::KILL), "", shortage), Err(CompileError::Memory(_))));
     }
 }

@@ -9,6 +9,7 @@
 //! JavaScript project is the engine with its bundle in a final custom section.
 
 mod asks;
+pub(crate) mod backoff;
 pub(crate) mod cache;
 pub(crate) mod code;
 pub mod compile;
@@ -20,6 +21,7 @@ mod module_check;
 pub(crate) mod proposals;
 pub(crate) mod queue;
 pub(crate) mod script;
+pub(crate) mod shortage;
 pub(crate) mod size_check;
 pub(crate) mod source;
 mod spelling;

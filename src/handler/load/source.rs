@@ -56,7 +56,7 @@ pub(crate) struct Wasm {
     location: Location,
     pub(crate) encoding: Encoding,
     /// The component is this many bytes from the start of its location.
-    length: u64,
+    pub(crate) length: u64,
     /// SHA-256.
     pub(crate) digest: [u8; 32],
 }

@@ -1,0 +1,76 @@
+//! How much more memory this process and its children can get. Called during a compilation.
+//!
+//! The page cache and free swap count, because the kernel uses both before it kills anything.
+
+use std::fs;
+use std::path::Path;
+
+/// The bytes that the machine and all cgroups above this process have left. `None` if the system does not say.
+pub(crate) fn available_memory() -> Option<u64> {
+    let info = rustix::system::sysinfo();
+    let bytes = |units| u64::try_from(u128::from(units) * u128::from(info.mem_unit)).unwrap_or(u64::MAX);
+    available_under(Path::new("/"), bytes(info.freeram), bytes(info.freeswap))
+}
+
+fn available_under(root: &Path, free_ram: u64, free_swap: u64) -> Option<u64> {
+    let cgroups = root.join("sys/fs/cgroup");
+    let of_machine = match field(&root.join("proc/meminfo"), "MemAvailable:") {
+        Some(kibibytes) => Some(kibibytes << 10),
+        // The service's ProcSubset= hides that file.
+        None => page_cache(&cgroups).map(|cache| free_ram + cache),
+    };
+    let mut limits = Vec::from_iter(of_machine.map(|bytes| bytes + free_swap));
+
+    let memberships = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
+    if let Some(own) = memberships.lines().find_map(|line| line.strip_prefix("0::/")) {
+        limits.extend(Path::new(own).ancestors().filter_map(|path| of_cgroup(&cgroups.join(path), free_swap)));
+    }
+    limits.into_iter().min()
+}
+
+/// `None` for a cgroup without a limit. Above `memory.high`, the kernel throttles all its processes.
+fn of_cgroup(cgroup: &Path, free_swap: u64) -> Option<u64> {
+    let number = |name: &str| field(&cgroup.join(name), "");
+    let limit = number("memory.max").into_iter().chain(number("memory.high")).min()?;
+    let used = number("memory.current")?.saturating_sub(page_cache(cgroup)?);
+    let swap = number("memory.swap.max").map_or(free_swap, |max| max.min(free_swap));
+    Some(limit.saturating_sub(used) + swap)
+}
+
+fn page_cache(cgroup: &Path) -> Option<u64> {
+    let stat = cgroup.join("memory.stat");
+    Some(field(&stat, "active_file ")? + field(&stat, "inactive_file ")?)
+}
+
+/// The number after `prefix` on the first line that begins with it.
+fn field(path: &Path, prefix: &str) -> Option<u64> {
+    let text = fs::read_to_string(path).ok()?;
+    text.lines().find_map(|line| line.strip_prefix(prefix))?.split_whitespace().next()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tightest_limit_counts_with_its_cache_and_swap() {
+        let root = tempfile::tempdir().unwrap();
+        let (free_ram, free_swap) = (5000, 7);
+        for (path, text, expected) in [
+            ("proc/self/cgroup", "1:cpu:/\n0::/slice/service\n", None),
+            ("sys/fs/cgroup/memory.stat", "file 9\ninactive_file 300\nactive_file 20\n", Some(5327)),
+            ("proc/meminfo", "MemFree:  1 kB\nMemAvailable:    4 kB\n", Some(4103)),
+            ("sys/fs/cgroup/slice/memory.stat", "inactive_file 100\nactive_file 0\n", Some(4103)),
+            ("sys/fs/cgroup/slice/memory.current", "500\n", Some(4103)),
+            ("sys/fs/cgroup/slice/memory.max", "max\n", Some(4103)),
+            ("sys/fs/cgroup/slice/memory.max", "2000\n", Some(1607)),
+            ("sys/fs/cgroup/slice/memory.high", "1000\n", Some(607)),
+            ("sys/fs/cgroup/slice/memory.swap.max", "0\n", Some(600)),
+        ] {
+            let path = root.path().join(path);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(&path, text).unwrap();
+            assert_eq!(available_under(root.path(), free_ram, free_swap), expected, "{path:?}");
+        }
+    }
+}
