@@ -123,18 +123,15 @@ fn run_for_each_server(
     endpoints: &[Endpoint],
     is_replay: bool,
 ) -> Result<Outcome, Failure> {
-    let line = |endpoint: &Endpoint| {
-        let (member, port, socket) = (&*endpoint.member, endpoint.port.to_string(), endpoint.socket());
-        let fields = [("member", member), ("ip", &endpoint.address), ("port", &port), ("endpoint", &socket)];
-        format!("{member} {}", arguments.fill(&fields))
-    };
-    let wanted: BTreeSet<String> = endpoints.iter().map(line).collect();
+    let wanted: BTreeSet<String> = endpoints.iter().map(|it| record_line(arguments, &it.member, it)).collect();
     let heading = format!("app {app}: {action} {arguments}\n");
     let (record, owed) = (load(DONE)?, load(TO_REPLAY)?);
     let before: BTreeSet<String> = record.strip_prefix(&heading).unwrap_or("").lines().map(str::to_string).collect();
     let removed = before.difference(&wanted).map(|line| ("removed", line));
+    let heirs = Vec::from_iter(before.difference(&wanted).flat_map(|line| heirs(arguments, line, endpoints)));
     let unchanged = wanted.intersection(&before);
-    let (unreached, others): (Vec<_>, Vec<_>) = unchanged.partition(|line| owed.lines().any(|it| it == *line));
+    let (unreached, others): (Vec<_>, Vec<_>) =
+        unchanged.partition(|line| heirs.contains(line) || owed.lines().any(|it| it == *line));
     let repeated = unreached.into_iter().chain(others.into_iter().filter(|_| is_replay));
     let added = wanted.difference(&before).chain(repeated).map(|line| ("added", line));
     let changes: Vec<_> = removed.chain(added).collect();
@@ -180,6 +177,25 @@ fn run_for_each_server(
     }
     save(DONE, &after.iter().fold(heading, |record, line| record + line + "\n"))?;
     Ok(Outcome { changed: is_changed, text: format!("ran `{action}`: {}", summary.join(", ")), attributes })
+}
+
+/// The line of the record for `endpoint`, if `member` has it.
+fn record_line(arguments: &Arguments, member: &str, endpoint: &Endpoint) -> String {
+    let (port, socket) = (endpoint.port.to_string(), endpoint.socket());
+    let fields = [("member", member), ("ip", &endpoint.address), ("port", &port), ("endpoint", &socket)];
+    format!("{member} {}", arguments.fill(&fields))
+}
+
+/// The lines of the servers that now have the address in the line `removed`. They are added again after its removal,
+/// because a script may know its servers only by their addresses.
+fn heirs(arguments: &Arguments, removed: &str, endpoints: &[Endpoint]) -> Vec<String> {
+    if !arguments.has_any(&["ip", "endpoint"]) {
+        return Vec::new();
+    }
+
+    let (member, _) = removed.split_once(' ').unwrap_or_default();
+    let same = endpoints.iter().filter(|it| record_line(arguments, member, it) == removed);
+    same.map(|it| record_line(arguments, &it.member, it)).collect()
 }
 
 /// The outcome's attributes if the action's shapes refuse `member`. After a refused removal, the service still has it.
