@@ -66,8 +66,12 @@ impl Oracle {
         sent.push(Sent { key: key.clone(), machine, at: truth.now, epoch });
         let cause = attribute(run, "cause").unwrap_or_default();
         let mistake = match state {
-            // A rollback is over when it is reported.
-            _ if cause == "rollout" => None,
+            // A rollback is over when it is reported, and a reminder has no all-clear.
+            _ if cause == "rollout" || incident == "reminder" => None,
+            // The only message about a server that was forgotten within `notify_after`. It would resolve no alert.
+            "resolved" if cause == "unprotected" && incident.starts_with("server/") => {
+                open.contains_key(&key).then_some("is left open by its last message")
+            }
             // Planned work that turns into a failure is reported again, with the new cause.
             "open" => open.insert(key, cause.into()).filter(|before| before == cause).map(|_| "is opened again"),
             "resolved" => open.remove(&key).is_none().then_some("is resolved although it is not open"),
