@@ -221,6 +221,8 @@ fn fixture() -> Handler {
         args: Default::default(),
         publishes: None,
         dry_run: false,
+        notify_after: Duration::ZERO,
+        notify_ignore: Vec::new(),
         derived: Default::default(),
     }
 }

@@ -36,7 +36,7 @@ impl Role {
         match &handler.source {
             _ if !handler.files.is_empty() => Self::File,
             _ if !handler.actions.is_empty() => Self::Action,
-            Source::Builtin(name) if name == "notify" => Self::Notifier,
+            Source::Builtin(name) if name.starts_with("notify") => Self::Notifier,
             _ if handler.publishes == Some(false) => Self::Webhook,
             source if Defaults::of_stock(source).is_some_and(|defaults| !defaults.is_failover) => Self::Webhook,
             _ => Self::Dns,
@@ -71,6 +71,27 @@ pub struct ChatMessage {
     pub text: String,
     /// The members in each DNS record at that moment.
     pub records: Sets,
+    /// The attribute `incident`.
+    pub incident: String,
+    /// The attribute `incident-state`.
+    pub state: String,
+    /// Whether the stock notifier would give it to a pager as a change event, which neither triggers nor resolves an alert.
+    pub is_harmless: bool,
+}
+
+impl ChatMessage {
+    pub(crate) fn new(run: &Invocation, records: Sets) -> Self {
+        let [text, incident, state] =
+            ["message", "incident", "incident-state"].map(|key| attribute(run, key).unwrap_or_default().to_owned());
+        let is_harmless = matches!(attribute(run, "cause"), Some("maintenance" | "stop" | "rollout" | "unprotected"))
+            || state == "update" && matches!(run.delivery.event.kind, EventKind::AppUp | EventKind::MemberUp);
+        Self { text, records, incident, state, is_harmless }
+    }
+
+    /// Whether it would wake somebody.
+    pub fn pages(&self) -> bool {
+        !self.is_harmless && self.state != "resolved"
+    }
 }
 
 /// What a daemon holds for one handler.

@@ -131,6 +131,8 @@ impl Template {
             args: Default::default(),
             publishes: None,
             dry_run: false,
+            notify_after: Duration::ZERO,
+            notify_ignore: Vec::new(),
             derived: Default::default(),
         };
         Self {

@@ -8,7 +8,11 @@ use super::pages::{page, rows, sections};
 #[test]
 fn every_kind_of_problem_is_documented() {
     let row = |kind: &ProblemKind| {
-        let chat = if matches!(kind.chat(), Chat::Hears(_)) { "yes" } else { "no" };
+        let chat = match kind.chat() {
+            Chat::Hears(_) => "yes",
+            Chat::Warns => "later",
+            Chat::Silent(_) => "no",
+        };
         format!("`{kind}` | {} | {chat}", kind.level().as_str())
     };
     let kinds = sections(&page("docs/problems.md")).into_iter().find(|it| it.title == "Kinds").unwrap();

@@ -30,10 +30,12 @@ pub struct Defaults {
     pub timeout: Option<Duration>,
     /// Whether the handler maintains DNS records or a floating address.
     pub is_failover: bool,
+    /// Whether it asks for warnings and reminders beside its incidents.
+    pub wants_warnings: bool,
 }
 
 impl Defaults {
-    /// Reads the attributes `default-timeout` and `writes`.
+    /// Reads the attributes `default-timeout`, `writes` and `warnings`.
     ///
     /// # Errors
     /// If the timeout is invalid, with a remedy.
@@ -44,7 +46,11 @@ impl Defaults {
                 format!("the attribute `default-timeout` is \"{}\": write a duration from 1s to 2m", quoted(text))
             })
         });
-        Ok(Self { timeout: timeout.transpose()?, is_failover: matches!(get("writes"), Some("dns" | "address")) })
+        Ok(Self {
+            timeout: timeout.transpose()?,
+            is_failover: matches!(get("writes"), Some("dns" | "address")),
+            wants_warnings: get("warnings") == Some("true"),
+        })
     }
 
     /// The defaults of the stock handler at `source`, if it names one.
@@ -61,6 +67,8 @@ pub struct Derived {
     pub has_default_timeout: bool,
     /// Whether an earlier load has shown that the component is a failover handler.
     pub is_failover: bool,
+    /// Whether the component asks for warnings and reminders.
+    pub wants_warnings: bool,
     /// What a signed section says in place of the description.
     pub reviewed: Option<Reviewed>,
     /// Whether the section has `provider`.
@@ -111,6 +119,7 @@ impl Handler {
     pub fn described(&self, wants: &[Want], defaults: Defaults) -> Result<Self, ConfigErrors> {
         let mut handler = Self { timeout: self.timeout_with(defaults), ..self.clone() };
         handler.derived.is_failover |= defaults.is_failover;
+        handler.derived.wants_warnings = defaults.wants_warnings;
         if let Some(deferred) = &self.derived.deferred {
             let mut findings = Findings::default();
             let token_origins = token::origins(self, wants);

@@ -433,6 +433,8 @@ fn handler_keys(old: &Handler, new: &Handler, has_other_bytes: bool) -> Vec<Stri
         actions: _,
         publishes,
         dry_run,
+        notify_after,
+        notify_ignore,
         derived,
     } = old;
     let names: BTreeSet<&String> = config.keys().chain(new.config.keys()).collect();
@@ -445,6 +447,8 @@ fn handler_keys(old: &Handler, new: &Handler, has_other_bytes: bool) -> Vec<Stri
         ("http", derived.deferred != new.derived.deferred && old.http == new.http),
         ("dry_run", *dry_run != new.dry_run),
         ("memory_limit", *memory_limit != new.memory_limit),
+        ("notify_after", *notify_after != new.notify_after),
+        ("notify_ignore", *notify_ignore != new.notify_ignore),
         ("on", *on != new.on),
         ("publishes", *publishes != new.publishes),
         ("reconcile_every", *reconcile_every != new.reconcile_every),

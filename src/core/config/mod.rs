@@ -441,6 +441,10 @@ pub struct Handler {
     pub publishes: Option<bool>,
     /// Whether its runs send only declared reads, and report what they would write.
     pub dry_run: bool,
+    /// How long covered trouble must last before it is an incident for this handler.
+    pub notify_after: Duration,
+    /// The kinds of warnings that it does not get. `reminder` stands for the weekly reminder.
+    pub notify_ignore: Vec<&'static str>,
     /// What the section leaves to the description of its component.
     pub derived: Derived,
 }

@@ -62,6 +62,10 @@ impl Handler {
         if self.dry_run {
             text += "dry_run = true\n";
         }
+        if !self.notify_after.is_zero() {
+            let _ = writeln!(text, "notify_after = {}", duration(self.notify_after));
+        }
+        text += &list("notify_ignore", &self.notify_ignore);
         text += &self.print_grants(Syntax::List);
         if !config.is_empty() {
             text += "\n[handler.config]\n";
@@ -148,6 +152,8 @@ mod tests {
             run_on = "one"
             publishes = false
             dry_run = true
+            notify_after = "5m"
+            notify_ignore = ["hold", "reminder"]
             config = { "a.b" = "x\"\n[[handler.http]]\\ \u001b[2K \u202e \U0001F600", ttl = 60 }
             dns = [{ server = "10.0.0.1:54", zone = "bücher.example", names = ["www", "@", "*"], secret = "s", allow_private = ["10.0.0.0/8"] }]
             http = [

@@ -109,6 +109,7 @@ impl Local {
             has_files: false,
             turn: None,
             work: None,
+            warnings: Default::default(),
             survivor_rule: self.survivor_rule(known),
             local_health: LocalHealth::Working,
             holding: Self::holding_tags(known),

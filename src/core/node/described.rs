@@ -12,6 +12,7 @@ impl Node {
     /// affect whether nodes agree on the handler.
     pub fn apply_description(&mut self, described: &Handler) {
         self.originals.apply(&mut self.known.settings.handlers, described);
+        self.dispatcher.incidents.apply_description(described);
     }
 
     /// Whether a handler has the role of a publisher, even if `dry_run` suspends that.
@@ -71,7 +72,8 @@ mod tests {
         let (mut current, mut originals) = (handlers(""), Originals::default());
         for (host, seconds) in [("a", 30), ("b", 60)] {
             let wants = [Want::new("http", &format!("PUT https://{host}.example/"), "")];
-            let defaults = Defaults { timeout: Some(Duration::from_secs(seconds)), is_failover: true };
+            let defaults =
+                Defaults { timeout: Some(Duration::from_secs(seconds)), is_failover: true, ..Defaults::default() };
             let described = handlers("")[0].described(&wants, defaults).unwrap();
             originals.apply(&mut current, &described);
             assert_eq!((current[0].timeout.as_secs(), current[0].http.len()), (seconds, 1));

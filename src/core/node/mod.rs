@@ -42,6 +42,7 @@ mod survivor;
 mod turns;
 mod uptime;
 mod visits;
+mod warnings;
 mod wiring;
 
 use std::collections::VecDeque;

@@ -382,6 +382,7 @@ impl Node {
             failing: self.dispatcher.failing_tags(&self.known),
             values: Some(self.values.summary()),
             rollouts: self.rollouts.digest(),
+            warnings: self.dispatcher.incidents.own_warnings.current,
             ..self.local.own_state(&self.known, sequence, &faults, |app, health| self.turns.app_state(app, health))
         }
         .fitted()

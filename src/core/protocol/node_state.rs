@@ -23,13 +23,21 @@ use crate::types::digest::Digest;
 use crate::types::maintenance::Term;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::Departure;
+use crate::types::status::Warnings;
 use crate::types::tag::Tags;
 
 /// The maximum length of a broadcast in bytes, so that it fits into one datagram with foca's header.
 pub const MAX_BROADCAST: usize = 820;
 /// The maximum length of a whole node state in bytes, so that it fits into one frame with everything around it.
-pub const MAX_NODE_STATE: usize =
-    (15 << 10) + VALUES_BYTES + KEYS_BYTES + ROLLOUTS_BYTES + LOCAL_BYTES + SYMPTOMS_BYTES + 1 + Reasons::MAX_SIZE;
+pub const MAX_NODE_STATE: usize = (15 << 10)
+    + VALUES_BYTES
+    + KEYS_BYTES
+    + ROLLOUTS_BYTES
+    + LOCAL_BYTES
+    + SYMPTOMS_BYTES
+    + WARNINGS_BYTES
+    + 1
+    + Reasons::MAX_SIZE;
 /// This many failing scopes and handlers fit into any node state. More share the room that is left (`overflow`).
 pub const RESERVED_FAILING: usize = 8;
 /// The maximum number of applications and members that an operator can hold on one node.
@@ -48,6 +56,8 @@ const ROLLOUTS_BYTES: usize = 11;
 const LOCAL_BYTES: usize = 17;
 /// The maximum size of the symptoms of all applications: two numbers with a bit for each.
 const SYMPTOMS_BYTES: usize = 20;
+/// The maximum size of the warnings: one number with a bit for each kind.
+const WARNINGS_BYTES: usize = 10;
 /// A process uses at most this many generations above its boot; the boot of the next process is higher.
 pub const RENEWALS: u64 = 1024;
 /// The maximum number of node states that a node keeps; a cluster has a few hundred nodes.
@@ -214,6 +224,7 @@ const CONDITION: usize = crate::types::name::MAX_LEN
     + ROLLOUTS_BYTES
     + LOCAL_BYTES
     + SYMPTOMS_BYTES
+    + WARNINGS_BYTES
     + 30;
 
 const _: () = assert!(
@@ -310,6 +321,8 @@ pub struct NodeState {
     pub observes: Vec<ShortDigest>,
     /// Whether the owner has `leave_on_stop`. It stays set when the leader forgets the owner for that reason.
     pub is_transient: bool,
+    /// The kinds of warnings that the owner has, for the notifiers.
+    pub warnings: Warnings,
     /// What only a later release can read.
     pub later: Later,
 }
@@ -344,6 +357,7 @@ impl NodeState {
             survivor_rule: SurvivorRule::Undecided,
             observes: Vec::new(),
             is_transient: false,
+            warnings: Warnings::default(),
             later: Later::default(),
         }
     }

@@ -163,6 +163,10 @@ pub struct Reported {
     /// It concerns the whole server, so its applications share one all-clear.
     pub is_server_wide: bool,
     /// The server was still in DNS, so its removal is worth another message. For failing DNS updates: some names
-    /// still worked, so their failure is worth another message. For a primary: there were several, not none.
+    /// still worked, so their failure is worth another message. For a primary: there were several, not none. For the
+    /// warning `seed`: all seeds were gone.
     pub is_in_dns: bool,
+    /// The entry is no open incident. It says that the removal of a server has been reported.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_tombstone: bool,
 }

@@ -11,7 +11,7 @@ use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::time::Wall;
 
 /// What the attribute `incident` of a notice can be. A slash and the name of its subject may follow.
-pub const INCIDENT_KINDS: [&str; 16] = [
+pub const INCIDENT_KINDS: [&str; 18] = [
     "server",
     "intermittent",
     "address",
@@ -27,6 +27,8 @@ pub const INCIDENT_KINDS: [&str; 16] = [
     "local",
     "turn",
     "rollout",
+    "warning",
+    "reminder",
     "test",
 ];
 

@@ -3,8 +3,17 @@
 use picored_core::types::status::{HandlerStatus, ProblemKind, ProblemStatus, SignedStatus, Status};
 
 use super::Driver;
+use crate::diagnostics::current_problems;
 
 impl Driver {
+    /// Gives the node the whole list of problems when it asks, so that lasting ones reach the chat.
+    pub(super) fn report_problems(&mut self) {
+        if self.node.wants_problems(self.clock.now().at) {
+            let problems = current_problems(&self.status());
+            self.node.set_problems(self.clock.now(), &problems);
+        }
+    }
+
     pub(super) fn status(&mut self) -> Status {
         let (mut status, now) = (self.node.status(), self.clock.now().wall);
         status.certificates.extend(self.handlers.host().tls().expiring.list(&status.node, now));

@@ -9,7 +9,7 @@ use picored_core::types::text::shorten;
 const KINDS: [&str; 11] =
     ["event", "http", "dns", "config", "secret", "keyvalue", "cluster", "file", "action", "value", "tag"];
 /// A name that ends with a colon is a prefix.
-const ATTRIBUTES: [&str; 5] = ["default-timeout", "incidents", "writes", "need:", "usual:"];
+const ATTRIBUTES: [&str; 6] = ["default-timeout", "incidents", "warnings", "writes", "need:", "usual:"];
 
 /// The daemon keeps each description, so the warnings are bounded.
 const MAX_WARNINGS: usize = 8;
@@ -22,6 +22,7 @@ pub(super) fn warnings(wants: &[Want], attributes: &[(String, String)]) -> Vec<S
         found.extend(match key.split_inclusive(':').next().unwrap_or_default() {
             "writes" => unknown("value of `writes`", value, &["dns", "address"]),
             "incidents" => unknown("value of `incidents`", value, &["true", "false"]),
+            "warnings" => unknown("value of `warnings`", value, &["true", "false"]),
             name => unknown("attribute", name, &ATTRIBUTES),
         });
     }

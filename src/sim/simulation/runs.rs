@@ -221,8 +221,8 @@ impl Simulation {
             }
             Role::Notifier => {
                 let text = attribute(invocation, "message").unwrap_or_default().to_owned();
-                self.note(Some(machine), What::Said(text.clone()));
-                self.handlers.chat.push(ChatMessage { text, records: self.measures.records().clone() });
+                self.note(Some(machine), What::Said(text));
+                self.handlers.chat.push(ChatMessage::new(invocation, self.measures.records().clone()));
                 let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
                 if handler.run_on == RunOn::One
                     && let Some(violation) = self.oracle.on_message(&truth, machine, invocation)

@@ -104,6 +104,8 @@ pub fn handler(source: PathBuf) -> Handler {
         args: Default::default(),
         publishes: None,
         dry_run: false,
+        notify_after: Duration::ZERO,
+        notify_ignore: Vec::new(),
         derived: Default::default(),
     }
 }

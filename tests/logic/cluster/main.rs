@@ -10,6 +10,7 @@
 #![allow(clippy::unwrap_used, reason = "clippy knows tests, not the functions that they share")]
 
 mod accuracy;
+mod alerts;
 mod controls;
 mod dns_watch;
 mod events;

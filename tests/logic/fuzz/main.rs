@@ -114,6 +114,8 @@ fn settings(text: &str, port: u16) -> Settings {
         args: Default::default(),
         publishes: None,
         dry_run: false,
+        notify_after: Duration::ZERO,
+        notify_ignore: Vec::new(),
         derived: Default::default(),
     };
     Settings {
@@ -332,6 +334,7 @@ impl Fuzz {
             local_health: Default::default(),
             survivor_rule: Default::default(),
             is_transient: false,
+            warnings: Default::default(),
             keeps_vote: false,
             departure: None,
             reasons: Default::default(),

@@ -101,6 +101,7 @@ fn any_node_state(rng: &mut StdRng) -> Report {
         local_health: Default::default(),
         survivor_rule: Default::default(),
         is_transient: false,
+        warnings: Default::default(),
         keeps_vote: false,
         departure: None,
         reasons: Default::default(),

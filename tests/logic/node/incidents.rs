@@ -130,7 +130,7 @@ fn maintenance_with_a_reboot_is_one_incident() {
     };
     maintain(&mut net, true);
     assert_eq!(net.messages(10), [format!("www is down on web3: maintenance. {OUT}")]);
-    net.leave(2);
+    net.stop(2);
     net.run(20_000);
     net.start_with_chat(2, UNCHANGED);
     assert_eq!(net.messages(40), [""; 0]);
@@ -151,7 +151,7 @@ fn drain_is_a_planned_stop_and_waits_for_the_reported_ttl() {
     net.flush(2);
     assert_eq!(net.messages(295), [format!("www is down on web3: planned stop. {OUT}")]);
     assert!(!net.has_left(2));
-    assert_eq!(net.messages(15), [""; 0]);
+    assert_eq!(net.messages(15), [format!("Removed: web3 has left the cluster. {OUT}")]);
     assert!(net.has_left(2));
 }
 
@@ -267,7 +267,8 @@ fn dead_server_that_is_forgotten_is_no_planned_stop() {
     net.node_mut(0).forget(now, &node_name(1)).unwrap();
     net.flush(0);
     let expected = "www is down on web2: the server is unreachable. web2 is out of DNS: www.example.org has web1.";
-    assert_eq!(net.messages(40), [expected, "All clear: web1 is part of a majority again, and web1 leads."]);
+    let removed = "Removed: web2 was forgotten. web2 is out of DNS: www.example.org has web1.";
+    assert_eq!(net.messages(40), [expected, removed, "All clear: web1 is part of a majority again, and web1 leads."]);
 }
 
 #[test]

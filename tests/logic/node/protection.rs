@@ -106,7 +106,11 @@ fn a_failed_server_has_one_message_until_it_is_forgotten() {
     net.forget(0, 2).unwrap();
     net.run(11 * MINUTE);
     assert_eq!(answer(&net, 0), (Protection::Unprotected, vec![ProblemKind::Unprotected]));
-    assert!(matches!(messages(&net)[..], [_, last] if last.contains("alone is no majority")), "{:?}", messages(&net));
+    assert!(
+        matches!(messages(&net)[..], [_, removal, last] if removal.starts_with("Removed: web3") && last.contains("alone is no majority")),
+        "{:?}",
+        messages(&net)
+    );
 }
 
 #[test]

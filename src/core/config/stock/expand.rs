@@ -24,7 +24,7 @@ use crate::types::name::HandlerName;
 const TOKEN_KEYS: [(&str, &str); 3] =
     [("token_file", "file"), ("token_env", "env"), ("token_credential", "credential")];
 /// The keys that mean the same in both forms.
-const COMMON_KEYS: [&str; 12] = [
+const COMMON_KEYS: [&str; 14] = [
     "name",
     "on",
     "apps",
@@ -37,6 +37,8 @@ const COMMON_KEYS: [&str; 12] = [
     "dns",
     "publishes",
     "dry_run",
+    "notify_after",
+    "notify_ignore",
 ];
 /// The keys under which people paste a token.
 pub(super) const PASTED_KEYS: [&str; 5] = ["token", "secret", "api_token", "key", "password"];

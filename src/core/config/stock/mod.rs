@@ -43,7 +43,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 /// The defaults of the stock handler `builtin`, if there is one.
 pub(super) fn defaults(builtin: &str) -> Option<Defaults> {
     let [_, _, timeout, is_failover, _] = rows().find(|[name, kind, ..]| *name == builtin && *kind == "handler")?;
-    Some(Defaults { timeout: parse_duration(timeout), is_failover: is_failover == "true" })
+    Some(Defaults { timeout: parse_duration(timeout), is_failover: is_failover == "true", ..Defaults::default() })
 }
 
 fn wants(builtin: &str) -> Vec<Want> {

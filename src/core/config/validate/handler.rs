@@ -18,12 +18,12 @@ use super::super::{
 };
 use super::secret::Secrets;
 use super::value::{duration, name, parse_path, path};
-use super::{at_most, record, remedy};
+use super::{at_most, notify, record, remedy};
 use crate::permissions::policy::{GrantError, quoted};
 use crate::types::event::EventKind;
 use crate::types::name::{AppName, HandlerName};
 
-pub(in crate::config) const KEYS: [&str; 24] = [
+pub(in crate::config) const KEYS: [&str; 26] = [
     "name",
     "source",
     "provider",
@@ -48,6 +48,8 @@ pub(in crate::config) const KEYS: [&str; 24] = [
     "actions",
     "publishes",
     "dry_run",
+    "notify_after",
+    "notify_ignore",
 ];
 
 /// The maximum length of a key in `[handler.config]`, in bytes.
@@ -100,6 +102,8 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
     let config = pairs(table, "config", "[handler.config]", lists, findings);
     let template_file = template_file(table, config.as_ref().ok(), findings);
     let (publishes, dry_run) = (table.truth("publishes", findings), table.truth("dry_run", findings));
+    let notify_after = notify::after(table, source.as_ref().ok(), findings);
+    let notify_ignore = notify::ignore(table, source.as_ref().ok(), findings);
     Ok(Handler {
         name: name?,
         source: source?,
@@ -114,6 +118,8 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
         config: config?,
         publishes: publishes?,
         dry_run: dry_run?.unwrap_or(false),
+        notify_after: notify_after?,
+        notify_ignore: notify_ignore?,
         derived: Derived {
             has_default_timeout: table.get("timeout").is_none(),
             template_file: template_file?,
@@ -169,6 +175,8 @@ fn blank() -> Handler {
         actions: Vec::new(),
         publishes: None,
         dry_run: false,
+        notify_after: Duration::ZERO,
+        notify_ignore: Vec::new(),
         derived: Derived::default(),
     }
 }

@@ -12,6 +12,7 @@ mod command;
 mod exec_check;
 pub(super) mod handler;
 mod managed;
+mod notify;
 mod operator;
 mod record;
 mod registry;

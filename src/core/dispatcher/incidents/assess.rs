@@ -3,9 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::condition::{Cause, Condition, Health, Obstacle, lasting_failure};
+use super::condition::{Cause, Condition, Health, Obstacle};
+use super::departures::Departures;
 use super::outages::Outages;
+use super::troubles::{Trouble, Troubles};
 use super::turns::is_part_of_turn;
+use super::warnings::WarningTimes;
 use super::wording::{self, Attributes};
 use crate::cluster::view::Member;
 use crate::config::Handler;
@@ -21,7 +24,7 @@ use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
 
 /// How long a notice waits for DNS to follow, or for the other applications of a returning server.
-const MAX_WAIT: Duration = Duration::from_secs(30);
+pub(super) const MAX_WAIT: Duration = Duration::from_secs(30);
 /// A rollback is reported only if it happened this recently, so that a new notifier does not report old ones.
 const RECENT_ROLLBACK: Duration = Duration::from_secs(3600);
 
@@ -48,13 +51,22 @@ pub(super) struct Assessment<'a> {
     pub(super) cx: Context<'a>,
     pub(super) handler: &'a Handler,
     pub(super) records: &'a [Records<'a>],
+    /// What the publishers outside DNS maintain.
+    pub(super) without_records: &'a [Records<'a>],
     pub(super) open: BTreeMap<ShortDigest, Reported>,
+    /// The removals of servers that were lately reported.
+    pub(super) tombstones: BTreeSet<ShortDigest>,
     /// The servers that have lately stopped, or whose applications have lately gone down.
     pub(super) recent: BTreeSet<&'a NodeName>,
     pub(super) dead: &'a BTreeSet<NodeName>,
     /// The subjects whose site has answered on a silent server since their last notice.
     pub(super) answered: &'a BTreeSet<ShortDigest>,
     pub(super) outages: &'a Outages,
+    pub(super) departures: &'a Departures,
+    pub(super) troubles: &'a Troubles,
+    pub(super) warnings: &'a WarningTimes,
+    /// Whether the handler gets warnings and reminders.
+    pub(super) wants_warnings: bool,
     /// Since when notices have waited: before and after this assessment.
     pub(super) waited: BTreeMap<Subject, Instant>,
     pub(super) waiting: BTreeMap<Subject, Instant>,
@@ -64,6 +76,10 @@ pub(super) struct Assessment<'a> {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Subject {
     Server(NodeName),
+    /// Covered trouble, for `notify_after`.
+    Deferred(Trouble),
+    /// A failed server that is still in a record.
+    Removal(NodeName),
     Intermittent {
         server: NodeName,
         is_open: bool,
@@ -123,6 +139,17 @@ impl<'a> Assessment<'a> {
 
     /// The next notice about one server. It is no `member` if this node has not seen it since it started.
     pub(super) fn server(&mut self, server: &'a NodeName, member: Option<&'a Member>) -> Option<Notice> {
+        let conditions = self.conditions(server, member);
+        if member.is_some_and(Member::is_gone) {
+            return self.departure(server, &conditions);
+        }
+
+        let failure = self.failure(server, &conditions);
+        failure.or_else(|| self.dns_update(server, &conditions)).or_else(|| self.recovery(server, &conditions))
+    }
+
+    /// The conditions on one server that concern the handler.
+    pub(super) fn conditions(&self, server: &'a NodeName, member: Option<&'a Member>) -> Vec<Condition<'a>> {
         let known = self.cx.known;
         let apps: Vec<_> = match member {
             Some(member) => member.apps.keys().collect(),
@@ -134,9 +161,7 @@ impl<'a> Assessment<'a> {
         // A sender that lacked the server's node state has reported the server itself.
         let itself = (is_subject || self.open.contains_key(&subject(server, None))).then_some(None);
         let of = |app| Condition::of(self.cx, (self.records, self.dead), (server, member), app);
-        let conditions: Vec<_> = apps.chain(itself).map(of).collect();
-        let failure = self.failure(server, &conditions);
-        failure.or_else(|| self.dns_update(server, &conditions)).or_else(|| self.recovery(server, &conditions))
+        apps.chain(itself).map(of).collect()
     }
 
     /// The event kind under which the handler subscribes to a failure, if it does.
@@ -161,9 +186,13 @@ impl<'a> Assessment<'a> {
         of(condition.app).or_else(|| of_server().filter(|it| it.is_server_wide && cause.is_server_wide()))
     }
 
-    /// New failures. Their notice waits until it can say what has happened to DNS.
-    fn failure(&mut self, server: &NodeName, conditions: &[Condition<'_>]) -> Option<Notice> {
-        let (mut new, mut changes, mut kind, mut is_unsettled) = (Vec::new(), Changes::new(), None, false);
+    /// The failures that the handler subscribes to, and has not heard of.
+    pub(super) fn new_failures<'c, 'd>(
+        &mut self,
+        server: &NodeName,
+        conditions: &'c [Condition<'d>],
+    ) -> Vec<&'c Condition<'d>> {
+        let mut new = Vec::new();
         let is_unseen = !self.cx.known.view.members().contains_key(server);
         for condition in conditions {
             let Health::Down(cause) = condition.health else { continue };
@@ -180,22 +209,50 @@ impl<'a> Assessment<'a> {
                 None => !cause.is_planned() || self.recent.contains(server),
                 Some(before) => before.is_planned && !cause.is_planned(),
             };
-            let Some(subscribed) = self.failure_kind(condition, cause).filter(|_| is_new) else { continue };
+            if is_new && self.failure_kind(condition, cause).is_some() {
+                new.push(condition);
+            }
+        }
+        new
+    }
+
+    /// The notice of new failures. It waits until it can say what has happened to DNS.
+    pub(super) fn failure(&mut self, server: &NodeName, conditions: &[Condition<'_>]) -> Option<Notice> {
+        let mut new = self.new_failures(server, conditions);
+        let is_unseen = !self.cx.known.view.members().contains_key(server);
+        let (mut changes, mut kind, mut is_unsettled) = (Changes::new(), None, false);
+        let is_deferred = self.may_defer_failures(&new);
+        for condition in &new {
+            let Health::Down(cause) = condition.health else { continue };
             // After planned work, an application may need a moment to start.
             // Servers also need different times to start after a power cut.
-            is_unsettled |= before.is_some() || is_unseen || self.is_unsettled(condition);
+            is_unsettled |= self.reported(condition, cause).is_some() || is_unseen || self.is_unsettled(condition);
+            if is_deferred && condition.has_failed() {
+                continue;
+            }
+
             // The all-clear of a DNS failure says what the records have then.
             let is_in_dns = matches!(condition.obstacle, Some(Obstacle::Gate(_) | Obstacle::Pending));
-            let reported =
-                Reported { is_planned: cause.is_planned(), is_server_wide: cause.is_server_wide(), is_in_dns };
+            let reported = Reported {
+                is_planned: cause.is_planned(),
+                is_server_wide: cause.is_server_wide(),
+                is_in_dns,
+                is_tombstone: false,
+            };
             changes.push((key(condition), Some(reported)));
-            new.push(condition);
-            kind.get_or_insert(subscribed);
+            kind = kind.or(self.failure_kind(condition, cause));
         }
-        let kind = kind.filter(|_| !(is_unsettled && self.may_wait(Some(server))))?;
+
+        // This wait runs beside that of `notify_after`, so that they do not add up.
+        let is_waiting = is_unsettled && self.may_wait(Some(server));
+        let kind = kind.filter(|_| !is_waiting)?;
+        new.retain(|it| !(is_deferred && it.has_failed()));
+
         // A notifier may ignore planned work, so a failure among it decides the attributes.
-        let failed = new.iter().find(|it| matches!(it.health, Health::Down(cause) if !cause.is_planned()));
-        Some(Self::notice(kind, "open", &wording::conditions(self.cx.known, &new), failed.unwrap_or(&new[0]), changes))
+        let failed = new.iter().find(|it| it.has_failed());
+        let duration = failed.map(|it| self.duration_sentence(it)).unwrap_or_default();
+        let text = wording::conditions(self.cx.known, &new) + &duration;
+        Some(Self::notice(kind, "open", &text, failed.unwrap_or(&new[0]), changes))
     }
 
     fn has_stopped_answering(&self, condition: &Condition<'_>) -> bool {
@@ -204,7 +261,7 @@ impl<'a> Assessment<'a> {
 
     /// Failed applications that have stopped answering or left DNS since their last notice, or have returned because no server
     /// is healthy.
-    fn dns_update(&mut self, server: &NodeName, conditions: &[Condition<'_>]) -> Option<Notice> {
+    pub(super) fn dns_update(&mut self, server: &NodeName, conditions: &[Condition<'_>]) -> Option<Notice> {
         let (mut moved, mut changes, mut kind) = (Vec::new(), Changes::new(), None);
         for condition in conditions.iter().filter(|it| !it.records.is_empty()) {
             let is_in_dns = match condition.obstacle {
@@ -216,6 +273,8 @@ impl<'a> Assessment<'a> {
             if let (Health::Down(cause), Some(before)) = (condition.health, self.open.get(&key(condition)).copied())
                 && (before.is_in_dns != is_in_dns || self.has_stopped_answering(condition))
                 && !self.is_covered(condition, Some(before))
+// An update would page for a failure that is still deferred.
+&& !(before.is_planned && self.may_defer_failures(&[condition]))
             {
                 changes.push((key(condition), Some(Reported { is_in_dns, ..before })));
                 moved.push(condition);
@@ -315,44 +374,6 @@ impl<'a> Assessment<'a> {
             state: if active.is_some() { "open" } else { "resolved" },
             attributes: vec![("cause".into(), "fallback".into()), wording::message(&text)],
             changes: vec![(ShortDigest::of_choice(app), active.map(|_| Reported::default()))],
-        })
-    }
-
-    /// The next notice about DNS updates, and the updates of handlers `without_records`. Those that fail together, as
-    /// with one revoked token, share it. All are one incident, because a handler may name its records only once it works.
-    pub(super) fn updates(&mut self, without_records: &'a [Records<'a>]) -> Option<Notice> {
-        let key = |records: &Records<'_>| ShortDigest::of_records(records.scope.0, &records.scope.1);
-        let seen = self.records.iter().chain(without_records).filter(|records| self.handler.sees(&records.scope.1));
-        let all = self.records;
-        let is_partial = |records: &Records<'_>| all.iter().any(|it| it.scope == records.scope && it.is_up_to_date());
-        // If the names that worked fail too, the incident is reported again.
-        let has_spread = |records: &Records<'_>| records.failure.is_some() && !is_partial(records);
-        let is_open =
-            |it: &&Records<'_>| self.open.get(&key(it)).is_some_and(|open| !(open.is_in_dns && has_spread(it)));
-        let (open, others): (Vec<_>, Vec<_>) = seen.filter(|records| !records.is_up_to_date()).partition(is_open);
-        let failing: Vec<_> = others.into_iter().filter(|records| records.failure.is_some()).collect();
-        let (working, left): (Vec<_>, Vec<_>) = open.into_iter().partition(|records| records.works);
-        let is_unsettled = !left.is_empty() || working.iter().any(|records| self.is_changing(records));
-        let (state, text, records, reported) = if failing.iter().any(|it| lasting_failure(self.cx.known, it).is_some())
-        {
-            ("open", wording::update_failure(self.cx, &failing), failing, Some(Reported::default()))
-        } else if working.is_empty() || is_unsettled && self.may_wait(None) {
-            return None;
-        } else {
-            let state = if left.is_empty() { "resolved" } else { "update" };
-            (state, wording::update_recovery(self.cx.known, &working, &left), working, None)
-        };
-        let change = |it: &&Records<'_>| (key(it), reported.map(|open| Reported { is_in_dns: is_partial(it), ..open }));
-        let changes: BTreeMap<_, _> = records.iter().map(change).collect();
-        let cause = if records[0].is_dns() { "dns" } else { "handler" };
-        Some(Notice {
-            kind: EventKind::Reconcile,
-            app: Some(records[0].scope.1.clone()),
-            server: None,
-            incident: "dns".into(),
-            state,
-            attributes: vec![("cause".into(), cause.into()), wording::message(&text)],
-            changes: changes.into_iter().collect(),
         })
     }
 }

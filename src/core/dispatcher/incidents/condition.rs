@@ -114,6 +114,11 @@ impl<'a> Condition<'a> {
         let is_in_dns = if listed.contains(&Some(true)) { Some(true) } else { listed.into_iter().min().flatten() };
         Self { server, app, health, is_standby, records, is_in_dns, obstacle }
     }
+
+    /// Whether it is down, and not on purpose.
+    pub(super) const fn has_failed(&self) -> bool {
+        matches!(self.health, Health::Down(cause) if !cause.is_planned())
+    }
 }
 
 /// The failure of `records`, if it has lasted long enough for a notice.
@@ -123,7 +128,7 @@ pub(super) fn lasting_failure<'a>(known: &Known, records: &Records<'a>) -> Optio
 
 fn health<'a>(known: &'a Known, server: &NodeName, member: &Member, app: Option<&AppName>) -> Health<'a> {
     let state = app.and_then(|name| Some((name, member.apps.get(name)?)));
-    Health::Down(match (member.state, state) {
+    Health::Down(match (member.reported_state(), state) {
         (MemberState::Left, _) => Cause::Stop,
         (MemberState::Down, _) => Cause::Unreachable,
         (MemberState::Suspect, _) => return Health::Unknown,

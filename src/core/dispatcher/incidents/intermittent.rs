@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use super::assess::{self, Assessment, Notice, Subject};
+use super::troubles::Trouble;
 use super::wording::{self, MAX_NAMES};
 use crate::cluster::view::Member;
 use crate::protocol::node_state::{ShortDigest, Symptom};
@@ -44,7 +45,11 @@ impl Assessment<'_> {
             _ => return None,
         };
         let waited = self.waited(Subject::Intermittent { server: server.clone(), is_open });
-        if waited < wait {
+        let mut is_deferred = !is_open;
+        for app in apps {
+            is_deferred &= self.may_defer(Trouble::Intermittent(server.clone()), Some(app));
+        }
+        if waited < wait || is_deferred {
             return None;
         }
 

@@ -11,29 +11,36 @@ mod assess;
 mod attributes;
 mod certificates;
 mod condition;
+mod cover;
+mod departures;
 mod intermittent;
 mod local;
 mod majority;
+mod next;
 mod outages;
 mod primary;
 mod protection;
+mod reminder;
 mod replicate;
 mod served;
 mod shared;
 mod switches;
 mod takeover;
+mod troubles;
 mod turns;
+mod updates;
+mod warnings;
 mod wording;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use self::assess::{Assessment, Changes, Notice, Subject};
+use self::assess::{Changes, Notice, Subject};
 use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
-use crate::dispatcher::records::{RecordStore, Records};
+use crate::dispatcher::records::RecordStore;
 use crate::dispatcher::scheduler::Scheduler;
 use crate::node::boundary::Output;
 use crate::node::effect::{AddressNews, Outbox, ProtectionNews, TurnNews};
@@ -41,7 +48,7 @@ use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::{MAX_OPEN_INCIDENTS, Notified};
 use crate::types::event::{Event, EventKind, INCIDENT_KINDS, Origin, Outcome};
 use crate::types::name::{AppName, HandlerName, NodeName};
-use crate::types::status::{Chat, Incident, ProblemKind, ProblemStatus};
+use crate::types::status::{ProblemKind, ProblemStatus, Warning};
 use crate::types::time::{Instant, Now, Wall};
 
 pub(crate) use self::attributes::test_notice;
@@ -74,6 +81,12 @@ pub(crate) struct Incidents {
     notifiers: BTreeMap<HandlerName, Notifier>,
     majority: majority::Majority,
     outages: outages::Outages,
+    departures: departures::Departures,
+    troubles: troubles::Troubles,
+    warnings: warnings::WarningTimes,
+    pub(crate) own_warnings: warnings::OwnWarnings,
+    /// The handlers whose component asks for warnings and reminders.
+    subscribers: BTreeSet<HandlerName>,
     /// Set while this node sends the notices.
     protection: Option<ProtectionNews>,
     /// What this node finds at the addresses of the other one of two servers, and since when.
@@ -86,7 +99,7 @@ enum Draft {
     Changes(Changes),
     /// The start or the end of an incident that only this node reports, by the key of its list.
     Own(ShortDigest),
-    Switch(AppName),
+    Switch(AppName, Changes),
 }
 
 #[derive(Debug, Default)]
@@ -125,7 +138,7 @@ impl Incidents {
     /// The lists of incidents that fill their message. Every node with the notifier has at least that part.
     pub(crate) fn overflows(&self, known: &Known) -> impl Iterator<Item = ProblemStatus> {
         known.handlers.notifiers.iter().filter_map(|name| {
-            let list = self.notified.get(&ShortDigest::of_name(name)).filter(|it| it.open.len() >= MAX_OPEN_INCIDENTS)?;
+            let list = self.notified.get(&ShortDigest::of_name(name)).filter(|it| is_full(it))?;
             let text = format!(
                 "the servers share only the newest {MAX_OPEN_INCIDENTS} open incidents of {name}: after a change of the \
                  leader, older ones may be reported again or get no all-clear"
@@ -175,6 +188,10 @@ impl Incidents {
         let cx = sources.cx;
         let Context { known, now, .. } = cx;
         (self.is_changed, self.is_timed) = (false, false);
+        self.departures.track(known, now.at);
+        self.troubles.track(sources);
+        self.warnings.track(cx);
+
         for handler in known.settings.handlers.iter().filter(|it| known.mode(it).is_notifier) {
             self.update_replication(cx, scheduler, handler);
             // A delivery that waits already may start for this notice too.
@@ -249,100 +266,16 @@ impl Incidents {
             let epoch = self.notified.get(&ShortDigest::of_name(&handler.name)).map_or(0, |it| it.epoch);
             debug_assert!(INCIDENT_KINDS.iter().any(|kind| incident.split('/').next() == Some(kind)), "{incident}");
             let id = format!("incident/{incident}/{state}/{epoch}");
-            // Only the notice of a switch changes no incident.
-            let draft = app.clone().filter(|_| changes.is_empty()).map_or(Draft::Changes(changes), Draft::Switch);
+            let draft = match &app {
+                Some(app) if switches::is_switch(&attributes) => Draft::Switch(app.clone(), changes),
+                _ => Draft::Changes(changes),
+            };
             attributes.extend([("incident".into(), incident), ("incident-state".into(), state.into())]);
             return Some((
                 Event { attributes, origin: Origin::Notice, ..Event::new(id, kind, app, server, sources.cx.now.wall) },
                 draft,
             ));
         }
-    }
-
-    fn assess(&mut self, sources: Sources<'_>, scheduler: &Scheduler, handler: &Handler) -> Option<Notice> {
-        let Sources { cx, records: store, turns } = sources;
-        let Context { known, facts, .. } = cx;
-        let key = ScopeKey { handler: handler.name.clone(), app: None };
-        let waited = std::mem::take(&mut self.notifiers.entry(handler.name.clone()).or_default().waiting);
-        let answered = &mut self.notifiers.entry(handler.name.clone()).or_default().answered;
-        match known.lost_peer() {
-            Some(other) => answered.extend(known.answering.iter().map(|app| assess::subject(other, Some(app)))),
-            None => answered.clear(),
-        }
-
-        if scheduler.runner(cx, &key) != Some(&known.settings.name) {
-            return None;
-        }
-        let replication = self.notifiers.get(&handler.name).and_then(|it| it.replication.as_ref());
-        let has_list = !known.mode(handler).has_one_runner() || replication.is_some_and(|it| it.has_caught_up);
-        if !(known.is_ready() && facts.has_quorum && has_list) {
-            self.is_timed = true;
-            self.notifiers.entry(key.handler).or_default().waiting = waited;
-            return None;
-        }
-        let maintained = store.maintained(known).into_iter().flat_map(Records::by_state);
-        let (records, others): (Vec<_>, Vec<_>) = maintained.partition(Records::is_dns);
-        let notified = self.notified.get(&ShortDigest::of_name(&handler.name));
-        let mut assessment = Assessment {
-            cx,
-            handler,
-            records: &records,
-            open: notified.into_iter().flat_map(|it| it.open.iter().copied()).collect(),
-            recent: self.recent.keys().collect(),
-            dead: &self.dead,
-            answered: &self.notifiers[&handler.name].answered,
-            outages: &self.outages,
-            waited,
-            waiting: BTreeMap::new(),
-        };
-        let is_subject = known.mode(handler).is_for_subject;
-        let has_app = |server: &NodeName| {
-            known.view.members().get(server).is_none_or(|it| it.apps.keys().any(|app| handler.sees(app)))
-        };
-        let concerns =
-            |it: &NodeName| (!is_subject || *it == known.settings.name) && (handler.apps.is_empty() || has_app(it));
-        let apps = || known.view.all_apps().filter(|app| handler.sees(app));
-        // After a restart of all nodes, a server that has not returned is known by its name alone.
-        let unseen = facts.unseen.iter().map(|(name, _)| (name, None)).filter(|_| !known.awaits_returns);
-        let all = known.view.members().iter().map(|(name, member)| (name, Some(member))).chain(unseen);
-        let servers = || all.clone().filter(|(it, _)| !is_subject || **it == known.settings.name);
-        // Everything is assessed, so that each wait continues.
-        let notices = reported_incidents().into_iter().map(|incident| match incident {
-            // Their sender need not be the runner: see `majority` and `address`.
-            Incident::Majority | Incident::Address => None,
-            Incident::Updates | Incident::Fallback | Incident::Primary | Incident::Shared | Incident::Served
-                if is_subject =>
-            {
-                None
-            }
-            Incident::Updates => assessment.updates(&others),
-            Incident::Fallback => assessment.fallback(),
-            Incident::Primary => apps().map(|app| assessment.primary(app)).fold(None, Option::or),
-            Incident::Shared => apps().find_map(|app| assessment.shared_failure(app)),
-            Incident::Server => {
-                let down = servers().map(|(name, it)| assessment.server(name, it)).fold(None, Option::or);
-                servers().map(|(name, it)| assessment.intermittent(name, it?)).fold(down, Option::or)
-            }
-            Incident::Served => assessment.still_served(store.served()),
-            Incident::Local => assessment.local_work(concerns),
-            Incident::Turn => assessment.turn(turns, concerns),
-            Incident::Certificate => assessment.certificates(concerns),
-            Incident::Takeover => assessment.takeover().filter(|_| !is_subject),
-            Incident::Protection => assessment.protection(self.protection.as_ref().filter(|_| !is_subject)?),
-        });
-        let first = notices.fold(None, Option::or);
-        // A rollback is over when it is reported, so it is no problem.
-        let first =
-            first.or_else(|| assessment.rollback(&scheduler.versions.rollouts().failed).filter(|_| !is_subject));
-        let switches = self.notifiers.get(&handler.name).into_iter().flat_map(|it| &it.switches);
-        let first = first.or_else(|| switches.filter(|_| !is_subject).find_map(|app| assessment.switch(app)));
-        let waiting = assessment.waiting;
-        let has_failure = store.failing(known).next().is_some();
-        self.is_timed |= has_failure || !waiting.is_empty();
-        let notifier = self.notifiers.entry(key.handler).or_default();
-        notifier.waiting = waiting;
-        notifier.switches.retain(|_| known.absent.is_some());
-        first
     }
 
     /// Records the end of a notifier's run.
@@ -364,10 +297,9 @@ impl Incidents {
                 match draft {
                     Draft::Changes(changes) => self.record_notified(known, records, now, (handler, changes), out),
                     Draft::Own(key) => self.record_own_notice(key, out),
-                    Draft::Switch(app) => {
+                    Draft::Switch(app, changes) => {
                         notifier.switches.remove(&app);
-                        // A new epoch gives the next notice another id.
-                        self.record_notified(known, records, now, (handler, Changes::new()), out);
+                        self.record_notified(known, records, now, (handler, changes), out);
                     }
                 }
             }
@@ -392,12 +324,15 @@ impl Incidents {
         let notified = self.notified.entry(tag).or_insert(Notified { handler: tag, epoch: 0, open: Vec::new() });
         notified.epoch = now.wall.0.max(notified.epoch + 1);
         notified.open.retain(|(subject, _)| changes.iter().all(|(changed, _)| changed != subject));
+        let tombstones = self.departures.tombstones(known, &handler.name, now.at);
+        notified.open.retain(|(subject, reported)| !reported.is_tombstone || tombstones.contains(subject));
         // The newest come first, because a message may not have room for all.
         notified.open.splice(..0, changes.into_iter().filter_map(|(subject, reported)| Some((subject, reported?))));
+        notified.open.sort_by_key(|(_, reported)| reported.is_tombstone);
         debug_assert!(notified.epoch >= now.wall.0, "a list outranks all that were written before it");
-        if notified.open.len() >= MAX_OPEN_INCIDENTS {
+        if is_full(notified) {
             let subjects = subjects(known, records);
-            notified.open.retain(|(subject, _)| subjects.contains(subject));
+            notified.open.retain(|(subject, reported)| reported.is_tombstone || subjects.contains(subject));
         }
         self.persist_notified(out);
         self.spread_list(known, handler, out);
@@ -446,13 +381,9 @@ pub(crate) fn sends_notices(cx: Context<'_>, scheduler: &Scheduler) -> bool {
     keys.any(|key| scheduler.runner(cx, &key) == Some(&cx.known.settings.name))
 }
 
-/// The incidents that cover a kind of problem, the most urgent first.
-fn reported_incidents() -> BTreeSet<Incident> {
-    let incident = |kind: &ProblemKind| match kind.chat() {
-        Chat::Hears(incident) => Some(incident),
-        Chat::Silent(_) => None,
-    };
-    ProblemKind::KNOWN.iter().filter_map(incident).collect()
+/// Whether the open incidents of `list` fill its message.
+fn is_full(list: &Notified) -> bool {
+    list.open.iter().filter(|(_, reported)| !reported.is_tombstone).count() >= MAX_OPEN_INCIDENTS
 }
 
 /// Everything that can have an incident now.
@@ -472,6 +403,9 @@ fn subjects(known: &Known, records: &RecordStore) -> BTreeSet<ShortDigest> {
         .chain(fallbacks)
         .chain([ShortDigest::of_protection()])
         .chain(known.handlers.notifiers.iter().map(served::subject))
+        .chain(
+            known.handlers.notifiers.iter().flat_map(|name| Warning::all().map(move |it| warnings::subject(name, it))),
+        )
         .chain(known.view.apps().map(ShortDigest::of_primary))
         .chain(known.view.apps().map(ShortDigest::of_shared_failure))
         .chain(known.settings.handlers.iter().map(|handler| ShortDigest::of_refusal(&handler.name)))

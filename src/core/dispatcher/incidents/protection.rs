@@ -29,7 +29,7 @@ impl Assessment<'_> {
             server: None,
             incident: "unprotected".into(),
             state: if is_open { "resolved" } else { "open" },
-            attributes: vec![("cause".into(), "unprotected".into()), wording::message(&text)],
+            attributes: vec![wording::risk(), wording::message(&text)],
             changes: vec![(key, (!is_open).then(Reported::default))],
         })
     }

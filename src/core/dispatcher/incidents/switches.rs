@@ -1,15 +1,32 @@
 //! Notices about the switches of two servers that cannot reach each other. Each reports its own, as part of the other's incident.
 
-use super::assess::{Assessment, Notice};
+use super::assess::{self, Assessment, Notice, Subject};
 use super::wording;
+use crate::protocol::reports::Reported;
 use crate::types::event::EventKind;
 use crate::types::name::AppName;
+
+/// The notice's attribute `cause`.
+const CAUSE: &str = "split";
+
+pub(super) fn is_switch(attributes: &[(String, String)]) -> bool {
+    attributes.iter().any(|(key, value)| key == "cause" && value == CAUSE)
+}
 
 impl Assessment<'_> {
     /// The notice that this node has taken `app` back from the missing server.
     pub(super) fn switch(&self, app: &AppName) -> Option<Notice> {
         let (known, own) = (self.cx.known, &self.cx.known.settings.name);
         let other = known.absent.as_ref().filter(|_| self.handler.sees(app))?;
+        let key = assess::subject(other, Some(app));
+        let before = self.open.get(&key).copied();
+        // The notice that opens the incident is about to be sent.
+        if before.is_none() && self.waiting.contains_key(&Subject::Server(other.clone())) {
+            return None;
+        }
+
+        // An update pages too, even if the other server has resolved the incident meanwhile. So it needs an all-clear.
+        let reported = Reported { is_planned: false, ..before.unwrap_or_default() };
         let records: Vec<_> = self.records.iter().filter(|it| it.scope.1 == *app && it.has_receipts).collect();
         let contents =
             if records.is_empty() { String::new() } else { format!(": {}", wording::contents(known, &records)) };
@@ -23,8 +40,8 @@ impl Assessment<'_> {
             server: None,
             incident: format!("server/{other}"),
             state: "update",
-            attributes: vec![("cause".into(), "split".into()), wording::message(&text)],
-            changes: Vec::new(),
+            attributes: vec![("cause".into(), CAUSE.into()), wording::message(&text)],
+            changes: vec![(key, Some(reported))],
         })
     }
 }

@@ -24,6 +24,11 @@ pub(super) fn message(text: &str) -> (String, String) {
     ("message".into(), shorten(text, MAX_MESSAGE))
 }
 
+/// The attribute `cause` of a notice that must page nobody. Released handlers page for any cause that they do not know.
+pub(super) fn risk() -> (String, String) {
+    ("cause".into(), "unprotected".into())
+}
+
 /// The attributes `cause`, `reason`, `dns` and `dns-reason`, as far as they apply.
 pub(super) fn attributes(condition: &Condition<'_>) -> Attributes {
     let (cause, reason) = match condition.health {

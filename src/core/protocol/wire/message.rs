@@ -147,12 +147,22 @@ impl Wire for HandlerInfo {
 /// One bit for each field.
 impl Wire for Reported {
     fn write(&self, to: &mut Vec<u8>) {
-        to.push(u8::from(self.is_planned) | u8::from(self.is_server_wide) << 1 | u8::from(self.is_in_dns) << 2);
+        to.push(
+            u8::from(self.is_planned)
+                | u8::from(self.is_server_wide) << 1
+                | u8::from(self.is_in_dns) << 2
+                | u8::from(self.is_tombstone) << 3,
+        );
     }
 
     fn read(from: &mut &[u8]) -> Option<Self> {
         let bits = u8::read(from)?;
-        Some(Self { is_planned: bits & 1 != 0, is_server_wide: bits & 2 != 0, is_in_dns: bits & 4 != 0 })
+        Some(Self {
+            is_planned: bits & 1 != 0,
+            is_server_wide: bits & 2 != 0,
+            is_in_dns: bits & 4 != 0,
+            is_tombstone: bits & 8 != 0,
+        })
     }
 }
 

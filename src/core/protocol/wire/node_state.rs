@@ -23,6 +23,7 @@ use crate::types::certificate::Certificate;
 use crate::types::maintenance::Term;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::Departure;
+use crate::types::status::Warnings;
 use crate::types::tag::Tags;
 
 /// What a node says of itself, as far as it travels.
@@ -60,6 +61,7 @@ pub struct Report {
     survivor_rule: SurvivorRule,
     observes: Vec<ShortDigest>,
     is_transient: bool,
+    warnings: Warnings,
     later: Later,
 }
 
@@ -93,7 +95,7 @@ struct Description {
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
     optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, departure, has_files, local_health, turn,
-        refused, intermittent, work, survivor_rule, observes, is_transient;
+        refused, intermittent, work, survivor_rule, observes, is_transient, warnings;
     later
 });
 fields!(growing Description {
@@ -104,6 +106,7 @@ fields!(growing Description {
 fields!(fixed Selection { priority, min_up, mode, fallback, fallback_after });
 fields!(fixed HandlerTag { name, config, component });
 fields!(fixed Release { major, minor, patch });
+fields!(fixed Warnings { bits });
 kinds!(Departure { 0 Stopped, 1 Left, 2 Forgotten });
 kinds!(AppState { 0 Unknown, 1 Up, 2 Down, 3 Maintenance });
 kinds!(Certificate { 0 Fine, 1 Unchecked, 2 Expiring { host, until } });
@@ -248,6 +251,7 @@ impl From<&NodeState> for Report {
             survivor_rule: node_state.survivor_rule,
             is_transient: node_state.is_transient,
             observes: node_state.observes.clone(),
+            warnings: node_state.warnings,
             refused: apps_with(node_state, Symptom::Refused),
             intermittent: apps_with(node_state, Symptom::Intermittent),
             tags: if node_state.apps.is_empty() { node_state.tags.clone() } else { Tags::new() },
@@ -341,6 +345,7 @@ impl Report {
             survivor_rule: self.survivor_rule,
             is_transient: self.is_transient,
             observes: self.observes,
+            warnings: self.warnings,
             tags,
             later,
         })

@@ -13,6 +13,7 @@ mod rollout;
 mod selection;
 pub mod state;
 mod turn;
+mod warning;
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -32,6 +33,7 @@ pub use self::protection::{Protection, ProtectionStatus};
 pub use self::rollout::{NodeProgress, Phase, RejectedOrder, RolloutStatus, SignedStatus, Step};
 pub use self::selection::SelectionStatus;
 pub use self::turn::{DeployStatus, TurnPhase, TurnProgress, TurnStatus, TurnStep, TurnWork};
+pub use self::warning::{Warning, Warnings};
 use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
 use crate::types::tag::Tags;
 use crate::types::value_status::ValueStatus;

@@ -218,6 +218,8 @@ pub enum Incident {
 pub enum Chat {
     /// It does, as part of this incident.
     Hears(Incident),
+    /// It does if the problem lasts, as a [`Warning`](super::Warning).
+    Warns,
     /// It does not, for this reason.
     Silent(&'static str),
 }
@@ -311,49 +313,46 @@ impl ProblemKind {
             }
             Self::Local => Chat::Hears(Incident::Local),
             Self::Turn | Self::TurnStuck => Chat::Hears(Incident::Turn),
-            Self::Release => {
-                Chat::Silent("it follows from an operator's change, or from a failed action that has its own message")
-            }
             Self::Certificate => Chat::Hears(Incident::Certificate),
             Self::Takeover => Chat::Hears(Incident::Takeover),
-            Self::Unverified | Self::Protection | Self::SplitRisk => Chat::Silent("nothing has failed"),
             Self::LastMajority | Self::Unprotected | Self::OneHandler => Chat::Hears(Incident::Protection),
-            Self::NoHandler => Chat::Silent("no server is left to send it"),
-            Self::FailedRun | Self::Version => {
-                Chat::Silent("failed updates, files and actions have their own messages")
-            }
-            Self::Drill => Chat::Silent("the drill has told its operator"),
-            Self::Unresolved => Chat::Silent("the zone may be private"),
+            // It is a warning wherever that incident does not apply.
             Self::UnreachableAddress => Chat::Hears(Incident::Address),
-            Self::UntestedAddress | Self::WrongCheck | Self::SharedRecord => {
-                Chat::Silent("each server tests the setup for itself")
-            }
-            Self::HandlerWarning => Chat::Silent("the run has succeeded"),
             Self::Witness
             | Self::Seed
             | Self::Udp
             | Self::Tcp
             | Self::Address
+            | Self::WrongCheck
+            | Self::Drill
+            | Self::SharedRecord
             | Self::Strangers
             | Self::NameConflict
+            | Self::Overflow
             | Self::Disk
             | Self::Config
             | Self::Secret
             | Self::Key
+            | Self::KeyRotation
             | Self::HandlerCertificate
-            | Self::HandlerMemory
-            | Self::HandlerNotReady => Chat::Silent("only this server knows of it"),
-            Self::KeyRotation
             | Self::Selection
             | Self::Hold
-            | Self::AbsentHandler
+            | Self::Release
+            | Self::HandlerNotReady
+            | Self::HandlerMemory
             | Self::HandlerMismatch
+            | Self::HandlerWarning
+            | Self::FailedRun
             | Self::Grants
             | Self::Component
-            | Self::Role
-            | Self::DryRun
-            | Self::Order => Chat::Silent("it follows from an operator's change"),
-            Self::Overflow => Chat::Silent("the failures that cause it have their own messages"),
+            | Self::Version
+            | Self::Order => Chat::Warns,
+            Self::Unverified | Self::Protection | Self::SplitRisk | Self::UntestedAddress | Self::Role => {
+                Chat::Silent("nothing has failed")
+            }
+            Self::NoHandler => Chat::Silent("no server is left to send it"),
+            Self::Unresolved => Chat::Silent("the zone may be private"),
+            Self::AbsentHandler | Self::DryRun => Chat::Silent("the config asks for it"),
             Self::Other(_) => Chat::Silent("this release does not know it"),
         }
     }

@@ -1,0 +1,157 @@
+//! The end of the incident of a server that has left or was forgotten. It is reported first, and ends once the server is out of
+//! DNS.
+//!
+//! Such a server stays down, so its failure would be news again at once. The list of incidents therefore keeps a tombstone, for
+//! longer than any node takes the departure for news.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::assess::{self, Assessment, Changes, Notice};
+use super::condition::Condition;
+use super::{RECENT, wording};
+use crate::cluster::known::Known;
+use crate::cluster::view::Member;
+use crate::protocol::node_state::ShortDigest;
+use crate::protocol::reports::Reported;
+use crate::types::event::EventKind;
+use crate::types::name::{HandlerName, NodeName};
+use crate::types::snapshot::Departure;
+use crate::types::time::Instant;
+
+/// When this node first saw each member as gone.
+#[derive(Debug, Default)]
+pub(super) struct Departures(BTreeMap<NodeName, Instant>);
+
+impl Departures {
+    pub(super) fn track(&mut self, known: &Known, now: Instant) {
+        let members = known.view.members();
+        self.0.retain(|name, _| members.get(name).is_some_and(Member::is_gone));
+
+        for (name, member) in members {
+            if member.is_gone() && !self.0.contains_key(name) {
+                self.0.insert(name.clone(), now);
+            }
+        }
+    }
+
+    fn age(&self, server: &NodeName, now: Instant) -> Duration {
+        self.0.get(server).map_or(Duration::ZERO, |since| now.since(*since))
+    }
+
+    /// The tombstones that the list of `notifier` must still keep.
+    pub(super) fn tombstones(&self, known: &Known, notifier: &HandlerName, now: Instant) -> BTreeSet<ShortDigest> {
+        let recent = self.0.keys().filter(|server| self.age(server, now) < 2 * RECENT);
+        recent.map(|server| tombstone(known, notifier, server)).collect()
+    }
+}
+
+/// The subject of a tombstone. It includes the generation, because the server may return and leave again.
+fn tombstone(known: &Known, notifier: &HandlerName, server: &NodeName) -> ShortDigest {
+    let generation = known.node_states.get(server).and_then(|state| state.leaving).unwrap_or_default();
+    ShortDigest::of_scope(notifier, &format!("removed {server} {generation}"))
+}
+
+impl<'a> Assessment<'a> {
+    /// The next notice about a member that is gone.
+    pub(super) fn departure(&mut self, server: &NodeName, conditions: &[Condition<'_>]) -> Option<Notice> {
+        let known = self.cx.known;
+        // A node that has joined since cannot tell whether the tombstone has expired.
+        let has_seen_it_go = self.dead.contains(server) || self.recent.contains(server);
+        let is_news = has_seen_it_go
+            && self.departures.age(server, self.cx.now.at) < RECENT
+            && !self.tombstones.contains(&tombstone(known, &self.handler.name, server));
+        if !self.is_out(server, conditions) {
+            // A record that is merely unconfirmed does not revive the incidents of all earlier servers.
+            let may_open = is_news || conditions.iter().any(|it| it.is_in_dns == Some(true));
+            let failure = if may_open { self.failure(server, conditions) } else { None };
+            return failure.or_else(|| self.dns_update(server, conditions));
+        }
+
+        let unreported = if is_news { self.new_failures(server, conditions) } else { Vec::new() };
+        if unreported.is_empty() {
+            self.removal(server, conditions, false)
+        } else if self.may_defer_failures(&unreported) {
+            self.removal(server, conditions, true)
+        } else {
+            self.failure(server, conditions)
+        }
+    }
+
+    /// The next notice about a server that is gone and no member, as when it left before this node started.
+    pub(super) fn earlier_departure(&self) -> Option<Notice> {
+        if self.open.is_empty() {
+            return None;
+        }
+
+        let known: &'a Known = self.cx.known;
+        for state in known.node_states.iter() {
+            let server = &state.node;
+            if !state.is_gone()
+                || state.departure == Some(Departure::Stopped)
+                || known.view.members().contains_key(server)
+                || self.cx.facts.unseen.iter().any(|(unseen, _)| unseen == server)
+                || self.open_subjects(server).is_empty()
+            {
+                continue;
+            }
+
+            let conditions = self.conditions(server, None);
+            if self.is_out(server, &conditions) {
+                return self.removal(server, &conditions, false);
+            }
+        }
+        None
+    }
+
+    /// Whether no publisher sends visitors to `server` any more.
+    fn is_out(&self, server: &NodeName, conditions: &[Condition<'_>]) -> bool {
+        let mut elsewhere = self.without_records.iter().filter(|it| self.handler.sees(&it.scope.1));
+        conditions.iter().all(|it| it.obstacle.is_none())
+            && !elsewhere.any(|it| it.has(self.cx.known, server) == Some(true))
+    }
+
+    /// The entries that the incident of `server` has in the list.
+    fn open_subjects(&self, server: &NodeName) -> Vec<ShortDigest> {
+        if self.open.is_empty() {
+            return Vec::new();
+        }
+
+        let apps = self.cx.known.view.all_apps().map(Some).chain([None]);
+        apps.map(|app| assess::subject(server, app)).filter(|subject| self.open.contains_key(subject)).collect()
+    }
+
+    /// The last notice about `server`. It also reports a death that `is_deferred` by `notify_after`.
+    fn removal(&self, server: &NodeName, conditions: &[Condition<'_>], is_deferred: bool) -> Option<Notice> {
+        let known = self.cx.known;
+        let open = self.open_subjects(server);
+        if open.is_empty() && !is_deferred {
+            return None;
+        }
+
+        let reason = match known.node_states.get(server).and_then(|state| state.departure) {
+            _ if is_deferred => "became unreachable, and was forgotten",
+            Some(Departure::Forgotten) => "was forgotten",
+            _ => "has left the cluster",
+        };
+        let dns = wording::dns(known, &Vec::from_iter(conditions));
+        let mut attributes = vec![wording::message(format!("Removed: {server} {reason}. {dns}").trim_end())];
+        // A pager shows a notice with this cause without an alert, but it resolves none either.
+        if open.is_empty() {
+            attributes.push(wording::risk());
+        }
+
+        let mut changes: Changes = open.into_iter().map(|subject| (subject, None)).collect();
+        let reported = Reported { is_tombstone: true, ..Reported::default() };
+        changes.push((tombstone(known, &self.handler.name, server), Some(reported)));
+        Some(Notice {
+            kind: EventKind::Reconcile,
+            app: None,
+            server: None,
+            incident: format!("server/{server}"),
+            state: "resolved",
+            attributes,
+            changes,
+        })
+    }
+}
