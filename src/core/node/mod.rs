@@ -115,6 +115,7 @@ impl Node {
         let known = Known {
             claims: stored.claimed,
             remembered: stored.remembered,
+            is_newcomer: stored.is_newcomer,
             stored_receipts: stored.receipts,
             stored_roles: stored.roles,
             restart_note: stored.restart_note.filter(|note| note.is_for(&settings.name, now.wall)),

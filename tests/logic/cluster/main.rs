@@ -26,6 +26,7 @@ mod known;
 mod largest;
 mod leader;
 mod mixed;
+mod newcomer;
 mod oracle;
 mod outage;
 mod pair;
