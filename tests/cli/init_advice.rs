@@ -5,7 +5,7 @@ use std::fs;
 use picored_testkit::http::{Recorder, response};
 
 use super::command;
-use super::init::{ACCEPT, DATA, PLAN, init, installed, talk};
+use super::init::{ACCEPT, DATA, PLAN, init, installed, talk, written};
 use super::terminal::Terminal;
 
 const SERVER: &str = "--name=web1 --publish=203.0.113.5 --expect=3";
@@ -91,5 +91,18 @@ fn unknown_provider_is_pointed_to_a_script() {
     {
         let said = said(&format!("--try=no --dns={provider}"));
         assert!(said.contains(advice), "{said}");
+    }
+}
+
+#[test]
+fn covered_trouble_waits_for_a_pager_and_a_chat_gets_the_comment() {
+    for (chat, seconds) in [("pagerduty", 300), ("telegram --chat-id=12345", 0)] {
+        let dir = tempfile::tempdir().unwrap();
+        let flags = format!("--yes --try=no {SERVER} --chat={chat}");
+        let output = init(dir.path(), "", &Vec::from_iter(flags.split(' ')));
+        assert!(output.status.success(), "{output:?}");
+
+        assert_eq!(written(dir.path()).handlers[0].notify_after.as_secs(), seconds);
+        assert!(fs::read_to_string(dir.path().join("p.toml")).unwrap().contains("notify_after = \"5m\"\n"));
     }
 }

@@ -209,6 +209,9 @@ impl Chat {
     /// `[[handler]]` in its short form.
     pub(super) fn section(&self) -> String {
         let Self { service, id, secret_file, .. } = self;
+        // A page wakes somebody, but a message in a chat does not.
+        let off = if matches!(service, ChatService::PagerDuty) { "" } else { "# " };
+
         [
             "# Sends notices to the chat. Every server needs the same section. `picored notify test` sends a test message.\n"
                 .to_owned(),
@@ -216,6 +219,8 @@ impl Chat {
             setting(if service.usual_url().is_some() { "api" } else { "url" }, self.own_url()),
             service.id().map(|(key, _)| setting(key, id.as_deref())).unwrap_or_default(),
             setting("token_file", secret_file.as_ref().map(|file| file.to_string_lossy()).as_deref()),
+            "# While the other servers cover a failure, report it only after it has lasted this long.\n".to_owned(),
+            format!("{off}notify_after = \"5m\"\n"),
             self.access().lines(),
         ]
         .concat()
