@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use picored_core::config::Mode;
 use picored_core::types::visit::Reply;
-use picored_sim::published;
+use picored_sim::{published, run_with_problems};
 use rand::RngExt;
 
 use crate::net::{Net, address, seeds};
@@ -54,11 +54,21 @@ fn one_of_two_is_reported_once_within_two_minutes_and_cleared_after_the_repair()
 }
 
 #[test]
+fn one_of_three_is_reported_as_a_lasting_warning() {
+    for seed in seeds(4) {
+        let mut net = site(seed, 3, &[], Mode::All, false);
+        change_address(&mut net, seed % 2 == 1, seed % 4 > 1);
+        run_with_problems(&mut net, 900, &[]);
+        assert_eq!(said(&net, "a test visit fails at a published address"), 1, "{seed}: {:?}", net.handlers.chat);
+    }
+}
+
+#[test]
 fn link_that_keeps_failing_for_moments_is_no_changed_address() {
     for seed in seeds(4) {
         let mut net = site(seed, 2, &[], Mode::All, true);
         for _ in 0..10 {
-            let machine = change_address(&mut net, seed % 2 == 0, false);
+            let machine = change_address(&mut net, seed.is_multiple_of(2), false);
             let length = net.rng().random_range(1000..25_000);
             net.run(length);
             restore_address(&mut net, machine);
