@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::bail;
+use picored_core::config::Spoken;
 use picored_core::types::name::HandlerName;
 use picored_core::types::status::{HandlerStatus, Status, state};
 
@@ -68,6 +69,15 @@ pub(super) fn run(Args { verb: Verb::Test(args) }: &Args) -> anyhow::Result<Exit
         for run in &runs {
             let result = if is_sent(run) { "test message sent".into() } else { format!("not sent: {}", run.text) };
             add_line(&mut text, &format!("{}: {result}", run.handler));
+
+            if let Some(wait) = run.notify_after_ms.map(Duration::from_millis) {
+                let line = format!(
+                    "{}: trouble that picored has covered waits {} (`notify_after`)",
+                    run.handler,
+                    Spoken(wait)
+                );
+                add_line(&mut text, &line);
+            }
         }
         output::print(&text)?;
     }

@@ -99,6 +99,7 @@ async fn test_message_is_sent_without_a_majority() {
     let site = Site::new();
     let (chat, is_up) = Website::switched().await;
     let settings = sending_to(chat.address(), r#"service = "ntfy", url = "URL/topic""#, "");
+    let settings = format!("notify_after = \"5m\"\n{settings}");
     let setup = site.setup("first", "127.0.0.1:0").in_cluster("expect = 3").handler("ok", &fixture("ok"), "");
     let node = site.start(&setup.handler_from("people", "builtin:notify", &settings));
     node.joined().await;
@@ -108,6 +109,7 @@ async fn test_message_is_sent_without_a_majority() {
     is_up.store(false, std::sync::atomic::Ordering::SeqCst);
     let (code, text, _) = node.told(&["notify", "test"]).await;
     assert!(code == Some(1) && text.starts_with("people: not sent: ") && text.contains("status 503"), "{text}");
+    assert!(text.contains("people: trouble that picored has covered waits 5"), "{text}");
     let (code, _, error) = node.told(&["notify", "test", "ok"]).await;
     assert!(code == Some(1) && error.contains("ok sends no notices"), "{error}");
 }

@@ -137,6 +137,9 @@ pub struct HandlerRun {
     /// The run as a case file, in the response to [`Record`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub case: Option<String>,
+    /// The handler's `notify_after` in milliseconds, in the response to [`TestNotice`]. `None` if it does not wait.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notify_after_ms: Option<u64>,
 }
 
 /// Replaces a handler's component with the one in the request body.

@@ -137,7 +137,15 @@ impl Driver {
             let (_place, begun, kind) = (place, tokio::time::Instant::now(), event.kind.to_string());
             let end = loaded.test_notice(event, snapshot).await;
             let (handler, scope) = (handler.to_string(), handler.to_string());
-            let run = admin::HandlerRun { handler, event: kind, scope, ..run_end(Some(&end), begun.elapsed()) };
+            let wait = loaded.handler().notify_after;
+            let notify_after_ms = (!wait.is_zero()).then_some(wait.as_millis() as u64);
+            let run = admin::HandlerRun {
+                handler,
+                event: kind,
+                scope,
+                notify_after_ms,
+                ..run_end(Some(&end), begun.elapsed())
+            };
             let _ = reply.send(Ok(run));
         });
     }
