@@ -7,12 +7,12 @@ use std::net::IpAddr;
 use picored_core::config::{App, Check, Reach, TcpCheck, Trust};
 use picored_core::permissions::policy::closed_range;
 use picored_core::types::visit::Reply;
-use url::{Position, Url};
+use url::Url;
 
 use super::Prober;
 use super::compare::{READ_BYTES, title};
-use super::request::MAX_REDIRECTS;
 use super::visit::{MIN_TIMEOUT, request_at, source_for};
+use super::walk::{End, Route, Walk};
 
 /// One visit of a website.
 pub(crate) struct PageRequest<'a> {
@@ -41,27 +41,22 @@ impl Prober {
         let mut url = request.url.clone();
         url.set_query(request.cache_buster);
 
-        let mut redirects = 0;
-        loop {
-            let answer = self.fetch(app, &request_at(&url, address, request.trust), READ_BYTES).await?;
-            let page = Page { status: answer.status, place: url.path().to_owned(), title: title_text(&answer.body) };
+        let route = Route {
+            address,
+            trust: request.trust,
+            is_within_site: &|host| request.names.iter().any(|name| name == host),
+            cache_buster: request.cache_buster,
+            kept_bytes: READ_BYTES,
+        };
+        let first = self.fetch(app, &request_at(&url, address, request.trust), READ_BYTES).await?;
+        let Walk { url, answer, end } = self.walk(app, &route, url, first).await;
 
-            let Some(mut next) = answer.redirect.and_then(|it| url.join(&it.location).ok()) else { return Ok(page) };
-            let host = next.host_str().unwrap_or_default().to_owned();
-            if !matches!(next.scheme(), "http" | "https") || !request.names.contains(&host) {
-                return Ok(Page { place: host, ..page });
-            }
-            if redirects == MAX_REDIRECTS {
-                return Ok(page);
-            }
-
-            // The target may be cached too. But a redirect that only strips the query would repeat forever.
-            if next.query().is_none() && next[..Position::AfterPath] != url[..Position::AfterPath] {
-                next.set_query(request.cache_buster);
-            }
-            url = next;
-            redirects += 1;
-        }
+        let place = match end {
+            End::Page | End::TooManyRedirects => url.path().to_owned(),
+            End::OtherSite(host) => host,
+            End::Failed(failure) => return Err(failure),
+        };
+        Ok(Page { status: answer.status, place, title: title_text(&answer.body) })
     }
 
     /// Visits a service that is no website: connects as a TCP check does.

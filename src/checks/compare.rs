@@ -10,6 +10,7 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use picored_core::config::{App, CheckMethod, CheckTls, HttpCheck, HttpOptions, Trust};
+use picored_core::types::site_names::SiteNames;
 use picored_core::types::visit::{Finding, OtherPage};
 use url::{Host, Position};
 
@@ -117,9 +118,8 @@ impl Comparison<'_> {
 
     /// Whether `next` stays at the check's address, and asks for one of the hosts, with or without `www`.
     fn is_within_site(&self, next: &HttpCheck) -> bool {
-        let bare = |host: &str| host.trim_start_matches("www.").to_owned();
         let host = next.visible_url().host().as_ref().map(Host::to_string).unwrap_or_default();
-        next.url.host() == self.check.url.host() && self.hosts.iter().any(|known| bare(known) == bare(&host))
+        next.url.host() == self.check.url.host() && SiteNames::from_iter(&self.hosts).contains(&host)
     }
 
     fn digest(&self, answer: &Answer) -> u64 {

@@ -13,6 +13,7 @@ mod exec;
 mod http;
 mod request;
 mod visit;
+mod walk;
 pub(crate) mod welcome;
 mod witness;
 

@@ -9,13 +9,14 @@ use std::time::Duration;
 use picored_core::config::{App, CheckMethod, CheckTls, HttpCheck, HttpOptions, Reach, Trust};
 use picored_core::permissions::policy::closed_range;
 use picored_core::protocol::node_state::Symptom;
+use picored_core::types::site_names::SiteNames;
 use picored_core::types::visit::{AddressResult, Finding, Grade, Page, Question, Reply, Site, Visit};
 use tokio::time::{Instant, timeout, timeout_at};
 use url::{Position, Url};
 
 use super::compare::{READ_BYTES, title};
 use super::http::{self, Answer, Request, Transport};
-use super::request::MAX_REDIRECTS;
+use super::walk::{Route, Walk};
 use super::{Prober, connect, witness};
 use crate::net::tls;
 
@@ -180,19 +181,11 @@ impl Prober {
 
     /// Follows the redirects among the site's names, with or without `www`. Each request goes to `address` again.
     async fn follow_redirects(&self, app: &App, site: &Site, address: IpAddr, first: Response) -> Option<Page> {
-        let is_within_site = |next: &Url| {
-            let mut names = site.urls.iter().filter_map(Url::host_str).chain(site.aliases.iter().map(String::as_str));
-            let host = next.host_str().unwrap_or_default().trim_start_matches("www.");
-            matches!(next.scheme(), "http" | "https") && names.any(|name| name.trim_start_matches("www.") == host)
-        };
-
-        let (mut url, mut answer) = first;
-        for _ in 0..MAX_REDIRECTS {
-            let next = answer.redirect.as_ref().and_then(|redirect| url.join(&redirect.location).ok());
-            let Some(next) = next.filter(is_within_site) else { break };
-            let Ok(found) = self.fetch(app, &request_at(&next, address, &site.trust), 0).await else { break };
-            (url, answer) = (next, found);
-        }
+        let hosts = site.urls.iter().filter_map(Url::host_str);
+        let names = SiteNames::from_iter(hosts.chain(site.aliases.iter().map(String::as_str)));
+        let is_within_site = &|host: &str| names.contains(host);
+        let route = Route { address, trust: &site.trust, is_within_site, cache_buster: None, kept_bytes: 0 };
+        let Walk { url, answer, .. } = self.walk(app, &route, first.0, first.1).await;
 
         // Java's servers append a session to the path.
         let path = url.path().split(';').next()?.to_owned();

@@ -8,8 +8,8 @@ use std::time::Duration;
 use url::{Position, Url};
 
 use super::SecretSource;
-use crate::permissions::policy::domain::is_among;
 use crate::types::name::SecretName;
+use crate::types::site_names::SiteNames;
 
 /// How an application is checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,13 +83,11 @@ impl HttpCheck {
     pub fn other_site(&self, location: &str, names: &[String]) -> Option<String> {
         let own = self.visible_url();
         let own_name = own.domain().filter(|name| *name != "localhost");
-        let known: Vec<_> = names.iter().map(String::as_str).chain(own_name).collect();
+        let known: SiteNames = names.iter().map(String::as_str).chain(own_name).collect();
 
         let target = own.join(location).ok()?;
         let host = target.domain().filter(|host| *host != "localhost")?;
-        let bare = host.trim_start_matches("www.");
-        let is_own = is_among(bare, &known) || is_among(&format!("www.{bare}"), &known);
-        (!known.is_empty() && !is_own).then(|| host.to_owned())
+        (!known.is_empty() && !known.contains(host)).then(|| host.to_owned())
     }
 
     /// Which certificates are trusted, if the check may use TLS.

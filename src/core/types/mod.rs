@@ -14,6 +14,7 @@ pub mod redact;
 pub mod rejection;
 pub mod role;
 pub mod rollout;
+pub mod site_names;
 pub mod snapshot;
 pub mod status;
 pub mod tag;
