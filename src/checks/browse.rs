@@ -54,7 +54,7 @@ impl Prober {
         let place = match end {
             End::Page | End::TooManyRedirects => url.path().to_owned(),
             End::OtherSite(host) => host,
-            End::Failed(failure) => return Err(failure),
+            End::Failed(failure) => return Err(failure.into()),
         };
         Ok(Page { status: answer.status, place, title: title_text(&answer.body) })
     }

@@ -8,6 +8,7 @@
 pub(crate) mod account;
 pub(crate) mod browse;
 mod compare;
+mod connection;
 mod credentials;
 mod exec;
 mod http;
@@ -23,17 +24,17 @@ use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use picored_core::config::{App, Check, ExecCheck, HttpCheck, Trust};
 use picored_core::types::certificate::Certificate;
+use picored_core::types::failure::Failure;
 use picored_core::types::name::AppName;
-use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use self::connection::{connect, io_failure, io_reason, is_own_end, is_served};
 use self::credentials::Credentials;
 use self::exec::Runs;
 use self::http::{Request, Transport};
@@ -44,9 +45,6 @@ use crate::sys::small_file;
 /// The maximum number of concurrent DNS lookups per application. An unanswered lookup holds its slot for seconds, while
 /// the next check starts another.
 const LOOKUPS: usize = 2;
-
-/// How long a connection must stay open if nothing is sent on it.
-const RELAY: Duration = Duration::from_millis(300);
 
 /// Why the checks of a config cannot be set up.
 #[derive(Debug, thiserror::Error)]
@@ -184,11 +182,11 @@ impl Prober {
     /// Probes `app` once; it must be one of the applications passed to `new`. `Err` is a short reason for the operator.
     /// The probe finishes within the application's `timeout`, and dropping the future cancels it.
     pub async fn probe(&self, app: &App) -> Result<(), String> {
-        self.probe_with_certificate(app, &mut Certificate::Unchecked).await
+        self.probe_with_certificate(app, &mut Certificate::Unchecked).await.map_err(|failure| failure.text)
     }
 
-    /// Like [`Self::probe`], and sets `certificate` if an HTTP or gRPC server responds.
-    pub async fn probe_with_certificate(&self, app: &App, certificate: &mut Certificate) -> Result<(), String> {
+    /// Like [`Self::probe`], but also tells the failure's kind, and sets `certificate` if an HTTP or gRPC server responds.
+    pub async fn probe_with_certificate(&self, app: &App, certificate: &mut Certificate) -> Result<(), Failure> {
         let config = self.tls(app).await?;
         let deadline = Instant::now() + app.timeout;
         let mut doing = "resolving the name";
@@ -196,7 +194,7 @@ impl Prober {
             match &app.check {
                 Check::Http(check) => {
                     let verdict = self.request(app, check, config, deadline, &mut doing, certificate).await;
-                    verdict.map_err(|reason| self.redact(app, reason))
+                    verdict.map_err(|failure| failure.map_text(|text| self.redact(app, text)))
                 }
                 Check::Tcp(check) => {
                     let mut addresses = self.resolve(&app.name, &check.host, check.port, &mut doing).await?;
@@ -206,19 +204,19 @@ impl Prober {
                         let verdict = is_served(stream, deadline, &mut doing).await;
                         addresses.retain(|address| *address != peer);
                         if verdict.is_ok() || addresses.is_empty() {
-                            break verdict;
+                            break verdict.map_err(Failure::from);
                         }
                     }
                 }
                 Check::Exec(check) => match self.commands.get(&app.name) {
-                    Some(runs) => runs.ask(check, &mut doing).await,
+                    Some(runs) => runs.ask(check, &mut doing).await.map_err(Failure::from_report),
                     None => Err("the command is not part of the loaded config".into()),
                 },
                 Check::Ttl(_) => Err("TTL checks are passive and cannot be probed".into()),
             }
         };
         let verdict = timeout_at(deadline, work).await;
-        verdict.unwrap_or_else(|_| Err(format!("timed out after {:?} {doing}", app.timeout)))
+        verdict.unwrap_or_else(|_| Err(format!("timed out after {:?} {doing}", app.timeout).into()))
     }
 
     /// Returns a warning for each secret or key of a check that every user can read.
@@ -240,7 +238,7 @@ impl Prober {
                     let stream = TcpStream::connect(address).await.map_err(|error| io_reason(&error))?;
                     let transport = Transport::tcp(stream, &check.options).await?;
                     let request = Request { check: &check, secrets: &[], kept_bytes: 0 };
-                    http::ask(&request, config, transport, &mut doing).await?.verdict
+                    http::ask(&request, config, transport, &mut doing).await.map_err(|failure| failure.text)?.verdict
                 };
                 timeout(limit, work).await.unwrap_or_else(|_| Err(format!("timed out after {limit:?} {doing}")))
             });
@@ -327,74 +325,6 @@ async fn in_turn<T: Send + 'static>(
         found
     });
     lookup.await.map_err(io::Error::other)?
-}
-
-/// Connects to any of the host's addresses.
-async fn connect(
-    host: &str,
-    addresses: &[SocketAddr],
-    deadline: Instant,
-    doing: &mut &'static str,
-) -> Result<TcpStream, String> {
-    *doing = "connecting";
-    match dial(addresses, deadline).await {
-        Ok(stream) => Ok(stream),
-        Err(Some(error)) => Err(io_reason(&error)),
-        Err(None) => Err(format!("{host} has no address")),
-    }
-}
-
-/// Connects to the first address that accepts. Each gets a share of the time, so a silent one cannot starve the rest.
-async fn dial(addresses: &[SocketAddr], deadline: Instant) -> Result<TcpStream, Option<io::Error>> {
-    let mut refusal = None;
-    for (index, address) in addresses.iter().enumerate() {
-        let left = u32::try_from(addresses.len() - index).unwrap_or(u32::MAX);
-        let share = deadline.saturating_duration_since(Instant::now()) / left;
-        let connecting = TcpStream::connect(address);
-        // The last address gets all the remaining time, which the caller limits.
-        let connected = if left == 1 { Ok(connecting.await) } else { timeout(share, connecting).await };
-        match connected {
-            // If nothing listens, Linux may pick the target port as the source port and connect the socket to itself.
-            Ok(Ok(stream)) if is_own_end(&stream) => refusal = Some(io::ErrorKind::ConnectionRefused.into()),
-            Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(error)) => refusal = Some(error),
-            Err(_) => {}
-        }
-    }
-    Err(refusal)
-}
-
-/// Checks that a service is behind the connection. A relay such as docker's proxy accepts connections for a service
-/// that is down, and closes them as soon as it finds out. A real server either waits for the client, or sends a
-/// greeting before it closes.
-async fn is_served(mut stream: TcpStream, deadline: Instant, doing: &mut &'static str) -> Result<(), String> {
-    *doing = "checking that the connection stays open";
-    let now = Instant::now();
-    let until = now + RELAY.min(deadline.saturating_duration_since(now) / 2);
-    let ended = match timeout_at(until, stream.read(&mut [0])).await {
-        Err(_) | Ok(Ok(1..)) => return Ok(()),
-        Ok(Ok(0)) => "connection closed".to_owned(),
-        Ok(Err(error)) => io_reason(&error),
-    };
-    Err(format!("{ended} immediately, without data: is a service running behind this port?"))
-}
-
-fn is_own_end(stream: &TcpStream) -> bool {
-    stream.local_addr().is_ok_and(|own| stream.peer_addr().is_ok_and(|peer| own == peer))
-}
-
-/// Describes an I/O error, without its error number if it has a common name.
-fn io_reason(error: &io::Error) -> String {
-    match error.kind() {
-        io::ErrorKind::UnexpectedEof => "connection closed before the response was complete".into(),
-        kind @ (io::ErrorKind::ConnectionRefused
-        | io::ErrorKind::ConnectionReset
-        | io::ErrorKind::ConnectionAborted
-        | io::ErrorKind::HostUnreachable
-        | io::ErrorKind::NetworkUnreachable
-        | io::ErrorKind::BrokenPipe) => kind.to_string(),
-        _ => tls::of_connection(error).unwrap_or_else(|| error.to_string()),
-    }
 }
 
 #[cfg(test)]

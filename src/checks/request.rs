@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use picored_core::config::{App, Check, CheckProtocol, HttpCheck, HttpOptions, ProxyProtocol};
 use picored_core::types::certificate::Certificate;
+use picored_core::types::failure::Failure;
 use picored_core::types::visit::Finding;
 use rustls::sign::SingleCertAndKey;
 use tokio::time::{Instant, timeout_at};
@@ -40,7 +41,7 @@ impl Prober {
         deadline: Instant,
         doing: &mut &'static str,
         certificate: &mut Certificate,
-    ) -> Result<(), String> {
+    ) -> Result<(), Failure> {
         let mut hop: Option<Box<Hop>> = None;
         for _ in 0..=MAX_REDIRECTS {
             let current = hop.as_ref().map_or(check, |hop| &hop.check);
@@ -52,7 +53,7 @@ impl Prober {
                 }
                 Some(Some(origin)) => format!("after a redirect to {origin}, which gets no secrets: {reason}"),
             };
-            let answer = self.ask(app, current, config, deadline, doing).await.map_err(explain)?;
+            let answer = self.ask(app, current, config, deadline, doing).await.map_err(|it| it.map_text(explain))?;
             // Only the check's own name is recorded, since a server can redirect to any number of others.
             if let Some(tls) = &current.tls
                 && current.visible_url().host() == check.visible_url().host()
@@ -65,7 +66,7 @@ impl Prober {
                 if answer.verdict.is_ok() && *certificate == Certificate::Unchecked {
                     *certificate = Certificate::Fine;
                 }
-                return answer.verdict.map_err(explain);
+                return answer.verdict.map_err(|reason| explain(reason).into());
             };
             let next = Box::new(redirect.follow(check, current)?);
             if next.other_origin.is_some() && self.redact(app, redirect.location.clone()) != redirect.location {
@@ -77,7 +78,7 @@ impl Prober {
             };
             hop = Some(next);
         }
-        Err(format!("more than {MAX_REDIRECTS} redirects"))
+        Err(format!("more than {MAX_REDIRECTS} redirects").into())
     }
 
     /// Sends the request of `app` once. If the server does not understand it, tries the other protocols.
@@ -99,7 +100,7 @@ impl Prober {
             }
             // A server that expects no PROXY header takes it for a bad request.
             Ok(answer) => answer.verdict.err().filter(|_| check.options.proxy_protocol.is_some())?,
-            Err(reason) => reason,
+            Err(failure) => failure.text,
         };
         for (options, remedy) in alternatives(&check.options) {
             let answer = ask(HttpCheck { options: Box::new(options), ..check.clone() }).await?;
@@ -131,7 +132,7 @@ impl Prober {
         mut config: Option<Arc<tls::Client>>,
         deadline: Instant,
         doing: &mut &'static str,
-    ) -> Result<Answer, String> {
+    ) -> Result<Answer, Failure> {
         let (options, credentials) = (&*check.options, self.credentials.get(&app.name));
         let secrets = options.auth.iter().map(|auth| credentials?.header(auth)).collect::<Option<Vec<_>>>();
         let secrets = secrets.ok_or("the secret is not part of the loaded config")?;

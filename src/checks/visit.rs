@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use picored_core::config::{App, CheckMethod, CheckTls, HttpCheck, HttpOptions, Reach, Trust};
 use picored_core::permissions::policy::closed_range;
-use picored_core::protocol::node_state::Symptom;
+use picored_core::types::failure::{CertificateFault, Failure, FailureKind};
 use picored_core::types::site_names::SiteNames;
 use picored_core::types::visit::{AddressResult, Finding, Grade, Page, Question, Reply, Site, Visit};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -122,8 +122,7 @@ impl Prober {
         for result in answering {
             match self.fetch(app, &request_at(url, result.address, trust), 0).await {
                 Ok(_) => has_valid = true,
-                Err(Reply::Failed(reason)) => invalid.extend(untrusted(&reason).map(|reply| (result, reply))),
-                Err(_) => {}
+                Err(error) => invalid.extend(error.untrusted().map(|reply| (result, reply))),
             }
         }
 
@@ -160,7 +159,7 @@ impl Prober {
             let next = answer.as_ref().ok().and_then(|answer| answer.redirect.as_ref()?.follow(&check, &check).ok());
             let is_upgrade = |next: &HttpCheck| next.tls.is_some() && next.visible_url().host() == url.host();
             if let Some(next) = next.map(|hop| hop.check).filter(|next| check.tls.is_none() && is_upgrade(next)) {
-                let reply = match self.fetch(app, &next, kept_bytes).await {
+                let reply = match self.fetch(app, &next, kept_bytes).await.map_err(Reply::from) {
                     Ok(answer) => return (Reply::Status(answer.status), Some((next.visible_url(), answer))),
                     Err(Reply::Silent(reason)) => Reply::Silent(format!("after the redirect to HTTPS, {reason}")),
                     Err(other) => Reply::Failed(format!("after the redirect to HTTPS, {other}")),
@@ -169,7 +168,7 @@ impl Prober {
             }
             let (reply, response) = match answer {
                 Ok(answer) => (Reply::Status(answer.status), Some((url.clone(), answer))),
-                Err(failure) => (failure, None),
+                Err(failure) => (failure.into(), None),
             };
             if reply.grade() == Grade::Good {
                 return (reply, response);
@@ -193,11 +192,12 @@ impl Prober {
     }
 
     /// Sends one request without secrets, and keeps up to `kept_bytes` of the body.
-    pub(super) async fn fetch(&self, app: &App, check: &HttpCheck, kept_bytes: usize) -> Result<Answer, Reply> {
+    pub(super) async fn fetch(&self, app: &App, check: &HttpCheck, kept_bytes: usize) -> Result<Answer, NoResponse> {
+        let unsent = |reason: String| NoResponse { failure: reason.into(), is_connected: false };
         let config = match check.tls.as_ref().map(|tls| &tls.trust) {
             None => None,
-            Some(Trust::Anyone) => Some(tls::without_resumption(&*tls::trusting_anyone().map_err(Reply::Silent)?)),
-            Some(trust) => Some(self.config(trust).await.map_err(Reply::Silent)?),
+            Some(Trust::Anyone) => Some(tls::without_resumption(&*tls::trusting_anyone().map_err(unsent)?)),
+            Some(trust) => Some(self.config(trust).await.map_err(unsent)?),
         };
         let config = config.map(|config| http::with_alpn(config, &check.options));
         let limit = app.timeout.max(MIN_TIMEOUT);
@@ -211,18 +211,30 @@ impl Prober {
             http::ask(&Request { check, secrets: &[], kept_bytes }, config, transport, &mut doing).await
         };
         let answer = timeout_at(deadline, work).await;
-        answer.unwrap_or_else(|_| Err(format!("timed out after {limit:?} {doing}"))).map_err(|reason| {
-            if is_connected || reason == Symptom::REFUSAL { Reply::Failed(reason) } else { Reply::Silent(reason) }
-        })
+        let answer = answer.unwrap_or_else(|_| Err(format!("timed out after {limit:?} {doing}").into()));
+        answer.map_err(|failure| NoResponse { failure, is_connected })
     }
 }
 
-/// The reply for a request that has failed for `reason`, if that is about the certificate.
-fn untrusted(reason: &str) -> Option<Reply> {
-    let (_, fault) = reason.split_once("the server's certificate ")?;
-    // The rest is advice for the settings of a check.
-    let fault = fault.split(": ").next()?;
-    Some(Reply::Untrusted { reason: format!("its certificate {fault}"), is_expired: fault == "has expired" })
+/// Why a request has got no response.
+pub(super) struct NoResponse {
+    failure: Failure,
+    is_connected: bool,
+}
+
+impl NoResponse {
+    /// The reply that blames the certificate, if that is the cause.
+    pub(super) fn untrusted(&self) -> Option<Reply> {
+        let FailureKind::Certificate { fault, summary } = &self.failure.kind else { return None };
+        let is_expired = *fault == CertificateFault::Expired;
+        Some(Reply::Untrusted { reason: format!("its certificate {summary}"), is_expired })
+    }
+}
+
+impl From<NoResponse> for Reply {
+    fn from(NoResponse { failure, is_connected }: NoResponse) -> Self {
+        if is_connected || failure.is_refusal() { Self::Failed(failure.text) } else { Self::Silent(failure.text) }
+    }
 }
 
 /// Whether all addresses that were `found` for a name lead to this server, which publishes `own`.

@@ -5,13 +5,12 @@
 use std::net::IpAddr;
 
 use picored_core::config::{App, Trust};
-use picored_core::types::visit::Reply;
 use url::{Position, Url};
 
 use super::Prober;
 use super::http::Answer;
 use super::request::MAX_REDIRECTS;
-use super::visit::request_at;
+use super::visit::{NoResponse, request_at};
 
 /// What all requests of a walk have in common.
 pub(super) struct Route<'a> {
@@ -39,7 +38,7 @@ pub(super) enum End {
     OtherSite(String),
     TooManyRedirects,
     /// The next request got no response.
-    Failed(Reply),
+    Failed(NoResponse),
 }
 
 impl Prober {

@@ -14,6 +14,7 @@ use hyper::{Method, Request, Response};
 use hyper_util::rt::TokioIo;
 use picored_core::config::Registry;
 use picored_core::permissions::policy::{Host, Refusal, Scheme, Target};
+use picored_core::types::failure::{Failure, FailureKind};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -106,14 +107,14 @@ pub(super) async fn send(
 }
 
 /// Gives a handshake error the remedy that applies to a registry.
-fn with_remedy(why: String, target: &Target) -> String {
+fn with_remedy(why: Failure, target: &Target) -> String {
     let registry = format!("{}:{}", target.host(), target.port());
     let is_local = match target.host() {
         Host::Address(address) => address.is_loopback(),
         Host::Name(name) => name == "localhost",
     };
-    match (why == tls::NOT_TLS, is_local) {
-        (false, _) => why.replace(
+    match (why.kind == FailureKind::NotTls, is_local) {
+        (false, _) => why.text.replace(
             tls::SET_CA_FILE,
             "set --ca-file (with `publish` and --cluster), or `ca_file` in the config's [[registry]] section,",
         ),

@@ -15,6 +15,7 @@ mod transport;
 use std::sync::Arc;
 
 use picored_core::config::{CheckMethod, CheckProtocol, HttpCheck, HttpOptions, Trust};
+use picored_core::types::failure::Failure;
 use picored_core::types::time::Wall;
 use rustls::pki_types::{DnsName, ServerName};
 use tokio::io::AsyncWriteExt;
@@ -118,7 +119,7 @@ pub(super) async fn ask(
     config: Option<Arc<tls::Client>>,
     transport: Transport,
     doing: &mut &'static str,
-) -> Result<Answer, String> {
+) -> Result<Answer, Failure> {
     let is_http2 = request.check.options.protocol != CheckProtocol::Http1;
     // TLS and HTTP/2 have large futures. They are boxed so that a plain check does not pay for them.
     let (stream, end): (Box<dyn Stream>, _) = match (&request.check.tls, config) {
@@ -137,11 +138,11 @@ pub(super) async fn ask(
     };
     *doing = "waiting for the response";
     let answer = if is_http2 {
-        Box::pin(http2::exchange(request, stream, doing)).await
+        Box::pin(http2::exchange(request, stream, doing)).await?
     } else {
-        exchange(request, stream, doing).await
+        exchange(request, stream, doing).await?
     };
-    Ok(Answer { end, ..answer? })
+    Ok(Answer { end, ..answer })
 }
 
 fn server_name(host: &Host) -> Result<ServerName<'static>, String> {
@@ -159,12 +160,12 @@ async fn exchange(
     request: &Request<'_>,
     mut stream: Box<dyn Stream>,
     doing: &mut &'static str,
-) -> Result<Answer, String> {
+) -> Result<Answer, Failure> {
     // The response or its absence decides the verdict, so write errors are ignored.
     if stream.write_all(request.text().as_bytes()).await.is_ok() {
         let _ = stream.flush().await;
     }
-    let mut response = Response::read(&mut stream, request.check.method).await.map_err(|error| error.to_string())?;
+    let mut response = Response::read(&mut stream, request.check.method).await?;
     let headers = std::mem::take(&mut response.headers);
     Ok(evaluate(request, response.status, headers, response, doing).await)
 }

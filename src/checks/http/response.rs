@@ -12,9 +12,10 @@
 use std::io;
 
 use picored_core::config::CheckMethod;
+use picored_core::types::failure::Failure;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 
-use crate::checks::io_reason;
+use crate::checks::{io_failure, io_reason};
 
 /// The maximum size of the header lines of a response, and of any other line, in bytes.
 pub(super) const MAX_HEADER_BYTES: usize = 64 * 1024;
@@ -35,6 +36,15 @@ pub(super) enum Error {
     ContentLength,
     #[error("the response's chunked encoding is invalid")]
     Chunk,
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Io(error) => io_failure(&error),
+            other => other.to_string().into(),
+        }
+    }
 }
 
 /// The headers that a check uses. A missing one is empty, and repeated ones are joined with commas.

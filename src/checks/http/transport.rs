@@ -8,10 +8,11 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use picored_core::config::{CheckProtocol, HttpOptions, ProxyProtocol};
+use picored_core::types::failure::Failure;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 
-use crate::checks::io_reason;
+use crate::checks::{io_failure, io_reason};
 
 /// The maximum number of bytes read in total, allowing for certificates and a body sent in small chunks.
 const MAX_READ_BYTES: usize = 512 * 1024;
@@ -41,17 +42,17 @@ impl Transport {
         Self::start(Box::new(stream), header).await
     }
 
-    pub(in crate::checks) async fn unix(path: &Path, options: &HttpOptions) -> Result<Self, String> {
+    pub(in crate::checks) async fn unix(path: &Path, options: &HttpOptions) -> Result<Self, Failure> {
         let stream = UnixStream::connect(path).await.map_err(|error| {
-            let reason = match error.kind() {
-                io::ErrorKind::NotFound => "it does not exist".to_owned(),
-                io::ErrorKind::PermissionDenied => "picored's user may not write to it".to_owned(),
-                io::ErrorKind::WouldBlock => "its backlog is full".to_owned(),
-                _ => io_reason(&error),
+            let failure = match error.kind() {
+                io::ErrorKind::NotFound => "it does not exist".into(),
+                io::ErrorKind::PermissionDenied => "picored's user may not write to it".into(),
+                io::ErrorKind::WouldBlock => "its backlog is full".into(),
+                _ => io_failure(&error),
             };
-            format!("cannot connect to {}: {reason}", path.display())
+            failure.map_text(|reason| format!("cannot connect to {}: {reason}", path.display()))
         })?;
-        Self::start(Box::new(stream), options.proxy_protocol.map(|version| proxy_header(version, None))).await
+        Ok(Self::start(Box::new(stream), options.proxy_protocol.map(|version| proxy_header(version, None))).await?)
     }
 
     async fn start(mut stream: Box<dyn Stream>, header: Option<Vec<u8>>) -> Result<Self, String> {

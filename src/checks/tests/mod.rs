@@ -2,6 +2,7 @@
 
 mod exec;
 mod http2;
+mod kinds;
 mod response;
 mod tls;
 mod visit;
@@ -18,6 +19,7 @@ use tokio::task::JoinHandle;
 use picored_core::config::{CheckMethod, TcpCheck};
 use picored_core::types::tag::Tags;
 
+use super::connection::dial;
 use super::http::MAX_BODY_BYTES;
 use super::*;
 

@@ -19,6 +19,7 @@ use rand::RngExt;
 use crate::config::{App, Check, Spoken};
 use crate::protocol::node_state::{AppState, Symptom};
 use crate::protocol::restart::Checked;
+use crate::types::failure::Failure;
 use crate::types::time::Instant;
 
 /// If this node looks for a beat this much too late, it was asleep itself, and may not have read the beat yet.
@@ -45,6 +46,8 @@ pub struct Health {
     /// The same for the last good result.
     pub(crate) passed_at: Option<Instant>,
     reason: String,
+    /// Whether the last failed check found that nothing listens.
+    is_refused: bool,
     /// When the latest check started.
     started: Instant,
     schedule: Schedule,
@@ -100,6 +103,7 @@ impl Health {
             last_started: None,
             passed_at: None,
             reason: String::new(),
+            is_refused: false,
             started: now,
             schedule: Schedule::first(now, check),
             running: Vec::new(),
@@ -114,6 +118,7 @@ impl Health {
             is_up: (self.state != AppState::Unknown).then_some(self.state == AppState::Up),
             failures: self.failures(),
             reason: self.reason.clone(),
+            is_refused: self.is_refused,
         }
     }
 
@@ -124,6 +129,7 @@ impl Health {
             in_a_row: checked.failures,
             last_was_good: Some(false),
             reason: checked.reason.clone(),
+            is_refused: checked.is_refused,
             ..Self::new(now, &app.check)
         })
     }
@@ -167,7 +173,7 @@ impl Health {
     /// What the latest results show beyond the state.
     pub fn symptom(&self) -> Symptom {
         let runs = (self.history & !(self.history << 1)).count_ones();
-        if self.state == AppState::Down && self.reason.ends_with(Symptom::REFUSAL) {
+        if self.state == AppState::Down && self.is_refused {
             Symptom::Refused
         } else if runs > 1 && self.history.count_ones() >= MIN_FAILURES {
             Symptom::Intermittent
@@ -244,7 +250,7 @@ impl Health {
         now: Instant,
         number: u64,
         app: &App,
-        result: &Result<(), String>,
+        result: &Result<(), Failure>,
         rng: &mut impl RngExt,
     ) -> bool {
         let Some(index) = self.running.iter().position(|(running, _)| *running == number) else { return false };
@@ -275,7 +281,7 @@ impl Health {
     /// Records a beat of the application, which has this `ttl`. Returns whether the state changed.
     pub fn beat(&mut self, now: Instant, app: &App, ttl: Duration, result: &Result<(), String>) -> bool {
         (self.schedule, self.last_started) = (Schedule::Beat(now + ttl), Some(now));
-        self.count(result, app.rise, 1)
+        self.count(&result.clone().map_err(Failure::from_report), app.rise, 1)
     }
 
     /// Checks whether the beat of the application, which has this `ttl`, is late. If this node was asleep at the
@@ -289,7 +295,7 @@ impl Health {
             }
             Schedule::Beat(by) | Schedule::LastCall(by) if by <= now => {
                 self.schedule = Schedule::Late;
-                self.count(&Err(format!("no beat within {}", Spoken(ttl))), app.rise, 1)
+                self.count(&Err(format!("no beat within {}", Spoken(ttl)).into()), app.rise, 1)
             }
             _ => false,
         }
@@ -301,17 +307,18 @@ impl Health {
     }
 
     /// Counts one result. Returns whether the state changed.
-    fn count(&mut self, result: &Result<(), String>, rise: u32, fall: u32) -> bool {
+    fn count(&mut self, result: &Result<(), Failure>, rise: u32, fall: u32) -> bool {
         let good = result.is_ok();
         self.in_a_row = if self.last_was_good == Some(good) { self.in_a_row.saturating_add(1) } else { 1 };
         self.last_was_good = Some(good);
         self.passed_at = if good { self.last_started } else { self.passed_at };
         // Refusals come from restarts, which are no errors that others could share.
-        let is_error = result.as_ref().is_err_and(|reason| !reason.ends_with(Symptom::REFUSAL));
+        let is_error = result.as_ref().is_err_and(|failure| !failure.is_refusal());
         let history = (self.history << 1 | u16::from(is_error)) & ((1 << HISTORY) - 1);
         self.history = if self.failures() < OUTAGE { history } else { 0 };
-        if let Err(reason) = result {
-            self.reason.clone_from(reason);
+        if let Err(failure) = result {
+            self.reason.clone_from(&failure.text);
+            self.is_refused = failure.is_refusal();
         }
         let (verdict, needed) = if good { (AppState::Up, rise) } else { (AppState::Down, fall) };
         let changed = self.state != verdict && self.in_a_row >= needed;
@@ -591,5 +598,27 @@ mod tests {
         health.start_over(at(2000), &app.check);
         assert_eq!((health.running(), health.state(), health.poll_timeout()), (None, AppState::Up, Some(at(32_000))));
         assert!(health.expire_beat(at(32_000), &app, TTL));
+    }
+
+    #[test]
+    fn refusal_is_known_by_its_kind_and_outlasts_a_restart() {
+        let (app, now) = (app(), Instant::default());
+        let reworded = Failure::refused().map_text(|_| "the port is closed".into());
+        let quoted = Failure::from("the page says: connection refused");
+
+        for (failure, expected) in [(reworded, Symptom::Refused), (quoted, Symptom::Steady)] {
+            let mut health = Health::new(now, &app.check);
+            health.count(&Err(failure), 1, 1);
+            let resumed = Health::resumed(now, &app, &health.checked(&app)).unwrap();
+            assert_eq!([health.symptom(), resumed.symptom()], [expected; 2]);
+        }
+    }
+
+    #[test]
+    fn application_reports_a_refusal_in_words() {
+        let (app, now) = (app(), Instant::default());
+        let mut health = Health::new(now, &app.check);
+        health.beat(now, &app, TTL, &Err("port 25: connection refused".into()));
+        assert_eq!(health.symptom(), Symptom::Refused);
     }
 }

@@ -30,6 +30,7 @@ use crate::protocol::restart::Checked;
 use crate::protocol::verdicts::Verdicts;
 use crate::protocol::vote::Out;
 use crate::types::address::Family;
+use crate::types::failure::Failure;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
 
@@ -138,7 +139,7 @@ impl Local {
     }
 
     /// Handles a check's result if it belongs to an observer's probe.
-    pub(super) fn on_observed(&mut self, known: &Known, now: Instant, number: u64, result: &Result<(), String>) {
+    pub(super) fn on_observed(&mut self, known: &Known, now: Instant, number: u64, result: &Result<(), Failure>) {
         let is_its = |sight: &Sight| sight.probes.iter().any(|probe| probe.health.running() == Some(number));
         let Some(((app, member), sight)) = self.observe.sights.iter_mut().find(|(_, it)| is_its(it)) else { return };
         if let Some((state, reason)) = sight.finish_check(now, number, result, &mut self.rng) {

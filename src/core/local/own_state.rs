@@ -16,6 +16,7 @@ use crate::protocol::reasons::Reasons;
 use crate::protocol::restart::Checked;
 use crate::protocol::wire::{self, Report};
 use crate::types::certificate::Certificate;
+use crate::types::failure::Failure;
 use crate::types::maintenance::Term;
 use crate::types::name::AppName;
 use crate::types::time::Instant;
@@ -31,7 +32,7 @@ impl Local {
         }
     }
 
-    pub(crate) fn on_check_done(&mut self, known: &mut Known, now: Instant, number: u64, result: Result<(), String>) {
+    pub(crate) fn on_check_done(&mut self, known: &mut Known, now: Instant, number: u64, result: Result<(), Failure>) {
         self.on_witness_done(known, now, number, &result);
         self.on_observed(known, now, number, &result);
         let (mut apps, rng) = (known.settings.apps.iter().zip(&mut self.health), &mut self.rng);

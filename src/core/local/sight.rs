@@ -10,6 +10,7 @@ use crate::local::health::Health;
 use crate::protocol::node_state::AppState;
 use crate::protocol::restart::Checked;
 use crate::types::address::Family;
+use crate::types::failure::Failure;
 use crate::types::time::Instant;
 
 /// The checks of one family.
@@ -72,12 +73,13 @@ impl Sight {
         &mut self,
         now: Instant,
         number: u64,
-        result: &Result<(), String>,
+        result: &Result<(), Failure>,
         rng: &mut StdRng,
     ) -> Option<(AppState, String)> {
         let is_dual = self.probes.len() > 1;
         let probe = self.probes.iter_mut().find(|probe| probe.health.running() == Some(number))?;
-        let result = result.clone().map_err(|why| if is_dual { format!("over {}: {why}", probe.family) } else { why });
+        let with_family = |why| if is_dual { format!("over {}: {why}", probe.family) } else { why };
+        let result = result.clone().map_err(|failure| failure.map_text(with_family));
         let has_changed = probe.health.finish_check(now, number, &probe.app, &result, rng);
         let (family, state, reason) = (probe.family, probe.health.state(), probe.health.reason().to_owned());
         probe.was_up |= state == AppState::Up;

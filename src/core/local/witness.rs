@@ -19,6 +19,7 @@ use crate::local::health::Health;
 use crate::node::boundary::{Notice, Output};
 use crate::node::effect::Effect;
 use crate::protocol::node_state::{AppState, SurvivorRule};
+use crate::types::failure::Failure;
 use crate::types::name::AppName;
 use crate::types::status::WitnessStatus;
 use crate::types::tag::Tags;
@@ -159,7 +160,7 @@ impl Local {
         known: &mut Known,
         now: Instant,
         number: u64,
-        result: &Result<(), String>,
+        result: &Result<(), Failure>,
     ) {
         let Some(witness) = self.witness.as_mut().filter(|it| it.health.running() == Some(number)) else {
             return;

@@ -72,4 +72,7 @@ pub struct Checked {
     pub failures: u32,
     /// Why the last one of them failed.
     pub reason: String,
+    /// Whether it found that nothing listens.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_refused: bool,
 }

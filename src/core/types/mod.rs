@@ -6,6 +6,7 @@ pub mod digest;
 pub mod dns_report;
 pub mod dry_run;
 pub mod event;
+pub mod failure;
 pub mod lookup;
 pub mod maintenance;
 pub mod name;

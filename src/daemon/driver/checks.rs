@@ -3,6 +3,7 @@
 use picored_core::config::App;
 use picored_core::node::Input;
 use picored_core::types::certificate::Certificate;
+use picored_core::types::failure::Failure;
 use picored_core::types::visit::Visit;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -33,13 +34,13 @@ impl Driver {
     /// Checks whether the witness answers.
     pub(super) fn ask_witness(&mut self, number: u64, app: App) {
         let prober = self.prober.clone();
-        self.start_check(number, async move { prober.reach(&app).await });
+        self.start_check(number, async move { prober.reach(&app).await.map_err(Failure::from) });
     }
 
     /// Checks another member's application from outside.
     pub(super) fn observe(&mut self, number: u64, app: App) {
         let prober = self.prober.clone();
-        self.start_check(number, async move { prober.observe(&app).await });
+        self.start_check(number, async move { prober.observe(&app).await.map_err(Failure::from) });
     }
 
     /// Makes a test visit.
@@ -48,19 +49,19 @@ impl Driver {
         self.start(async move { Input::Visited(visit.number, Box::new(Box::pin(prober.visit(&visit)).await)) });
     }
 
-    fn start_check(&mut self, number: u64, check: impl Future<Output = Result<(), String>> + Send + 'static) {
+    fn start_check(&mut self, number: u64, check: impl Future<Output = Result<(), Failure>> + Send + 'static) {
         let check = self.start(async move { Input::CheckDone { number, result: contained(check).await } });
         self.checks.insert(number, check);
     }
 }
 
 /// Runs a check in its own task, so that a panic becomes a failed result. Dropping the future aborts the task.
-async fn contained(check: impl Future<Output = Result<(), String>> + Send + 'static) -> Result<(), String> {
+async fn contained(check: impl Future<Output = Result<(), Failure>> + Send + 'static) -> Result<(), Failure> {
     let mut task = JoinSet::new();
     task.spawn(check);
     match task.join_next().await {
         Some(Ok(result)) => result,
-        Some(Err(fault)) => Err(format!("the check could not be made: {fault}")),
+        Some(Err(fault)) => Err(format!("the check could not be made: {fault}").into()),
         None => Err("the check was lost".into()),
     }
 }
@@ -71,7 +72,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_fault_in_a_check_is_a_bad_result() {
-        let reason = contained(async { panic!("for the test") }).await.unwrap_err();
+        let reason = contained(async { panic!("for the test") }).await.unwrap_err().text;
         assert!(reason.contains("for the test"), "{reason}");
         assert_eq!(contained(async { Ok(()) }).await, Ok(()));
     }

@@ -1,40 +1,48 @@
-//! Turns TLS errors into messages that say what is wrong and how to fix it.
+//! Turns TLS errors into failures whose messages say what is wrong and how to fix it.
 
 use std::io;
 
+use picored_core::types::failure::{CertificateFault, Failure, FailureKind};
 use picored_core::types::time::Wall;
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error};
 
-/// The message for a server that answers a handshake in another protocol.
-pub(crate) const NOT_TLS: &str = "the server does not speak TLS here";
 /// How the messages about an untrusted certificate say where to name a trusted one.
 pub(crate) const SET_CA_FILE: &str = "set `ca_file`, in the section that has this URL,";
 /// At most this many names of a certificate are shown.
 const NAMES: usize = 8;
 
 /// Explains a failed handshake with the server `name`.
-pub(super) fn of_handshake(error: &io::Error, name: &str) -> String {
+pub(super) fn of_handshake(error: &io::Error, name: &str) -> Failure {
     match inner(error) {
-        Some(error) => words(error, name),
+        Some(error) => failure(error, name),
         None if error.kind() == io::ErrorKind::UnexpectedEof => "connection closed during the TLS handshake".into(),
-        None => error.to_string(),
+        None => error.to_string().into(),
     }
 }
 
 /// Explains an error on an open connection, if it is a TLS error.
-pub(crate) fn of_connection(error: &io::Error) -> Option<String> {
-    inner(error).map(|error| words(error, "that was asked for"))
+pub(crate) fn of_connection(error: &io::Error) -> Option<Failure> {
+    inner(error).map(|error| failure(error, "that was asked for"))
 }
 
 fn inner(error: &io::Error) -> Option<&Error> {
     error.get_ref()?.downcast_ref()
 }
 
+fn failure(error: &Error, name: &str) -> Failure {
+    let kind = match error {
+        Error::InvalidCertificate(wrong) => return of_certificate(wrong, name),
+        Error::InvalidMessage(_) => FailureKind::NotTls,
+        Error::AlertReceived(AlertDescription::CertificateRequired) => FailureKind::NoClientCertificate,
+        _ => FailureKind::Other,
+    };
+    Failure { kind, text: words(error, name) }
+}
+
 fn words(error: &Error, name: &str) -> String {
     match error {
-        Error::InvalidCertificate(wrong) => format!("the server's certificate {}", certificate(wrong, name)),
-        Error::InvalidMessage(_) => NOT_TLS.into(),
+        Error::InvalidMessage(_) => "the server does not speak TLS here".into(),
         Error::PeerIncompatible(why) => {
             format!("the server has no TLS in common with picored, which speaks 1.2 and 1.3: {}", plain(why))
         }
@@ -56,40 +64,65 @@ fn words(error: &Error, name: &str) -> String {
     }
 }
 
-/// Explains a certificate error, phrased to follow "the server's certificate".
-fn certificate(wrong: &CertificateError, name: &str) -> String {
+fn of_certificate(wrong: &CertificateError, name: &str) -> Failure {
+    let fault = match wrong {
+        CertificateError::Expired | CertificateError::ExpiredContext { .. } => CertificateFault::Expired,
+        CertificateError::UnknownIssuer => CertificateFault::UnknownIssuer,
+        _ if is_authority(wrong) => CertificateFault::UnknownIssuer,
+        _ => CertificateFault::Other,
+    };
+
+    let (summary, detail) = certificate(wrong, name);
+    let text = match detail {
+        Some(detail) => format!("the server's certificate {summary}: {detail}"),
+        None => format!("the server's certificate {summary}"),
+    };
+    Failure { kind: FailureKind::Certificate { fault, summary }, text }
+}
+
+/// Whether the server has presented a CA's certificate as its own. This webpki error has no variant in rustls.
+fn is_authority(wrong: &CertificateError) -> bool {
+    matches!(wrong, CertificateError::Other(other) if other.to_string() == "CaUsedAsEndEntity")
+}
+
+/// Explains a certificate error: a summary that follows "the server's certificate", and a detail or advice.
+fn certificate(wrong: &CertificateError, name: &str) -> (String, Option<String>) {
+    const CLOCK: &str = "is this machine's clock right?";
     match wrong {
         CertificateError::ExpiredContext { not_after, .. } => {
-            format!("has expired: it was valid until {}", day(*not_after))
+            ("has expired".into(), Some(format!("it was valid until {}", day(*not_after))))
         }
-        CertificateError::Expired => "has expired".into(),
+        CertificateError::Expired => ("has expired".into(), None),
         CertificateError::NotValidYetContext { not_before, .. } => {
-            format!("is not valid yet, only from {}: is this machine's clock right?", day(*not_before))
+            (format!("is not valid yet, only from {}", day(*not_before)), Some(CLOCK.into()))
         }
-        CertificateError::NotValidYet => "is not valid yet: is this machine's clock right?".into(),
-        CertificateError::UnknownIssuer => format!(
-            "is of an unknown issuer: {SET_CA_FILE} to a PEM file with the issuer's certificate or the server's own; or \
-             have the server send its intermediate certificates"
-        ),
+        CertificateError::NotValidYet => ("is not valid yet".into(), Some(CLOCK.into())),
+        CertificateError::UnknownIssuer => {
+            let advice = format!(
+                "{SET_CA_FILE} to a PEM file with the issuer's certificate or the server's own; or have the server send \
+                 its intermediate certificates"
+            );
+            ("is of an unknown issuer".into(), Some(advice))
+        }
         CertificateError::NotValidForNameContext { presented, .. } => match names(presented) {
             names if names.is_empty() => {
-                format!("is not valid for name {name}: it has no names (subjectAltName), and its CN does not count")
+                let detail = "it has no names (subjectAltName), and its CN does not count";
+                (format!("is not valid for name {name}"), Some(detail.into()))
             }
-            names => format!("is not valid for name {name}, only for {names}"),
+            names => (format!("is not valid for name {name}, only for {names}"), None),
         },
-        CertificateError::NotValidForName => format!("is not valid for name {name}"),
-        CertificateError::Revoked => "was revoked".into(),
-        CertificateError::BadEncoding => "is damaged".into(),
+        CertificateError::NotValidForName => (format!("is not valid for name {name}"), None),
+        CertificateError::Revoked => ("was revoked".into(), None),
+        CertificateError::BadEncoding => ("is damaged".into(), None),
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            "is not for servers: its extended key usage lacks serverAuth".into()
+            ("is not for servers".into(), Some("its extended key usage lacks serverAuth".into()))
         }
-        // This webpki error has no variant in rustls.
-        CertificateError::Other(other) if other.to_string() == "CaUsedAsEndEntity" => format!(
-            "is an authority's (CA:TRUE), as self-signed ones usually are: to trust it, {SET_CA_FILE} to a PEM file with \
-             this very certificate"
-        ),
-        CertificateError::Other(other) => format!("is refused: {}", plain(other.0.as_ref())),
-        other => format!("is refused: {}", plain(other)),
+        _ if is_authority(wrong) => {
+            let advice = format!("to trust it, {SET_CA_FILE} to a PEM file with this very certificate");
+            ("is an authority's (CA:TRUE), as self-signed ones usually are".into(), Some(advice))
+        }
+        CertificateError::Other(other) => ("is refused".into(), Some(plain(other.0.as_ref()))),
+        other => ("is refused".into(), Some(plain(other))),
     }
 }
 
@@ -149,7 +182,7 @@ mod tests {
             (Error::DecryptError, "TLS failed: decrypt error"),
         ];
         for (error, part) in cases {
-            let text = of_handshake(&io::Error::new(io::ErrorKind::InvalidData, error), "www");
+            let text = of_handshake(&io::Error::new(io::ErrorKind::InvalidData, error), "www").text;
             assert!(text.contains(part), "{text}");
         }
     }

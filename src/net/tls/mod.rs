@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use picored_core::config::Handler;
 use picored_core::permissions::policy::Host;
+use picored_core::types::failure::Failure;
 use picored_core::types::time::Wall;
 use rustls::client::Resumption;
 use rustls::client::WebPkiServerVerifier;
@@ -26,7 +27,7 @@ use tokio::sync::OnceCell;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-pub(crate) use self::errors::{NOT_TLS, SET_CA_FILE, of_connection};
+pub(crate) use self::errors::{SET_CA_FILE, of_connection};
 use self::expiring::Expiring;
 use self::pinned::Pinned;
 
@@ -122,13 +123,13 @@ impl Tls {
         host: &Host,
         stream: S,
     ) -> Result<TlsStream<S>, String> {
-        let Some(path) = ca_file else { return self.handshake(host, stream).await };
+        let Some(path) = ca_file else { return self.handshake(host, stream).await.map_err(|failure| failure.text) };
         let config = self.files.get(path).ok_or_else(|| format!("the ca_file {} was not read", path.display()))?;
-        handshake(config.clone(), server_name(host)?, stream).await
+        handshake(config.clone(), server_name(host)?, stream).await.map_err(|failure| failure.text)
     }
 
-    /// Performs the handshake with `host` on `stream`. An error is a message for the operator.
-    pub(crate) async fn handshake<S: Stream>(&self, host: &Host, stream: S) -> Result<TlsStream<S>, String> {
+    /// Performs the handshake with `host` on `stream`.
+    pub(crate) async fn handshake<S: Stream>(&self, host: &Host, stream: S) -> Result<TlsStream<S>, Failure> {
         handshake(self.platform().await?, server_name(host)?, stream).await
     }
 
@@ -160,12 +161,12 @@ fn server_name(host: &Host) -> Result<ServerName<'static>, String> {
     }
 }
 
-/// Performs the handshake with `host` on `stream`. An error is a message for the operator.
+/// Performs the handshake with `host` on `stream`.
 pub(crate) async fn handshake<S: Stream>(
     client: Arc<Client>,
     name: ServerName<'static>,
     stream: S,
-) -> Result<TlsStream<S>, String> {
+) -> Result<TlsStream<S>, Failure> {
     let wanted = name.to_str().into_owned();
     TlsConnector::from(client.config.clone())
         .connect(name, stream)
@@ -310,7 +311,7 @@ mod tests {
         let address = serve().await;
         let tls = Tls::of(with_roots(roots).unwrap());
         let stream = TcpStream::connect(address).await.unwrap();
-        let mut stream = tls.handshake(&Host::Name(name.into()), stream).await?;
+        let mut stream = tls.handshake(&Host::Name(name.into()), stream).await.map_err(|failure| failure.text)?;
         let mut said = String::new();
         stream.read_to_string(&mut said).await.map_err(|error| error.to_string())?;
         Ok(said)

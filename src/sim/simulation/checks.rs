@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use picored_core::config::App;
 use picored_core::node::Input;
-use picored_core::protocol::node_state::Symptom;
+use picored_core::types::failure::Failure;
 use picored_core::types::name::AppName;
 use rand::RngExt;
 
@@ -70,16 +70,16 @@ impl Simulation {
         let server = &self.machines[subject];
         let wait = GOOD_CHECK + Duration::from_secs_f64(server.load.queue);
         let (took, result) = if server.refuses {
-            (GOOD_CHECK, Err(Symptom::REFUSAL))
+            (GOOD_CHECK, Err(Failure::refused()))
         } else if !is_answered || wait > app.timeout {
-            (app.timeout, Err("timed out"))
+            (app.timeout, Err("timed out".into()))
         } else if server.load.errors > 0.0 && self.rng.random_bool(server.load.errors) {
-            (wait, Err("status 502"))
+            (wait, Err("status 502".into()))
         } else {
             (wait, Ok(()))
         };
         self.oracle.on_check(self.now, (checker, subject), &app.name, result.is_ok());
-        self.schedule_input(checker, took, Input::CheckDone { number, result: result.map_err(Into::into) });
+        self.schedule_input(checker, took, Input::CheckDone { number, result });
     }
 
     fn answer_check(&mut self, machine: usize, number: u64, app: &App, is_good: bool) {

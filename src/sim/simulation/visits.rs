@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use picored_core::node::Input;
-use picored_core::protocol::node_state::Symptom;
 use picored_core::types::address::Family;
 use picored_core::types::visit::{AddressResult, Connection, Finding, Page, Question, Reply, Visit};
 
@@ -86,7 +85,7 @@ impl Simulation {
             address.is_ipv4() && ends.into_iter().flatten().any(|it| self.visits.without_ipv4.contains(it));
         let usual = || match server {
             _ if is_cut || lacks_family && !is_local => Reply::Silent("timed out".into()),
-            Some(server) if server.refuses => Reply::Failed(Symptom::REFUSAL.into()),
+            Some(server) if server.refuses => Reply::Failed("connection refused".into()),
             Some(server) if (is_local && server.serves()) || (is_open && server.is_reached()) => Reply::Status(200),
             _ => Reply::Silent("timed out".into()),
         };

@@ -30,6 +30,7 @@ use crate::types::address::InterfaceAddress;
 use crate::types::certificate::Certificate;
 use crate::types::digest::Digest;
 use crate::types::event::{DeliveryId, Event, RunEnd};
+use crate::types::failure::Failure;
 use crate::types::lookup::LookupResult;
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::proven::ProvenByHandler;
@@ -102,7 +103,7 @@ pub enum Input {
         /// The check's number. The node ignores the result of a check that it has ended.
         number: u64,
         /// The result.
-        result: Result<(), String>,
+        result: Result<(), Failure>,
     },
     /// The answer to the [`Output::Visit`] with this number.
     Visited(u64, Box<Finding>),

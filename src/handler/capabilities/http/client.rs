@@ -518,7 +518,7 @@ impl Client {
         }
         let cause = std::error::Error::source(error).map(|cause| {
             let fault = cause.downcast_ref::<io::Error>().and_then(tls::of_connection);
-            format!(": {}", fault.unwrap_or_else(|| cause.to_string()))
+            format!(": {}", fault.map_or_else(|| cause.to_string(), |fault| fault.text))
         });
         let cause = cause.unwrap_or_default();
         Kind::Protocol.because(format!("{error}{cause}"))
