@@ -39,6 +39,7 @@ use self::credentials::Credentials;
 use self::exec::Runs;
 use self::http::{Request, Transport};
 pub use self::request::Mistake;
+use crate::net::host;
 use crate::net::tls::{self, Tls};
 use crate::sys::small_file;
 
@@ -264,9 +265,9 @@ impl Prober {
         if let Ok(address) = host.parse() {
             return Ok(vec![SocketAddr::new(address, port)]);
         }
-        let lookup = tokio::net::lookup_host((host.to_owned(), port));
+        let lookup = host::find_with_port(host.to_owned(), port);
         let found = in_turn(self.lookups_of(app), lookup, doing).await;
-        found.map(Iterator::collect).map_err(|_| format!("cannot resolve {host}"))
+        found.map_err(|_| format!("cannot resolve {host}"))
     }
 
     fn lookups_of(&self, app: &AppName) -> Arc<Semaphore> {

@@ -1,7 +1,7 @@
 //! Opens outgoing TCP connections: tries a name's addresses with Happy Eyeballs (RFC 8305), and tunnels through HTTP
 //! proxies.
 //!
-//! Used by the handlers' HTTP client and by the CLI's registry client. Both resolve names themselves.
+//! Used for the witness, and by the HTTP clients of handlers, registries and `init`.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -11,10 +11,18 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use super::host;
+
 /// The delay before the next address is tried in parallel (RFC 8305).
 const HEAD_START: Duration = Duration::from_millis(250);
 /// The maximum size of a proxy's response to `CONNECT`.
 const HEAD_LIMIT: usize = 8 << 10;
+
+/// Finds the host `name`, and connects as [`connect`] does. Not for handlers, whose addresses must pass a filter.
+pub(crate) async fn connect_to_host(name: &str, port: u16, limit: Duration) -> Result<TcpStream, String> {
+    let addresses = host::find(name).await.map_err(|error| error.to_string())?;
+    connect(&addresses, port, limit).await
+}
 
 /// Connects to the first address that accepts. Attempts overlap, and each lasts at most `limit`. The error gives the
 /// reason for each address.

@@ -9,10 +9,10 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use dns_lookup::{AddrInfoHints, LookupErrorKind, SockType};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
+use super::host;
 use crate::sys::threads::blocking;
 use crate::sys::uptime::uptime;
 
@@ -45,7 +45,7 @@ impl Default for Lookups {
 impl Lookups {
     /// The addresses of `name`. If the caller stops waiting, a later call still gets the answer.
     pub(crate) async fn resolve(self: &Arc<Self>, name: &str) -> io::Result<Addresses> {
-        self.resolve_with(name, ask_system).await
+        self.resolve_with(name, host::find_blocking).await
     }
 
     async fn resolve_with<F>(self: &Arc<Self>, name: &str, ask: F) -> io::Result<Addresses>
@@ -127,24 +127,6 @@ impl Answers {
         let addresses = addresses.iter().copied().take(MAX_ADDRESSES).collect();
         self.0.push(Answer { name, addresses, expires: now + MAX_AGE, cooldown_until: now });
     }
-}
-
-/// Fails with `NotFound` if the name has no address. The standard library cannot tell that from a failing resolver.
-fn ask_system(name: &str) -> io::Result<Addresses> {
-    let hints = AddrInfoHints { socktype: SockType::Stream.into(), ..AddrInfoHints::default() };
-    let found = dns_lookup::getaddrinfo(Some(name), None, Some(hints)).map_err(|error| match error.kind() {
-        LookupErrorKind::NoName | LookupErrorKind::NoData => io::Error::new(io::ErrorKind::NotFound, error),
-        _ => io::Error::other(error),
-    })?;
-
-    let mut addresses = Vec::new();
-    for entry in found {
-        let address = entry?.sockaddr.ip();
-        if !addresses.contains(&address) {
-            addresses.push(address);
-        }
-    }
-    Ok(addresses)
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 pub(crate) mod accept;
 pub(crate) mod dial;
 pub mod gossip;
+pub(crate) mod host;
 pub(crate) mod http;
 pub(crate) mod interfaces;
 pub(crate) mod lookup;

@@ -2,7 +2,6 @@
 //! the environment.
 
 use std::fs;
-use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -141,14 +140,10 @@ async fn connection(target: &Target) -> Result<TcpStream, String> {
 }
 
 async fn connect(host: &Host, port: u16) -> Result<TcpStream, String> {
-    let addresses: Vec<IpAddr> = match host {
-        Host::Address(address) => vec![*address],
-        Host::Name(name) => {
-            let found = tokio::net::lookup_host((name.as_str(), port)).await.map_err(|error| error.to_string())?;
-            found.map(|address| address.ip()).collect()
-        }
-    };
-    dial::connect(&addresses, port, IDLE_TIMEOUT).await
+    match host {
+        Host::Address(address) => dial::connect(&[*address], port, IDLE_TIMEOUT).await,
+        Host::Name(name) => dial::connect_to_host(name, port, IDLE_TIMEOUT).await,
+    }
 }
 
 async fn exchange<S>(stream: S, request: Request<Full<Bytes>>) -> Result<Reply, hyper::Error>

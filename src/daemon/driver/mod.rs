@@ -58,7 +58,7 @@ use crate::admin::{AnyCall, Choice, HandlerRun, Maintained, Reply};
 use crate::checks::Prober;
 use crate::handler::{Host, Loaded};
 use crate::net::gossip::{Socket, Streams};
-use crate::net::resolver;
+use crate::net::{host, resolver};
 use crate::storage::config_file;
 use crate::storage::journal::Journal;
 use crate::storage::state_dir::{StateDir, files};
@@ -537,9 +537,9 @@ impl Driver {
 
     fn resolve(&self, name: String, port: u16) {
         self.start(async move {
-            let lookup = tokio::net::lookup_host((name.as_str(), port));
+            let lookup = host::find_with_port(name.clone(), port);
             let addresses: Vec<SocketAddr> = match tokio::time::timeout(RESOLVE_TIMEOUT, lookup).await {
-                Ok(Ok(addresses)) => addresses.collect(),
+                Ok(Ok(addresses)) => addresses,
                 Ok(Err(error)) => {
                     tracing::warn!(target: "picored::driver", seed = %name, %error, "a seed's name cannot be resolved; it will be tried again");
                     Vec::new()

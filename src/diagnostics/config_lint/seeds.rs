@@ -1,11 +1,13 @@
 //! Estimates the cluster's size from the seeds, for a config whose daemon is not running.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv6Addr, UdpSocket};
 use std::time::Duration;
 
 use picored_core::config::{Config, Seed};
 use tokio::task::JoinSet;
+
+use crate::net::host;
 
 /// The timeout for all lookups together.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -19,7 +21,7 @@ pub(super) async fn count(config: &Config) -> usize {
         if let Seed::Name(name, port) = seed {
             let seed = (name.clone(), *port);
             lookups.spawn(async move {
-                let addresses: Vec<SocketAddr> = tokio::net::lookup_host(seed.clone()).await.ok()?.collect();
+                let addresses = host::find_with_port(seed.0.clone(), seed.1).await.ok()?;
                 Some((seed, addresses))
             });
         }
