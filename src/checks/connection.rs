@@ -32,8 +32,10 @@ pub(super) async fn connect(
 }
 
 /// Connects to the first address that accepts. Each gets a share of the time, so a silent one cannot starve the rest.
+///
+/// A refusal outranks other errors: `localhost` also has an IPv6 address on a machine that cannot use it.
 pub(super) async fn dial(addresses: &[SocketAddr], deadline: Instant) -> Result<TcpStream, Option<io::Error>> {
-    let mut refusal = None;
+    let mut errors = Vec::new();
     for (index, address) in addresses.iter().enumerate() {
         let left = u32::try_from(addresses.len() - index).unwrap_or(u32::MAX);
         let share = deadline.saturating_duration_since(Instant::now()) / left;
@@ -42,13 +44,13 @@ pub(super) async fn dial(addresses: &[SocketAddr], deadline: Instant) -> Result<
         let connected = if left == 1 { Ok(connecting.await) } else { timeout(share, connecting).await };
         match connected {
             // If nothing listens, Linux may pick the target port as the source port and connect the socket to itself.
-            Ok(Ok(stream)) if is_own_end(&stream) => refusal = Some(io::ErrorKind::ConnectionRefused.into()),
+            Ok(Ok(stream)) if is_own_end(&stream) => errors.push(io::Error::from(io::ErrorKind::ConnectionRefused)),
             Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(error)) => refusal = Some(error),
+            Ok(Err(error)) => errors.push(error),
             Err(_) => {}
         }
     }
-    Err(refusal)
+    Err(errors.into_iter().max_by_key(|error| error.kind() == io::ErrorKind::ConnectionRefused))
 }
 
 /// Checks that a service is behind the connection. A relay such as docker's proxy accepts connections for a service

@@ -7,9 +7,10 @@ use picored_core::types::certificate::Certificate;
 use picored_core::types::failure::Failure;
 use picored_testkit::http::{Recorder, response};
 use tokio::net::UnixSocket;
+use tokio::time::Instant;
 
 use super::{PATIENT, app, closed_port, configured};
-use crate::checks::Prober;
+use crate::checks::{Prober, connect};
 
 async fn failure(check: Check) -> Failure {
     let apps = [app(check, PATIENT)];
@@ -49,5 +50,17 @@ async fn command_reports_a_refusal_in_words() {
         let arguments = vec!["-c".into(), format!("echo {output}; exit 2")];
         let check = ExecCheck { program: "/bin/sh".into(), arguments, user: None, env: [].into() };
         assert_eq!(failure(Check::Exec(check)).await.is_refusal(), is_refusal, "{output}");
+    }
+}
+
+#[tokio::test]
+async fn refusal_outranks_an_address_that_this_machine_cannot_use() {
+    let (closed, _socket) = closed_port();
+    // The kernel rejects a link-local address without an interface, and sends nothing.
+    let unusable = "[fe80::1]:80".parse().unwrap();
+
+    for (addresses, is_refusal) in [([closed, unusable], true), ([unusable, closed], true), ([unusable; 2], false)] {
+        let failure = connect("localhost", &addresses, Instant::now() + PATIENT, &mut "").await.unwrap_err();
+        assert_eq!(failure.is_refusal(), is_refusal, "{failure}");
     }
 }
