@@ -7,5 +7,6 @@ pub(crate) mod host;
 pub(crate) mod http;
 pub(crate) mod interfaces;
 pub(crate) mod lookup;
+mod resolv_conf;
 pub(crate) mod resolver;
 pub mod tls;

@@ -1,10 +1,9 @@
 //! Asks a resolver for the addresses of a published name. The driver calls this, and the node compares the answer with
-//! what was written.
+//! what was written. `host` uses it to ask one name server at a time.
 //!
 //! The C library's lookup cannot do that: it reads `/etc/hosts`, appends search domains and hides the TTL.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::path::Path;
 use std::time::Duration;
 
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
@@ -15,12 +14,10 @@ use ring::rand::SystemRandom;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 
-use crate::sys::small_file;
+use super::resolv_conf::ResolvConf;
 
 /// The time limit for one name server.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The C library uses this many of the system's name servers too.
-const MAX_SERVERS: usize = 3;
 /// The maximum size of an answer over UDP without EDNS.
 const MAX_DATAGRAM: usize = 512;
 
@@ -79,14 +76,21 @@ fn servers(resolver: Resolver) -> Vec<SocketAddr> {
     match resolver {
         Resolver::Off => Vec::new(),
         Resolver::At(address) => vec![address],
-        Resolver::System => name_servers(&small_file::read(Path::new("/etc/resolv.conf")).unwrap_or_default()),
+        Resolver::System => ResolvConf::read().servers,
     }
 }
 
-fn name_servers(resolv_conf: &[u8]) -> Vec<SocketAddr> {
-    let address = |line: &str| line.strip_prefix("nameserver")?.split_whitespace().next()?.parse::<IpAddr>().ok();
-    let text = String::from_utf8_lossy(resolv_conf);
-    text.lines().filter_map(address).take(MAX_SERVERS).map(|ip| (ip, Resolver::PORT).into()).collect()
+/// The addresses that `server` has for a host, also in its own hosts file. `None` if it neither gives nor denies any.
+pub(super) async fn host_addresses(server: SocketAddr, name: &str) -> Option<Vec<IpAddr>> {
+    let ask = async |kind| {
+        let (query, response) = tokio::time::timeout(TIMEOUT, exchange(server, name, kind)).await.ok()??;
+        any_addresses(&query, &response)
+    };
+    let (ipv4, ipv6) = tokio::join!(ask(RecordType::A), ask(RecordType::AAAA));
+
+    // Some name servers fail every query for AAAA records.
+    let found = Vec::from_iter(ipv4.iter().chain(&ipv6).flatten().map(|(address, _)| *address));
+    (ipv4.is_some() || !found.is_empty()).then_some(found)
 }
 
 async fn ask(server: SocketAddr, name: &str, kind: RecordType) -> Option<Addresses> {
@@ -110,17 +114,25 @@ async fn exchange(server: SocketAddr, name: &str, kind: RecordType) -> Option<(M
 }
 
 /// The addresses in `response`. `None` unless it says what DNS has for `query`.
-fn addresses(query: &Message, Message { metadata, queries, answers, authorities, .. }: &Message) -> Option<Addresses> {
+fn addresses(query: &Message, response: &Message) -> Option<Addresses> {
+    // Local stub resolvers answer like this from `/etc/hosts`, and for the machine's own name.
+    let is_local = response.metadata.authoritative && response.answers.iter().any(|record| record.ttl == 0);
+    any_addresses(query, response).filter(|_| !is_local)
+}
+
+/// The addresses in `response`, wherever its sender has found them. `None` unless it answers `query`.
+fn any_addresses(
+    query: &Message,
+    Message { metadata, queries, answers, authorities, .. }: &Message,
+) -> Option<Addresses> {
     let is_response =
         metadata.message_type == MessageType::Response && metadata.id == query.metadata.id && *queries == query.queries;
     let has_result = matches!(metadata.response_code, ResponseCode::NoError | ResponseCode::NXDomain);
     let is_referral = answers.is_empty()
         && !authorities.is_empty()
         && authorities.iter().all(|record| record.record_type() == RecordType::NS);
-    // Local stub resolvers answer like this from `/etc/hosts`, and for the machine's own name.
-    let is_local = metadata.authoritative && answers.iter().any(|record| record.ttl == 0);
     let found = answers.iter().filter_map(|it| Some((it.data.ip_addr()?, Duration::from_secs(it.ttl.into()))));
-    (is_response && has_result && !is_referral && !is_local).then(|| found.collect())
+    (is_response && has_result && !is_referral).then(|| found.collect())
 }
 
 async fn over_udp(server: SocketAddr, query: &[u8]) -> std::io::Result<Vec<u8>> {
@@ -146,13 +158,6 @@ mod tests {
     use hickory_proto::rr::{RData, Record};
 
     use super::*;
-
-    #[test]
-    fn name_servers_come_from_their_lines_only() {
-        let text =
-            b"# nameserver 192.0.2.9\nsearch example.org\nnameserver\t192.0.2.1 # first\nnameserver x\nnameserver ::1";
-        assert_eq!(name_servers(text), ["192.0.2.1:53", "[::1]:53"].map(|it| it.parse().unwrap()));
-    }
 
     #[test]
     fn errors_foreign_responses_and_hosts_entries_are_no_answer() {
