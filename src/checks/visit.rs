@@ -46,6 +46,10 @@ impl Prober {
                         Some(response) => self.follow_redirects(app, site, address, response).await,
                         None => None,
                     };
+                    // A web server redirects without its application. A final 4xx may only ask for a login.
+                    if let Some(Page { status: status @ 500.., .. }) = page {
+                        reply = Reply::Status(status);
+                    }
                     if is_local && reply.grade() == Grade::Good && app.publish.contains(&address) {
                         let first = *first_own.get_or_insert(address);
                         if first != address && self.have_other_titles(app, site, [first, address]).await {
@@ -85,7 +89,7 @@ impl Prober {
         let mut site = site.clone();
         site.urls.retain_mut(|url| url.set_host(Some(alias)).is_ok());
         let mut answering = Vec::from_iter(results.iter_mut().filter(|it| it.reply.grade() == Grade::Good));
-        if answering.len() < 2 {
+        if answering.len() < 2 || alias.starts_with('*') {
             return;
         }
         let mut replies = Vec::new();

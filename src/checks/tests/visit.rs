@@ -220,11 +220,16 @@ async fn page_is_found_through_the_redirects_among_the_names_of_the_site() {
         ("relative", ("/login", 200)),
         ("example.org", ("/login", 200)),
         ("shop.example.org", ("/login", 200)),
+        ("en.example.net", ("/login", 200)),
         ("sso.example.org", ("/sso.example.org", 301)),
         ("loop", ("/loop", 301)),
     ] {
         let url = format!("http://{WWW}:{}/{start}", server.address().port()).parse().unwrap();
-        let site = Site { urls: vec![url], aliases: vec!["shop.example.org".into()], trust: Trust::Anyone };
+        let site = Site {
+            urls: vec![url],
+            aliases: vec!["shop.example.org".into(), "*.example.net".into()],
+            trust: Trust::Anyone,
+        };
         let question = Question::Addresses { site, addresses: vec![server.address().ip()], stays_local: true };
 
         let Finding::Addresses(mut results) = ask(question).await else { panic!("another finding") };
@@ -244,5 +249,17 @@ async fn connection_is_tried_only_over_the_given_family() {
         (Question::Witness(witness, Family::Ipv6), Connection::NoAddress),
     ] {
         assert_eq!(ask(question).await, Finding::Connection(expected));
+    }
+}
+
+#[tokio::test]
+async fn server_error_behind_a_redirect_is_the_reply_but_a_login_is_not() {
+    let server = serve(|_, host, path| match host {
+        WWW => (path[1..].parse().unwrap(), String::new()),
+        _ => (301, format!("http://{WWW}:PORT{path}")),
+    });
+    for (last, expected) in [(502, 502), (403, 301), (200, 301)] {
+        let url = format!("http://example.org:{}/{last}", server.address().port());
+        assert_eq!(replies(&[url], &["127.0.0.1"]).await, [Reply::Status(expected)]);
     }
 }

@@ -52,7 +52,7 @@ pub enum Question {
 pub struct Site {
     /// The URLs to try, until one answers. Their host is sent to the server, and is never resolved.
     pub urls: Vec<Url>,
-    /// Further published names. An address that answers must serve each one that another address serves.
+    /// Further published names, and then the wildcards. An address that answers must serve each name that another serves.
     pub aliases: Vec<String>,
     /// Which certificates are trusted. If any is, those of several addresses are still compared by the system's roots.
     pub trust: Trust,
@@ -108,7 +108,7 @@ pub struct AddressResult {
     pub address: IpAddr,
     /// Whether this machine has the address, so that the request has not left it.
     pub is_local: bool,
-    /// The reply.
+    /// The reply, or the server error with which its redirects end.
     pub reply: Reply,
     /// The page behind it, if there was a response.
     pub page: Option<Page>,

@@ -76,6 +76,7 @@ pub(super) fn site(app: &App, names: &[&str], is_trial: bool) -> Option<Site> {
     let verifies = tls.is_some_and(|tls| tls.trust == Trust::Platform && tls.server_name.to_string() == name);
     let trust = if verifies { Trust::Platform } else { Trust::Anyone };
     let aliases = names.iter().filter(|it| **it != name && !it.starts_with('*')).take(MAX_COMPARED_NAMES);
+    let aliases = aliases.chain(names.iter().filter(|it| it.starts_with('*')));
     Some(Site { urls: urls.collect::<Option<_>>()?, aliases: aliases.map(|it| (*it).to_owned()).collect(), trust })
 }
 
@@ -168,7 +169,7 @@ mod tests {
             let verifies = site(&app(&keys), names, false).unwrap().trust == Trust::Platform;
             assert_eq!(verifies, host == expected, "{host}");
             let aliases = site(&app(&keys), names, false).unwrap().aliases;
-            assert_eq!(aliases, Vec::from_iter((host == "www.a.org").then_some("a.org")), "{host}");
+            assert_eq!(aliases, [if host == "www.a.org" { "a.org" } else { "*.a.org" }], "{host}");
         }
     }
 
