@@ -2,6 +2,8 @@
 //!
 //! The results are persisted with the turns. They are not gossiped, and no decision reads them.
 
+mod check_text;
+
 use super::Node;
 use super::effect::Doubt;
 use crate::config::App;
@@ -67,7 +69,7 @@ impl Node {
 
     /// A digest of the settings that a drill of `app` tests: its check, and this node's publishers.
     fn setup(&self, app: &App) -> Digest {
-        let mut parts = vec![format!("{:?}", app.check)];
+        let mut parts = vec![check_text::of(&app.check)];
         for handler in &self.known.settings.handlers {
             if self.known.publishes(handler, &app.name) {
                 parts.push(format!("{} {}", handler.source, handler.digest()));
