@@ -7,6 +7,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use hyper::StatusCode;
+use picored_core::types::drill::{DrillReport, DrillStep};
 use picored_core::types::name::HandlerName;
 use picored_core::types::status::{AppStatus, MemberStatus, Status};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -175,8 +176,10 @@ fn commands_encode_to_their_documented_targets_and_parse_back() {
     check(Release { name: "www".parse().unwrap() }, "/v1/release/www");
     check(Forget { member: "web2".parse().unwrap() }, "/v1/members/web2/forget");
     check(Chosen { app: app() }, "/v1/apps/www/chosen");
-    let drill = RecordDrill { app: "www".parse().unwrap(), result: "failed".into(), reason: "a&b".into() };
-    check(drill, "/v1/drill?app=www&result=failed&reason=a%26b");
+    let (step, passed) = (Some(DrillStep::Dns), vec![DrillStep::Look, DrillStep::Remove]);
+    let report = DrillReport { result: "failed".into(), reason: "a&b".into(), step, passed };
+    let drill = RecordDrill { app: "www".parse().unwrap(), report };
+    check(drill, "/v1/drill?app=www&result=failed&reason=a%26b&step=dns&passed=look&passed=remove");
     check(Beat { app: app(), fail: true, reason: Some("a&b".into()) }, "/v1/apps/www/beat?fail&reason=a%26b");
     let run = Run {
         handler: handler(),

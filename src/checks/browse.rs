@@ -6,12 +6,13 @@ use std::net::IpAddr;
 
 use picored_core::config::{App, Check, Reach, TcpCheck, Trust};
 use picored_core::permissions::policy::closed_range;
+use picored_core::types::certificate::Certificate;
 use picored_core::types::visit::Reply;
 use url::Url;
 
 use super::Prober;
 use super::compare::{READ_BYTES, title};
-use super::visit::{MIN_TIMEOUT, request_at, source_for};
+use super::visit::{MIN_TIMEOUT, NoResponse, request_at, source_for};
 use super::walk::{End, Route, Walk};
 
 /// One visit of a website.
@@ -48,13 +49,13 @@ impl Prober {
             cache_buster: request.cache_buster,
             kept_bytes: READ_BYTES,
         };
-        let first = self.fetch(app, &request_at(&url, address, request.trust), READ_BYTES).await?;
+        let first = self.fetch(app, &request_at(&url, address, request.trust), READ_BYTES).await.map_err(reply)?;
         let Walk { url, answer, end } = self.walk(app, &route, url, first).await;
 
         let place = match end {
             End::Page | End::TooManyRedirects => url.path().to_owned(),
             End::OtherSite(host) => host,
-            End::Failed(failure) => return Err(failure.into()),
+            End::Failed(failure) => return Err(reply(failure)),
         };
         Ok(Page { status: answer.status, place, title: title_text(&answer.body) })
     }
@@ -64,8 +65,16 @@ impl Prober {
         check_route(address)?;
         let check = Check::Tcp(TcpCheck { host: address.to_string(), port });
         let app = App { check, timeout: app.timeout.max(MIN_TIMEOUT), ..app.clone() };
-        self.probe(&app).await.map_err(Reply::Failed)
+        match self.probe_with_certificate(&app, &mut Certificate::Unchecked).await {
+            Ok(()) => Ok(()),
+            Err(failure) if failure.is_refusal() => Err(Reply::Failed(failure.text)),
+            Err(failure) => Err(Reply::Silent(failure.text)),
+        }
     }
+}
+
+fn reply(error: NoResponse) -> Reply {
+    error.untrusted().unwrap_or_else(|| error.into())
 }
 
 /// Whether this machine has `address`, so that a request to it passes no router.

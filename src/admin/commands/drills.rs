@@ -1,5 +1,6 @@
 //! The command with which `picored drill` reports its result.
 
+use picored_core::types::drill::{DrillReport, DrillStep};
 use picored_core::types::name::AppName;
 use picored_core::types::status::{DrillResult, DrillStatus};
 use url::form_urlencoded;
@@ -13,10 +14,8 @@ use crate::telemetry::log::printable;
 pub struct RecordDrill {
     /// The application.
     pub app: AppName,
-    /// The result.
-    pub result: DrillResult,
-    /// Why the drill did not pass in full.
-    pub reason: String,
+    /// What the drill has shown.
+    pub report: DrillReport,
 }
 
 impl Command for RecordDrill {
@@ -26,19 +25,32 @@ impl Command for RecordDrill {
 
     fn encode(&self, query: &mut Query) -> Vec<String> {
         query.append_pair("app", self.app.as_str());
-        query.append_pair("result", &self.result);
-        query.append_pair("reason", &self.reason);
+        query.append_pair("result", &self.report.result);
+        query.append_pair("reason", &self.report.reason);
+        if let Some(step) = self.report.step {
+            query.append_pair("step", step.as_str());
+        }
+        for step in &self.report.passed {
+            query.append_pair("passed", step.as_str());
+        }
         Vec::new()
     }
 
     fn parse(_: &[String], query: &str) -> Result<Self, Refusal> {
         let (mut app, mut result, mut reason) = (None, DrillResult::Untested, String::new());
+        let (mut step, mut passed) = (None, Vec::new());
         for (key, value) in form_urlencoded::parse(query.as_bytes()) {
             match &*key {
                 "app" => app = Some(parse_value(&key, &value)?),
                 "result" => result = DrillResult::from(&*value),
                 "reason" => reason = printable(&value).into_owned(),
-                _ => return Err(Refusal::bad_request("the parameters are `app`, `result` and `reason`")),
+                "step" => step = Some(parse_step(&key, &value)?),
+                "passed" => passed.push(parse_step(&key, &value)?),
+                _ => {
+                    return Err(Refusal::bad_request(
+                        "the parameters are `app`, `result`, `reason`, `step` and `passed`",
+                    ));
+                }
             }
         }
 
@@ -46,6 +58,15 @@ impl Command for RecordDrill {
         if !matches!(result, DrillResult::Passed | DrillResult::Partial | DrillResult::Refused | DrillResult::Failed) {
             return Err(Refusal::bad_request("`result` must be passed, partial, refused or failed"));
         }
-        Ok(Self { app, result, reason })
+        if step.is_some() && !matches!(result, DrillResult::Refused | DrillResult::Failed) {
+            return Err(Refusal::bad_request("`step` needs the result refused or failed"));
+        }
+        Ok(Self { app, report: DrillReport { result, reason, step, passed } })
     }
+}
+
+fn parse_step(key: &str, value: &str) -> Result<DrillStep, Refusal> {
+    DrillStep::ALL.into_iter().find(|step| step.as_str() == value).ok_or_else(|| {
+        Refusal::bad_request(format!("`{key}` must be one of {}", DrillStep::ALL.map(DrillStep::as_str).join(", ")))
+    })
 }

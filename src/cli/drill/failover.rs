@@ -6,12 +6,14 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use picored_core::config::{App, Check, Drain};
+use picored_core::types::drill::DrillStep;
 use picored_core::types::status::{DnsStatus, Status, all};
 use picored_core::types::text::list;
 use picored_core::types::uptime::length;
 use tokio::time::sleep;
 
 use super::command::{Commands, Running};
+use super::evidence::Fault;
 use super::names::{self, Comparison, Expiry, LOOKUP_INTERVAL, MAX_LISTED, spoken};
 use super::plan::{Plan, Site};
 use super::report::{Abort, Report};
@@ -54,7 +56,7 @@ impl<'a> Failover<'a> {
         self.await_dns().await?;
 
         let Some(commands) = &self.drill.commands else {
-            self.report.begin("stop");
+            self.report.begin(DrillStep::Stop);
             self.report.skip("needs --stop and --start");
             self.report.gap(None, "whether the check notices a dead application (add --stop and --start)");
             return Ok(());
@@ -63,12 +65,20 @@ impl<'a> Failover<'a> {
         self.stop(commands).await
     }
 
+    /// Ends a step that has tested each site.
+    pub(super) fn pass_for_all(&mut self, step: DrillStep, text: String) {
+        for site in &self.plan.sites {
+            self.report.evidence.pass(&site.app.name, step);
+        }
+        self.report.pass(text);
+    }
+
     /// Waits until the turn has begun, and each handler has written a record without this server.
     async fn remove(&mut self) -> Result<(), Abort> {
         let server = &self.drill.server;
         let limit = self.drill.config.node.drain.timeout;
         let deadline = Instant::now() + limit;
-        self.report.begin("remove");
+        self.report.begin(DrillStep::Remove);
         self.report.wait(&format!("taking {server} out of the record"), deadline);
 
         let (mut has_begun, mut last_error) = (false, None);
@@ -116,6 +126,7 @@ impl<'a> Failover<'a> {
                 }
                 writers.insert(writer);
             }
+            self.report.evidence.pass(&site.app.name, DrillStep::Remove);
         }
 
         if writers.is_empty() {
@@ -130,7 +141,7 @@ impl<'a> Failover<'a> {
 
     /// Asks DNS until it serves the change.
     async fn await_dns(&mut self) -> Result<(), Abort> {
-        self.report.begin("dns");
+        self.report.begin(DrillStep::Dns);
         if self.plan.compared.is_empty() {
             self.report.skip("the answers of DNS are not compared");
             return Ok(());
@@ -144,6 +155,9 @@ impl<'a> Failover<'a> {
         loop {
             let answers = self.look_up().await?;
             let Some(difference) = answers.difference else {
+                for site in self.plan.sites.iter().filter(|site| site.is_published_here()) {
+                    self.report.evidence.pass(&site.app.name, DrillStep::Dns);
+                }
                 let records = list(&self.plan.compared, MAX_LISTED);
                 self.report.pass(format!("DNS answers {} for {records}", spoken(&answers.addresses)));
                 return Ok(());
@@ -199,7 +213,7 @@ impl<'a> Failover<'a> {
     /// Waits for the turn's own drain, and until the old answers have expired. `drain_wait` shortens only the former.
     async fn drain(&mut self) -> Result<(), Abort> {
         let server = &self.drill.server;
-        self.report.begin("drain");
+        self.report.begin(DrillStep::Drain);
         let Drain { timeout, wait } = self.drill.config.node.drain;
         let deadline = self.expiry.end() + self.dns_limit().await? + timeout + wait.unwrap_or_default();
 
@@ -207,7 +221,7 @@ impl<'a> Failover<'a> {
             let difference = self.look_up().await?.difference;
             let has_expired = difference.is_none() && Instant::now() >= self.expiry.end();
             if has_expired && self.turn.is_granted() {
-                self.report.pass(format!("the last answers with {server} have expired"));
+                self.pass_for_all(DrillStep::Drain, format!("the last answers with {server} have expired"));
                 return Ok(());
             }
 
@@ -226,7 +240,7 @@ impl<'a> Failover<'a> {
 
     /// Stops the application, and waits for its check to fail.
     async fn stop(&mut self, commands: &Commands) -> Result<(), Abort> {
-        self.report.begin("stop");
+        self.report.begin(DrillStep::Stop);
         let failures = self.drill.check_failures().await?;
         if let Some(reason) = self.plan.sites.iter().find_map(|site| failures.get(site.app.name.as_str())) {
             let text = format!("the check has failed before the stop: {reason}");
@@ -245,12 +259,18 @@ impl<'a> Failover<'a> {
 
         let noticed = self.await_checks().await?;
         self.is_stop_visible = noticed.iter().any(Option::is_some);
+        let mut passed = Vec::new();
         for (site, noticed) in self.plan.sites.iter().zip(&noticed) {
-            self.judge_check(site, noticed.is_some()).await?;
+            let steps = self.judge_check(site, noticed.is_some()).await?;
+            passed.extend(steps.iter().map(|step| (&site.app.name, *step)));
         }
 
         // The check can fail sooner than the next regular visit shows that the others depend on this server.
         self.drill.visitor.visit_others(self.plan, true).await?;
+        for (app, step) in passed {
+            self.report.evidence.pass(app, step);
+        }
+
         match &Vec::from_iter(noticed.into_iter().flatten())[..] {
             [] => self.report.skip("only observers could notice this stop"),
             sentences => self.report.pass(sentences.join("; ")),
@@ -278,8 +298,8 @@ impl<'a> Failover<'a> {
         Ok(noticed)
     }
 
-    /// Compares the verdict of a check with what a visitor gets from the stopped server.
-    async fn judge_check(&mut self, site: &Site, has_failed: bool) -> Result<(), Abort> {
+    /// Compares the verdict of a check with what a visitor gets from the stopped server. Returns the steps that pass.
+    async fn judge_check(&mut self, site: &Site, has_failed: bool) -> Result<&'static [DrillStep], Abort> {
         let (app, port) = (&site.app.name, site.app.check.port());
         let broken = self.drill.visitor.own_failure(site).await;
         self.is_stop_visible |= broken.is_some();
@@ -293,6 +313,7 @@ impl<'a> Failover<'a> {
             (true, Some(Seen::Nothing(_))) if is_website && is_at_entrance => {
                 let text = format!("an application behind port {port}, because the port itself stopped answering");
                 self.report.gap(Some(app), text);
+                return Ok(&[DrillStep::Stop]);
             }
             (true, _) if is_website && !is_at_entrance => {
                 self.report.limit(format!("whether the check of {app} notices a failure of the web server alone"));
@@ -301,16 +322,19 @@ impl<'a> Failover<'a> {
             (false, Some(_)) if site.app.observe.is_some() => {
                 self.report.gap(Some(app), format!("whether observers notice a failure: {passes}"));
             }
-            (false, Some(seen)) => return Err(Abort::failed(format!("{passes}, but visitors get {seen}"), remedy)),
+            (false, Some(seen)) => {
+                return Err(Abort::found(app, Fault::BlindCheck, format!("{passes}, but visitors get {seen}"), remedy));
+            }
             (false, None) if self.is_stop_visible => {
                 self.report.gap(Some(app), format!("the check of {app}, on which the stop command had no effect"));
+                return Ok(&[]);
             }
             (false, None) => {
                 let remedy = format!("Make sure that --stop ends the application, and nothing restarts it. {remedy}");
                 return Err(Abort::failed(passes, remedy));
             }
         }
-        Ok(())
+        Ok(&[DrillStep::Stop, DrillStep::Check])
     }
 }
 

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use picored_core::config::{Check, Resolver};
+use picored_core::types::drill::DrillStep;
 use picored_core::types::event::EventKind;
 use picored_core::types::status::{DnsStatus, Status};
 use picored_core::types::text::list;
@@ -52,9 +53,26 @@ pub(super) async fn look(drill: &Drill, report: &mut Report) -> Result<Plan, Abo
     let visited = Addresses::from_iter(plan.sites.iter().flat_map(|it| &it.watched).map(|it| it.request.address));
     let place = if visited.is_empty() { drill.server.clone() } else { spoken(&visited) };
     report.pass(format!("visited {} at {place}", list(&records, MAX_LISTED)));
+    for site in &plan.sites {
+        record_look(site, report);
+    }
 
     announce(drill, &plan, &status, report);
     Ok(plan)
+}
+
+fn record_look(site: &Site, report: &mut Report) {
+    let app = &site.app.name;
+    if !site.is_published_here() {
+        report.evidence.on_standby.push(app.clone());
+    }
+
+    // An earlier drill may have found its fault on a server that this one has not visited.
+    if site.unhealthy.is_empty() {
+        report.evidence.pass(app, DrillStep::Look);
+    } else {
+        report.limit(format!("{app} on {}, where it is not healthy now", list(&site.unhealthy, MAX_LISTED)));
+    }
 }
 
 async fn settled_status(drill: &Drill, report: &Report) -> Result<Status, Abort> {

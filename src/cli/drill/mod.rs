@@ -12,6 +12,7 @@
 //! 5. No drill begins during another turn, because it would count as the repair of a failed deploy.
 
 mod command;
+mod evidence;
 mod failover;
 mod look;
 mod names;
@@ -33,7 +34,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use picored_core::config::Config;
-use picored_core::types::status::{Protection, Status, state};
+use picored_core::types::status::{DrillResult, Protection, Status, state};
 use ring::rand::SystemRandom;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -122,20 +123,32 @@ impl Drill {
             Err(abort) => report.abort(abort),
         }
 
-        // A drill can pass on a site that would not survive a dead machine.
-        for protection in self.status().await.unwrap_or_default().protection {
-            if !matches!(protection.state, Protection::Protected | Protection::PlannedWork) {
-                report.limit(format!("what `picored status` says of {}: {}", protection.app, protection.text));
-            }
-        }
-
         for record in self.config.apps.iter().filter_map(|app| report.record(&app.name)) {
             if let Err(error) = client::send(&self.socket, &record).await {
                 report.note(format!("The result was not saved: {error}"));
                 break;
             }
         }
+        if !report.has_failed() {
+            self.report_status(&mut report).await;
+        }
         report.finish()
+    }
+
+    /// A drill can pass although an earlier failure stands, or on a site that would not survive a dead machine.
+    async fn report_status(&self, report: &mut Report) {
+        let status = self.status().await.unwrap_or_default();
+        for protection in status.protection {
+            let app = &protection.app;
+            if let Some(failed) = status.drills.iter().find(|it| it.app == *app && it.result == DrillResult::Failed) {
+                report.limit(format!(
+                    "the failure of an earlier drill of {app}, which stays a warning: {}",
+                    failed.reason
+                ));
+            } else if !matches!(protection.state, Protection::Protected | Protection::PlannedWork) {
+                report.limit(format!("what `picored status` says of {app}: {}", protection.text));
+            }
+        }
     }
 
     /// Everything before the first change.

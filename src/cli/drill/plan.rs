@@ -40,6 +40,8 @@ pub(super) struct Site {
     pub(super) remaining: Addresses,
     /// The servers that get visitors only because of the drill.
     pub(super) backups: Vec<String>,
+    /// The other servers that should serve the site, but are not healthy now.
+    pub(super) unhealthy: Vec<String>,
     /// The visits that show whether this server serves the site.
     pub(super) own_targets: Vec<Target>,
     /// The visits that must keep working while it is out.
@@ -119,8 +121,8 @@ impl Site {
             return Err(format!("no handler writes a DNS name for {name}"));
         }
 
-        let mut healthy = instances(status, name);
-        healthy.retain(|(server, it)| is_healthy(status, server, it));
+        let (mut healthy, mut unhealthy): (Vec<_>, Vec<_>) =
+            instances(status, name).into_iter().partition(|(server, it)| is_healthy(status, server, it));
         let (own, others): (Vec<_>, Vec<_>) = healthy.iter().copied().partition(|(server, _)| **server == status.node);
         // A replica fails its check by design.
         let has_primary = status.primaries(name).is_some_and(|it| !it.is_empty());
@@ -130,6 +132,10 @@ impl Site {
         if others.is_empty() && !has_primary {
             return Err(format!("{name} is healthy on no other server"));
         }
+
+        let has_left =
+            |server: &str| status.members.iter().any(|it| it.name == server && it.state == state::Member::Left);
+        unhealthy.retain(|(server, _)| !has_primary && !has_left(server));
 
         let min_up = status.selections.iter().find(|it| it.app == name).map_or(1, |it| it.min_up);
         let remaining = by_priority(&others, min_up);
@@ -143,6 +149,7 @@ impl Site {
             published: addresses(&healthy),
             remaining: addresses(&remaining),
             backups: remaining.iter().filter(|(_, it)| it.standby).map(|(server, _)| (*server).clone()).collect(),
+            unhealthy: unhealthy.iter().map(|(server, _)| (*server).clone()).collect(),
             own_targets: Vec::new(),
             watched: Vec::new(),
         })

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Instant;
 
+use picored_core::types::drill::{DrillReport, DrillStep};
 use picored_core::types::name::AppName;
 use picored_core::types::status::DrillResult;
 use picored_core::types::text::shorten;
 use serde::Serialize;
 
+use super::evidence::{Evidence, Fault};
 use super::printer::Printer;
 use crate::admin::RecordDrill;
 use crate::admin::client::ClientError;
@@ -32,12 +34,23 @@ pub(super) enum Abort {
         text: String,
         remedy: String,
     },
+    /// It has found a fault of one application.
+    Found {
+        app: AppName,
+        fault: Fault,
+        text: String,
+        remedy: String,
+    },
     Interrupted,
 }
 
 impl Abort {
     pub(super) fn refused(text: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self::Refused { text: text.into(), remedy: remedy.into() }
+    }
+
+    pub(super) fn found(app: &AppName, fault: Fault, text: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self::Found { app: app.clone(), fault, text: text.into(), remedy: remedy.into() }
     }
 
     pub(super) fn failed(text: impl Into<String>, remedy: impl Into<String>) -> Self {
@@ -65,7 +78,7 @@ enum Outcome {
 
 #[derive(Serialize)]
 struct Step {
-    step: &'static str,
+    step: DrillStep,
     result: Outcome,
     seconds: f64,
     text: String,
@@ -84,8 +97,9 @@ pub(super) struct Report {
     is_json: bool,
     printer: Printer,
     /// The step that is under way, and when it began.
-    current: (&'static str, Instant),
+    current: (DrillStep, Instant),
     steps: Vec<Step>,
+    pub(super) evidence: Evidence,
     gaps: Vec<Gap>,
     /// The applications that the drill leaves out, each with the reason.
     excluded: BTreeMap<AppName, String>,
@@ -98,21 +112,22 @@ impl Report {
             server: server.to_owned(),
             is_json,
             printer: Printer::new(if is_json { Screen::stderr() } else { Screen::stdout() }),
-            current: ("look", Instant::now()),
+            current: (DrillStep::Look, Instant::now()),
             steps: Vec::new(),
+            evidence: Evidence::default(),
             gaps: Vec::new(),
             excluded: BTreeMap::new(),
             not_tested: Vec::new(),
         }
     }
 
-    pub(super) fn begin(&mut self, step: &'static str) {
+    pub(super) fn begin(&mut self, step: DrillStep) {
         self.current = (step, Instant::now());
     }
 
     /// Shows what the current step waits for, and until when.
     pub(super) fn wait(&self, text: &str, end: Instant) {
-        self.printer.count_down(&format!("{}: {text}", self.current.0), end);
+        self.printer.count_down(&format!("{}: {text}", self.current.0.as_str()), end);
     }
 
     pub(super) fn note(&self, text: impl AsRef<str>) {
@@ -132,7 +147,15 @@ impl Report {
     pub(super) fn abort(&mut self, abort: Abort) {
         match abort {
             Abort::Refused { text, remedy } => self.end_step(Outcome::Refused, text, remedy),
-            Abort::Failed { text, remedy } => self.end_step(Outcome::Failed, text, remedy),
+            Abort::Failed { text, remedy } => {
+                self.evidence.fail(self.current.0, &text);
+                self.end_step(Outcome::Failed, text, remedy);
+            }
+            Abort::Found { app, fault, text, remedy } => {
+                self.evidence.add_fault(app, fault, &text);
+                let has_changed_nothing = self.current.0 == DrillStep::Look;
+                self.end_step(if has_changed_nothing { Outcome::Refused } else { Outcome::Failed }, text, remedy);
+            }
             Abort::Interrupted => self.end_step(Outcome::Interrupted, "interrupted".into(), String::new()),
         }
     }
@@ -149,7 +172,7 @@ impl Report {
         };
 
         let mut view = View::default();
-        view.item(style.of(format!("{word:<8}")) + format!("{step:<6}{seconds:>6.1} s  "), &text);
+        view.item(style.of(format!("{word:<8}")) + format!("{:<6}{seconds:>6.1} s  ", step.as_str()), &text);
         if !remedy.is_empty() {
             view.item(" ".repeat(TEXT_COLUMN), &remedy);
         }
@@ -190,20 +213,23 @@ impl Report {
         self.steps.iter().rev().max_by_key(|it| it.result).expect("each drill ends its first step")
     }
 
-    /// The result to store for `app`. An interrupted drill leaves the earlier one in place.
+    /// The result to store for `app`. The earlier one stays after an interruption, or another application's failure.
     pub(super) fn record(&self, app: &AppName) -> Option<RecordDrill> {
         let worst = self.worst_step();
         let gap = self.gaps.iter().find(|gap| gap.app.as_ref().is_none_or(|it| it == app));
+        let finding = self.evidence.finding(app);
 
-        let (result, reason) = match (worst.result, self.excluded.get(app), gap) {
+        let (result, reason, step) = match (worst.result, self.excluded.get(app), &finding, gap) {
             (Outcome::Interrupted, ..) => return None,
-            (_, Some(reason), _) => (DrillResult::Refused, reason.as_str()),
-            (Outcome::Refused, ..) => (DrillResult::Refused, worst.text.as_str()),
-            (Outcome::Failed, ..) => (DrillResult::Failed, worst.text.as_str()),
-            (.., Some(gap)) => (DrillResult::Partial, gap.text.as_str()),
-            (.., None) => (DrillResult::Passed, ""),
+            (_, Some(reason), ..) => (DrillResult::Refused, reason.as_str(), None),
+            (_, _, Some(found), _) => (found.result.clone(), found.reason.as_str(), Some(found.step)),
+            (Outcome::Failed, ..) => return None,
+            (Outcome::Refused, ..) => (DrillResult::Refused, worst.text.as_str(), None),
+            (.., Some(gap)) => (DrillResult::Partial, gap.text.as_str(), None),
+            (.., None) => (DrillResult::Passed, "", None),
         };
-        Some(RecordDrill { app: app.clone(), result, reason: shorten(reason, MAX_REASON) })
+        let (reason, passed) = (shorten(reason, MAX_REASON), self.evidence.passed(app));
+        Some(RecordDrill { app: app.clone(), report: DrillReport { result, reason, step, passed } })
     }
 
     /// Prints the end, and returns the exit code.

@@ -5,6 +5,7 @@
 
 use std::time::{Duration, Instant};
 
+use picored_core::types::drill::DrillStep;
 use picored_core::types::status::{Status, TurnStep};
 use picored_core::types::uptime::length;
 use tokio::time::{sleep, timeout};
@@ -30,7 +31,7 @@ impl Failover<'_> {
             Some(stop) => self.start(stop).await,
             None => TurnStep::Cancel,
         };
-        self.report.begin("return");
+        self.report.begin(DrillStep::Return);
         let _ = timeout(GRACE, self.turn.end(last_step.clone())).await;
 
         let server = &self.drill.server;
@@ -39,7 +40,7 @@ impl Failover<'_> {
         }
 
         tokio::select! {
-            returned = self.await_return() => self.report.pass(returned?),
+            returned = self.await_return() => self.pass_for_all(DrillStep::Return, returned?),
             _ = interrupts.next() => {
                 self.report.note(format!("{server} returns by itself when its checks pass."));
                 return Err(Abort::Interrupted);
@@ -52,7 +53,7 @@ impl Failover<'_> {
     async fn start(&mut self, mut stop: Running) -> TurnStep {
         let commands = self.drill.commands.as_ref().expect("the stop command has run");
         let limit = self.drill.config.turns.recover_within;
-        self.report.begin("start");
+        self.report.begin(DrillStep::Start);
         self.report.wait("running the start command", Instant::now() + limit);
 
         // A stop that is still under way would undo the start.
@@ -66,7 +67,7 @@ impl Failover<'_> {
 
         let (reason, is_running) = match (started, visited) {
             (Ok(()), Ok(text)) => {
-                self.report.pass(text);
+                self.pass_for_all(DrillStep::Start, text);
                 return TurnStep::Succeeded;
             }
             (Ok(()), Err(reason)) => (reason, false),

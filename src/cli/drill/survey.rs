@@ -8,6 +8,7 @@ use std::sync::Arc;
 use picored_core::config::{Check, Trust};
 use picored_core::types::visit::Reply;
 
+use super::evidence::Fault;
 use super::names::Addresses;
 use super::plan::Site;
 use super::report::{Abort, Report};
@@ -153,7 +154,7 @@ impl Survey<'_> {
                 Some((_, Seen::Nothing(Reply::NoRoute))) if address.is_ipv6() && main.request.address.is_ipv4() => {
                     self.gap(format!("{address}, to which this server has no route"));
                 }
-                Some((target, seen)) => return Err(refusal(target, address, &seen)),
+                Some((target, seen)) => return Err(self.refusal(target, address, &seen)),
             }
         }
         self.compare_own(targets).await
@@ -163,7 +164,7 @@ impl Survey<'_> {
         for mut address in self.site.own.clone() {
             match self.first_failure(targets, address).await {
                 None => {}
-                Some((target, seen)) if is_local(address) => return Err(refusal(target, address, &seen)),
+                Some((target, seen)) if is_local(address) => return Err(self.refusal(target, address, &seen)),
                 Some(_) => {
                     self.report.limit(format!("{address}, where this server does not reach itself, as behind a NAT"));
                     address = Ipv4Addr::LOCALHOST.into();
@@ -188,7 +189,7 @@ impl Survey<'_> {
                 if direct.accepts(&seen) {
                     working.push(direct);
                 } else if seen.status() >= Some(500) {
-                    wrong = Some(refusal(target, address, &seen));
+                    wrong = Some(self.refusal(target, address, &seen));
                 }
             }
 
@@ -264,9 +265,15 @@ impl Survey<'_> {
     fn gap(&mut self, text: String) {
         self.report.gap(Some(&self.site.app.name), text);
     }
-}
 
-fn refusal(target: &Target, address: IpAddr, seen: &Seen) -> Abort {
-    let (request, reference, usual) = (target.at(address).request, target.request.address, &target.usual.samples[0]);
-    Abort::refused(format!("{request} gives {seen}, but {reference} gives {usual}"), REPAIR)
+    /// Ends the drill because `address` has not given the usual answer.
+    fn refusal(&self, target: &Target, address: IpAddr, seen: &Seen) -> Abort {
+        let (request, reference, usual) =
+            (target.at(address).request, target.request.address, &target.usual.samples[0]);
+        let text = format!("{request} gives {seen}, but {reference} gives {usual}");
+        match Fault::shown_by(seen) {
+            Some(fault) => Abort::found(&self.site.app.name, fault, text, REPAIR),
+            None => Abort::refused(text, REPAIR),
+        }
+    }
 }

@@ -346,8 +346,10 @@ pub(crate) enum Doubt {
     Unresolved(String),
     /// The site has not answered at an address of this member.
     Address(NodeName),
-    /// This node's last drill has failed.
+    /// A drill of this node has failed.
     Drill,
+    /// A drill has seen this difference between the servers.
+    Difference(String),
 }
 
 /// What one of two servers finds at the other's published addresses, the least important first.

@@ -186,7 +186,8 @@ impl Gap<'_> {
             }
             Self::Doubt(Doubt::Unresolved(name)) => format!("{name} resolves to no address"),
             Self::Doubt(Doubt::Redirect(host)) => format!("this server's check gets only a redirect to {host}"),
-            Self::Doubt(Doubt::Drill) => "this server's last drill has failed".to_owned(),
+            Self::Doubt(Doubt::Drill) => "a drill of this server has failed".to_owned(),
+            Self::Doubt(Doubt::Difference(seen)) => format!("in a drill, {seen}"),
             Self::Doubt(Doubt::Check) => "this server's check may pass while the site is down".to_owned(),
             Self::Doubt(Doubt::Address(server)) => format!("a test visit has not found the site on {server}"),
             Self::NoWriter { server, handler, is_only_one } => {
@@ -254,6 +255,9 @@ impl Gap<'_> {
                  provider that picored updates. If visitors get other answers than this server, set `resolver` in [cluster]."
             ),
             Self::Doubt(Doubt::Redirect(_)) => "Check a URL that the application itself answers, such as its own port.".to_owned(),
+            Self::Doubt(Doubt::Difference(_)) => {
+                "Unless the servers differ on purpose, correct that, and repeat `picored drill`.".to_owned()
+            }
             Self::NoSpare(_) | Self::Gate(..) => "Repair the other servers.".to_owned(),
             Self::TwoServers { .. } => {
                 "Add a third server, which needs no site. Or set `witness = \"HOST:PORT\"` in [cluster] on both servers, \

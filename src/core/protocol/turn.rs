@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::protocol::node_state::{ShortDigest, Version};
 use crate::types::digest::Digest;
+use crate::types::drill::DrillStep;
 use crate::types::name::{AppName, HandlerName, NodeName, ValueKey};
 use crate::types::status::{DrillResult, TurnPhase, TurnWork};
 use crate::types::tag::Text;
@@ -141,7 +142,7 @@ pub struct StoredReleases {
 /// The last `picored drill` of an application on this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredDrill {
-    /// Its result.
+    /// Its result. A drill that leaves an earlier failure open does not replace that.
     pub result: DrillResult,
     /// When it ended.
     pub time: Wall,
@@ -149,6 +150,22 @@ pub struct StoredDrill {
     pub reason: String,
     /// Identifies the check and the publishers that it tested.
     pub setup: Digest,
+    /// What it and earlier drills of that setup have found, oldest first. 0.7.0 has stored none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<DrillFinding>,
+}
+
+/// A fault that a drill has found, in a step that no drill has passed since.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DrillFinding {
+    /// The step.
+    pub step: DrillStep,
+    /// False for a difference between the servers that may be deliberate.
+    pub is_failure: bool,
+    /// When that drill ended.
+    pub time: Wall,
+    /// What it has seen.
+    pub reason: String,
 }
 
 /// Everything about turns that outlasts the process.

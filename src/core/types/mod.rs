@@ -4,6 +4,7 @@ pub mod address;
 pub mod certificate;
 pub mod digest;
 pub mod dns_report;
+pub mod drill;
 pub mod dry_run;
 pub mod event;
 pub mod failure;

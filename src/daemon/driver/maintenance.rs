@@ -34,7 +34,7 @@ impl Driver {
     }
 
     pub(super) fn record_drill(&mut self, args: admin::RecordDrill, reply: Reply<DrillStatus>) {
-        let recorded = self.node.record_drill(self.clock.now(), &args.app, args.result, &args.reason);
+        let recorded = self.node.record_drill(self.clock.now(), &args.app, &args.report);
         let unknown = Refusal::new(StatusCode::NOT_FOUND, format!("this server has no application {}", args.app));
         self.reply_when_persisted(recorded.ok_or(unknown), reply);
     }

@@ -14,6 +14,7 @@ mod certificates;
 mod clock;
 mod dns_reports;
 mod drain;
+mod drills;
 mod election;
 mod families;
 mod fleet;

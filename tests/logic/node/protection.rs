@@ -3,6 +3,7 @@
 use picored_core::config::{Handler, Pattern, RunOn, Source, TwoNode};
 use picored_core::permissions::policy::DnsGrant;
 use picored_core::protocol::message::MaintenanceOrder;
+use picored_core::types::drill::DrillReport;
 use picored_core::types::event::{EventKind, RunEnd};
 use picored_core::types::status::{DrillResult, ProblemKind, Protection};
 use picored_sim::{Simulation, Template};
@@ -81,10 +82,11 @@ fn the_survivors_own_witness_counts() {
 }
 
 #[test]
-fn only_a_failed_drill_puts_the_protection_in_doubt() {
+fn failed_drill_puts_the_protection_in_doubt_but_a_mere_refusal_does_not() {
     let mut net = site(3, |_| {});
     let mut answer_after = |result| {
-        net.with_node(0, |node, now| node.record_drill(now, &www(), result, "")).unwrap();
+        let report = DrillReport { result, ..DrillReport::default() };
+        net.with_node(0, |node, now| node.record_drill(now, &www(), &report)).unwrap();
         net.run(15 * MINUTE);
         answer(&net, 0)
     };

@@ -15,7 +15,7 @@ open_enum! {
         Partial = "partial",
         /// The drill would have been unsafe, so it changed nothing.
         Refused = "refused",
-        /// A step has failed.
+        /// A step has failed, or has found a server that gives an error. No drill has passed that step since.
         Failed = "failed",
         /// The check or a publisher has changed since the drill.
         Outdated = "outdated",

@@ -1,0 +1,95 @@
+//! What a drill has found stays in the status until a drill passes the same step.
+
+use picored_core::types::drill::DrillStep::{Check, Dns, Full, Look, Remove, Return, Start, Stop};
+use picored_core::types::drill::{DrillReport, DrillStep};
+use picored_core::types::status::DrillResult::{Failed, Partial, Passed, Refused};
+use picored_core::types::status::{DrillResult, ProblemKind, ProblemStatus, Protection};
+
+use crate::net::{Net, www};
+
+/// The steps that a drill without `--stop` passes.
+const WITHOUT_STOP: &[DrillStep] = &[Look, Remove, Dns, Return];
+
+/// Records a drill of web1, and returns the result that its status has then.
+fn drill(net: &mut Net, result: DrillResult, step: Option<DrillStep>, passed: &[DrillStep]) -> DrillResult {
+    let reason = step.map(|step| format!("fault in {}", step.as_str())).unwrap_or_default();
+    let report = DrillReport { result, reason, step, passed: passed.to_vec() };
+    let status = net.with_node(0, |node, now| node.record_drill(now, &www(), &report)).unwrap();
+    net.run(60_000);
+    status.result
+}
+
+fn warning(net: &Net) -> Option<ProblemStatus> {
+    net.node(0).status().problems.into_iter().find(|it| it.kind == ProblemKind::Drill)
+}
+
+fn is_protected(net: &Net) -> bool {
+    net.node(0).status().protection[0].state == Protection::Protected
+}
+
+#[test]
+fn failure_outlasts_a_restart_and_each_drill_that_skips_its_step() {
+    let mut net = Net::settled(1, 3);
+    drill(&mut net, Failed, Some(Check), WITHOUT_STOP);
+    net.kill(0);
+    net.start(0);
+    net.run(60_000);
+
+    assert_eq!(drill(&mut net, Partial, None, WITHOUT_STOP), Failed);
+    assert_eq!(drill(&mut net, Partial, None, &[Stop, Start, Full]), Failed);
+    assert_eq!(drill(&mut net, Refused, None, &[]), Failed);
+    assert!(warning(&net).unwrap().remedy.contains("picored drill --stop") && !is_protected(&net));
+
+    assert_eq!(drill(&mut net, Passed, None, &DrillStep::ALL), Passed);
+    assert!(warning(&net).is_none() && is_protected(&net));
+}
+
+#[test]
+fn failure_of_an_early_step_needs_no_stop() {
+    let mut net = Net::settled(1, 3);
+    drill(&mut net, Failed, Some(Dns), &[Look, Remove, Return]);
+    assert!(warning(&net).unwrap().remedy.contains("`picored drill`"));
+
+    assert_eq!(drill(&mut net, Partial, None, WITHOUT_STOP), Partial);
+    assert!(warning(&net).is_none() && is_protected(&net));
+}
+
+#[test]
+fn later_failure_does_not_replace_an_earlier_one() {
+    let mut net = Net::settled(1, 3);
+    drill(&mut net, Failed, Some(Check), WITHOUT_STOP);
+    drill(&mut net, Failed, Some(Look), &[]);
+    drill(&mut net, Refused, Some(Look), &[]);
+    assert!(warning(&net).unwrap().text.ends_with("fault in look"));
+
+    drill(&mut net, Partial, None, WITHOUT_STOP);
+    assert!(warning(&net).unwrap().text.ends_with("fault in check"));
+}
+
+#[test]
+fn another_page_withdraws_the_protection_with_a_note() {
+    let mut net = Net::settled(1, 3);
+    assert_eq!(drill(&mut net, Refused, Some(Look), &[]), Refused);
+    drill(&mut net, Refused, None, &[]);
+
+    let status = net.node(0).status();
+    assert!(status.problems.is_empty() && !is_protected(&net));
+    assert!(status.notes.iter().any(|it| it.text.contains("fault in look") && it.remedy.contains("`picored drill`")));
+
+    drill(&mut net, Partial, None, WITHOUT_STOP);
+    assert!(is_protected(&net));
+}
+
+#[test]
+fn failure_that_0_7_0_has_stored_needs_a_full_drill() {
+    let mut net = Net::settled(1, 3);
+    drill(&mut net, Failed, Some(Dns), &[]);
+    net.kill(0);
+    net.disk_mut(0).turns.drills.get_mut(&www()).unwrap().findings.clear();
+    net.start(0);
+    net.run(60_000);
+
+    assert_eq!(drill(&mut net, Partial, None, WITHOUT_STOP), Failed);
+    assert!(warning(&net).unwrap().remedy.contains("--stop"));
+    assert_eq!(drill(&mut net, Partial, None, &[Full]), Partial);
+}
