@@ -19,7 +19,7 @@ use super::plan::{Plan, Site};
 use super::report::{Abort, Report};
 use super::turn::Turn;
 use super::visitor::Seen;
-use super::{Drill, POLL_INTERVAL};
+use super::{Drill, POLL_INTERVAL, zone};
 
 /// How much longer than its TTL an old answer may last.
 const DNS_MARGIN: Duration = Duration::from_secs(60);
@@ -164,7 +164,10 @@ impl<'a> Failover<'a> {
             };
 
             if Instant::now() >= deadline {
-                return Err(Abort::failed(format!("{} after the write, {difference}", length(limit)), NOT_SERVED));
+                let (resolver, status) = (self.drill.config.cluster.resolver, self.drill.status().await?);
+                let remedy = zone::resolver_remedy(resolver, &self.plan.compared, &status).await;
+                let text = format!("{} after the write, {difference}", length(limit));
+                return Err(Abort::failed(text, remedy.as_deref().unwrap_or(NOT_SERVED)));
             }
             sleep(LOOKUP_INTERVAL).await;
         }

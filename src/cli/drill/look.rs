@@ -11,10 +11,11 @@ use picored_core::types::text::list;
 use picored_core::types::uptime::length;
 use tokio::time::sleep;
 
-use super::names::{self, Addresses, LOOKUP_INTERVAL, MAX_LISTED, spoken};
+use super::names::{self, Addresses, Comparison, LOOKUP_INTERVAL, MAX_LISTED, spoken};
 use super::plan::{self, Plan, Site};
 use super::report::{Abort, Report};
 use super::survey::Survey;
+use super::zone::{self, SET_RESOLVER};
 use super::{Drill, POLL_INTERVAL, sources};
 use crate::admin::client;
 
@@ -47,7 +48,7 @@ pub(super) async fn look(drill: &Drill, report: &mut Report) -> Result<Plan, Abo
     plan.risks.extend(look.risks);
     plan.served_ttl = await_current_answers(drill, &plan, &status, report).await?;
     report.wait("asking the name servers", Instant::now());
-    plan.sources = sources::find(drill.config.cluster.resolver, &plan, report).await?;
+    plan.sources = sources::find(drill, &plan, report).await?;
 
     let records = Vec::from_iter(plan.dns(&status).into_iter().flat_map(|dns| &dns.records));
     let visited = Addresses::from_iter(plan.sites.iter().flat_map(|it| &it.watched).map(|it| it.request.address));
@@ -95,22 +96,33 @@ async fn await_current_answers(
     status: &Status,
     report: &Report,
 ) -> Result<Duration, Abort> {
+    let resolver = drill.config.cluster.resolver;
     let deadline = Instant::now() + plan.reported_ttl(status).min(MAX_CATCH_UP) + SETTLE_TIME;
     report.wait("waiting until DNS serves the last change", deadline);
     loop {
-        let answers = names::compare(drill.config.cluster.resolver, &plan.compared, status).await;
-        let Some(difference) = answers.difference else { return Ok(answers.ttl) };
+        let answers = names::compare(resolver, &plan.compared, status).await;
+        let Some(difference) = &answers.difference else { return Ok(answers.ttl) };
 
         if Instant::now() >= deadline {
-            let remedy = format!(
-                "The resolver may keep that answer for another {}. If it lasts longer, the handler writes a zone that is \
-                 not served: compare the domain's NS records with your provider's.",
-                length(answers.ttl)
-            );
+            let remedy = zone::resolver_remedy(resolver, &plan.compared, status).await;
+            let remedy = remedy.unwrap_or_else(|| possible_causes(&answers));
             return Err(Abort::refused(difference, remedy));
         }
         sleep(LOOKUP_INTERVAL).await;
     }
+}
+
+/// The remedy for wrong `answers` whose cause the zone's name servers have not shown.
+fn possible_causes(answers: &Comparison) -> String {
+    let cache = if answers.addresses.is_empty() {
+        "If the name is new, the resolver may remember for an hour or more that it did not exist".to_owned()
+    } else {
+        format!("The resolver may keep that answer for another {}", length(answers.ttl))
+    };
+    format!(
+        "{cache}; `resolver` in [cluster] chooses another one. If it lasts longer, the handler writes a zone that is not \
+         served: compare the domain's NS records with your provider's."
+    )
 }
 
 /// Says what follows, if that is unexpected.
@@ -188,10 +200,11 @@ impl Look<'_> {
 
     /// Resolves and visits each name of `site`.
     async fn survey(&mut self, site: &mut Site) -> Result<(), Abort> {
-        let mut hosts = Vec::new();
+        let (mut hosts, mut records) = (Vec::new(), Vec::new());
         for dns in self.status.dns.iter().filter(|dns| dns.app == site.app.name.as_str()) {
             for record in &dns.records {
                 hosts.push((names::host(record), self.resolve(dns, record).await?));
+                records.push(record);
             }
         }
         if let Some(alias) = self.alias(site, &hosts).await {
@@ -202,6 +215,8 @@ impl Look<'_> {
             visitor: &self.drill.visitor,
             site,
             report: self.report,
+            resolver: self.drill.config.cluster.resolver,
+            names: hosts.iter().map(|(host, _)| host).chain(records).collect(),
             hosts: hosts.iter().map(|(host, _)| host.clone()).collect(),
             servers: self.status.members.iter().map(|it| it.name.to_lowercase()).collect(),
         };
@@ -230,7 +245,6 @@ impl Look<'_> {
 
     /// Checks that picored controls all addresses of `record`. Returns those of its proxy, if it has one.
     async fn resolve(&mut self, dns: &DnsStatus, record: &String) -> Result<Addresses, Abort> {
-        const SET_RESOLVER: &str = "Set `resolver` in [cluster] to one that answers as your visitors' resolvers do.";
         let resolver = self.drill.config.cluster.resolver;
         if resolver == Resolver::Off {
             if self.drill.commands.is_some() {
@@ -242,10 +256,14 @@ impl Look<'_> {
             return Ok(Addresses::new());
         }
 
-        let Some(answer) = names::look_up(resolver, record).await else {
-            return Err(Abort::refused(format!("the resolver gives no answer for {record}"), SET_RESOLVER));
+        let Some(answer) = names::look_up_record(resolver, record, self.status).await else {
+            let remedy = format!("An entry in /etc/hosts can hide it. {SET_RESOLVER}");
+            return Err(Abort::refused(format!("the resolver gives no answer for {record}"), remedy));
         };
         let foreign = &answer.addresses - &names::controlled(self.status, record);
+        if !foreign.is_empty() {
+            self.check_resolver(record, &answer.addresses).await?;
+        }
         if dns.proxied.contains(record) && !foreign.is_empty() && foreign == answer.addresses {
             self.report.limit(format!("the DNS answers for {record}: visits through its proxy replace them"));
             self.check_record(dns, record)?;
@@ -255,6 +273,20 @@ impl Look<'_> {
         check_no_foreign(record, &foreign)?;
         self.compared.push(record.clone());
         Ok(Addresses::new())
+    }
+
+    /// Refuses if the foreign addresses in `answer` come from this server's resolver, and not from the zone.
+    async fn check_resolver(&self, record: &String, answer: &Addresses) -> Result<(), Abort> {
+        let resolver = self.drill.config.cluster.resolver;
+        let text = format!("this server's resolver answers {} for {record}", spoken(answer));
+        if let Some(remedy) = zone::resolver_remedy(resolver, std::slice::from_ref(record), self.status).await {
+            return Err(Abort::refused(text, remedy));
+        }
+
+        if zone::is_inside_view(answer, &names::controlled(self.status, record)) {
+            return Err(Abort::refused(text, format!("That looks like the view of a private network. {SET_RESOLVER}")));
+        }
+        Ok(())
     }
 
     /// Goes by the handler's report, for a record that DNS does not show.

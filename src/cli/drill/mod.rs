@@ -5,7 +5,8 @@
 //!
 //! Five safeguards keep visitors from harm:
 //!
-//! 1. A name with a foreign address is refused, because that address may lead to this server.
+//! 1. A name with a foreign address is refused, because that address may lead to this server. For the same reason, no
+//!    application is stopped while it is unknown where a redirect leads.
 //! 2. The TTL is counted from the changed answer, because the turn trusts the provider's receipt.
 //! 3. This server is visited before its turn ends, because a blind check passes while the application is starting.
 //! 4. Visits get past caches, which can hide a dead backup.
@@ -24,6 +25,7 @@ mod sources;
 mod survey;
 mod turn;
 mod visitor;
+mod zone;
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};

@@ -26,6 +26,20 @@ pub(super) struct Answer {
 }
 
 impl Answer {
+    /// Replaces each IPv6 address that a resolver with DNS64 has made up by the IPv4 address at its end.
+    fn undo_dns64(&mut self, controlled: &Addresses) {
+        for address in &self.addresses - controlled {
+            let IpAddr::V6(ipv6) = address else { continue };
+            let [.., a, b, c, d] = ipv6.octets();
+            let ipv4 = IpAddr::from([a, b, c, d]);
+
+            if controlled.contains(&ipv4) || self.addresses.contains(&ipv4) {
+                self.addresses.remove(&address);
+                self.addresses.insert(ipv4);
+            }
+        }
+    }
+
     /// Whether it has exactly the `written` addresses. Some resolvers hide all AAAA records.
     pub(super) fn matches(&self, written: &Addresses) -> bool {
         let ipv4 = written.iter().filter(|it| it.is_ipv4());
@@ -45,6 +59,13 @@ pub(super) async fn look_up(resolver: Resolver, record: &str) -> Option<Answer> 
     Some(Answer { addresses: found.iter().map(|(address, _)| *address).collect(), ttl })
 }
 
+/// Like [`look_up`], for a name that a handler writes.
+pub(super) async fn look_up_record(resolver: Resolver, record: &String, status: &Status) -> Option<Answer> {
+    let mut answer = look_up(resolver, record).await?;
+    answer.undo_dns64(&controlled(status, record));
+    Some(answer)
+}
+
 /// The result of looking up several names.
 #[derive(Default)]
 pub(super) struct Comparison {
@@ -59,7 +80,7 @@ pub(super) struct Comparison {
 pub(super) async fn compare(resolver: Resolver, records: &[String], status: &Status) -> Comparison {
     let mut comparison = Comparison::default();
     for record in records {
-        let Some(answer) = look_up(resolver, record).await else {
+        let Some(answer) = look_up_record(resolver, record, status).await else {
             comparison.difference = Some(format!("the resolver gives no answer for {record}"));
             continue;
         };
@@ -94,7 +115,7 @@ pub(super) fn addresses_of(status: &Status, instance: &AppStatus) -> Addresses {
 }
 
 /// The addresses that handlers have written to `record`, by their receipts.
-fn written(status: &Status, record: &String) -> Addresses {
+pub(super) fn written(status: &Status, record: &String) -> Addresses {
     let mut addresses = Addresses::new();
     for dns in status.dns.iter().filter(|dns| dns.records.contains(record)) {
         let Some(receipt) = receipt(status, dns) else { continue };
@@ -159,9 +180,28 @@ impl Expiry {
 mod tests {
     use super::*;
 
+    fn set(text: &str) -> Addresses {
+        text.split_whitespace().map(|it| it.parse().unwrap()).collect()
+    }
+
+    #[test]
+    fn address_from_dns64_counts_as_its_ipv4_address() {
+        let controlled = set("192.0.2.1 192.0.2.2 2001:db8::192.0.2.2");
+        for (served, expected) in [
+            ("192.0.2.1 64:ff9b::192.0.2.1", "192.0.2.1"),
+            ("192.0.2.2 64:ff9b::192.0.2.1", "192.0.2.1 192.0.2.2"),
+            ("192.0.2.9 64:ff9b::192.0.2.9", "192.0.2.9"),
+            ("192.0.2.2 2001:db8::192.0.2.2", "192.0.2.2 2001:db8::192.0.2.2"),
+            ("192.0.2.1 2001:db8::1", "192.0.2.1 2001:db8::1"),
+        ] {
+            let mut answer = Answer { addresses: set(served), ttl: Duration::ZERO };
+            answer.undo_dns64(&controlled);
+            assert_eq!(answer.addresses, set(expected), "{served}");
+        }
+    }
+
     #[test]
     fn whole_answer_is_judged() {
-        let set = |text: &str| text.split_whitespace().map(|it| it.parse().unwrap()).collect::<Addresses>();
         for (served, written, expected) in [
             ("192.0.2.2 ::2", "192.0.2.2 ::2", true),
             ("192.0.2.2", "192.0.2.2 ::2", true),

@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 
 use picored_core::config::Resolver;
 
+use super::Drill;
 use super::names::{self, Addresses, spoken};
 use super::plan::Plan;
 use super::report::{Abort, Report};
 use super::visitor::Seen;
+use super::zone::{self, SET_RESOLVER};
 use crate::net::resolver::authorities;
 
 const PUBLISH_IT: &str = "Add that name to `record` in [[handler]], or make it a CNAME of a published name.";
@@ -24,8 +26,9 @@ pub(super) struct Source {
     pub(super) remedy: &'static str,
 }
 
-pub(super) async fn find(resolver: Resolver, plan: &Plan, report: &mut Report) -> Result<Vec<Source>, Abort> {
-    let mut sources = other_names(resolver, plan).await?;
+pub(super) async fn find(drill: &Drill, plan: &Plan, report: &mut Report) -> Result<Vec<Source>, Abort> {
+    let resolver = drill.config.cluster.resolver;
+    let mut sources = other_names(drill, plan, report).await?;
     let mut silent = Vec::new();
 
     for record in &plan.compared {
@@ -33,13 +36,13 @@ pub(super) async fn find(resolver: Resolver, plan: &Plan, report: &mut Report) -
             if silent.contains(&server) {
                 continue;
             }
-            let Some((resolver, addresses)) = ask_directly(resolver, &server, record).await else {
+            let Some((resolver, answer)) = zone::ask_server(resolver, &server, record).await else {
                 report.limit(format!("the name server {server}, which this server cannot ask"));
                 silent.push(server);
                 continue;
             };
 
-            if plan.has_own(&addresses) {
+            if plan.has_own(&answer.addresses) {
                 let failure = format!("the name server {server} still has this server in {record}");
                 sources.push(Source { resolver, name: record.clone(), failure, remedy: UPDATE_IT });
             }
@@ -48,16 +51,13 @@ pub(super) async fn find(resolver: Resolver, plan: &Plan, report: &mut Report) -
     Ok(sources)
 }
 
-/// The address of the name server `server`, and its answer for `record`.
-async fn ask_directly(resolver: Resolver, server: &str, record: &str) -> Option<(Resolver, Addresses)> {
-    // No visitor's resolver asks a loopback address.
-    let address = names::look_up(resolver, server).await?.addresses.into_iter().find(|it| !it.is_loopback())?;
-    let direct = Resolver::At((address, Resolver::PORT).into());
-    Some((direct, names::look_up(direct, record).await?.addresses))
-}
-
 /// The names that visits use although no handler writes them. Refuses one that cannot be a CNAME of a published name.
-async fn other_names(resolver: Resolver, plan: &Plan) -> Result<Vec<Source>, Abort> {
+async fn other_names(drill: &Drill, plan: &Plan, report: &mut Report) -> Result<Vec<Source>, Abort> {
+    let resolver = drill.config.cluster.resolver;
+    if resolver == Resolver::Off {
+        return Ok(Vec::new());
+    }
+
     let mut used = BTreeSet::<&str>::new();
     for target in plan.sites.iter().flat_map(|site| &site.watched) {
         used.extend(target.request.hosts.iter().map(String::as_str));
@@ -65,19 +65,32 @@ async fn other_names(resolver: Resolver, plan: &Plan) -> Result<Vec<Source>, Abo
     }
     used.retain(|name| !plan.compared.iter().any(|record| names::host(record) == *name));
 
+    let published = Addresses::from_iter(plan.sites.iter().flat_map(|site| &site.published).copied());
     let mut sources = Vec::new();
     for name in used {
-        let Some(answer) = names::look_up(resolver, name).await else { continue };
-        if !plan.has_own(&answer.addresses) {
+        let Some((asked, addresses)) = zone::destination(resolver, name, &published).await else {
+            if drill.commands.is_some() && !plan.only_looks {
+                let text = format!("visitors also need {name}, but the resolver does not tell where it leads them");
+                let remedy =
+                    format!("An entry in /etc/hosts can hide that. {SET_RESOLVER} Or leave out --stop and --start.");
+                return Err(Abort::refused(text, remedy));
+            }
+            report.gap(None, format!("whether {name} follows the failover: the resolver does not tell where it leads"));
+            continue;
+        };
+        if !plan.has_own(&addresses) {
             continue;
         }
 
-        let addresses = spoken(&answer.addresses);
-        let failure = format!("visitors also need {name}, which resolves to {addresses} and follows no failover");
-        if !is_answer_of_any(resolver, &plan.compared, &answer.addresses).await {
+        let failure =
+            format!("visitors also need {name}, which resolves to {} and follows no failover", spoken(&addresses));
+        if zone::as_address(name).is_some() {
+            return Err(Abort::refused(failure, "Let the site redirect to one of its names."));
+        }
+        if !is_answer_of_any(asked, &plan.compared, &addresses).await {
             return Err(Abort::refused(failure, PUBLISH_IT));
         }
-        sources.push(Source { resolver, name: name.to_owned(), failure, remedy: PUBLISH_IT });
+        sources.push(Source { resolver: asked, name: name.to_owned(), failure, remedy: PUBLISH_IT });
     }
     Ok(sources)
 }

@@ -5,7 +5,8 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-use picored_core::config::{Check, Trust};
+use picored_core::config::{Check, Resolver, Trust};
+use picored_core::types::site_names::SiteNames;
 use picored_core::types::visit::Reply;
 
 use super::evidence::Fault;
@@ -13,17 +14,24 @@ use super::names::Addresses;
 use super::plan::Site;
 use super::report::{Abort, Report};
 use super::visitor::{Entrance, Request, Seen, Target, Usual, Visitor, entrances};
+use super::zone;
 use crate::checks::browse::is_local;
 use crate::checks::welcome::is_welcome_page;
 
 const REPAIR: &str = "Repair the site there: its application, its certificate, or the firewall. If visitors use another \
                       port, set `port` in [[app]].";
 
+/// Below a wildcard, a site could redirect to ever new names.
+const MAX_FURTHER_NAMES: usize = 3;
+
 pub(super) struct Survey<'a> {
     pub(super) visitor: &'a Visitor,
     pub(super) site: &'a mut Site,
     pub(super) report: &'a mut Report,
-    /// The names of the site.
+    pub(super) resolver: Resolver,
+    /// The names to which redirects may be followed.
+    pub(super) names: SiteNames,
+    /// Those of them that are surveyed.
     pub(super) hosts: Arc<[String]>,
     /// The names of all servers.
     pub(super) servers: Arc<[String]>,
@@ -88,9 +96,30 @@ impl Survey<'_> {
         Err(first_failure.unwrap_or_else(|| format!("{host} has no published address")))
     }
 
-    /// Visits `entrance` with the strictest request that works.
+    /// Visits `entrance`, and adds each further name of the site that its redirects pass to the request.
     async fn sample(&self, entrance: Entrance, address: IpAddr) -> Target {
-        let hosts = self.hosts.clone();
+        let mut hosts = self.hosts.to_vec();
+        loop {
+            let target = self.sample_within(hosts.clone().into(), entrance.clone(), address).await;
+            let Some(next) = target.usual.samples[0].other_site() else { return target };
+
+            let has_room = hosts.len() < self.hosts.len() + MAX_FURTHER_NAMES;
+            if !has_room || !self.names.contains(next) || self.leads_elsewhere(next, address).await {
+                return target;
+            }
+            hosts.push(next.to_owned());
+        }
+    }
+
+    /// Whether `name` is known to lead neither to `address` nor to a server of the site, as a `www` at another hoster does.
+    async fn leads_elsewhere(&self, name: &str, address: IpAddr) -> bool {
+        let servers = &self.site.own | &self.site.others;
+        let Some((_, found)) = zone::destination(self.resolver, name, &servers).await else { return false };
+        !found.is_empty() && !found.contains(&address) && found.is_disjoint(&servers)
+    }
+
+    /// Visits `entrance` with the strictest request that works, and follows redirects to `hosts`.
+    async fn sample_within(&self, hosts: Arc<[String]>, entrance: Entrance, address: IpAddr) -> Target {
         let mut request = Request { entrance, address, hosts, trust: Trust::Platform, has_query: true };
         let mut seen = self.visit(&request).await;
 

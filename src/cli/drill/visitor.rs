@@ -130,7 +130,7 @@ impl Usual {
 pub(super) struct Request {
     pub(super) entrance: Entrance,
     pub(super) address: IpAddr,
-    /// The names of the site.
+    /// The names to which redirects are followed. `sources` resolves each of them.
     pub(super) hosts: Arc<[String]>,
     pub(super) trust: Trust,
     /// Whether to add a random query. Some sites refuse unknown parameters.
