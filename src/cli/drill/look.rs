@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use picored_core::config::{Check, Resolver};
+use picored_core::config::{Check, Mode, Resolver};
 use picored_core::types::drill::DrillStep;
 use picored_core::types::event::EventKind;
 use picored_core::types::status::{DnsStatus, Status};
@@ -25,6 +25,12 @@ const SETTLE_TIME: Duration = Duration::from_secs(15);
 const MAX_CATCH_UP: Duration = Duration::from_secs(300);
 /// A wait of this length is announced.
 const LONG_WAIT: Duration = Duration::from_secs(30);
+
+const TEST_PRIMARY: &str = "With `mode = \"primary\"`, the drill only looks. To test the failover, promote another server, \
+                            see in `picored status` that DNS follows, and switch back. With the recipe in `picored help \
+                            standby`, run `sudo standby take-over` on the standby, and then on the first server.";
+const TEST_SINGLE: &str = "With `mode = \"single\"`, the drill only looks. For a real switchover, run `picored maintenance \
+                           on` on the server that is in DNS, and then `picored maintenance off`.";
 
 pub(super) async fn look(drill: &Drill, report: &mut Report) -> Result<Plan, Abort> {
     let status = settled_status(drill, report).await?;
@@ -57,6 +63,7 @@ pub(super) async fn look(drill: &Drill, report: &mut Report) -> Result<Plan, Abo
     for site in &plan.sites {
         record_look(site, report);
     }
+    report.untested.add_for_plan(&plan, &drill.server);
 
     announce(drill, &plan, &status, report);
     Ok(plan)
@@ -128,7 +135,16 @@ fn possible_causes(answers: &Comparison) -> String {
 /// Says what follows, if that is unexpected.
 fn announce(drill: &Drill, plan: &Plan, status: &Status, report: &Report) {
     if plan.only_looks {
-        return report.note("In the modes `single` and `primary`, the drill only looks.");
+        let has_primary = drill.config.apps.iter().any(|app| app.selection.mode == Mode::Primary);
+        return report.note(if has_primary { TEST_PRIMARY } else { TEST_SINGLE });
+    }
+
+    if drill.commands.is_some() && plan.sites.iter().any(Site::is_published_here) {
+        report.note(format!(
+            "Visitors who stay connected to {} will get errors while the application is stopped. To let them move first, \
+             see `picored help open-pages`.",
+        drill.server
+    ));
     }
 
     let ttl = plan.reported_ttl(status).max(plan.served_ttl);

@@ -24,6 +24,7 @@ mod restore;
 mod sources;
 mod survey;
 mod turn;
+mod untested;
 mod visitor;
 mod zone;
 
@@ -45,6 +46,7 @@ use self::failover::Failover;
 use self::plan::Plan;
 use self::report::{Abort, Report};
 use self::turn::Turn;
+use self::untested::Gravity;
 use self::visitor::Visitor;
 use super::common::client::Daemon;
 use super::common::interrupts::Interrupts;
@@ -143,12 +145,14 @@ impl Drill {
         for protection in status.protection {
             let app = &protection.app;
             if let Some(failed) = status.drills.iter().find(|it| it.app == *app && it.result == DrillResult::Failed) {
-                report.limit(format!(
-                    "the failure of an earlier drill of {app}, which stays a warning: {}",
-                    failed.reason
-                ));
+                report.untested.add(
+                    Gravity::Known,
+                    format!("the failure of an earlier drill of {app}, which stays a warning: {}", failed.reason),
+                );
             } else if !matches!(protection.state, Protection::Protected | Protection::PlannedWork) {
-                report.limit(format!("what `picored status` says of {app}: {}", protection.text));
+                report
+                    .untested
+                    .add(Gravity::Known, format!("what `picored status` says of {app}: {}", protection.text));
             }
         }
     }

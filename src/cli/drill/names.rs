@@ -15,6 +15,8 @@ use crate::net::resolver;
 pub(super) const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of addresses or names in a sentence.
 pub(super) const MAX_LISTED: usize = 6;
+/// Replaces the `*` of a wildcard.
+const WILDCARD_LABEL: &str = "picored-drill";
 
 pub(super) type Addresses = BTreeSet<IpAddr>;
 
@@ -49,7 +51,12 @@ impl Answer {
 
 /// The name under which visitors ask for `record`, which may be a wildcard.
 pub(super) fn host(record: &str) -> String {
-    record.replacen('*', "picored-drill", 1).to_lowercase()
+    record.replacen('*', WILDCARD_LABEL, 1).to_lowercase()
+}
+
+/// Whether [`host`] has made this name up.
+pub(super) fn stands_for_wildcard(name: &str) -> bool {
+    name.split('.').next() == Some(WILDCARD_LABEL)
 }
 
 /// `None` if the resolver gives no usable answer.

@@ -42,6 +42,8 @@ pub(super) struct Site {
     pub(super) backups: Vec<String>,
     /// The other servers that should serve the site, but are not healthy now.
     pub(super) unhealthy: Vec<String>,
+    /// Whether a server has a certificate that the system's roots accept.
+    pub(super) has_public_certificate: bool,
     /// The visits that show whether this server serves the site.
     pub(super) own_targets: Vec<Target>,
     /// The visits that must keep working while it is out.
@@ -150,6 +152,7 @@ impl Site {
             remaining: addresses(&remaining),
             backups: remaining.iter().filter(|(_, it)| it.standby).map(|(server, _)| (*server).clone()).collect(),
             unhealthy: unhealthy.iter().map(|(server, _)| (*server).clone()).collect(),
+            has_public_certificate: false,
             own_targets: Vec::new(),
             watched: Vec::new(),
         })

@@ -12,6 +12,7 @@ use serde::Serialize;
 
 use super::evidence::{Evidence, Fault};
 use super::printer::Printer;
+use super::untested::{Gravity, Untested};
 use crate::admin::RecordDrill;
 use crate::admin::client::ClientError;
 use crate::cli::common::output;
@@ -103,7 +104,7 @@ pub(super) struct Report {
     gaps: Vec<Gap>,
     /// The applications that the drill leaves out, each with the reason.
     excluded: BTreeMap<AppName, String>,
-    not_tested: Vec<String>,
+    pub(super) untested: Untested,
 }
 
 impl Report {
@@ -117,7 +118,7 @@ impl Report {
             evidence: Evidence::default(),
             gaps: Vec::new(),
             excluded: BTreeMap::new(),
-            not_tested: Vec::new(),
+            untested: Untested::default(),
         }
     }
 
@@ -182,16 +183,13 @@ impl Report {
 
     /// Lists something as not tested. The drill can pass nevertheless.
     pub(super) fn limit(&mut self, text: impl Into<String>) {
-        let text = text.into();
-        if !self.not_tested.contains(&text) {
-            self.not_tested.push(text);
-        }
+        self.untested.add(Gravity::Limit, text);
     }
 
     /// Lists something as not tested, so that `app`, or each application, passes only in part.
     pub(super) fn gap(&mut self, app: Option<&AppName>, text: impl Into<String>) {
         let text = text.into();
-        self.limit(&text);
+        self.untested.add(Gravity::Gap, &text);
         self.gaps.push(Gap { app: app.cloned(), text });
     }
 
@@ -236,8 +234,9 @@ impl Report {
     pub(super) fn finish(mut self) -> anyhow::Result<ExitCode> {
         let best = if self.gaps.is_empty() { Outcome::Passed } else { Outcome::Partial };
         let result = self.worst_step().result.max(best);
-        self.limit("whether the other servers have the same data, files and further pages");
-        self.limit("a dead machine, the chat, other networks and resolvers, and the full load");
+        self.untested.add(Gravity::General, "whether the other servers have the same data, files and further pages");
+        self.untested
+            .add(Gravity::General, "a dead machine, the chat, other networks and resolvers, and the full load");
 
         self.note("");
         self.printer.print(self.summary(result));
@@ -247,7 +246,7 @@ impl Report {
                 "node": self.server,
                 "result": result,
                 "steps": self.steps,
-                "not_tested": self.not_tested,
+                "not_tested": self.untested.texts(),
             }))?;
         }
         Ok(if result <= Outcome::Partial { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -266,7 +265,7 @@ impl Report {
         view.heading(format!("The drill of {} {words}.", self.server));
         if !matches!(result, Outcome::Refused | Outcome::Interrupted) {
             view.paragraph("Not tested:");
-            for text in &self.not_tested {
+            for text in self.untested.texts() {
                 view.item("- ", text);
             }
         }

@@ -40,12 +40,13 @@ pub(super) struct Survey<'a> {
 impl Survey<'_> {
     /// Surveys each name, which comes with the addresses of its proxy, if any. Adds the visits for later steps to the site.
     pub(super) async fn run(&mut self, names: &[(String, Addresses)]) -> Result<(), Abort> {
-        let mut unserved = Vec::new();
+        let (mut homes, mut unserved) = (Vec::new(), Vec::new());
         for (host, proxy) in names {
             match self.learn(host, proxy).await {
                 Ok(mut targets) => {
                     self.look_past_welcome_page(&mut targets).await?;
                     self.compare_servers(&targets, !proxy.is_empty()).await?;
+                    homes.push((host.as_str(), targets.swap_remove(0)));
                 }
                 Err(reason) => unserved.push(reason),
             }
@@ -58,6 +59,7 @@ impl Survey<'_> {
         if !self.site.watched.is_empty() && home_pages.all(|it| it.usual.samples[0].other_site().is_some()) {
             self.gap(format!("the site to which {} redirects its visitors", self.site.app.name));
         }
+        self.report.untested.add_unchecked_names(&self.site.app, &homes);
         for reason in unserved {
             self.report.limit(format!("a name that no server serves: {reason}"));
         }
@@ -168,6 +170,7 @@ impl Survey<'_> {
     async fn compare_servers(&mut self, targets: &[Target], is_proxied: bool) -> Result<(), Abort> {
         let main = &targets[0];
         self.report_limits(main);
+        self.site.has_public_certificate |= self.has_public_certificate(main, is_proxied).await;
 
         if is_proxied {
             self.site.watched.extend_from_slice(targets);
@@ -187,6 +190,18 @@ impl Survey<'_> {
             }
         }
         self.compare_own(targets).await
+    }
+
+    async fn has_public_certificate(&self, main: &Target, is_proxied: bool) -> bool {
+        if !main.request.verifies_certificate() {
+            return false;
+        }
+
+        // A proxy renews its own certificate, so only that of the origin counts.
+        match self.site.own.first().filter(|_| is_proxied) {
+            Some(origin) => self.visit(&main.at(*origin).request).await.status().is_some(),
+            None => true,
+        }
     }
 
     async fn compare_own(&mut self, targets: &[Target]) -> Result<(), Abort> {

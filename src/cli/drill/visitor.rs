@@ -137,6 +137,13 @@ pub(super) struct Request {
     pub(super) has_query: bool,
 }
 
+impl Request {
+    /// Whether it needs a certificate that the system's roots accept.
+    pub(super) fn verifies_certificate(&self) -> bool {
+        matches!(&self.entrance, Entrance::Home(url) if url.scheme() == "https") && self.trust == Trust::Platform
+    }
+}
+
 impl std::fmt::Display for Request {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match &self.entrance {
