@@ -1,13 +1,11 @@
-//! The steps of a drill that change something: `remove`, `dns`, `drain` and `stop`.
+//! The steps of a drill that change something: `remove`, which has its own file, and then `dns`, `drain` and `stop`.
 //!
 //! A signal or a failed visit can cancel them at any await, so they record what `restore` must undo before they do it.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use picored_core::config::{App, Check, Drain};
 use picored_core::types::drill::DrillStep;
-use picored_core::types::status::{DnsStatus, Status, all};
 use picored_core::types::text::list;
 use picored_core::types::uptime::length;
 use tokio::time::sleep;
@@ -16,6 +14,7 @@ use super::command::{Commands, Running};
 use super::evidence::Fault;
 use super::names::{self, Comparison, Expiry, LOOKUP_INTERVAL, MAX_LISTED, spoken};
 use super::plan::{Plan, Site};
+use super::remove::is_removed;
 use super::report::{Abort, Report};
 use super::turn::Turn;
 use super::visitor::Seen;
@@ -71,72 +70,6 @@ impl<'a> Failover<'a> {
             self.report.evidence.pass(&site.app.name, step);
         }
         self.report.pass(text);
-    }
-
-    /// Waits until the turn has begun, and each handler has written a record without this server.
-    async fn remove(&mut self) -> Result<(), Abort> {
-        let server = &self.drill.server;
-        let limit = self.drill.config.node.drain.timeout;
-        let deadline = Instant::now() + limit;
-        self.report.begin(DrillStep::Remove);
-        self.report.wait(&format!("taking {server} out of the record"), deadline);
-
-        let (mut has_begun, mut last_error) = (false, None);
-        loop {
-            let status = self.drill.status().await?;
-            let sections = self.plan.dns(&status);
-            has_begun |= status.turns.iter().any(|it| it.node == *server && it.phase.is_maintenance());
-            if let Some(failure) = sections.iter().find_map(|dns| dns.failure.as_ref()) {
-                last_error = Some(format!("the handler failed on {}: {}", failure.node, failure.reason));
-            }
-            if has_begun && sections.iter().all(|dns| is_removed(&status, dns)) {
-                return self.judge_writers(&status);
-            }
-
-            if Instant::now() >= deadline {
-                let cause = last_error.unwrap_or_else(|| format!("it {}", self.turn.activity()));
-                if !has_begun {
-                    return Err(Abort::refused(format!("{server} got no turn: {cause}"), "See `picored status`."));
-                }
-                let text = format!("{server} is still in the record after {}: {cause}", length(limit));
-                let remedy =
-                    "The token may lack the right to change or delete records. `picored events` shows each run.";
-                return Err(Abort::failed(text, remedy));
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    /// Fails if another server has stood in for the leader: after that server's death, nobody could write.
-    fn judge_writers(&mut self, status: &Status) -> Result<(), Abort> {
-        let server = &self.drill.server;
-        let mut writers = BTreeSet::new();
-        for Site { app, .. } in self.plan.sites.iter().filter(|site| !site.is_published_here()) {
-            self.report.gap(Some(&app.name), format!("a change of DNS for {}, because {server} is a backup", app.name));
-        }
-
-        for site in self.plan.sites.iter().filter(|site| site.is_published_here()) {
-            for dns in status.dns.iter().filter(|dns| dns.app == site.app.name.as_str()) {
-                let Some(writer) = names::receipt(status, dns).map(|it| &it.node) else { continue };
-                if let Some(failing) = failing_runner(status, dns, writer) {
-                    let text = format!("{failing} could not write the record, so {writer} stood in");
-                    let remedy =
-                        format!("Its token may lack the right to write. Correct it, and restart picored on {failing}.");
-                    return Err(Abort::failed(text, remedy));
-                }
-                writers.insert(writer);
-            }
-            self.report.evidence.pass(&site.app.name, DrillStep::Remove);
-        }
-
-        if writers.is_empty() {
-            self.report.skip(format!("{server} is not in DNS"));
-            return Ok(());
-        }
-        let writers = all(&Vec::from_iter(writers));
-        self.report.pass(format!("{writers} wrote the record without {server}"));
-        self.report.limit(format!("another server's right to write: restart picored on {writers}, and drill again"));
-        Ok(())
     }
 
     /// Asks DNS until it serves the change.
@@ -339,18 +272,6 @@ impl<'a> Failover<'a> {
         }
         Ok(&[DrillStep::Stop, DrillStep::Check])
     }
-}
-
-/// Whether the last write of this handler lacks this server.
-fn is_removed(status: &Status, dns: &DnsStatus) -> bool {
-    names::receipt(status, dns).is_some_and(|it| !it.published.contains(&status.node))
-}
-
-/// A server other than `writer` on which the handler has failed lately.
-fn failing_runner<'a>(status: &'a Status, dns: &DnsStatus, writer: &str) -> Option<&'a String> {
-    let handler = status.handlers.iter().find(|it| dns.handler.as_ref() == Some(&it.name))?;
-    let failing = handler.failing.iter().filter(|it| it.scope.as_ref().is_none_or(|app| *app == dns.app));
-    failing.map(|it| &it.node).find(|node| *node != writer)
 }
 
 /// By when the check of `app` must have noticed a stop.

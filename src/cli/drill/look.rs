@@ -23,6 +23,8 @@ use crate::admin::client;
 const SETTLE_TIME: Duration = Duration::from_secs(15);
 /// The longest TTL that is waited for before a drill.
 const MAX_CATCH_UP: Duration = Duration::from_secs(300);
+/// The pause before a provider is asked again after an error.
+const PROVIDER_PAUSE: Duration = Duration::from_secs(2);
 /// A wait of this length is announced.
 const LONG_WAIT: Duration = Duration::from_secs(30);
 
@@ -178,12 +180,27 @@ impl Look<'_> {
         let own = self.status.handlers.iter().find(|it| dns.handler.as_ref() == Some(&it.name));
         let (Some(Ok(handler)), Ok(app)) = (own.map(|it| it.name.parse()), dns.app.parse()) else { return Ok(()) };
         let server = &self.drill.server;
-        let reason = match client::run(&self.drill.socket, &handler, EventKind::Reconcile, Some(&app), true).await {
+        let dry_run = async || client::run(&self.drill.socket, &handler, EventKind::Reconcile, Some(&app), true).await;
+
+        let mut ended = dry_run().await;
+        if ended.as_ref().is_ok_and(|run| may_pass(run.ended_as.as_deref())) {
+            sleep(PROVIDER_PAUSE).await;
+            ended = dry_run().await;
+        }
+
+        let reason = match ended {
             Ok(run) if run.ended_as.as_deref() == Some("done") => return Ok(()),
             // The handler got a stub instead of the provider's answer.
             Ok(run) if run.requests.iter().any(|it| !it.sent && it.has_status()) => {
                 self.report.limit(format!("whether {handler} works on {server}: a dry run cannot tell"));
                 return Ok(());
+            }
+            Ok(run) if may_pass(run.ended_as.as_deref()) => {
+                let text = format!("{handler} cannot read the record from {server} now: {}", run.text);
+                return Err(Abort::refused(
+                    text,
+                    "The provider may be down or out of reach. Drill again when it answers.",
+                ));
             }
             Ok(run) => run.text,
             Err(error) => error.to_string(),
@@ -311,6 +328,11 @@ impl Look<'_> {
         let found = Addresses::from_iter(reports.flat_map(|it| it.addresses.clone()));
         check_no_foreign(&list(&dns.records, MAX_LISTED), &(&found - &names::controlled(self.status, record)))
     }
+}
+
+/// Whether a run that has `ended_as` this may succeed without any repair.
+fn may_pass(ended_as: Option<&str>) -> bool {
+    matches!(ended_as, Some("retry" | "retry-after"))
 }
 
 fn check_no_foreign(name: &str, foreign: &Addresses) -> Result<(), Abort> {

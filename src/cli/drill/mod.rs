@@ -19,6 +19,7 @@ mod look;
 mod names;
 mod plan;
 mod printer;
+mod remove;
 mod report;
 mod restore;
 mod sources;

@@ -104,6 +104,8 @@ pub struct RunFailure {
     pub reason: String,
     /// Whether the run could not even connect. Earlier releases do not say.
     pub is_unreached: bool,
+    /// Whether the handler has said that a retry cannot help, as after a rejected token. Releases up to 0.7.0 do not say.
+    pub is_permanent: bool,
 }
 
 /// A handler, as described to a node that lacks it.

@@ -2,10 +2,11 @@
 
 use picored_core::types::drill::DrillStep::{Check, Dns, Full, Look, Remove, Return, Start, Stop};
 use picored_core::types::drill::{DrillReport, DrillStep};
+use picored_core::types::event::RunEnd;
 use picored_core::types::status::DrillResult::{Failed, Partial, Passed, Refused};
 use picored_core::types::status::{DrillResult, ProblemKind, ProblemStatus, Protection};
 
-use crate::net::{Net, www};
+use crate::net::{Net, node_name, www};
 
 /// The steps that a drill without `--stop` passes.
 const WITHOUT_STOP: &[DrillStep] = &[Look, Remove, Dns, Return];
@@ -92,4 +93,23 @@ fn failure_that_0_7_0_has_stored_needs_a_full_drill() {
     assert_eq!(drill(&mut net, Partial, None, WITHOUT_STOP), Failed);
     assert!(warning(&net).unwrap().remedy.contains("--stop"));
     assert_eq!(drill(&mut net, Partial, None, &[Full]), Partial);
+}
+
+#[test]
+fn each_server_can_tell_a_refused_writer_from_a_passing_error() {
+    for (end, is_refused) in [(RunEnd::Permanent("403".into()), true), (RunEnd::Retry("503".into()), false)] {
+        let mut net = Net::settled(1, 3);
+        let first = net.writer().unwrap();
+        let refused_on = |net: &Net| [0, 1, 2].map(|machine| net.node(machine).status().dns.remove(0).refused_on);
+
+        net.run_ends.insert(first, end);
+        net.set_apps(2, false);
+        net.run(30_000);
+        assert_ne!(net.writer(), Some(first));
+        assert_eq!(refused_on(&net), [(); 3].map(|()| is_refused.then(|| node_name(first).to_string())));
+
+        net.run_ends.clear();
+        net.run(1_800_000);
+        assert_eq!(refused_on(&net), [None, None, None]);
+    }
 }

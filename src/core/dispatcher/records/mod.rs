@@ -308,6 +308,7 @@ impl RecordStore {
             disabled: records.disabled().to_vec(),
             ttl: records.ttl.map(|ttl| ttl.as_millis().div_ceil(1000) as u64),
             failure: records.failure_status(known),
+            refused_on: self.reports.get(&records.scope).and_then(|runs| Some(runs.refused_on.as_ref()?.to_string())),
             warning: records.warning(),
             names: records.name_status(known),
             records: records.names,

@@ -46,6 +46,8 @@ pub(super) struct Runs {
     pub(super) success: Option<Success>,
     /// The failure since that success.
     failure: Option<Failure>,
+    /// The last node whose run has failed permanently, until it reports another result. This outlasts the success of a stand-in.
+    pub(super) refused_on: Option<NodeName>,
     /// The revision of the receipt when the provider refused this node a change, until a write has succeeded.
     refused_at: Option<String>,
     /// When a run last wrote any name.
@@ -133,12 +135,13 @@ impl Runs {
             Message::RunReport(Box::new(report.fit(&known.settings.name)))
         };
         match (&self.failure, &self.success) {
-            (Some(Failure { since, is_delay, is_unreached, reason, names, warning, .. }), _) => {
+            (Some(Failure { node, since, is_delay, is_unreached, reason, names, warning, .. }), _) => {
                 let failure = RunFailure {
                     age: known.seen.at.since(*since),
                     is_delay: *is_delay,
                     reason: reason.clone(),
                     is_unreached: *is_unreached,
+                    is_permanent: self.refused_on.as_ref() == Some(node),
                 };
                 let dns = DnsReport { names: names.clone(), warning: warning.clone(), ..DnsReport::default() };
                 vec![report(dns, Some(failure))]
@@ -191,7 +194,8 @@ impl RecordStore {
                 let age = earlier.map_or(Duration::ZERO, |earlier| now.at.since(earlier.since));
                 let FailedNames { reason, names, states } = self.failed_names(known, (handler, &scope), draft, end);
                 let (is_delay, is_unreached) = (matches!(end, RunEnd::RetryAfter(..)), contact == Contact::Failed);
-                let failure = RunFailure { age, is_delay, reason, is_unreached };
+                let is_permanent = matches!(end, RunEnd::Permanent(_));
+                let failure = RunFailure { age, is_delay, reason, is_unreached, is_permanent };
                 (DnsReport { names, warning, ..DnsReport::default() }, Some(failure), states)
             }
         };
@@ -314,7 +318,12 @@ impl RecordStore {
         let kept = before.iter().copied().filter(|_| failure.is_some());
         runs.unusable = unusable::bounded(unusable.into_iter().chain(kept));
         let must_govern = runs.unusable != before;
-        if let Some(RunFailure { age, is_delay, reason, is_unreached }) = failure {
+        if failure.as_ref().is_some_and(|it| it.is_permanent) {
+            runs.refused_on = Some(node.clone());
+        } else if runs.refused_on.as_ref() == Some(&node) {
+            runs.refused_on = None;
+        }
+        if let Some(RunFailure { age, is_delay, reason, is_unreached, .. }) = failure {
             let (since, reason) = (now.at.before(age), shorten(&reason, MAX_REASON));
             let DnsReport { names, warning, .. } = dns;
             runs.failure =

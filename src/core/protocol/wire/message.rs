@@ -73,7 +73,7 @@ impl Wire for RunFailure {
             self.age.write(to);
             self.is_delay.write(to);
             self.reason.write(to);
-            write_optional(to, &[bytes(&self.is_unreached)], &Later::default());
+            write_optional(to, &[bytes(&self.is_unreached), bytes(&self.is_permanent)], &Later::default());
         });
     }
 
@@ -84,6 +84,7 @@ impl Wire for RunFailure {
             is_delay: Wire::read(fields)?,
             reason: Wire::read(fields)?,
             is_unreached: super::read_optional(fields)?,
+            is_permanent: super::read_optional(fields)?,
         })
     }
 }

@@ -117,6 +117,7 @@ fn one_of_each() -> Vec<Message> {
                 is_delay: true,
                 reason: "b".into(),
                 is_unreached: false,
+                is_permanent: false,
             }),
             unusable: Vec::new(),
             states: Vec::new(),
@@ -151,8 +152,13 @@ fn largest_reports_fit_into_a_datagram() {
         proxied: vec!["x".repeat(50)],
     };
     let (app, dns) = (AppName::new(&longest).unwrap(), found.validated());
-    let failure =
-        Some(RunFailure { age: Duration::MAX, is_delay: false, reason: "x".repeat(MAX_REASON), is_unreached: true });
+    let failure = Some(RunFailure {
+        age: Duration::MAX,
+        is_delay: false,
+        reason: "x".repeat(MAX_REASON),
+        is_unreached: true,
+        is_permanent: true,
+    });
     let names = DnsReport { names: dns.names.clone(), warning: dns.warning.clone(), ..DnsReport::default() };
     let success = RunReport {
         handler,

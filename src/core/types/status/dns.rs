@@ -25,6 +25,9 @@ pub struct DnsStatus {
     pub ttl: Option<u64>,
     /// Why the last run failed, unless a run on any node has succeeded since.
     pub failure: Option<DnsFailure>,
+    /// The last server whose run has failed permanently, as with a rejected token, even if another has written since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refused_on: Option<String>,
     /// A problem that the handler reported although its last run succeeded.
     pub warning: Option<String>,
     /// While runs fail, the state of each name. It is newer than the receipt.
