@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""`picored drill` passes on real parts, loses no visit, and refuses to rely on a server with a wrong certificate.
+"""`picored drill` passes on real parts, loses no visit, and finds a wrong certificate and a name server that lags.
 
 Usage: PICORED=target/debug/picored tests/site/drills.py [SERVERS...]    (by default a site of 2, and one of 3)
 
@@ -22,6 +22,7 @@ from proxies import NAME, NGINX, NGINX_HTTPS, PICORED, RUN_NGINX, SERVICES, Serv
 from setups import TOKEN, UNBOUND, start_dns
 
 TTL = 4
+SECONDARY = "11.0.0.54"
 PAGE = "<title>Shop</title>"
 APPLICATION = f"""pid /run/shop.pid; events {{}}
 http {{ access_log off; server {{ listen 127.0.0.1:8080; return 200 "{PAGE}"; }} }}"""
@@ -102,9 +103,27 @@ def drill_each(servers: list[Server]) -> None:
     for server in servers:
         lines = server.run(DRILL)
         assert f"The drill of {server.name} passed." in lines, lines
+        assert "the renewal of certificates" in lines, lines
         assert json.loads(server.run(f"{PICORED} status --json"))["drills"][0]["result"] == "passed"
         assert record() == [it.ipv4 for it in servers]
     print(lines)
+
+
+def drill_with_lagging_name_server(server: Server) -> None:
+    """Gives the zone a name server that keeps today's record."""
+    data = [f'local-data: "site.example.net. {TTL} A {address}"' for address in record()]
+    settings = UNBOUND.partition("auth-zone:")[0].replace(SERVICES, SECONDARY)
+    Path("secondary.conf").write_text(settings + "\n".join(['local-zone: "." static', *data, ""]))
+    ip(f"address add {SECONDARY}/32 dev lan")
+    subprocess.Popen(["unbound", "-d", "-c", "secondary.conf"], stderr=subprocess.DEVNULL)
+    output(f"pdnsutil --config-dir=. add-record example.net ns1 A {SECONDARY}")
+    wait_for("the resolver knows it", lambda: SECONDARY in output(f"dig +short @{SERVICES} ns1.example.net"))
+    wait_for("it answers", lambda: server.ipv4 in output(f"dig +short @{SECONDARY} site.example.net"))
+
+    drill = server.attempt(DRILL)
+    assert drill.returncode == 1 and "ns1.example.net still has this server" in drill.stdout, drill.stdout
+    assert "If this drill is killed" not in drill.stdout, drill.stdout
+    report("a name server that lags failed the drill before the application was stopped")
 
 
 def main(count: int, lab: Path) -> None:
@@ -138,6 +157,8 @@ def main(count: int, lab: Path) -> None:
     report(f"each of {count} servers passed its drill, and all {len(visits.result())} visits got the page")
 
     last = servers[-1]
+    drill_with_lagging_name_server(last)
+
     last.run("sed -i 's|/site[.]|/wrong.|g' /etc/proxy.toml")
     proxies[-1].kill()
     proxies[-1].wait()
@@ -146,6 +167,7 @@ def main(count: int, lab: Path) -> None:
 
     lines = servers[0].attempt(DRILL).stdout
     assert "REFUSED" in lines and f"https://{NAME}/ at {last.ipv4} gives no answer" in lines, lines
+    assert json.loads(servers[0].run(f"{PICORED} status --json"))["drills"][0]["result"] == "failed"
     report(f"a wrong certificate on {last.name} stopped the drill before any change")
 
 
