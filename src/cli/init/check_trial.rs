@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use picored_core::types::failure::FailureKind;
 use url::Url;
 
 use super::answers::{Answers, Check, is_url};
@@ -37,7 +38,7 @@ pub(super) fn run(answers: &mut Answers) -> Result<(), String> {
     if let Err(why) = trial::check(&app) {
         return Err(match &check {
             Check::Site(site) => {
-                let advice = advice(site, responses.last(), &why).map(|it| format!(". {it}")).unwrap_or_default();
+                let advice = advice(site, responses.last(), &why.kind).map(|it| format!(". {it}")).unwrap_or_default();
                 format!("the check fails now for {} at {}: {why}{advice}", site.url, site.address)
             }
             Check::Given(_) => format!("the check fails now: {why}"),
@@ -106,12 +107,12 @@ fn reaches_application(site: &SiteCheck, last: Option<&Response>) -> Result<(), 
     Ok(())
 }
 
-/// The likely cause of a failure, and its remedy. `why` is the check's own reason.
-fn advice(site: &SiteCheck, last: Option<&Response>, why: &str) -> Option<String> {
+/// The likely cause of a failure, and its remedy. `kind` is that of the check's own failure.
+fn advice(site: &SiteCheck, last: Option<&Response>, kind: &FailureKind) -> Option<String> {
     // nginx completes the handshake, and then refuses with a page.
     let page_asks =
         last.is_some_and(|it| it.status == 400 && String::from_utf8_lossy(&it.body).contains("certificate"));
-    if page_asks || why.contains("client_cert") {
+    if page_asks || *kind == FailureKind::NoClientCertificate {
         return Some(format!(
             "The web server wants a client certificate. Check {OWN_PORT}, or add client_cert = \"FILE\" to the check: \
              {SEE_SECRETS}"
@@ -130,7 +131,7 @@ fn advice(site: &SiteCheck, last: Option<&Response>, why: &str) -> Option<String
         Some(404 | 421) => "The web server seems to lack this name or this page: check a page that exists".to_owned(),
         Some(429) => "The page has a rate limit: check a page without one".to_owned(),
         Some(502..=504) => "The application behind the web server seems to be down".to_owned(),
-        Some(200..=299) if why.contains("certificate") => {
+        Some(200..=299) if matches!(kind, FailureKind::Certificate { .. }) => {
             "If only a CDN sees this certificate, and accepts it, add tls_skip_verify = true to the check".to_owned()
         }
         None if site.url.scheme() == "https" => format!("If a CDN provides HTTPS for this server, check {OWN_PORT}"),

@@ -13,11 +13,11 @@ use hyper_util::rt::TokioIo;
 use rustls::client::verify_server_name;
 use rustls::pki_types::ServerName;
 use rustls::server::ParsedCertificate;
-use tokio::net::TcpStream;
 use tokio::time::{timeout, timeout_at};
 use url::{Position, Url};
 
 use crate::cli::common::runtime::runtime;
+use crate::net::dial;
 use crate::net::tls::{self, Tls};
 
 /// The limit for the whole request. It outlasts a slow page, or a silent first resolver.
@@ -80,9 +80,10 @@ impl Request<'_> {
         let host = self.url.host_str().context("the URL has no host")?.trim_matches(['[', ']']);
         let port = self.url.port_or_known_default().context("the URL has no port")?;
         let stream = match self.address {
-            Some(address) => TcpStream::connect((address, port)).await?,
-            None => TcpStream::connect((host, port)).await?,
+            Some(address) => dial::connect(&[address], port, TIMEOUT).await,
+            None => dial::connect_to_host(host, port, TIMEOUT).await,
         };
+        let stream = stream.map_err(anyhow::Error::msg)?;
         if self.url.scheme() == "http" {
             return self.ask(stream).await;
         }
@@ -90,7 +91,7 @@ impl Request<'_> {
         let name = ServerName::try_from(host.to_owned())?;
         let client = if self.verifies { Tls::default().platform().await } else { tls::trusting_anyone() };
         let client = client.map_err(anyhow::Error::msg)?;
-        let stream = tls::handshake(client, name.clone(), stream).await.map_err(anyhow::Error::msg)?;
+        let stream = tls::handshake(client, name.clone(), stream).await?;
         if let Some([certificate, ..]) = stream.get_ref().1.peer_certificates() {
             *has_name = ParsedCertificate::try_from(certificate).is_ok_and(|it| verify_server_name(&it, &name).is_ok());
         }

@@ -6,12 +6,13 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
+use picored_core::types::failure::{CertificateFault, Failure, FailureKind};
+use picored_core::types::site_names::SiteNames;
 use url::{Position, Url};
 
 use super::request::{Reply, Request, Response, authority};
 use crate::checks::browse::title_text;
 use crate::cli::common::quoting::quoted;
-use crate::net::tls::SET_CA_FILE;
 
 /// The addresses that mean "this server" in a config that is copied to others.
 pub(super) const LOOPBACK: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
@@ -130,7 +131,10 @@ impl SiteCheck {
         if self.url.scheme() == "https" {
             let verified = Request { url: &self.url, address: Some(self.address), header: None, verifies: true }.send();
             // The dates are verified before the issuer, and the name after it.
-            let is_unknown = verified.response.is_err_and(|why| why.to_string().contains(SET_CA_FILE));
+            let failure = verified.response.err().and_then(|why| why.downcast::<Failure>().ok());
+            let kind = failure.map(|failure| failure.kind);
+            let is_unknown =
+                matches!(kind, Some(FailureKind::Certificate { fault: CertificateFault::UnknownIssuer, .. }));
             self.skips_verification = is_unknown && self.request().has_name;
         }
         self
@@ -295,11 +299,7 @@ impl Site {
 
 /// Whether `host` is one of `names`, with or without `www.`, or matches a wildcard among them.
 pub(super) fn covers(names: &[String], host: &str) -> bool {
-    let host = host.trim_end_matches('.');
-    names.iter().any(|name| match name.strip_prefix('*') {
-        Some(suffix) => host.ends_with(suffix),
-        None => name.trim_start_matches("www.") == host.trim_start_matches("www."),
-    })
+    SiteNames::from_iter(names).contains(host)
 }
 
 /// Whether this port accepts a connection.
@@ -334,17 +334,6 @@ mod tests {
             let expected =
                 format!("http = \"http://127.0.0.1/\", headers = {{ Host = \"{host}\" }}, follow_redirects = true");
             assert_eq!(Site::named(&names(records)).untried().keys(), expected);
-        }
-    }
-
-    #[test]
-    fn a_site_has_its_records_with_and_without_www() {
-        let records = names("www.example.org *.example.net");
-        for host in ["www.example.org", "example.org.", "a.b.example.net"] {
-            assert!(covers(&records, host), "{host}");
-        }
-        for host in ["login.example.org", "example.net", "badexample.net", "www.example.org.example.com"] {
-            assert!(!covers(&records, host), "{host}");
         }
     }
 }

@@ -10,10 +10,13 @@ use std::time::Duration;
 
 use picored_core::config::{App, Config};
 use picored_core::permissions::policy::{Host, Target, closed_range};
+use picored_core::types::certificate::Certificate;
+use picored_core::types::failure::Failure;
 
 use crate::checks::Prober;
 use crate::cli::common::quoting::quoted;
 use crate::cli::common::runtime::runtime;
+use crate::net::host;
 
 /// How long a name may take to be looked up, also if the first resolvers are silent.
 const LOOKUP: Duration = Duration::from_secs(15);
@@ -21,8 +24,8 @@ const LOOKUP: Duration = Duration::from_secs(15);
 const INTERNAL: [&str; 4] = ["private", "unique local", "carrier-grade NAT", "loopback"];
 
 /// Whether the website's check succeeds now.
-pub(super) fn check(app: &App) -> Result<(), String> {
-    probe(app, async |prober| prober.probe(app).await)?
+pub(super) fn check(app: &App) -> Result<(), Failure> {
+    probe(app, async |prober| prober.probe_with_certificate(app, &mut Certificate::Unchecked).await)?
 }
 
 /// Whether this HOST:PORT accepts a TCP connection.
@@ -50,11 +53,11 @@ pub(super) fn private_addresses(target: &Target) -> Vec<IpAddr> {
 /// The addresses of a host name, in order and each once. Empty if the lookup fails.
 pub(super) fn lookup(name: &str) -> Vec<IpAddr> {
     let Ok(runtime) = runtime() else { return Vec::new() };
-    let found = runtime.block_on(async { tokio::time::timeout(LOOKUP, tokio::net::lookup_host((name, 0))).await });
+    let found = runtime.block_on(async { tokio::time::timeout(LOOKUP, host::find(name)).await });
     // Do not wait for a thread that is blocked on a silent resolver.
     runtime.shutdown_background();
     let Ok(Ok(found)) = found else { return Vec::new() };
-    found.map(|address| address.ip()).collect::<BTreeSet<_>>().into_iter().collect()
+    BTreeSet::from_iter(found).into_iter().collect()
 }
 
 /// Runs `work` with a prober for `app`.

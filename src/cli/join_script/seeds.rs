@@ -3,7 +3,7 @@
 //! Each seed counts for the majority, so one that never answers again can cost the new server a failover. But the seed of a
 //! server that may return must stay, or a part of the cluster could take itself for the whole.
 
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
 
 use picored_core::config::{Config, ConfigFile, Seed};
 use picored_core::types::status::state;
@@ -12,6 +12,7 @@ use super::Args;
 use super::drop_in::gossip_address;
 use crate::admin::client;
 use crate::cli::common::runtime::runtime;
+use crate::net::host;
 use crate::storage::state_dir::StateDir;
 
 const CONSEQUENCE: &str = "it counts for the majority, and can prevent a failover";
@@ -107,8 +108,13 @@ fn presence(seed: &Seed, servers: &[(SocketAddr, Presence)]) -> Presence {
         let there = servers.iter().filter(|(known, _)| *known == address);
         there.map(|(_, presence)| *presence).min().unwrap_or(Presence::Missing)
     };
-    let addresses = written(seed).to_socket_addrs().unwrap_or_default();
-    addresses.map(at).min().unwrap_or(Presence::Missing)
+    match seed {
+        Seed::Address(address) => at(*address),
+        Seed::Name(name, port) => {
+            let addresses = host::find_blocking(name).unwrap_or_default();
+            addresses.into_iter().map(|ip| at(SocketAddr::new(ip, *port))).min().unwrap_or(Presence::Missing)
+        }
+    }
 }
 
 /// A seed as the config has it.
