@@ -20,12 +20,21 @@ OWN_HEADERS = ("connection", "content-length", "transfer-encoding")
 # The input of this run: `event`, `config`, `node`, `members`, `apps` and `values`.
 run: dict[str, Any] = json.loads(input())
 
+_source = ""
 _calls = sys.stdout
 _result: dict[str, Any] = {"text": "done"}
 
 
 class Permanent(Exception):
     """Fails the run without a retry."""
+
+
+class Failure(Exception):
+    """Fails the run with these keys of the result: `text`, and optionally `permanent` or `retry_after_ms`."""
+
+    def __init__(self, result: dict[str, Any]) -> None:
+        super().__init__(result["text"])
+        self.result = result
 
 
 def required(key: str) -> str:
@@ -71,7 +80,9 @@ class _Response(addinfourl):
     def __init__(self, url: str, answer: dict[str, Any]) -> None:
         headers = http.client.HTTPMessage()
         for key, value in answer["headers"].items():
-            headers[key] = value
+            # A cookie can contain a comma, so the joined header cannot be split.
+            for line in answer.get("cookies", [value]) if key == "set-cookie" else [value]:
+                headers[key] = line
 
         body = answer["body"].encode() if "body" in answer else base64.b64decode(answer["body_base64"])
         super().__init__(io.BytesIO(body), headers, url, answer["status"])
@@ -132,6 +143,19 @@ def _script_failure(error: Exception, source: str) -> dict[str, Any]:
     return failure
 
 
+def failure_of(error: Exception) -> dict[str, Any]:
+    """The result of a run that ends with this exception."""
+    if isinstance(error, Failure):
+        return error.result
+    if isinstance(error, Permanent):
+        return {"text": str(error), "permanent": True}
+    if isinstance(error, HTTPError):
+        return _status_failure(error)
+    if isinstance(error, URLError):
+        return {"text": str(error.reason), "permanent": str(error.reason).startswith(("denied: ", "invalid: "))}
+    return _script_failure(error, _source)
+
+
 def _execute(source: str) -> dict[str, Any] | None:
     """Runs the script, and returns its failure, if any."""
     script = sys.modules["__main__"] = type(sys)("__main__")
@@ -140,14 +164,8 @@ def _execute(source: str) -> dict[str, Any] | None:
     except SystemExit as end:
         if end.code not in (None, 0):
             raise
-    except Permanent as error:
-        return {"text": str(error), "permanent": True}
-    except HTTPError as error:
-        return _status_failure(error)
-    except URLError as error:
-        return {"text": str(error.reason), "permanent": str(error.reason).startswith(("denied: ", "invalid: "))}
     except Exception as error:
-        return _script_failure(error, source)
+        return failure_of(error)
     return None
 
 
@@ -157,6 +175,7 @@ if __name__ == "__main__":
     # On standard output, a printed dictionary would be taken for a call.
     sys.stdout = sys.stderr
 
-    _failure = _execute(sys.argv.pop(1))
+    _source = sys.argv.pop(1)
+    _failure = _execute(_source)
     print(json.dumps({"result": _failure or _result}), file=_calls, flush=True)
     sys.exit(1 if _failure else 0)

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
+use clap::builder::PossibleValuesParser;
 use picored_core::types::name::HandlerName;
 
 use super::language::Language;
@@ -25,7 +26,8 @@ Examples:
   picored handler new alert
   picored handler test alert/alert.js alert/cases.toml
   picored handler new --lang python tell-us
-  picored handler new --dns --lang python-script dns-acme")]
+  picored handler new --dns --lang python-script dns-acme
+  picored handler new --dns --example ionos dns-ionos")]
 pub(super) struct Args {
     /// The language
     #[arg(long, value_enum, default_value = "script")]
@@ -33,15 +35,27 @@ pub(super) struct Args {
     /// Start a DNS handler, as `picored help write-a-dns-handler` describes
     #[arg(long)]
     dns: bool,
+    /// Start from the finished script for this DNS provider. None has run against the live service
+    #[arg(long, value_name = "PROVIDER", requires = "dns", ignore_case = true, value_parser = providers())]
+    example: Option<String>,
     /// The new folder
     folder: PathBuf,
 }
 
+fn providers() -> PossibleValuesParser {
+    PossibleValuesParser::new(Language::ALL.iter().flat_map(|language| language.examples()))
+}
+
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let Args { lang, dns, folder } = args;
+    let Args { lang, dns, example, folder } = args;
     if *dns && !lang.has_dns() {
         let names: Vec<_> = Language::ALL.iter().filter(|it| it.has_dns()).map(|it| it.name).collect();
         bail!("there is no DNS template for {}: use --lang {}", lang.name, names.join(" or --lang "));
+    }
+
+    let example = example.as_deref().map(str::to_lowercase);
+    if example.as_deref().is_some_and(|provider| !lang.examples().contains(provider)) {
+        bail!("there is no such example for {}: leave out --lang", lang.name);
     }
 
     let shown = folder.display();
@@ -55,7 +69,11 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         bail!("{shown} exists already and is not empty: name another folder");
     }
 
-    let files = if *dns { lang.dns_files(name) } else { lang.files(name) };
+    let files = match &example {
+        Some(provider) => lang.example_files(provider, name),
+        None if *dns => lang.dns_files(name),
+        None => lang.files(name),
+    };
     for (path, text) in files {
         let path = folder.join(path);
         let parent = path.parent().unwrap_or(folder);
@@ -71,6 +89,11 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
          cd {}\n{steps}  picored handler test {handler} cases.toml\n",
         shell_word(folder)
     ))?;
+    if example.is_some() {
+        output::print(
+            "The script has never run against the live service. README.md has its section for the config.\n",
+        )?;
+    }
     Ok(ExitCode::SUCCESS)
 }
 

@@ -96,14 +96,24 @@ pub(super) fn http_answer(outcome: Result<http::Response, http::Error>) -> Value
         Err(http::Error { kind, reason }) => return error(&kind, &reason),
     };
     let mut headers = BTreeMap::<String, String>::new();
+    let mut cookies = Vec::new();
     for (name, value) in response.headers {
+        if name == "set-cookie" {
+            cookies.push(value.clone());
+        }
         headers.entry(name).and_modify(|all| all.extend([", ", value.as_str()])).or_insert(value);
     }
     let (key, body) = match String::from_utf8(response.body) {
         Ok(text) => ("body", text),
         Err(binary) => ("body_base64", BASE64.encode(binary.as_bytes())),
     };
-    json!({ "ok": (200..300).contains(&response.status), "status": response.status, "headers": headers, key: body })
+
+    let mut answer = json!({ "ok": (200..300).contains(&response.status), "status": response.status, "headers": headers, key: body });
+    // A cookie can contain a comma, so a program cannot split the joined header.
+    if !cookies.is_empty() {
+        answer["cookies"] = cookies.into();
+    }
+    answer
 }
 
 pub(super) fn local_answer(outcome: Result<bool, local::Error>) -> Value {

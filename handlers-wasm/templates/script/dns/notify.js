@@ -1,12 +1,13 @@
-// Keeps the A and AAAA records of one name pointed at the healthy servers.
+// Keeps the A and AAAA records of some names pointed at the healthy servers.
 // Adapt the description and the three functions to your provider's API. picored adds the token to each request.
 
 import { addresses, app, cluster, dnsRecord, ensureOk, number, optional, outcome, required } from "picored";
+import { invalid, permanent, retry, retryAfter } from "picored";
 
 export const description = {
   name: "notify",
   version: "1.0.0",
-  summary: "Keeps the address records of one name",
+  summary: "Keeps the address records of some names",
   wants: [
     { kind: "http", value: "GET {api}/zones/{zone}/records", reason: "Lists the records" },
     { kind: "http", value: "POST {api}/zones/{zone}/records", reason: "Adds an address" },
@@ -14,13 +15,15 @@ export const description = {
     { kind: "secret", value: "bearer", reason: "The API's token" },
     { kind: "config", value: "api", reason: "The API's URL" },
     { kind: "config", value: "zone", reason: "The zone, such as example.org" },
-    { kind: "config", value: "record", reason: "The name in the zone, such as www or @" },
+    { kind: "config", value: "record", reason: "The names in the zone, such as www or @" },
     { kind: "config", value: "ttl", reason: "Optional: the TTL of new records, 60 by default" },
     { kind: "config", value: "app", reason: "Optional: the application, if the handler sees several" },
   ],
   attributes: { writes: "dns", "default-timeout": "30s" },
 };
 
+/** The lowest TTL that the provider accepts. */
+const MIN_TTL = 1;
 /** The seconds that the provider may need until all its name servers serve a change. */
 const LAG = 60;
 
@@ -44,7 +47,7 @@ async function addRecord(name, type, address, ttl) {
   await api("POST", `/zones/${zone()}/records`, { name, type, content: address, ttl });
 }
 
-/** @param {Entry} record one of those that `listRecords` has returned */
+/** @param {Entry} record from the latest `listRecords`; nothing was written since */
 async function removeRecord(record) {
   await api("DELETE", `/zones/${zone()}/records/${record.id}`);
 }
@@ -68,12 +71,21 @@ function zone() {
   return optional("ascii:zone") ?? required("zone");
 }
 
-/** The record's name in the zone, and its full name. The setting can be either. */
+/** Maps each name in the zone to its full name. The setting can have either, and a list arrives with spaces. */
 function recordNames() {
-  const record = required("record") === "@" ? zone() : (optional("ascii:record") ?? required("record"));
-  const [name, apex] = [record, zone()].map((text) => text.toLowerCase().replace(/\.$/, ""));
-  if (name === apex) return ["@", apex];
-  return name.endsWith(`.${apex}`) ? [name.slice(0, -apex.length - 1), name] : [name, `${name}.${apex}`];
+  const setting = optional("ascii:record") ?? required("record");
+  if (/[,;]/.test(setting) || !setting.trim()) throw invalid("record", 'write a name, or a list such as ["@", "www"]');
+
+  const apex = zone().toLowerCase().replace(/\.$/, "");
+  /** @type {Map<string, string>} */
+  const names = new Map();
+  for (const word of setting.trim().split(/\s+/)) {
+    const name = word.toLowerCase().replace(/\.$/, "");
+    if (name === "@" || name === apex) names.set("@", apex);
+    else if (name.endsWith(`.${apex}`)) names.set(name.slice(0, -apex.length - 1), name);
+    else names.set(name, `${name}.${apex}`);
+  }
+  return names;
 }
 
 /** @param {Entry} record */
@@ -92,29 +104,99 @@ function addressOf({ address }) {
   throw new TypeError(`listRecords has returned a record whose address is ${address}`);
 }
 
+/**
+ * Lists one name. Another name, such as that of a mail server, may have the same addresses.
+ * @type {(name: string, fullName: string) => Promise<Entry[]>}
+ */
+async function ownRecords(name, fullName) {
+  return (await listRecords(name)).filter((record) => [name, fullName].includes(nameOf(record)));
+}
+
+/**
+ * Updates one name. It is listed again between two writes, because a write can change the other records' ids or sets.
+ * @type {(name: string, fullName: string, ttl: number) => Promise<import("picored").Outcome>}
+ */
+async function updateName(name, fullName, ttl) {
+  const wanted = addresses();
+  const claimed = cluster.endpoints(app()).attributes.flatMap(([key, value]) => (key === "claimed" ? [value] : []));
+
+  const before = await ownRecords(name, fullName);
+  const missing = wanted.filter((address) => !before.map(addressOf).includes(address));
+  const stale = before.map(addressOf).filter((address) => claimed.includes(address) && !wanted.includes(address));
+
+  let records = before;
+  const changes = [];
+  for (const address of missing) {
+    if (changes.length > 0) records = await ownRecords(name, fullName);
+    if (records.map(addressOf).includes(address)) continue;
+
+    await addRecord(name, address.includes(":") ? "AAAA" : "A", address, ttl);
+    changes.push(`added ${address}`);
+  }
+
+  for (const address of stale) {
+    if (changes.length > 0) records = await ownRecords(name, fullName);
+    const record = records.find((it) => addressOf(it) === address);
+    if (!record) continue;
+
+    // If the API has dropped or delayed an addition, the removal could leave the name empty.
+    const unlisted = wanted.find((it) => !records.map(addressOf).includes(it));
+    if (unlisted) throw retry(`${address} stays until the API lists ${unlisted}`);
+
+    await removeRecord(record);
+    changes.push(`removed ${address}`);
+  }
+
+  const foreign = records.map(addressOf).filter((address) => !wanted.includes(address) && !claimed.includes(address));
+  // Resolvers may still have a removed record.
+  const longestTtl = Math.max(ttl, ...[...before, ...records].map((record) => record.ttl ?? ttl));
+  const report = dnsRecord(fullName, foreign, { ttl: longestTtl, lag: LAG });
+  return outcome(changes.length > 0, `${fullName}: ${changes.join(", ") || "up to date"}`, report);
+}
+
+/**
+ * One failure for the errors of several names. picored reads from its end which names are correct.
+ * @type {(errors: Map<string, any>, correct: string[]) => unknown}
+ */
+function mergeErrors(errors, correct) {
+  const thrown = [...errors.values()];
+  // picored recognizes a crash or a denied request only by the original error.
+  const crash = thrown.find((it) => it instanceof ReferenceError || it instanceof TypeError || it instanceof RangeError);
+  if (crash) return crash;
+
+  const parts = [...errors].map(([fullName, error]) => `${fullName}: ${retry(error).val}`);
+  if (correct.length > 0) parts.push(`up to date: ${correct.join(", ")}`);
+  const reason = parts.join("; ");
+
+  const delay = thrown.find((it) => it?.tag === "retry-after");
+  if (delay) return retryAfter(delay.val.milliseconds, reason);
+  return thrown.every((it) => it?.tag === "permanent") ? permanent(reason) : retry(reason);
+}
+
 /** @param {import("picored").Event} event */
 export default async function (event) {
   // A run for another application could overlap with one for ours, and undo its change.
   if ((event.app ?? app()) !== app()) return outcome(false, `only ${app()} is published here`, dnsRecord(""));
 
-  const [name, fullName] = recordNames();
-  const ttl = number("ttl", 60, 1, 86400);
-  const wanted = addresses();
-  const claimed = cluster.endpoints(app()).attributes.flatMap(([key, value]) => (key === "claimed" ? [value] : []));
+  const names = recordNames();
+  const ttl = number("ttl", Math.max(60, MIN_TTL), MIN_TTL, 86400);
 
-  // Another name, such as that of a mail server, may have the same address.
-  const records = (await listRecords(name)).filter((record) => [name, fullName].includes(nameOf(record)));
-  const missing = wanted.filter((address) => !records.some((record) => addressOf(record) === address));
-  const unwanted = records.filter((record) => !wanted.includes(addressOf(record)));
-  const stale = unwanted.filter((record) => claimed.includes(addressOf(record)));
-  const foreign = unwanted.map(addressOf).filter((address) => !claimed.includes(address));
+  const outcomes = [];
+  const correct = [];
+  const errors = new Map();
+  for (const [name, fullName] of names) {
+    try {
+      outcomes.push(await updateName(name, fullName, ttl));
+      correct.push(fullName);
+    } catch (error) {
+      if (names.size === 1) throw error;
+      errors.set(fullName, error);
+      // The provider has asked for a pause.
+      if (error?.tag === "retry-after") break;
+    }
+  }
+  if (errors.size > 0) throw mergeErrors(errors, correct);
 
-  // Adding comes first, so that the name is never empty.
-  for (const address of missing) await addRecord(name, address.includes(":") ? "AAAA" : "A", address, ttl);
-  for (const record of stale) await removeRecord(record);
-
-  const changes = [...missing.map((it) => `added ${it}`), ...stale.map((it) => `removed ${addressOf(it)}`)];
-  const longestTtl = Math.max(ttl, ...records.map((record) => record.ttl ?? ttl));
-  const report = dnsRecord(fullName, foreign, { ttl: longestTtl, lag: LAG });
-  return outcome(changes.length > 0, `${fullName}: ${changes.join(", ") || "up to date"}`, report);
+  const text = outcomes.map((it) => it.text).join("; ");
+  return outcome(outcomes.some((it) => it.changed), text, outcomes.flatMap((it) => it.attributes));
 }

@@ -50,6 +50,8 @@ fn language(name: &str, ignored: &[&str]) -> (u32, String) {
 
     let mut dns: Vec<_> = files.extract_if(.., |(path, _)| path.starts_with("dns/")).collect();
     rename(&mut dns, "dns", "");
+    let mut examples: Vec<_> = files.extract_if(.., |(path, _)| path.starts_with("examples/")).collect();
+    rename(&mut examples, "examples", "");
 
     let (mut sdk, mut template): (Vec<_>, Vec<_>) = files.into_iter().partition(|(path, _)| path.starts_with("sdk/"));
     if let Some(renames) = table.remove("rename") {
@@ -61,7 +63,7 @@ fn language(name: &str, ignored: &[&str]) -> (u32, String) {
         }
     }
     let (template, dns, sdk, fields) = (archive(&template), archive(&dns), archive(&sdk), fields(&table));
-    let files = format!("template: {template}, dns: {dns}, sdk: {sdk}");
+    let files = format!("template: {template}, dns: {dns}, examples: {}, sdk: {sdk}", archive(&examples));
     (order, format!("Language {{ name: {name:?}, {files}, {fields} ..Language::DEFAULT }}"))
 }
 

@@ -4,7 +4,7 @@
 //! A language is a folder in `handlers-wasm/templates`, whose README documents the fields below. The build script embeds
 //! these folders (`embed.rs`), so no language is named here.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use clap::builder::PossibleValue;
@@ -33,6 +33,8 @@ pub(super) struct Language {
     template: Archive,
     /// The files that replace those of the template in a DNS handler.
     dns: Archive,
+    /// Finished DNS handlers, each in a folder with the name of its provider.
+    examples: Archive,
     sdk: Archive,
 }
 
@@ -77,6 +79,7 @@ impl Language {
         plain: false,
         template: Archive(""),
         dns: Archive(""),
+        examples: Archive(""),
         sdk: Archive(""),
     };
 
@@ -129,6 +132,24 @@ impl Language {
     pub(super) fn dns_files(self, name: &str) -> BTreeMap<String, String> {
         let mut files = self.files(name);
         files.append(&mut self.filled(self.dns, name));
+        files
+    }
+
+    /// The providers for which the language has a finished DNS handler.
+    pub(super) fn examples(self) -> BTreeSet<&'static str> {
+        self.examples.files().filter_map(|(path, _)| path.split('/').next()).collect()
+    }
+
+    /// Like [`Self::files`], for one of the [examples](Self::examples).
+    pub(super) fn example_files(self, provider: &str, name: &str) -> BTreeMap<String, String> {
+        let (folder, own_name) = (format!("{provider}/"), format!("dns-{provider}"));
+
+        let mut files = self.files(name);
+        for (path, text) in self.examples.files() {
+            if let Some(path) = path.strip_prefix(&folder) {
+                files.insert(path.replace(&own_name, name), text.replace(&own_name, name));
+            }
+        }
         files
     }
 
