@@ -10,6 +10,7 @@ use anyhow::bail;
 
 use super::common::client::Daemon;
 use super::common::output;
+use super::handler::waiting;
 use crate::admin::client::{self, ClientError};
 use crate::admin::{Preview, Reload, Reloaded};
 use crate::telemetry::log::printable;
@@ -23,8 +24,8 @@ const POLL: Duration = Duration::from_millis(500);
 /// It applies none if a file has an error, if a changed key needs a restart, or if a new cluster key would cut this
 /// server off.
 ///
-/// If a handler's file holds a new component, the old component keeps running until you approve the new one. `picored
-/// handler list` shows how.
+/// If a handler's file holds a new component, the old component keeps running until you approve the new one. The output
+/// has the command for that.
 ///
 /// The command prints the same warnings as `picored check`, even for sections that have not changed. They go to
 /// standard error. While a handler is being compiled, the command also prints its name there. --json turns that off.
@@ -50,6 +51,7 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
+    let before = if args.daemon.json || args.dry_run { Vec::new() } else { waiting::handlers(&args.daemon) };
     let answer = args.daemon.ask(async |socket| {
         tokio::select! {
             answer = send(&socket, args) => answer,
@@ -60,6 +62,9 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         output::print_json(&answer)?;
     } else {
         output::print(&text(&answer))?;
+        if answer.applied {
+            output::show(&waiting::view(&args.daemon, &answer.plan, before))?;
+        }
         output::warn(&answer.warnings);
     }
     if answer.plan.needs_restart() {

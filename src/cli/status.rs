@@ -11,7 +11,7 @@ use picored_core::types::status::{
 use picored_core::types::time::Wall;
 
 use super::common::client::Daemon;
-use super::common::output;
+use super::common::{output, reads};
 use crate::admin::{Deliveries, NodeStatus, client};
 use crate::daemon::driver::wall;
 use crate::diagnostics::explain::verdict::{self, Section, Verdict};
@@ -173,8 +173,23 @@ fn site_view(status: &Status, problems: &[ProblemStatus], form: Form, now: Wall)
     add_problems(&mut view, "Needs attention:", Section::Attention.select(others));
     if form != Form::Folded {
         add_problems(&mut view, "Notes:", Section::Notes.select(others));
+        add_unmarked_reads(&mut view, status);
     }
     view
+}
+
+fn add_unmarked_reads(view: &mut View, status: &Status) {
+    // A single server has no failover to verify.
+    if status.members.len() < 2 {
+        return;
+    }
+
+    for handler in &status.handlers {
+        if let Some(lines) = &handler.role.unmarked_reads {
+            view.gap();
+            view.append(reads::view(&handler.name, lines, handler.signed.is_some()));
+        }
+    }
 }
 
 fn add_applications(view: &mut View, status: &Status, form: Form, now: Wall) {

@@ -33,6 +33,10 @@ fn new_dns_script_passes_its_cases_and_a_crash_shows_its_stack() {
     assert_eq!(output(folder.path(), "test acme"), "5 passed, 0 failed\n");
     assert!(!output(folder.path(), "inspect acme/acme.js").contains("warning"));
 
+    fs::write(folder.path().join("common.toml"), include_str!("dns_template.toml")).unwrap();
+    assert_eq!(output(folder.path(), "test acme/acme.js common.toml"), "8 passed, 0 failed\n");
+    examples_pass_their_cases_and_end_like_the_template(folder.path());
+
     let script = folder.path().join("acme/acme.js");
     fs::write(&script, "function inner() { null.id; }\nfunction outer() { inner(); }\nexport default outer;").unwrap();
     let text = output(folder.path(), "test acme --only foreign");
@@ -42,6 +46,27 @@ fn new_dns_script_passes_its_cases_and_a_crash_shows_its_stack() {
     fs::write(folder.path().join("acme/crash.wasm"), module(crash)).unwrap();
     let text = output(folder.path(), "test acme/crash.wasm --only foreign");
     assert!(text.contains("at inner\n  log debug: at outer\n"), "{text}");
+}
+
+/// `folder` has the template as `acme`. This is no test of its own, which would compile the engine a second time.
+fn examples_pass_their_cases_and_end_like_the_template(folder: &Path) {
+    let read = |path: &str| fs::read_to_string(folder.join(path)).unwrap();
+    let template = read("acme/acme.js");
+    let (_, common) = template.split_once("// The rest is the same").unwrap();
+
+    for name in ["godaddy", "ionos", "netcup"] {
+        assert!(output(folder, &format!("new --dns --example {name} {name}")).contains("never run against"));
+        assert_eq!(output(folder, &format!("test {name}")), "3 passed, 0 failed\n");
+        assert!(read(&format!("{name}/{name}.js")).ends_with(common), "copy the template's end to the {name} example");
+
+        let readme = read(&format!("{name}/README.md"));
+        let section = readme.split_once("```toml").unwrap().1.split_once("```").unwrap().0;
+        let config = format!("node = {{ name = 'a', bind = '127.0.0.1:1' }}\ncluster.name = 'c'{section}");
+        fs::write(folder.join("picored.toml"), config).unwrap();
+        let text = output(folder, &format!("inspect {name}/{name}.js --config picored.toml --handler dns"));
+        assert!(text.contains("granted") && !text.contains("missing") && !text.contains("error"), "{text}");
+    }
+    assert!(output(folder, "new --dns --example ionos --lang python-script other").contains("leave out --lang"));
 }
 
 #[test]
@@ -71,6 +96,17 @@ fn python_project_is_packed_with_its_interpreter() {
     let text = output(folder.path(), "build acme");
     assert!(text.starts_with("built ") && !text.contains("warning"), "{text}");
     assert!(output(folder.path(), "inspect acme/acme.wasm --script").contains("| def remove_record("));
+
+    // The missing key ends the command before it connects.
+    let publish = "publish oci://127.0.0.1:1/acme:1 --key missing.key";
+    let text = output(folder.path(), &format!("{publish} acme --untested"));
+    assert!(text.contains("/prelude.py\n  with the text of ") && text.contains("/handler.py\n"), "{text}");
+
+    let cases = "args = ['-c', { file = 'live.key' }]\n[[case]]\nname = 'runs'\nexpect.done = 'unchanged'";
+    fs::write(folder.path().join("cases.toml"), cases).unwrap();
+    fs::write(folder.path().join("live.key"), "text").unwrap();
+    let text = output(folder.path(), &format!("{publish} acme/target/python.wasm --cases cases.toml"));
+    assert!(text.contains("with the text of live.key\n"), "{text}");
 
     fs::write(folder.path().join("acme/handler.py"), "\n").unwrap();
     assert!(output(folder.path(), "build acme").contains("handler.py is empty"));

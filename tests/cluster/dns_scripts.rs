@@ -72,9 +72,19 @@ async fn version_that_cannot_remove_a_server_is_refused_by_upgrade_approval_and_
         publishes_both(&site, node).await;
     }
 
+    let (_, status, _) = nodes[0].told(&["status"]).await;
+    assert!(
+        status.contains("only if these requests change nothing") && status.contains("\n  access = \"read\"\n"),
+        "{status}"
+    );
+
     let broken = TEMPLATE.replace("${record.id}", "${item.id}");
     let error = upgrade(&nodes[0], "told", broken.clone().into()).await.unwrap_err();
     assert!(error.contains("in a rehearsal") && error.contains("item is not defined"), "{error}");
+
+    let idle = TEMPLATE.replace("await removeRecord(record);", "");
+    let error = upgrade(&nodes[0], "told", idle.into()).await.unwrap_err();
+    assert!(error.contains("the old version still runs") && error.contains("attempted no write"), "{error}");
 
     // This one asks for more, so it may send nothing before it is approved.
     let greedy = broken.replace("wants: [", "wants: [{ kind: 'tag', value: '*' },").replace("accept:", "greedy:");
@@ -93,6 +103,36 @@ async fn version_that_cannot_remove_a_server_is_refused_by_upgrade_approval_and_
     fs::write(&script, TEMPLATE.replace("1.0.0", "1.1.0")).unwrap();
     let (code, text, error) = nodes[0].told(&["handler", "upgrade", "told", script.to_str().unwrap()]).await;
     assert!(code == Some(0) && text.contains("picored drill"), "{text}{error}");
+    assert!(text.contains("the rehearsal of a removal passed"), "{text}");
+
+    fs::write(&script, TEMPLATE.replace("api(\"DELETE\"", "api(\"GET\"")).unwrap();
+    let (code, text, error) = nodes[0].told(&["handler", "upgrade", "told", script.to_str().unwrap()]).await;
+    assert!(code == Some(0) && text.contains("the rehearsal could not tell"), "{text}{error}");
+}
+
+#[tokio::test]
+async fn reload_and_upgrade_say_what_has_become_of_an_edited_script() {
+    let site = Site::cold();
+    let (file, script) = (site.path("told.js"), "export default (event) => event.kind;");
+    fs::write(&file, script).unwrap();
+    let node = site.start(&with_engine(site.setup("web1", "127.0.0.1:0").handler("told", &file, "on = ['app-*']")));
+    runs(&node, script.as_bytes()).await;
+
+    for (ending, is_valid) in [("// one", true), ("// two", true), ("{", false), ("// three", true)] {
+        let edited = format!("{script}{ending}");
+        fs::write(&file, &edited).unwrap();
+        let (code, text, _) = node.reload(&[]).await;
+        let approval = format!("picored handler approve told {}", version(edited.as_bytes()));
+        assert!(code == Some(0) && text.contains("the old version still runs"), "{text}");
+        assert_eq!([text.contains(&approval), text.contains("SyntaxError")], [is_valid, !is_valid], "{text}");
+    }
+
+    for (result, has_crashed) in [("event.app", false), ("evnt.app", true)] {
+        fs::write(&file, script.replace("event.kind", result)).unwrap();
+        let (code, text, error) = node.told(&["handler", "upgrade", "told", file.to_str().unwrap()]).await;
+        assert!(code == Some(0) && text.contains("made-up") && !text.contains("rehearsal"), "{text}{error}");
+        assert_eq!([text.contains("evnt is not defined"), text.contains("rollback")], [has_crashed; 2], "{text}");
+    }
 }
 
 #[tokio::test]
@@ -136,12 +176,15 @@ async fn second_host_gets_the_token_only_by_an_earlier_approval_or_the_operators
     let private = "allow_private = ['127.0.0.1/32']";
     let section = format!("provider = 'file:{}'\napi = '{api}'\ntoken_file = {token:?}\n{private}\n", file.display());
     let setup = |more: &str| site.setup("web1", "127.0.0.1:0").short_handler(&(section.clone() + more));
-    let has_note = |more: &str| {
+    let check = |more: &str| {
         let checked = crate::cli::command(&["check", "--config", site.write(&setup(more)).to_str().unwrap()]).output();
-        String::from_utf8(checked.unwrap().stdout)
-            .unwrap()
-            .contains("note: handler told was approved to send its token")
+        String::from_utf8(checked.unwrap().stdout).unwrap()
     };
+    let has_note = |more: &str| check(more).contains("note: handler told was approved to send its token");
+    for (host, hides_token) in [(&api, true), (&other, false)] {
+        let text = check(&format!("[[handler.http]]\nallow = '{host}'\n{private}"));
+        assert_eq!(text.contains("without its token"), hides_token, "{text}");
+    }
 
     let node = site.start(&with_engine(setup("")));
     node.shows_handler("told", "that it waits", |shown| shown.held.is_some()).await;

@@ -64,7 +64,7 @@ async fn handler_is_changed_on_all_servers_from_a_laptop() {
             "nothing was signed: the action `deploy` is not delegated",
         ),
         // web1 delegates it, and web2 decides for itself.
-        (laptop.handler(&web1, "upgrade told --action deploy"), "nothing has changed"),
+        (laptop.handler(&web1, "upgrade told --action deploy"), "the old version still runs"),
     ] {
         assert!(refused(&output).contains(part), "{part}: {output:?}");
     }
@@ -95,7 +95,7 @@ async fn rollback_skips_an_unproven_version_and_a_fix_has_no_fallback() {
     assert!(refused(&laptop.handler(&web1, "rollback told")).contains("--to-config"));
 
     // A refused order is revoked once.
-    assert!(refused(&laptop.handler(&web1, "upgrade told --action deploy")).contains("nothing has changed"));
+    assert!(refused(&laptop.handler(&web1, "upgrade told --action deploy")).contains("the old version still runs"));
     for is_signed in [true, false] {
         assert_eq!(laptop.changes(&site, &web1, "upgrade told --no-fallback")["changed"], is_signed);
     }

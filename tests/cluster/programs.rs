@@ -26,6 +26,13 @@ async fn reload_replaces_the_script_unless_its_file_is_unusable() {
     fs::write(&script, "same\nsecond\n").unwrap();
     let diff = String::from_utf8(handler(&config, &["inspect", "--handler=told", "--diff"]).await.stdout).unwrap();
     assert!(diff.ends_with(" | same\n-| first\n+| second\n"), "{diff}");
+    assert!(!diff.contains("interpreter"), "{diff}");
+
+    let other = site.path("other.wasm");
+    fs::write(&other, wat::parse_str(format!("(module {ECHO_ARGUMENT} (func))")).unwrap()).unwrap();
+    let diff = handler(&config, &["inspect", other.to_str().unwrap(), "--handler=told", "--diff"]).await;
+    assert!(diff.stdout.starts_with(b"other code runs the script: the interpreter "), "{diff:?}");
+
     let (code, text, _) = node.reload(&[]).await;
     assert!(code == Some(0) && text.contains("args"), "{text}");
     said(&node, "second").await;

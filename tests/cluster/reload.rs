@@ -223,8 +223,9 @@ async fn a_new_component_in_the_same_file_needs_approval() {
     node.shows_handler("tell", "a run", |shown| shown.outcomes.contains_key("done")).await;
     let (ok, echo) = (version(&fs::read(&file).unwrap()), version(&fs::read(fixture("echo")).unwrap()));
     fs::copy(fixture("echo"), &file).unwrap();
-    let done = node.reload(&[]).await;
-    assert_eq!(done, (Some(0), "handler tell: held component\napplied\n".into(), String::new()));
+    let (code, said, error) = node.reload(&[]).await;
+    assert_eq!((code, error.as_str()), (Some(0), ""));
+    assert!(said.starts_with("handler tell: held component\napplied\ntell: the old version still runs"), "{said}");
     let is_held = |shown: &HandlerStatus| {
         shown.version.as_ref() == Some(&ok) && shown.held.as_ref().is_some_and(|held| held.version == echo)
     };

@@ -1,5 +1,6 @@
 //! The handler host against real components, most of them hostile: one fixture guest for each behaviour.
 
+mod advice;
 mod asks;
 mod budget;
 mod cloudflare;

@@ -203,6 +203,20 @@ pub struct HandlerChange {
     /// The new component, if it is waiting for approval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held: Option<HeldStatus>,
+    /// What the daemon has tried with the new component before it took over.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub trials: Vec<Trial>,
+}
+
+/// One test of a new component.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trial {
+    /// `preflight` or `rehearsal`.
+    pub kind: String,
+    /// `None` if the test could not tell.
+    pub passed: Option<bool>,
+    /// The result for people.
+    pub text: String,
 }
 
 /// Activates the component that is waiting for approval.

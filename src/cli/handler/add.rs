@@ -4,14 +4,15 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
-use picored_core::config::{Handler, Reference, Source};
+use picored_core::config::{Handler, Reference, RunOn, Source};
 use picored_core::types::name::HandlerName;
 
 use super::cluster::{ClusterArgs, SectionArgs};
 use super::component::{Component, parse};
 use super::{inspect, running, section, upgrade};
 use crate::cli::common::client::Daemon;
-use crate::cli::common::output;
+use crate::cli::common::{output, reads};
+use crate::handler::Description;
 use crate::terminal::Screen;
 
 /// Fetch a handler's component from a registry, and run it on this server
@@ -107,11 +108,27 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         };
         bail!("the config has no handler {name}: add the section above to it, then run `picored reload`{then}")
     };
-    if !daemon.json {
-        let approved = running::locked(&config, handler).with_approvals(handler.clone());
-        let (report, described) = inspect::look(&approved, &component, true)?;
-        output::show(&report.view())?;
-        described.map_err(anyhow::Error::msg)?;
+    if daemon.json {
+        return upgrade::send(name, &component, daemon);
     }
-    upgrade::send(name, &component, daemon)
+
+    let approved = running::locked(&config, handler).with_approvals(handler.clone());
+    let (report, described) = inspect::look(&approved, &component, true)?;
+    output::show(&report.view())?;
+    let description = described.map_err(anyhow::Error::msg)?;
+
+    let code = upgrade::send(name, &component, daemon)?;
+    if let Some(lines) = unmarked_reads(&approved, &description) {
+        // An approval counts only for the grants that it has shown.
+        output::print(if code == ExitCode::SUCCESS { "\n" } else { "\nAfter the approval, one step is left.\n" })?;
+        output::show(&reads::view(name.as_str(), &lines, false))?;
+    }
+    Ok(code)
+}
+
+/// The lines that the section lacks, if another server may have to take the handler over.
+fn unmarked_reads(handler: &Handler, description: &Description) -> Option<String> {
+    let section = handler.described(&description.wants, description.defaults).ok()?;
+    let is_publisher = !description.is_notifier && section.is_publisher_if(description.defaults.is_failover);
+    section.lines_to_mark_reads().filter(|_| is_publisher && section.run_on == RunOn::One)
 }

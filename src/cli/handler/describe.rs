@@ -60,6 +60,13 @@ pub(super) fn run(Args { program, description, out }: &Args) -> anyhow::Result<E
     Ok(ExitCode::SUCCESS)
 }
 
+/// The files that the `args` of a description name.
+pub(super) fn named_files(description: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    let fields: Value = serde_json::from_str(&config_file::read_named("description", description)?)?;
+    let names = fields["args"].as_array().into_iter().flatten().filter_map(|argument| argument["file"].as_str());
+    Ok(names.map(|name| description.with_file_name("").join(name)).collect())
+}
+
 /// Reads a description, and replaces each `{"file": PATH}` in its `args` with the text of that file.
 fn read_with_files(description: &Path) -> anyhow::Result<String> {
     let json = config_file::read_named("description", description)?;

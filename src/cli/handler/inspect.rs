@@ -58,8 +58,8 @@ pub(super) struct Args {
     /// Print the script's text instead, without running it. For a plain WASI program, print its `args`
     #[arg(long, conflicts_with = "json")]
     script: bool,
-    /// Print how SOURCE differs from the script that the handler runs. Without SOURCE, compare the `source` of the
-    /// handler's section
+    /// Print how SOURCE differs from the script that the handler runs, and whether its interpreter does. Without SOURCE,
+    /// compare the `source` of the handler's section
     #[arg(long, requires = "handler", conflicts_with_all = ["json", "script"])]
     diff: bool,
     /// Print JSON, for programs
@@ -173,7 +173,7 @@ pub(super) fn empty_config() -> Config {
 
 /// The component's description of itself, or why the daemon would not load it. `origin` is the source that the
 /// user named.
-fn describe(handler: &Handler, origin: &Source) -> anyhow::Result<Result<Description, String>> {
+pub(super) fn describe(handler: &Handler, origin: &Source) -> anyhow::Result<Result<Description, String>> {
     // The grants are only compared. Their secrets are not read.
     let handler = Handler { derived: Derived::default(), ..handler.clone().without_grants() };
     with_host(async |host| {
@@ -254,7 +254,7 @@ impl Report {
         described: &Result<Description, String>,
         compare: bool,
     ) -> Self {
-        let Anatomy { size, digest, imports, exports, producers, script, args } = anatomy;
+        let Anatomy { size, digest, imports, exports, producers, script, args, .. } = anatomy;
         let said = described.as_ref().ok();
         let ask = |want: crate::handler::Want| {
             let standing = compare.then(|| crate::handler::want_status(&want.kind, &want.value, handler));

@@ -14,6 +14,7 @@ pub(super) mod list;
 mod new;
 mod notes;
 mod outdated;
+mod packed;
 mod publish;
 mod remove;
 mod rollback;
@@ -25,7 +26,9 @@ mod sync;
 mod test;
 mod upgrade;
 mod verify;
+pub(super) mod waiting;
 
+use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 
 pub(super) use self::lint::doubts;
@@ -35,8 +38,8 @@ use clap::Subcommand;
 use picored_core::types::status::{GainStatus, HeldStatus};
 
 use super::common::output;
-use crate::admin::HandlerChange;
-use crate::terminal::View;
+use crate::admin::{HandlerChange, Trial};
+use crate::terminal::{Style, View};
 
 /// The column of the config's lines that a message proposes.
 const REMEDY_INDENT: usize = 6;
@@ -97,28 +100,38 @@ fn show(change: &HandlerChange, json: bool) -> anyhow::Result<ExitCode> {
     if json {
         output::print_json(change)?;
     } else {
-        output::show(&changed(change))?;
+        output::show(&changed(change, io::stdout().is_terminal()))?;
     }
     Ok(if change.held.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Describes the running version, and any that waits for approval.
-fn changed(change: &HandlerChange) -> View {
-    let HandlerChange { handler, version, before, downgrade, held } = change;
+/// Describes the running version, its trials, and any version that waits for approval. A pipe gets whole digests.
+fn changed(change: &HandlerChange, is_terminal: bool) -> View {
+    let HandlerChange { handler, version, before, downgrade, held, trials } = change;
+    let shown = |digest: &str| if is_terminal { output::short(digest).to_owned() } else { digest.to_owned() };
+    let current = shown(version);
+
     let mut view = View::default();
     if let Some(status) = held {
-        let runs = if before.is_none() { "does not run yet".to_owned() } else { format!("still runs {version}") };
+        let runs = if before.is_none() { "does not run yet".to_owned() } else { format!("still runs {current}") };
         view.paragraph(format!("{handler} {runs}"));
         view.append(self::held("", handler, status));
         return view;
     }
     view.paragraph(match before {
-        Some(before) if before == version => format!("{handler} already runs {version}"),
-        Some(before) => format!("{handler} now runs {version}; before, it ran {before}"),
-        None => format!("{handler} now runs {version}"),
+        Some(before) if before == version => format!("{handler} already runs {current}"),
+        Some(before) => format!("{handler} now runs {current}; before, it ran {}", shown(before)),
+        None => format!("{handler} now runs {current}"),
     });
     if let Some([old, new]) = downgrade {
         view.paragraph(format!("this is a downgrade, from {old} to {new}"));
+    }
+
+    for Trial { passed, text, .. } in trials {
+        view.paragraph(if *passed == Some(true) { Style::Plain } else { Style::Yellow }.of(text));
+    }
+    if trials.iter().any(|trial| trial.passed == Some(false)) {
+        view.code(0, &format!("to go back: picored handler rollback {handler}"));
     }
     view
 }
@@ -154,15 +167,13 @@ fn held(label: &str, handler: &str, status: &HeldStatus) -> View {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::terminal::Layout;
 
     #[test]
-    fn result_of_an_upgrade_fits_the_terminal_with_whole_digests() {
+    fn result_of_an_upgrade_has_short_digests_only_in_a_terminal() {
         let (old, new) = ("a".repeat(64), "b".repeat(64));
         let (handler, version, before) = ("dns".into(), new.clone(), Some(old.clone()));
-        let view = changed(&HandlerChange { handler, version, before, downgrade: None, held: None });
-        let narrow = view.render(Layout { width: 80, has_colours: false });
-        assert_eq!(narrow, format!("dns now runs {new};\nbefore, it ran {old}\n"));
-        assert_eq!(view.to_string(), format!("dns now runs {new}; before, it ran {old}\n"));
+        let change = HandlerChange { handler, version, before, ..HandlerChange::default() };
+        assert_eq!(changed(&change, true).to_string(), "dns now runs bbbbbbbbbbbb; before, it ran aaaaaaaaaaaa\n");
+        assert_eq!(changed(&change, false).to_string(), format!("dns now runs {new}; before, it ran {old}\n"));
     }
 }

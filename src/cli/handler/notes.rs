@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use picored_core::config::{Config, Defaults, Handler, SecretSource, Source};
 use picored_core::permissions::lock::Pin;
 
-use super::running;
+use super::{inspect, running};
 use crate::cli::common::host::with_host;
 use crate::telemetry::log::add_line;
 
@@ -16,8 +16,12 @@ pub(in crate::cli) fn notes(config: &Config) -> String {
     let mut text = String::new();
     for handler in &config.handlers {
         let pin = running::locked(config, handler).pinned;
-        let found =
-            [shared_token(handler, pin.as_ref()), secret_in_args(handler, config), implied_role(handler, pin.as_ref())];
+        let found = [
+            shared_token(handler, pin.as_ref()),
+            hidden_token(handler, config),
+            secret_in_args(handler, config),
+            implied_role(handler, pin.as_ref()),
+        ];
         for note in found.into_iter().flatten() {
             add_line(&mut text, &format!("note: handler {} {note}", handler.name));
         }
@@ -36,6 +40,31 @@ fn shared_token(handler: &Handler, pin: Option<&Pin>) -> Option<String> {
          [[handler.http]] without `auth`",
         origins.join(" and ")
     ))
+}
+
+fn hidden_token(handler: &Handler, config: &Config) -> Option<String> {
+    if !handler.derived.is_short || handler.http.iter().all(|grant| !grant.auth.is_empty()) {
+        return None;
+    }
+
+    let section = with_derived_grants(handler, config)?;
+    let (grant, line) = section.grant_that_hides_token()?;
+    Some(format!(
+        "sends some requests to {} without its token, because a [[handler.http]] without `auth` comes before the grants \
+         of `provider`. If they need the token, add `{line}` to that grant",
+        grant.origin
+    ))
+}
+
+/// `None` if the component is not here, or does not load.
+fn with_derived_grants(handler: &Handler, config: &Config) -> Option<Handler> {
+    let source = match &handler.source {
+        Source::Builtin(_) => return Some(handler.clone()),
+        Source::File(_) => handler.source.clone(),
+        Source::Oci(_) => running::find(config, &handler.name)?.0.source,
+    };
+    let said = inspect::describe(&Handler { source, ..handler.clone() }, &handler.source).ok()?.ok()?;
+    handler.described(&said.wants, said.defaults).ok()
 }
 
 fn secret_in_args(handler: &Handler, config: &Config) -> Option<String> {

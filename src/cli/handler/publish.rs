@@ -6,13 +6,13 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use picored_core::config::case::Case;
-use picored_core::config::{Reference, Registry, Source};
+use picored_core::config::{Arguments, Reference, Registry, Source};
 use picored_core::types::name::HandlerName;
 use serde::Serialize;
 
 use super::cluster::Instructions;
 use super::component::Component;
-use super::{build, inspect, section, test};
+use super::{build, inspect, packed, section, test};
 use crate::cli::common::folder::Folder;
 use crate::cli::common::interrupts::unless_interrupted;
 use crate::cli::common::output;
@@ -27,6 +27,8 @@ use crate::telemetry::log;
 /// If PATH is a project, the command builds it first. It pushes nothing unless all test cases pass. The registry stores
 /// the component in the Wasm OCI layout, with its minisign signature beside it. To log in, the command uses what
 /// `docker login` or `podman login` has saved, or PICORED_REGISTRY_AUTH.
+///
+/// Before it pushes, it names each file that it packs. At a terminal, it asks if there is more than the script.
 ///
 /// It then prints what operators need to install the handler: the pinned reference, and the sections for their config.
 /// For operators who use --cluster, it also prints the command and the delegations.
@@ -56,6 +58,9 @@ pub(super) struct Args {
     /// Run no cases
     #[arg(long, conflicts_with = "cases")]
     untested: bool,
+    /// Do not ask before other files than the script are pushed
+    #[arg(long)]
+    yes: bool,
     /// Move the tag if it already names other content
     #[arg(long)]
     force: bool,
@@ -100,6 +105,11 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     output::warn(&description.warnings);
 
     let found = anatomy(component.source())?;
+    let mut files = packed::described_files(&path, &description.args);
+    if files.is_empty() && !description.args.is_empty() {
+        output::note("note: the file has `args` packed into it: `picored handler inspect FILE --script` shows them\n");
+    }
+
     let mut keys = String::new();
     if !args.untested {
         let cases = test::must_pass(component.source(), &case_files(args, &path)?).context("nothing was pushed")?;
@@ -107,11 +117,13 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         if found.is_plain()
             && let Some(script) = script_to_add(&cases, &description)?
         {
-            bytes = with_arguments(&bytes, &script).map_err(anyhow::Error::msg)?;
+            bytes = with_arguments(&bytes, &Vec::from_iter(script.texts())).map_err(anyhow::Error::msg)?;
             fs::write(&copy, &bytes).with_context(|| format!("cannot write {}", copy.display()))?;
             output::note("note: the `args` of the cases become part of the published file\n");
+            files.extend(script.files().cloned());
         }
     }
+    packed::review(&path, &files, args.yes)?;
 
     let key = args.key.as_deref().map(SigningKey::open).transpose()?;
     let now = log::now();
@@ -205,7 +217,7 @@ fn tested_keys(cases: &[Case]) -> String {
 }
 
 /// The arguments that all cases have given a plain program, unless its description has them already.
-fn script_to_add<'c>(cases: &'c [Case], description: &Description) -> anyhow::Result<Option<Vec<&'c str>>> {
+fn script_to_add<'c>(cases: &'c [Case], description: &Description) -> anyhow::Result<Option<&'c Arguments>> {
     let Some(first) = cases.first() else { return Ok(None) };
     let tests_defaults = |case: &Case| case.args.is_empty() || case.args.texts().eq(&description.args);
     if cases.iter().any(tests_defaults) {
@@ -219,7 +231,7 @@ fn script_to_add<'c>(cases: &'c [Case], description: &Description) -> anyhow::Re
 
     // Arguments that differ between cases are part of the test.
     let is_shared = cases.iter().all(|case| case.args == first.args);
-    Ok(is_shared.then(|| first.args.texts().collect()))
+    Ok(is_shared.then_some(&first.args))
 }
 
 fn handler_name(pinned: &Reference, description: &Description) -> HandlerName {

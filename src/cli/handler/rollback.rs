@@ -10,10 +10,10 @@ use crate::admin::{Rollback, client};
 use crate::cli::common::client::Daemon;
 use crate::cli::common::output;
 
-/// Go back to the last component of a handler that was seen to work
+/// Go back to the previous component of a handler
 ///
-/// picored keeps one earlier component for each handler. If there is none, a `builtin:` handler goes back to the
-/// component that is part of picored.
+/// picored keeps one earlier component for each handler, and skips a version that was replaced during its probation. If
+/// there is none, a `builtin:` handler goes back to the component that is part of picored.
 ///
 /// With --cluster, all servers go back to the component and the section that they had before the last signed change.
 ///

@@ -2,6 +2,7 @@
 //!
 //! Nothing is compiled or run. The text may be a stranger's, so every character that could hide code is escaped.
 
+use std::fmt;
 use std::time::Duration;
 
 use anyhow::bail;
@@ -22,8 +23,25 @@ pub(super) struct Script {
     digest: Digest,
     /// Escaped.
     text: String,
-    /// The engine that it brings with it, if any.
-    engine: Option<Digest>,
+    runtime: Runtime,
+}
+
+/// The WebAssembly that runs a script.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Runtime {
+    Builtin,
+    Engine(Digest),
+    Interpreter(Digest),
+}
+
+impl fmt::Display for Runtime {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Builtin => f.write_str("built-in engine"),
+            Self::Engine(digest) => write!(f, "engine {}", digest.short()),
+            Self::Interpreter(digest) => write!(f, "interpreter {}", digest.short()),
+        }
+    }
 }
 
 impl Script {
@@ -31,22 +49,23 @@ impl Script {
     /// section, or else in those of its description.
     pub(super) fn read(source: &Source, args: &Arguments, shown: &str) -> anyhow::Result<Self> {
         let whole = anatomy(source)?;
-        let (text, engine) = match whole.script {
-            Some(script) => (escaped(&script.text), (!script.uses_builtin_engine).then(|| Digest::new(script.engine))),
-            None if !args.is_empty() => (arguments(args.texts()), None),
+        let code = Digest::new(whole.code);
+        let (text, runtime) = match whole.script {
+            Some(script) if script.uses_builtin_engine => (escaped(&script.text), Runtime::Builtin),
+            Some(script) => (escaped(&script.text), Runtime::Engine(code)),
+            None if !args.is_empty() => (arguments(args.texts()), Runtime::Interpreter(code)),
             None if whole.args.is_empty() => bail!("{shown} is a compiled component, which has no script to show"),
-            None => (arguments(whole.args.iter().map(String::as_str)), None),
+            None => (arguments(whole.args.iter().map(String::as_str)), Runtime::Interpreter(code)),
         };
-        Ok(Self { digest: Digest::new(whole.digest), text, engine })
+        Ok(Self { digest: Digest::new(whole.digest), text, runtime })
     }
 
     /// Its digest, and a warning if the text is not all of its code.
     pub(super) fn note(&self) -> String {
-        let mut note = format!("sha256 {}\n", self.digest);
-        if let Some(engine) = self.engine.map(|engine| engine.short()) {
-            note += &format!(
-                "warning: it brings its own engine {engine}, which is not shown and could ignore this script\n"
-            );
+        let Self { digest, runtime, .. } = self;
+        let mut note = format!("sha256 {digest}\n");
+        if *runtime != Runtime::Builtin {
+            note += &format!("warning: it brings its own {runtime}, which is not shown and could ignore this script\n");
         }
         note
     }
@@ -55,11 +74,16 @@ impl Script {
         self.text.clone()
     }
 
-    /// A unified diff, which is empty if the texts are equal.
+    /// A unified diff, which is empty if the texts are equal and the same code runs them.
     pub(super) fn diff_from(&self, old: &Self) -> String {
         let (before, after) = (old.text(), self.text());
         let diff = TextDiff::configure().timeout(DIFF_TIMEOUT).diff_lines(&before, &after);
-        diff.unified_diff().header(&old.digest.to_string(), &self.digest.to_string()).to_string()
+        let diff = diff.unified_diff().header(&old.digest.to_string(), &self.digest.to_string()).to_string();
+        if self.runtime == old.runtime {
+            return diff;
+        }
+
+        format!("other code runs the script: the {} replaces the {}\n{diff}", self.runtime, old.runtime)
     }
 }
 

@@ -143,13 +143,18 @@ fn install(args: &Args, config: &Config, handler: &Handler, status: &HandlerStat
     if args.dry_run {
         return Ok(Some(component.digest()?.to_string()));
     }
-    match upgrade::install(name, bytes, &provenance, daemon)? {
-        HandlerChange { held: None, version, .. } => Ok(Some(version)),
+
+    let change = match upgrade::install(name, bytes, &provenance, daemon)? {
         HandlerChange { held: Some(held), .. } if args.approve => {
-            Ok(Some(daemon.send(&Approve { handler: name.clone(), version: held.version })?.version))
+            daemon.send(&Approve { handler: name.clone(), version: held.version })?
         }
         HandlerChange { held: Some(held), .. } => bail!("{}or use --approve", super::held("", name.as_str(), &held)),
+        change => change,
+    };
+    for trial in change.trials.iter().filter(|trial| trial.passed != Some(true)) {
+        output::note(&format!("note: {name}: {}\n", printable(&trial.text)));
     }
+    Ok(Some(change.version))
 }
 
 /// Whether the handler runs what `source` names, or will after the reload. A tag is not looked up again.

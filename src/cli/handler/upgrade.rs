@@ -27,9 +27,12 @@ pub(super) const SUGGEST_DRILL: &str = "to test a real failover once all servers
 
 /// Replace the component of a handler while the daemon runs
 ///
-/// The daemon checks, compiles and tries the new component first. If that fails, the old component keeps running, and
-/// you see the reason. Otherwise the new component takes over between two runs. It is then on probation: if it fails,
-/// the last version that worked comes back.
+/// The daemon first checks and compiles the new component, and a DNS handler rehearses a removal. If that fails, the old
+/// component keeps running, and you see the reason. Otherwise the new component takes over between two runs. It is then
+/// on probation: if it fails, the previous version comes back.
+///
+/// A script is also tried with made-up events. The command prints the result, but a crash there does not stop the
+/// upgrade.
 ///
 /// If the new component imports more or asks for more than the old one, it waits for `picored handler approve`.
 ///

@@ -98,6 +98,7 @@ impl Dispatcher {
             queues_events: mode.queues_events,
             dry_run: handler.dry_run,
             verified: self.verifiers.reached(&handler.name).map(|time| time.rfc3339()),
+            unmarked_reads: None,
         }
     }
 

@@ -329,7 +329,8 @@ impl Verifiers {
         }
         if !self.is_verifiable(known, handler) {
             let text = format!("{name} is not verified on the servers that could take it over");
-            let remedy = "That needs `reconcile` in `on`, and a grant with `access = \"read\"`.";
+            let remedy =
+                "That needs `reconcile` in `on`, and marked reads. `picored status` prints the lines for those.";
             found.push(ProblemKind::Unverified.about(name, text, remedy));
         }
         if !handler.dry_run && self.token(name).is_some() && self.lacks_write(known, name) {

@@ -62,6 +62,9 @@ pub struct RoleStatus {
     pub dry_run: bool,
     /// When this server last reached its provider with the present token: RFC 3339, UTC.
     pub verified: Option<String>,
+    /// The lines that would mark the reads of a publisher that has marked none. The shell knows the derived grants.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unmarked_reads: Option<String>,
 }
 
 /// How a loaded handler reaches its provider.

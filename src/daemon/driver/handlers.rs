@@ -111,7 +111,7 @@ impl Handlers {
             };
 
             let found = match (found, rehearsal) {
-                (Ok(Some(found)), Some(rehearsal)) => Box::pin(rehearsal.check(&found)).await.map(|()| Some(found)),
+                (Ok(Some(found)), Some(rehearsal)) => Box::pin(rehearsal.check(found)).await.map(Some),
                 (found, _) => found,
             };
             Report::Prepared { handler, number, found }
@@ -338,8 +338,9 @@ impl Driver {
             Task::Prepare { number, origin } => match slot.kept.clone().filter(|_| origin == Origin::Kept) {
                 Some(kept) => self.on_prepared(name, number, Ok(Some(Found::unpinned(kept)))),
                 None => {
-                    let rehearsal =
-                        Rehearsal::plan(slot, origin, |section| self.node.trial(self.clock.now(), section, false));
+                    let rehearsal = Rehearsal::plan(slot, origin, self.reload.config(), |section| {
+                        self.node.trial(self.clock.now(), section, false)
+                    });
                     self.handlers.prepare(&self.handlers.slots[&name], number, origin, rehearsal);
                 }
             },

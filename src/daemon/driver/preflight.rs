@@ -1,4 +1,5 @@
-//! Finds the errors and refused requests of scripts and plain programs before a real event does. Part of the driver.
+//! Finds the errors and refused requests of scripts and plain programs before a real event does, and the publishers
+//! that cannot be verified in advance. Part of the driver.
 
 use std::sync::Arc;
 
@@ -38,6 +39,23 @@ impl Driver {
                 let what = if is_certain { "programming error on" } else { "crashes on a made-up" };
                 handler.state = state::Handler::Other(format!("{what} {event}: {reason}").into());
             }
+        }
+    }
+
+    /// Adds the lines that would let other servers verify a publisher.
+    pub(super) fn report_unmarked_reads(&self, handlers: &mut [HandlerStatus]) {
+        for handler in handlers.iter_mut().filter(|handler| handler.role.publishes && handler.run_on == "one") {
+            let loaded = HandlerName::new(&handler.name).ok().and_then(|name| self.handlers.current(&name));
+            let Some(loaded) = loaded.filter(|loaded| !loaded.has_declared_reads()) else { continue };
+
+            let mut section = loaded.handler().clone();
+            // A signed section gets these keys from each server's delegation.
+            if self.handlers.sections().get(&section.name).is_some() {
+                for grant in &mut section.http {
+                    (grant.proxy, grant.ca_file) = (None, None);
+                }
+            }
+            handler.role.unmarked_reads = section.lines_to_mark_reads();
         }
     }
 

@@ -25,7 +25,7 @@ use tokio::time::Instant;
 use super::rollout::Signed;
 use super::versions::{self, Found};
 use super::{Report, watch};
-use crate::admin::{HandlerChange, Provenance, Refusal, Reply, Upload};
+use crate::admin::{HandlerChange, Provenance, Refusal, Reply, Trial, Upload};
 use crate::handler::{Loaded, want_status};
 use crate::storage::state_dir::Components;
 
@@ -38,6 +38,8 @@ pub(super) struct Slot {
     pub(super) kept: Option<Arc<Loaded>>,
     /// The version that the node is deciding about.
     pub(super) offered: Option<Arc<Loaded>>,
+    /// What was tried with the version that was offered last, until its command is answered.
+    trials: Vec<Trial>,
     /// Runs that wait for the first version, each with the start of its wait. There is at most one for each scope.
     pub(super) waiting: Vec<(Invocation, Instant)>,
     pub(super) commands: BTreeMap<Ticket, Command>,
@@ -59,6 +61,7 @@ impl Slot {
             current: None,
             kept: None,
             offered: None,
+            trials: Vec::new(),
             waiting: Vec::new(),
             commands: BTreeMap::new(),
             watcher: JoinSet::new(),
@@ -110,13 +113,14 @@ impl Slot {
     }
 
     /// Stores a candidate version, and describes it for the node.
-    pub(super) fn offer(&mut self, Found { loaded, pin, source, is_of_earlier_source }: Found) -> Candidate {
+    pub(super) fn offer(&mut self, Found { loaded, pin, source, is_of_earlier_source, trials }: Found) -> Candidate {
         let (is_pinned, is_notifier) = (pin.is_some(), loaded.description().is_notifier);
         let described = versions::pin(&loaded, Provenance::default());
         let (grants, enforced) = (described.grants.clone(), described.enforced.clone());
         let mut pin = pin.unwrap_or(described);
         pin.enforced = enforced;
         self.offered = Some(loaded);
+        self.trials = trials;
         Candidate { pin, grants, is_pinned, file: source, is_of_earlier_source, is_notifier }
     }
 
@@ -153,11 +157,14 @@ impl Slot {
 
     pub(super) fn answer(&mut self, ticket: Ticket, result: Result<Change, lifecycle::Refusal>) {
         let Some(Command { reply, .. }) = self.commands.remove(&ticket) else { return };
+        let has_switched = result.as_ref().is_ok_and(|change| change.version != change.before);
+        let trials = if has_switched { std::mem::take(&mut self.trials) } else { Vec::new() };
         let change = |Change { version, before, downgrade, is_held }| HandlerChange {
             handler: self.config.name.to_string(),
             version: version.map(|version| version.to_string()).unwrap_or_default(),
             before: before.map(|before| before.to_string()),
             downgrade,
+            trials,
             held: is_held.then(|| self.held(&self.locked().ok()?)).flatten(),
         };
         // The caller may be gone.

@@ -19,6 +19,7 @@ impl Driver {
         status.certificates.extend(self.handlers.host().tls().expiring.list(&status.node, now));
         status.compiling = self.handlers.host().compiling().map(|handler| handler.to_string());
         self.report_defects(&mut status.handlers);
+        self.report_unmarked_reads(&mut status.handlers);
         for signed in self.handlers.sections().signed() {
             let name = &signed.handler.name;
             let overrides_config = self.reload.config().handlers.iter().any(|own| own.name == *name);

@@ -16,7 +16,7 @@ use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
 use picored_core::types::role::PUBLISHES;
 
-use crate::admin::{Provenance, Upload};
+use crate::admin::{Provenance, Trial, Upload};
 use crate::handler::{self, Description, Host, LoadError, Loaded, MAX_COMPONENT_BYTES};
 use crate::storage::state_dir::Components;
 
@@ -29,12 +29,14 @@ pub(super) struct Found {
     pub(super) source: Option<Digest>,
     /// Whether it comes from an earlier source, because the current one cannot run.
     pub(super) is_of_earlier_source: bool,
+    /// What was tried with it.
+    pub(super) trials: Vec<Trial>,
 }
 
 impl Found {
     /// A version that needs no entry in the lock, or has one already.
     pub(super) const fn unpinned(loaded: Arc<Loaded>) -> Self {
-        Self { loaded, pin: None, source: None, is_of_earlier_source: false }
+        Self { loaded, pin: None, source: None, is_of_earlier_source: false, trials: Vec::new() }
     }
 
     /// Warnings to show before a reload replaces `running` with this version.
@@ -146,7 +148,7 @@ async fn of_earlier_source(
     let (place, provenance, source, stored) = found.await.ok()??;
     let loaded = host.load_copy(&at(config, &place), &config.source, before).await.ok()?;
     stored.iter().try_for_each(|stored| check_pin(stored, &loaded)).ok()?;
-    Some(Found { pin: Some(pin(&loaded, provenance)), loaded, source, is_of_earlier_source: true })
+    Some(Found { pin: Some(pin(&loaded, provenance)), loaded, source, is_of_earlier_source: true, trials: Vec::new() })
 }
 
 async fn of_source(

@@ -3,7 +3,8 @@
 //! The first finding counts, because all replies after it are made up. The capabilities report to it, and
 //! `testing::removal` reads the result.
 
-use std::sync::OnceLock;
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use http_body_util::Full;
@@ -15,24 +16,44 @@ use crate::handler::recording::{Trace, TracedAnswer, TracedRequest};
 /// What a rehearsal has shown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Finding {
-    /// The run has reached its first write, or has succeeded without one.
+    /// The run has reached its first write.
     Passed,
-    /// It has crashed or was denied before that.
+    /// It has reached the write that adds a backup, but not the one that removes the primary.
+    OnlyAdded,
+    /// Its first write is also one of the dry run, such as a login, so the removal has not caused it.
+    SameWrite,
+    /// It has succeeded without a write.
+    NoWrite,
+    /// It has crashed or was denied before its first write.
     Failed(String),
-    /// It has needed an answer that the dry run lacks, or has given up by itself.
-    Unknown,
+    /// It has shown nothing, for this reason.
+    Unknown(&'static str),
+}
+
+impl Finding {
+    /// The run has sent a read that cannot be replayed.
+    pub const UNANSWERED: Self =
+        Self::Unknown("the handler needs an answer that the provider has not given in the dry run");
 }
 
 pub(crate) struct Replay {
-    trace: Trace,
+    trace: Arc<Trace>,
+    /// The bodies that replace those of the dry run, by the index of their request.
+    edits: BTreeMap<usize, Bytes>,
     /// Whether the dry run has succeeded.
     has_succeeded: bool,
     finding: OnceLock<Finding>,
 }
 
 impl Replay {
-    pub(crate) fn new(trace: Trace, has_succeeded: bool) -> Self {
-        Self { trace, has_succeeded, finding: OnceLock::new() }
+    pub(crate) fn new(trace: Arc<Trace>, edits: BTreeMap<usize, Bytes>, has_succeeded: bool) -> Self {
+        Self { trace, edits, has_succeeded, finding: OnceLock::new() }
+    }
+
+    /// The finding if this request is the first write.
+    pub(crate) fn judge_write(&self, method: &str, url: &str, body: &Bytes) -> Finding {
+        let is_known = self.trace.requests.iter().any(|it| is_request(it, method, url, body));
+        if is_known { Finding::SameWrite } else { Finding::Passed }
     }
 
     /// Records `finding` unless there is an earlier one, and returns the one that counts.
@@ -51,21 +72,28 @@ impl Replay {
 
     /// The dry run's response to this read. An outage or a rate limit of the provider is not replayed.
     pub(crate) fn response(&self, method: &str, url: &str, body: &Bytes) -> Option<hyper::Response<Full<Bytes>>> {
-        let is_same = |it: &&TracedRequest| it.method == method && it.url == url && it.body.as_ref() == Some(body);
-        let request = self.trace.requests.iter().filter(|it| it.is_sent).find(is_same)?;
+        let index = self.trace.requests.iter().position(|it| it.is_sent && is_request(it, method, url, body))?;
+        let request = &self.trace.requests[index];
         let TracedAnswer::Response { status: status @ (200..400 | 404), headers, body } = &request.answer else {
             return None;
         };
 
+        let edited = self.edits.get(&index);
         let mut response = hyper::Response::builder().status(*status);
         for (name, value) in headers {
-            response = response.header(name, value);
+            if edited.is_none() || name != "content-length" {
+                response = response.header(name, value);
+            }
         }
-        response.body(Full::new(body.clone()?)).ok()
+        response.body(Full::new(edited.or(body.as_ref())?.clone())).ok()
     }
 
     /// The records that the dry run has got for this DNS query.
     pub(crate) fn records(&self, query: &str) -> Option<Vec<DnsRecord>> {
         self.trace.dns.iter().find(|call| call.request == query)?.answer.clone()?.ok()
     }
+}
+
+fn is_request(request: &TracedRequest, method: &str, url: &str, body: &Bytes) -> bool {
+    request.method == method && request.url == url && request.body.as_ref() == Some(body)
 }

@@ -24,6 +24,8 @@ pub struct Anatomy {
     pub size: usize,
     /// Its SHA-256.
     pub digest: [u8; 32],
+    /// The SHA-256 of the WebAssembly that runs, without the script or description that is appended to it.
+    pub code: [u8; 32],
     /// The names of its imports, in order.
     pub imports: Vec<String>,
     /// The names of its exports, in order.
@@ -71,7 +73,7 @@ pub fn anatomy(source: &Source) -> Result<Anatomy, LoadError> {
         text: script.text,
     });
     let digest = crate::handler::load::engine::as_array(digest::digest(&digest::SHA256, &bytes));
-    let mut anatomy = Anatomy { size: bytes.len(), digest, script, args, ..Anatomy::default() };
+    let mut anatomy = Anatomy { size: bytes.len(), digest, code: wasm.digest, script, args, ..Anatomy::default() };
     let component = if script::is_script(&bytes) { ENGINE } else { &bytes };
     let mut depth = 0_usize;
     for payload in Parser::new(0).parse_all(component) {

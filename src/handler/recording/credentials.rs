@@ -23,9 +23,9 @@ const CERTAIN: [&str; 11] = [
     "privatekey",
 ];
 /// Like [`CERTAIN`], unless the value is a URL, as in `proxy_pass`, or one of the [`SCHEMES`].
-const LIKELY: [&str; 3] = ["auth", "pass", "pwd"];
+const LIKELY: [&str; 5] = ["auth", "pass", "pwd", "sessionid", "sessid"];
 /// A name with one of these endings is that of a credential if its value looks random.
-const POSSIBLE: [&str; 4] = ["key", "sig", "signature", "session"];
+const POSSIBLE: [&str; 5] = ["key", "sig", "signature", "session", "ticket"];
 /// Values that switch a credential on or off.
 const SWITCHES: [&str; 10] = ["true", "false", "yes", "no", "on", "off", "none", "null", "0", "1"];
 /// The words that precede the credential in an `Authorization` header.
@@ -230,6 +230,8 @@ mod tests {
             (r#"Bearer realm="a", Basic authentication, {"jwt":"eyJh.eyJz.c2ln"}"#, vec!["eyJh.eyJz.c2ln"]),
             ("token_prod=0123456789abcdef&token_url=https://a.example/v2/x&auth=basic", vec!["0123456789abcdef"]),
             ("proxy_pass=http://a.example&bypass=cache&token_expires=2026-01-31T12:00:00Z", vec![]),
+            (r#"{"apisessionid": "abc", "id": "0123456789abcdef"} PHPSESSID=def"#, vec!["abc", "def"]),
+            (r#"{"ticket": "PVE:root@pam:0123ABCD", "support_ticket": "OPS-12"}"#, vec!["PVE:root@pam:0123ABCD"]),
             (r#"{"Authorization": "Token abc"}"#, vec!["abc"]),
             ("token\":\"cut\\", vec!["cut\\"]),
         ] {

@@ -33,6 +33,13 @@ pub struct Defect {
     pub is_certain: bool,
 }
 
+/// How far a run has got.
+enum Progress {
+    Called,
+    Ended(RunEnd, ScriptError),
+    TimedOut,
+}
+
 /// For each kind of event, the defect to report, or `None` once a real run has succeeded.
 #[derive(Default)]
 pub(crate) struct Health(Mutex<Vec<(EventKind, Option<Defect>)>>);
@@ -67,10 +74,17 @@ impl Loaded {
     /// Runs a script or a plain program in each scene up to its first call. Returns a certain defect, or else an uncertain
     /// one if every scene has one.
     pub async fn find_defect(self: &Arc<Self>, scenes: &[(Event, Arc<Snapshot>)]) -> Option<Defect> {
+        self.try_scenes(scenes).await.0
+    }
+
+    /// Like [`Self::find_defect`]. Also returns whether every run had the time to reach its first call or its end.
+    pub async fn try_scenes(self: &Arc<Self>, scenes: &[(Event, Arc<Snapshot>)]) -> (Option<Defect>, bool) {
         let mut uncertain = Vec::new();
+        let mut is_complete = true;
         for (event, snapshot) in scenes.iter().filter(|_| self.needs_preflight()) {
-            let ended = self.run_until_first_call(event.clone(), snapshot.clone(), &Arc::default()).await;
-            let Some((end, error)) = ended else { continue };
+            let progress = self.run_until_first_call(event.clone(), snapshot.clone(), &Arc::default()).await;
+            is_complete &= !matches!(progress, Progress::TimedOut);
+            let Progress::Ended(end, error) = progress else { continue };
             let defect = |is_certain| Defect { event: event.kind, reason: end.text().to_owned(), is_certain };
             // An interpreter exits with code 1 if its script cannot start.
             let has_crashed = self.is_plain() && matches!(end, RunEnd::Stopped(StopReason::Trap, _) | RunEnd::Retry(_));
@@ -83,7 +97,7 @@ impl Loaded {
         let constant = uncertain.first().filter(|_| uncertain.len() == scenes.len()).cloned();
         // Few programs say that their code is wrong, so crashing on every event is the best evidence.
         constant.iter().filter(|_| self.is_plain()).for_each(|defect| self.health.record_defect(defect.clone()));
-        self.defect().or(constant)
+        (self.defect().or(constant), is_complete)
     }
 
     /// A script's certain defect or a program's crash that [`Loaded::find_defect`] has found, unless a real run has
@@ -106,7 +120,10 @@ impl Loaded {
 
     /// Why the handler fails permanently on this event before any call to the outside; `None` if it gets that far.
     pub async fn preflight(self: &Arc<Self>, event: Event, snapshot: Arc<Snapshot>) -> Option<String> {
-        match self.run_until_first_call(event, snapshot, &Arc::default()).await?.0 {
+        let Progress::Ended(end, _) = self.run_until_first_call(event, snapshot, &Arc::default()).await else {
+            return None;
+        };
+        match end {
             RunEnd::Permanent(reason) => Some(reason),
             RunEnd::Stopped(reason, text) if !matches!(reason, StopReason::Load | StopReason::Fenced) => Some(text),
             _ => None,
@@ -125,14 +142,14 @@ impl Loaded {
         event: Event,
         snapshot: Arc<Snapshot>,
         first_call: &Arc<FirstCall>,
-    ) -> Option<(RunEnd, ScriptError)> {
+    ) -> Progress {
         let run =
             self.run_in(Mode::Preflight(first_call.clone()), Arc::new(self.handler().clone()), event, 1, snapshot);
         tokio::select! {
             biased;
-            () = first_call.attempted.notified() => None,
-            (end, report) = run => Some((end, report.trace.script_error)),
-            () = tokio::time::sleep(TIMEOUT) => None,
+            () = first_call.attempted.notified() => Progress::Called,
+            (end, report) = run => Progress::Ended(end, report.trace.script_error),
+            () = tokio::time::sleep(TIMEOUT) => Progress::TimedOut,
         }
     }
 }

@@ -4,14 +4,17 @@
 //! ordinary dry run, the handler therefore runs again with one server left out. That run sends nothing, not even reads:
 //! its state is made up, and some APIs write on a `GET`. Called by the driver, for upgrades and rollouts.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use picored_core::config::Access;
 use picored_core::types::event::{Event, RunEnd, StopReason};
 use picored_core::types::snapshot::Snapshot;
 
+use super::failover::Failover;
 use crate::handler::egress::replay::{Finding, Replay};
 use crate::handler::egress::stub::Mode;
+use crate::handler::recording::Trace;
 use crate::handler::runtime::script_error::ScriptError;
 use crate::handler::{Loaded, Recorded};
 
@@ -27,64 +30,104 @@ pub struct Rehearsed {
 }
 
 impl Rehearsed {
-    /// Whether the version has crashed or was denied in the removal.
-    pub const fn has_failed(&self) -> bool {
-        matches!(self.removal, Finding::Failed(_))
+    /// Whether the version is refused if the old one does better.
+    pub const fn is_suspect(&self) -> bool {
+        matches!(self.removal, Finding::Failed(_) | Finding::NoWrite)
     }
 
     /// Why this version must not replace the `old` one.
     pub fn regression_from(&self, old: &Self) -> Option<String> {
-        let (Finding::Failed(reason), Finding::Passed) = (&self.removal, &old.removal) else { return None };
+        let reason = match (&self.removal, &old.removal) {
+            (_, Finding::Failed(_) | Finding::Unknown(_)) => return None,
+            (Finding::Failed(reason), _) => reason.as_str(),
+            (Finding::NoWrite, Finding::Passed | Finding::OnlyAdded) => "it attempted no write, unlike the old version",
+            _ => return None,
+        };
         Some(format!("the new version failed to remove a server in a rehearsal: {reason}"))
+    }
+
+    /// Why the rehearsal could not tell whether a version that it has not refused removes a server.
+    pub fn doubt(&self) -> Option<String> {
+        Some(match &self.removal {
+            Finding::Passed => return None,
+            Finding::OnlyAdded => "it got only as far as the write that adds the backup".into(),
+            Finding::SameWrite => {
+                "it ended at a write that the handler also sends without a failure, such as a login".into()
+            }
+            Finding::NoWrite => "the handler attempted no write".into(),
+            Finding::Failed(reason) => format!("no old version has passed, and this one failed: {reason}"),
+            Finding::Unknown(reason) => (*reason).into(),
+        })
     }
 }
 
 impl Loaded {
-    /// Whether it publishes through a provider, and `snapshot` has a server that could leave.
+    /// Whether it publishes through a provider.
+    pub fn needs_rehearsal(&self) -> bool {
+        self.is_publisher() && !self.description().is_notifier && !self.handler().has_access(Access::Machine)
+    }
+
+    /// Whether it needs a rehearsal, and `snapshot` has a server that could leave.
     pub fn can_rehearse(&self, snapshot: &Snapshot) -> bool {
-        self.without_one_server(snapshot).is_some()
+        self.needs_rehearsal() && Failover::of(snapshot, None).is_some()
     }
 
     /// Makes an ordinary dry run, and then rehearses a removal if it [can](Self::can_rehearse).
     pub async fn rehearse(self: &Arc<Self>, mut event: Event, snapshot: Arc<Snapshot>) -> Rehearsed {
-        let Some(smaller) = self.without_one_server(&snapshot) else {
-            let (end, recorded) = self.dry_run(event, snapshot).await;
-            return Rehearsed { end, recorded, removal: Finding::Unknown };
-        };
-
         // A DNS handler ignores the events of all applications but the one in its setting `app`.
-        let section = Arc::new(self.handler().clone());
-        let setting = section.config.get("app").map(String::as_str);
+        let setting = self.handler().config.get("app").map(String::as_str).filter(|_| self.needs_rehearsal());
         if let Some(own) = snapshot.apps.keys().find(|app| Some(app.as_str()) == setting) {
             event.app = event.app.and(Some(own.clone()));
         }
 
-        let (end, mut report) = self.run_in(Mode::DryRun, section.clone(), event.clone(), 1, snapshot).await;
-        let replay = Arc::new(Replay::new(std::mem::take(&mut report.trace), matches!(end, RunEnd::Done { .. })));
+        let Some(failover) = Failover::of(&snapshot, event.app.as_ref()).filter(|_| self.needs_rehearsal()) else {
+            let (end, recorded) = self.dry_run(event, snapshot).await;
+            return Rehearsed { end, recorded, removal: Finding::Unknown("no second server could take the visitors") };
+        };
 
-        let (second_end, second) =
-            self.run_in(Mode::Replay(replay.clone()), section, event, 1, Arc::new(smaller)).await;
-        let removal = replay.conclude(judge(&second_end, second.trace.script_error)).clone();
-        Rehearsed { end, recorded: report.into(), removal }
+        let section = Arc::new(self.handler().clone());
+        let (end, mut report) = self.run_in(Mode::DryRun, section, event.clone(), 1, snapshot).await;
+        let trace = Arc::new(std::mem::take(&mut report.trace));
+        let has_succeeded = matches!(end, RunEnd::Done { .. });
+
+        let mut removal =
+            self.replay(Replay::new(trace.clone(), BTreeMap::new(), has_succeeded), &event, &failover).await;
+        if removal == Finding::Passed && failover.has_backup() {
+            removal = self.remove_primary(trace, has_succeeded, &event, &failover).await;
+        }
+
+        // The server that was left out may be missing from the record anyway.
+        let recorded = Recorded::from(report);
+        if removal == Finding::NoWrite && recorded.requests.iter().any(|request| !request.sent) {
+            removal = Finding::Unknown("the record is not up to date");
+        }
+        Rehearsed { end, recorded, removal }
     }
 
-    /// `snapshot` without the last server of each application that has several.
-    fn without_one_server(&self, snapshot: &Snapshot) -> Option<Snapshot> {
-        if !self.is_publisher() || self.description().is_notifier || self.handler().has_access(Access::Machine) {
-            return None;
+    /// Rehearses the step after the backup was added.
+    async fn remove_primary(
+        self: &Arc<Self>,
+        trace: Arc<Trace>,
+        has_succeeded: bool,
+        event: &Event,
+        failover: &Failover,
+    ) -> Finding {
+        let edits = failover.answers_with_backup(&trace);
+        if edits.is_empty() {
+            return Finding::OnlyAdded;
         }
 
-        let mut smaller = snapshot.clone();
-        for set in smaller.apps.values_mut() {
-            let Some(last) = set.endpoints.last().map(|endpoint| endpoint.member.clone()) else { continue };
-            if set.endpoints.iter().any(|endpoint| endpoint.member != last) {
-                set.endpoints.retain(|endpoint| endpoint.member != last);
-                set.revision.push('0');
-            }
+        match self.replay(Replay::new(trace, edits, has_succeeded), event, failover).await {
+            Finding::Unknown(_) => Finding::OnlyAdded,
+            finding => finding,
         }
+    }
 
-        smaller.revision.push('0');
-        (smaller.apps != snapshot.apps).then_some(smaller)
+    async fn replay(self: &Arc<Self>, replay: Replay, event: &Event, failover: &Failover) -> Finding {
+        let (replay, section) = (Arc::new(replay), Arc::new(self.handler().clone()));
+        let snapshot = Arc::new(failover.snapshot.clone());
+        let (end, report) = self.run_in(Mode::Replay(replay.clone()), section, event.clone(), 1, snapshot).await;
+        replay.conclude(judge(&end, report.trace.script_error)).clone()
     }
 }
 
@@ -93,9 +136,9 @@ fn judge(end: &RunEnd, error: ScriptError) -> Finding {
     use StopReason::{Cpu, Limit, Memory, Stack, Trap};
 
     match end {
-        RunEnd::Done { .. } => Finding::Passed,
+        RunEnd::Done { .. } => Finding::NoWrite,
         RunEnd::Stopped(Trap | Stack | Memory | Cpu | Limit, reason) => Finding::Failed(reason.clone()),
         _ if error != ScriptError::None => Finding::Failed(end.text().to_owned()),
-        _ => Finding::Unknown,
+        _ => Finding::Unknown("the handler gave up before its first write"),
     }
 }

@@ -269,11 +269,11 @@ impl Session<'_> {
         let first = server.ask(async |socket| client::submit(socket, name, &signed.to_bytes(), component).await)?;
         ensure!(first.order == signed.id(), "the server reports another order than the one that was signed");
         let last = progress::follow(server, first, args.timeout, review.runs_at_once)?;
-        progress::report(&order, &review, &last, *json)
+        progress::report(&order, &review, &last, base.section.is_some(), *json)
     }
 }
 
-fn confirm(question: &str) -> anyhow::Result<bool> {
+pub(super) fn confirm(question: &str) -> anyhow::Result<bool> {
     output::note(&format!("{question} [y/N] "));
     // Read on another thread, so that Ctrl-C ends the command.
     let (typed, answer) = tokio::sync::oneshot::channel();

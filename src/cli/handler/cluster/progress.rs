@@ -73,8 +73,14 @@ pub(super) fn unchanged(server: &Server, handler: &HandlerName, json: bool) -> a
 }
 
 /// Prints how the rollout of `order` has ended.
-pub(super) fn report(order: &Order, review: &Review, status: &RolloutStatus, json: bool) -> anyhow::Result<ExitCode> {
-    let (handler, target, failure) = (&order.handler, order.goal.target(), failure(status));
+pub(super) fn report(
+    order: &Order,
+    review: &Review,
+    status: &RolloutStatus,
+    has_old_version: bool,
+    json: bool,
+) -> anyhow::Result<ExitCode> {
+    let (handler, target, failure) = (&order.handler, order.goal.target(), failure(status, has_old_version));
     let changed = matches!(status.phase, Phase::Probation | Phase::Confirmed);
     if json {
         output::print_json(&json!({
@@ -105,6 +111,7 @@ pub(super) fn report(order: &Order, review: &Review, status: &RolloutStatus, jso
         let done = status.nodes.iter().filter(|node| node.step == Step::Done).count();
         output::print(&format!("{handler} {state} on {done} of {} servers\n", status.nodes.len()))?;
         if review.needs_drill {
+            output::print("if the rehearsal of a removal could not tell, only the leader's log says so\n")?;
             output::print(SUGGEST_DRILL)?;
         }
     }
@@ -118,10 +125,14 @@ fn servers(status: &RolloutStatus, is_meant: impl Fn(Step) -> bool) -> Option<St
     (!names.is_empty()).then(|| all(&names))
 }
 
-fn failure(status: &RolloutStatus) -> Option<String> {
+fn failure(status: &RolloutStatus, has_old_version: bool) -> Option<String> {
     let reason = &status.reason;
     match status.phase {
-        Phase::Refused => Some(format!("the order was refused, and nothing has changed: {reason}")),
+        // The dry run may have changed something at the provider, with a request that is wrongly taken for a read.
+        Phase::Refused if has_old_version => {
+            Some(format!("the order was refused, and the old version still runs: {reason}"))
+        }
+        Phase::Refused => Some(format!("the order was refused: {reason}")),
         Phase::RolledBack => Some(format!("the new version failed, and the servers go back: {reason}")),
         _ if !status.is_settled() => {
             let names = servers(status, |step| !step.is_final()).unwrap_or_else(|| "the servers".into());
@@ -164,8 +175,9 @@ mod tests {
             RolloutStatus { handler, order, sequence: 1, phase, reason, has_succeeded, lacks_majority, nodes }
         };
         let cut_off = RolloutStatus { lacks_majority: true, ..status(Phase::Confirmed, Step::Offline) };
-        assert!(failure(&cut_off).unwrap().contains("lost the majority"));
-        let failure = |phase, step| failure(&status(phase, step));
+        assert!(failure(&cut_off, true).unwrap().contains("lost the majority"));
+        assert_eq!(failure(&status(Phase::Refused, Step::Unchanged), false).unwrap(), "the order was refused: why");
+        let failure = |phase, step| failure(&status(phase, step), true);
         for step in [Step::Done, Step::Offline, Step::Unable] {
             assert_eq!(failure(Phase::Probation, step), None);
         }
@@ -173,7 +185,7 @@ mod tests {
             (Phase::Confirmed, Step::Refused, "refused by web2"),
             (Phase::Probation, Step::Compiling, "timed out waiting for web2"),
             (Phase::Staging, Step::Done, "timed out"),
-            (Phase::Refused, Step::Unchanged, "nothing has changed: why"),
+            (Phase::Refused, Step::Unchanged, "the old version still runs: why"),
             (Phase::RolledBack, Step::Done, "go back: why"),
         ] {
             assert!(failure(phase, step).unwrap().contains(part), "{part}");

@@ -270,7 +270,7 @@ fn parts<T: FromStr<Err = GrantError>>(
     }
 }
 
-fn print_grant(parent: &str, grant: &Grant) -> String {
+pub(super) fn print_grant(parent: &str, grant: &Grant) -> String {
     let Grant {
         origin,
         methods,
@@ -299,7 +299,7 @@ fn print_grant(parent: &str, grant: &Grant) -> String {
     }
 }
 
-fn print_auth(Auth { scheme, secret }: &Auth, grant: &Grant) -> String {
+pub(super) fn print_auth(Auth { scheme, secret }: &Auth, grant: &Grant) -> String {
     let mut details: Vec<(&str, &str)> = match scheme {
         AuthScheme::Bearer | AuthScheme::Token | AuthScheme::Path | AuthScheme::Ovh | AuthScheme::OAuth2Jwt { .. } => {
             Vec::new()

@@ -3,6 +3,7 @@
 //! Each kind is one type that implements `Kind`, and is named once in `each_kind!`. Code that concerns all grants calls
 //! the functions of this module instead of listing the fields of [`Handler`]. The handler host enforces the grants.
 
+mod advice;
 mod dns;
 mod fields;
 mod http;

@@ -12,7 +12,7 @@ use crate::types::digest::Digest;
 pub enum Phase {
     /// The nodes fetch, compile and try the new version. The old one still runs everywhere.
     Staging,
-    /// A node refused the order, or its trial failed. Nothing has changed.
+    /// A node refused the order, or its trial failed. Any old version still runs.
     Refused,
     /// The new version runs, and all nodes go back if it fails.
     Probation,
@@ -38,7 +38,7 @@ impl Phase {
     pub const fn explanation(self) -> &'static str {
         match self {
             Self::Staging => "the servers prepare and try a signed order",
-            Self::Refused => "the order is refused, and nothing has changed",
+            Self::Refused => "the order is refused, and any old version still runs",
             Self::Probation => "the new version takes over, and all servers go back if its first runs fail",
             Self::RolledBack => "the new version failed, so all servers go back",
             Self::Confirmed => "the order is in force, and is no longer rolled back automatically",

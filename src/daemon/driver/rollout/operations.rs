@@ -198,16 +198,22 @@ impl Context {
 
 /// Does a dry run of the new version, and rehearses a removal. A failure counts unless the old version fails as well.
 pub(super) async fn try_out(new: Trial, old: Option<Trial>) -> OperationEnd {
+    let loaded = Arc::clone(&new.0);
     let new = rehearse(new).await;
-    let failure = dry_run_failure(&new).map(|failure| format!("the dry run of the new version failed: {failure}"));
-    if failure.is_none() && !new.has_failed() {
-        return OperationEnd::Done;
+    let mut failure = dry_run_failure(&new).map(|failure| format!("the dry run of the new version failed: {failure}"));
+    if let Some(old) = old.filter(|_| failure.is_some() || new.is_suspect()) {
+        let old = rehearse(old).await;
+        failure = failure.filter(|_| dry_run_failure(&old).is_none()).or_else(|| new.regression_from(&old));
+    }
+    if let Some(failure) = failure {
+        return refused(failure);
     }
 
-    let Some(old) = old else { return failure.map_or(OperationEnd::Done, refused) };
-    let old = rehearse(old).await;
-    let failure = failure.filter(|_| dry_run_failure(&old).is_none());
-    failure.or_else(|| new.regression_from(&old)).map_or(OperationEnd::Done, refused)
+    if let Some(reason) = new.doubt().filter(|_| loaded.needs_rehearsal()) {
+        let handler = &loaded.handler().name;
+        tracing::warn!(target: "picored::handler", %handler, reason, "the rehearsal could not tell");
+    }
+    OperationEnd::Done
 }
 
 async fn rehearse((loaded, (event, snapshot)): Trial) -> Rehearsed {

@@ -104,7 +104,7 @@ impl Dns {
             match replay.records(&call.request) {
                 _ if call.is_update() => replay.conclude(Finding::Passed),
                 Some(records) => return Ok(records),
-                None => replay.conclude(Finding::Unknown),
+                None => replay.conclude(Finding::UNANSWERED),
             };
         }
         if self.egress.mode().stubs(matches!(operation, Operation::Update(_))) {

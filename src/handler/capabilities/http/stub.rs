@@ -129,9 +129,9 @@ impl Stub {
 /// The reply in a rehearsal, which is decided at its first write, or at a read that the dry run has no answer to.
 fn replayed(replay: &Replay, request: &Request, is_write: bool) -> hyper::Response<Full<Bytes>> {
     match replay.response(&request.method, &request.url, &request.body) {
-        _ if is_write => replay.conclude(Finding::Passed),
+        _ if is_write => replay.conclude(replay.judge_write(&request.method, &request.url, &request.body)),
         Some(response) => return response,
-        None => replay.conclude(Finding::Unknown),
+        None => replay.conclude(Finding::UNANSWERED),
     };
     case::no_content()
 }
