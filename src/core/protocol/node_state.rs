@@ -102,11 +102,6 @@ pub enum Symptom {
     Unreported,
 }
 
-impl Symptom {
-    /// The reason of a failed check ends with this if nothing listens.
-    pub const REFUSAL: &str = "connection refused";
-}
-
 /// Whether the files and actions of a node work, from good to bad.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LocalHealth {
