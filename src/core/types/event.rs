@@ -114,7 +114,7 @@ pub enum Origin {
     Manual,
     /// An incident, for a notifier.
     Notice,
-    /// The notice that a node has lost its majority, or its all-clear.
+    /// The notice that a node has lost its majority or the way to its only peer's site, or its all-clear.
     MajorityNotice,
 }
 

@@ -1,4 +1,4 @@
-//! The notice of a lost majority, which is the only one that is sent without a leader.
+//! The notice of a lost majority, which is sent without a leader.
 //!
 //! Of the nodes that still reach each other, the first by name sends it, and later its all-clear. That node persists the
 //! incident in a list of its own. The replicated list must not change without a leader, or it would replace the
