@@ -133,3 +133,22 @@ async fn notice_of_a_lost_majority_passes_the_fence() {
     second.signal(Signal::KILL);
     chat.until(&site, "n1 has no majority: it reaches 1 of 2 servers, but not n2.").await;
 }
+
+#[tokio::test]
+async fn warning_of_the_last_seed_reaches_the_chat() {
+    let (site, chat) = (Site::new(), Chat::start().await);
+    let mut setup = site.setup("n1", "127.0.0.1:0");
+    setup.node.push_str("leave_on_stop = true");
+    let seed = site.start(&setup);
+
+    let section = chat.section().replace("[[handler]]\n", "");
+    let mut setup = site.setup("n2", "127.0.0.1:0").seed(seed.address().await).short_handler(&section);
+    setup.node.push_str("leave_on_stop = true");
+    let other = site.start(&setup);
+    other
+        .shows("two voters", |status| (status.quorum && status.leader.as_ref()?.voters.len() == 2).then_some(()))
+        .await;
+
+    seed.signal(Signal::TERM);
+    chat.until(&site, "Warning from n2: all seeds are gone").await;
+}

@@ -43,6 +43,11 @@ impl Node {
             warnings.insert(Warning::FOREIGN);
         }
 
+        // The status shows this as part of the server's condition, but the server is up and has no incident.
+        if self.known.view.unreached_families.values().any(|servers| servers.contains_key(&self.known.settings.name)) {
+            warnings.insert(Warning::UNREACHABLE_ADDRESS);
+        }
+
         let own = &mut self.dispatcher.incidents.own_warnings;
         (own.current, own.next_review) = (warnings, now.at + REVIEW_EVERY);
         if warnings != before {

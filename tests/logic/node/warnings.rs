@@ -3,6 +3,7 @@
 use picored_core::config::{Defaults, Source};
 use picored_core::types::event::RunEnd;
 use picored_core::types::status::ProblemKind;
+use picored_sim::published;
 
 use crate::incidents::Change;
 use crate::net::Net;
@@ -93,6 +94,20 @@ fn loss_of_the_last_seed_is_sent_at_once() {
     net.leave(1);
     let messages = heard(&mut net, 15, &[]);
     assert!(matches!(&messages[..], [it] if it.contains("all seeds are gone")), "{messages:?}");
+}
+
+#[test]
+fn address_family_that_observers_miss_is_a_warning() {
+    let mut net = Net::new(1);
+    net.set_observers(2);
+    for slot in 0..3 {
+        net.start_with_chat(slot, |slot, settings| settings.apps[0].publish = published(slot, 0).into());
+    }
+    assert_eq!(heard(&mut net, 700, &[]), NONE);
+
+    net.checks.broken = [published(2, 0)[1]].into();
+    let messages = heard(&mut net, 720, &[]);
+    assert!(matches!(&messages[..], [it] if it.contains("from web3: a test visit fails")), "{messages:?}");
 }
 
 #[test]

@@ -4,7 +4,7 @@
 const KINDS: [(&str, &str); 31] = [
     ("seed", "a seed does not answer, so new servers may be unable to join"),
     ("foreign", "a published name has an address that picored does not control, and would not remove in a failure"),
-    ("unreachable-address", "a test visit fails at a published address, so some visitors may not reach the site"),
+    ("unreachable-address", "a test visit fails at a published address, or observers cannot reach one"),
     ("disk", "picored cannot save its state, because the disk is full or broken"),
     ("config", "picored would not start again with the config on disk"),
     ("hold", "`picored hold` is still in force, so a server that fails may stay published"),
@@ -42,6 +42,7 @@ pub struct Warning(usize);
 impl Warning {
     pub(crate) const SEED: Self = Self(0);
     pub(crate) const FOREIGN: Self = Self(1);
+    pub(crate) const UNREACHABLE_ADDRESS: Self = Self(2);
 
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         (0..KINDS.len()).map(Self)
