@@ -16,6 +16,8 @@ pub(super) enum Fault {
     ServerError,
     /// A server answers differently, which may be deliberate.
     Difference,
+    /// The site redirects to a name that stays on this server, which may be deliberate too.
+    FixedName,
     /// The check passes while visitors get an error.
     BlindCheck,
 }
@@ -62,7 +64,7 @@ impl Evidence {
     pub(super) fn add_fault(&mut self, app: AppName, fault: Fault, reason: &str) {
         let (step, result) = match fault {
             Fault::ServerError => (DrillStep::Look, DrillResult::Failed),
-            Fault::Difference => (DrillStep::Look, DrillResult::Refused),
+            Fault::Difference | Fault::FixedName => (DrillStep::Look, DrillResult::Refused),
             Fault::BlindCheck => (DrillStep::Check, DrillResult::Failed),
         };
         self.findings.push(Finding { app: Some(app), step, result, reason: reason.to_owned() });

@@ -1,11 +1,12 @@
 //! The other sources from which visitors get this server's address: each name server of the zone, and the names that the site
 //! redirects to. The resolver's answer for a published name shows neither, so a drill also waits for each of these to change.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use picored_core::config::Resolver;
 
 use super::Drill;
+use super::evidence::Fault;
 use super::names::{self, Addresses, spoken};
 use super::plan::Plan;
 use super::report::{Abort, Report};
@@ -58,16 +59,20 @@ async fn other_names(drill: &Drill, plan: &Plan, report: &mut Report) -> Result<
         return Ok(Vec::new());
     }
 
-    let mut used = BTreeSet::<&str>::new();
-    for target in plan.sites.iter().flat_map(|site| &site.watched) {
-        used.extend(target.request.hosts.iter().map(String::as_str));
-        used.extend(target.usual.samples.iter().filter_map(Seen::other_site));
+    let mut used = BTreeMap::new();
+    for site in &plan.sites {
+        for target in &site.watched {
+            let passed = target.request.hosts.iter().map(String::as_str);
+            for name in passed.chain(target.usual.samples.iter().filter_map(Seen::other_site)) {
+                used.insert(name, &site.app.name);
+            }
+        }
     }
-    used.retain(|name| !plan.compared.iter().any(|record| names::host(record) == *name));
+    used.retain(|name, _| !plan.compared.iter().any(|record| names::host(record) == *name));
 
     let published = Addresses::from_iter(plan.sites.iter().flat_map(|site| &site.published).copied());
     let mut sources = Vec::new();
-    for name in used {
+    for (name, app) in used {
         let Some((asked, addresses)) = zone::destination(resolver, name, &published).await else {
             if drill.commands.is_some() && !plan.only_looks {
                 let text = format!("visitors also need {name}, but the resolver does not tell where it leads them");
@@ -85,10 +90,10 @@ async fn other_names(drill: &Drill, plan: &Plan, report: &mut Report) -> Result<
         let failure =
             format!("visitors also need {name}, which resolves to {} and follows no failover", spoken(&addresses));
         if zone::as_address(name).is_some() {
-            return Err(Abort::refused(failure, "Let the site redirect to one of its names."));
+            return Err(Abort::found(app, Fault::FixedName, failure, "Let the site redirect to one of its names."));
         }
         if !is_answer_of_any(asked, &plan.compared, &addresses).await {
-            return Err(Abort::refused(failure, PUBLISH_IT));
+            return Err(Abort::found(app, Fault::FixedName, failure, PUBLISH_IT));
         }
         sources.push(Source { resolver: asked, name: name.to_owned(), failure, remedy: PUBLISH_IT });
     }

@@ -348,7 +348,7 @@ pub(crate) enum Doubt {
     Address(NodeName),
     /// A drill of this node has failed.
     Drill,
-    /// A drill has seen this difference between the servers.
+    /// A drill has seen this difference between the servers, or between their names.
     Difference(String),
 }
 

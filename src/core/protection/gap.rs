@@ -256,7 +256,7 @@ impl Gap<'_> {
             ),
             Self::Doubt(Doubt::Redirect(_)) => "Check a URL that the application itself answers, such as its own port.".to_owned(),
             Self::Doubt(Doubt::Difference(_)) => {
-                "Unless the servers differ on purpose, correct that, and repeat `picored drill`.".to_owned()
+                "Unless that is on purpose, correct it, and repeat `picored drill`.".to_owned()
             }
             Self::NoSpare(_) | Self::Gate(..) => "Repair the other servers.".to_owned(),
             Self::TwoServers { .. } => {
