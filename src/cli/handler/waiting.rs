@@ -56,7 +56,7 @@ pub(in crate::cli) fn view(daemon: &Daemon, plan: &Plan, mut before: Vec<Handler
 
 /// Whether the handler is among the `edited` ones, and its status does not show the edit yet.
 fn is_loading(handler: &HandlerStatus, edited: &[HandlerStatus]) -> bool {
-    edited.iter().any(|old| old.name == handler.name && old.held == handler.held && old.upgrade == handler.upgrade)
+    edited.iter().any(|old| old.name == handler.name && old.held == handler.held) && refusal(handler, edited).is_none()
 }
 
 /// Why the edited file of this handler cannot run.
