@@ -65,7 +65,6 @@ pub(super) async fn look(drill: &Drill, report: &mut Report) -> Result<Plan, Abo
     for site in &plan.sites {
         record_look(site, report);
     }
-    report.untested.add_for_plan(&plan, &drill.server);
 
     announce(drill, &plan, &status, report);
     Ok(plan)

@@ -123,8 +123,15 @@ impl Drill {
             _ = interrupts.next() => Err(Abort::Interrupted),
         };
         match prepared {
-            Ok(plan) if plan.only_looks => {}
-            Ok(plan) => self.fail_over_and_back(&plan, &mut report, &mut interrupts).await,
+            Ok(plan) => {
+                if !plan.only_looks {
+                    self.fail_over_and_back(&plan, &mut report, &mut interrupts).await;
+                }
+                // A failed drill may have found one of these risks.
+                if !report.has_failed() {
+                    report.untested.add_for_plan(&plan, &self.server);
+                }
+            }
             Err(abort) => report.abort(abort),
         }
 
