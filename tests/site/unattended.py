@@ -3,7 +3,8 @@
 
 Usage: PICORED=target/debug/picored tests/site/unattended.py
 
-The two servers have a real systemd, the DNS provider is BIND, and ntfy is the real server, from $PATH. mail_sink.py takes the mails.
+The two servers have a real systemd, the DNS provider is BIND, and ntfy is the real server, from $PATH.
+mail_sink.py takes the mails.
 """
 
 import json
