@@ -315,10 +315,13 @@ impl Answer<'_> {
     /// The answer without its subject, such as `not protected: ...`.
     fn text(&self) -> String {
         match &self.gap {
-Some(gap) => gap.text(if self.is_dns { "in DNS" } else { "published" }),
-None if self.needs_promotion => "protected, but not automatically: if the primary fails, a person or another tool must promote a standby".to_owned(),
-None => "protected against the failure of any one server".to_owned(),
-}
+            Some(gap) => gap.text(if self.is_dns { "in DNS" } else { "published" }),
+            None if self.needs_promotion => {
+                let limit = "if the primary fails, a person or another tool must promote a standby";
+                format!("protected, but not automatically: {limit}")
+            }
+            None => "protected against the failure of any one server".to_owned(),
+        }
     }
 
     pub(crate) fn status(&self) -> ProtectionStatus {

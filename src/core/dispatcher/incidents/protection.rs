@@ -44,7 +44,10 @@ impl Assessment<'_> {
 
     fn all_clear(&self, news: &ProtectionNews) -> Option<String> {
         let sees = |app: &&AppName| self.handler.sees(app);
+        let needs_promotion =
+            self.cx.known.view.apps().filter(sees).any(|app| self.cx.facts.governor.follows_primary(app));
         let text = match &news.by_choice.iter().filter(sees).collect::<Vec<_>>()[..] {
+            [] if needs_promotion => "All clear: DNS would follow a new primary, once you promote one.".to_owned(),
             [] => "All clear: the site is protected against the failure of any one server.".to_owned(),
             apps => format!("All clear: as configured, only {} would miss a failover.", list(apps, MAX_NAMES)),
         };
