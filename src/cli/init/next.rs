@@ -108,9 +108,9 @@ fn by_join_script(args: &Args, answers: &Answers, here: &Here) -> String {
     }
     let login = here.login(answers);
     format!(
-        "\nthen add each other server from your own computer, with its {placeholders}. Add --backup for a server that should get \
-         visitors only while this one is out. If picored came from a package, install \
-         that there first:\n  ssh {login} {command} > join.sh && sh join.sh\n"
+        "\nthen add each other server from your own computer, with its {placeholders}. Add --backup for a server \
+         that should get visitors only while this one is out. If picored came from a package, install that there \
+         first:\n  ssh {login} {command} > join.sh && sh join.sh\n"
     )
 }
 

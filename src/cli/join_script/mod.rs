@@ -96,8 +96,11 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
 
     let state_dir = there.node.state_dir;
     if state_dir.is_relative() {
-        warnings.push(format!("state_dir {} is a relative path, so the script cannot make the new server wait for its first join: open the \
-             port before you start it", state_dir.display()));
+        warnings.push(format!(
+            "state_dir {} is a relative path, so the script cannot make the new server wait for its first join: open \
+             the port before you start it",
+            state_dir.display()
+        ));
     }
 
     let user = std::env::var("SUDO_USER").ok().filter(|user| !user.is_empty() && user != "root");

@@ -115,7 +115,7 @@ pub enum Origin {
     /// An incident, for a notifier.
     Notice,
     /// The notice that a node has lost its majority or the way to its only peer's site, or its all-clear.
-    MajorityNotice,
+    LeaderlessNotice,
 }
 
 impl Origin {
@@ -124,7 +124,7 @@ impl Origin {
 
     /// Whether its runs may send requests only while there is a leader.
     pub const fn needs_leader(self) -> bool {
-        !matches!(self, Self::MajorityNotice)
+        !matches!(self, Self::LeaderlessNotice)
     }
 
     /// The origin of an event that nothing else has caused.

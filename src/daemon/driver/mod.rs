@@ -289,63 +289,63 @@ impl Driver {
                 }
             };
             tokio::select! {
-                            readable = self.socket.readable() => {
-                                readable?;
-                                self.take_datagrams();
-                            }
-                            input = self.streams.next() => self.node.handle(self.clock.now(), input),
-                            Some(report) = self.reports.1.recv() => match report {
-                                Report::Node(input) => self.tell(input),
-                                Report::Prepared { handler, number, found } => self.on_prepared(handler, number, found),
-                                Report::Ran { id, input, log, calls } => {
-                                    if !calls.is_empty() {
-                                        self.tell(Input::RollingCallsDone { handler: id.handler.clone(), calls });
-                                    }
-                                    self.serialize_storage_user(&id.handler);
-                                    self.read_access(id.handler.clone());
-                                    self.asked.entry(id).and_modify(|(_, lines)| *lines = log);
-                                    self.tell(input);
-                                }
-                                Report::Preflight { loaded, denied } => self.on_preflight(&loaded, denied),
-                                Report::FileChanged(handler) => self.request_version(handler, lifecycle::Request::ReadFile),
-                            },
-                            Some(number) = self.deliveries.next_write() => {
-                                for (event, time) in self.deliveries.release(number) {
-                                    self.emit(&event, time);
-                                }
-                            }
-                            ended = self.rollouts.next() => self.on_rollout_task(*ended),
-                            Some(command) = self.commands.recv() => self.command(command),
-                            Some(asked) = self.status.recv() => drop(asked.send(self.status())),
-                            Some(asked) = self.uptime.requests.recv() => self.uptime.answer(&self.node, self.clock.now(), *asked),
-                            () = sleep => {
-                                // Inputs come before timers: after a stall, the answer to a suspicion may be in the socket although
-                                // its deadline has passed.
-                                self.take_datagrams();
-                                self.take_frames();
-                                self.node.handle_timeout(self.clock.now());
-                                self.uptime.observe(&self.node, self.clock.now());
-            self.report_problems();
-                            }
-                            prepared = self.reload.prepared() => self.take_in(prepared),
-                            asked = self.signals.next() => match asked {
-                                Asked::Reload => self.reload(Request { dry_run: false, reply: None }),
-                                Asked::End => {
-                                    self.service.stopping();
-                                    self.restart_note = Some(self.node.end_for_restart(self.clock.now()));
-                                    self.do_outputs();
-                                    tracing::info!(target: "picored::node", "ending without leaving");
-                                    return Ok(());
-                                }
-                                Asked::Stop => {
-                                    told_to_stop += 1;
-                                    if told_to_stop > 1 {
-                                        return Ok(());
-                                    }
-                                    self.stop();
-                                }
-                            },
+                readable = self.socket.readable() => {
+                    readable?;
+                    self.take_datagrams();
+                }
+                input = self.streams.next() => self.node.handle(self.clock.now(), input),
+                Some(report) = self.reports.1.recv() => match report {
+                    Report::Node(input) => self.tell(input),
+                    Report::Prepared { handler, number, found } => self.on_prepared(handler, number, found),
+                    Report::Ran { id, input, log, calls } => {
+                        if !calls.is_empty() {
+                            self.tell(Input::RollingCallsDone { handler: id.handler.clone(), calls });
                         }
+                        self.serialize_storage_user(&id.handler);
+                        self.read_access(id.handler.clone());
+                        self.asked.entry(id).and_modify(|(_, lines)| *lines = log);
+                        self.tell(input);
+                    }
+                    Report::Preflight { loaded, denied } => self.on_preflight(&loaded, denied),
+                    Report::FileChanged(handler) => self.request_version(handler, lifecycle::Request::ReadFile),
+                },
+                Some(number) = self.deliveries.next_write() => {
+                    for (event, time) in self.deliveries.release(number) {
+                        self.emit(&event, time);
+                    }
+                }
+                ended = self.rollouts.next() => self.on_rollout_task(*ended),
+                Some(command) = self.commands.recv() => self.command(command),
+                Some(asked) = self.status.recv() => drop(asked.send(self.status())),
+                Some(asked) = self.uptime.requests.recv() => self.uptime.answer(&self.node, self.clock.now(), *asked),
+                () = sleep => {
+                    // Inputs come before timers: after a stall, the answer to a suspicion may be in the socket although
+                    // its deadline has passed.
+                    self.take_datagrams();
+                    self.take_frames();
+                    self.node.handle_timeout(self.clock.now());
+                    self.uptime.observe(&self.node, self.clock.now());
+                    self.report_problems();
+                }
+                prepared = self.reload.prepared() => self.take_in(prepared),
+                asked = self.signals.next() => match asked {
+                    Asked::Reload => self.reload(Request { dry_run: false, reply: None }),
+                    Asked::End => {
+                        self.service.stopping();
+                        self.restart_note = Some(self.node.end_for_restart(self.clock.now()));
+                        self.do_outputs();
+                        tracing::info!(target: "picored::node", "ending without leaving");
+                        return Ok(());
+                    }
+                    Asked::Stop => {
+                        told_to_stop += 1;
+                        if told_to_stop > 1 {
+                            return Ok(());
+                        }
+                        self.stop();
+                    }
+                },
+            }
         }
     }
 

@@ -379,8 +379,8 @@ fn no_majority(status: &Status) -> Option<String> {
         )),
         _ => Some(format!(
             "{counts}; changes nothing, and may not know the latest changes. Check the network of this server. If the \
-             others are gone for good, run {}. That is safe only if they are really off: servers that run behind a broken link \
-             would write DNS too.",
+             others are gone for good, run {}. That is safe only if they are really off: servers that run behind \
+             a broken link would write DNS too.",
             forget(status)
         )),
     }

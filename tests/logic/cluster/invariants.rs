@@ -484,7 +484,7 @@ fn an_ordinary_run_after_a_regained_majority_is_fenced() {
                 if let Output::Invoke(run) = &mut output
                     && has_cause_majority(run)
                 {
-                    run.delivery.event.origin = Origin::MajorityNotice;
+                    run.delivery.event.origin = Origin::LeaderlessNotice;
                 }
                 vec![output]
             });

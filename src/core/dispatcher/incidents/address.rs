@@ -56,7 +56,7 @@ impl Incidents {
         let (since, news) = self.addresses.as_ref().filter(|_| cx.known.is_ready())?;
         let own = &cx.known.settings.name;
         let is_open = self.notified.contains_key(&list_key(handler));
-        let origin = if may_pass_fence(cx, handler) { Origin::MajorityNotice } else { Origin::Notice };
+        let origin = if may_pass_fence(cx, handler) { Origin::LeaderlessNotice } else { Origin::Notice };
         if !cx.facts.has_quorum && (is_open || origin.needs_leader()) {
             return None;
         }

@@ -153,7 +153,7 @@ impl Incidents {
         let attributes = attributes.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
         let attributes = attributes.chain([wording::message(&text)]).collect();
         let event = Event::new(id, EventKind::Reconcile, None, None, known.seen.wall);
-        Some(Event { attributes, origin: Origin::MajorityNotice, ..event })
+        Some(Event { attributes, origin: Origin::LeaderlessNotice, ..event })
     }
 
     fn describe_loss(&self, sources: Sources<'_>, handler: &Handler) -> Option<String> {

@@ -370,7 +370,7 @@ impl Incidents {
 pub(super) fn is_notice(known: &Known, delivery: &Delivery) -> bool {
     match delivery.event.origin {
         Origin::Manual => false,
-        Origin::Notice | Origin::MajorityNotice => true,
+        Origin::Notice | Origin::LeaderlessNotice => true,
         _ => known.scope_mode(&delivery.key).is_some_and(|mode| mode.is_notifier),
     }
 }
