@@ -435,6 +435,7 @@ declare module "picored:handler/guest" {
      * `usual:KEY` lists the usual numbers for a config key, such as `1,60-86400`; `picored check` warns about others.
      * `incidents` = `true` asks for incidents instead of events: one delivery for each failure and one for its end, with
      * the attributes as of each try. Those about DNS updates, rollouts and tests have the kind `reconcile`.
+     * `warnings` = `true` adds lasting warnings and the weekly reminder to those incidents.
      * `default-timeout` is the time limit of a run if the section sets none, from `1s` to `2m`.
      * `writes` = `dns` or `address` says that the handler maintains DNS records or a floating address.
      * `need:KIND VALUE` says when that want applies: `required` (the default) or `optional`, followed by ` if KEY=a,b`

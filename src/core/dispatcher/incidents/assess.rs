@@ -273,8 +273,8 @@ impl<'a> Assessment<'a> {
             if let (Health::Down(cause), Some(before)) = (condition.health, self.open.get(&key(condition)).copied())
                 && (before.is_in_dns != is_in_dns || self.has_stopped_answering(condition))
                 && !self.is_covered(condition, Some(before))
-// An update would page for a failure that is still deferred.
-&& !(before.is_planned && self.may_defer_failures(&[condition]))
+                // An update would page for a failure that is still deferred.
+                && !(before.is_planned && self.may_defer_failures(&[condition]))
             {
                 changes.push((key(condition), Some(Reported { is_in_dns, ..before })));
                 moved.push(condition);
