@@ -244,7 +244,7 @@ impl<'a> Failover<'a> {
 
         let passes = format!("the check of {app} still passes {} after the stop", length(check_limit(&site.app)));
         let remedy = "Point the check at a page that only the running application can serve, with no cache or login before \
-                      it. Then run `picored reload`.";
+                      it. Do that on every server, and run `picored reload` on each.";
         match (has_failed, broken) {
             (true, Some(Seen::Nothing(_))) if is_website && is_at_entrance => {
                 let text = format!("an application behind port {port}, because the port itself stopped answering");

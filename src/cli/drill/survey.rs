@@ -20,6 +20,8 @@ use crate::checks::welcome::is_welcome_page;
 
 const REPAIR: &str = "Repair the site there: its application, its certificate, or the firewall. If visitors use another \
                       port, set `port` in [[app]].";
+const REPAIR_CHECK: &str = "Repair the site there. That server's check passes in spite of this error, so on every server, \
+                            point the check at a page that fails with the site, and run `picored reload`.";
 
 /// Below a wildcard, a site could redirect to ever new names.
 const MAX_FURTHER_NAMES: usize = 3;
@@ -315,9 +317,11 @@ impl Survey<'_> {
         let (request, reference, usual) =
             (target.at(address).request, target.request.address, &target.usual.samples[0]);
         let text = format!("{request} gives {seen}, but {reference} gives {usual}");
+        // Only servers whose check passes are visited.
+        let remedy = if seen.status() >= Some(500) { REPAIR_CHECK } else { REPAIR };
         match Fault::shown_by(seen) {
-            Some(fault) => Abort::found(&self.site.app.name, fault, text, REPAIR),
-            None => Abort::refused(text, REPAIR),
+            Some(fault) => Abort::found(&self.site.app.name, fault, text, remedy),
+            None => Abort::refused(text, remedy),
         }
     }
 }
