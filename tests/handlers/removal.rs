@@ -122,3 +122,13 @@ async fn no_write_is_needed_if_the_record_already_has_only_the_backup() {
     let rehearsed = rehearse_backup(r#"["192.0.2.2"]"#, "await api('PUT')", "await api('PUT')").await;
     assert!(!rehearsed.is_suspect() && rehearsed.doubt().is_some(), "{rehearsed:?}");
 }
+
+#[tokio::test]
+async fn change_of_a_correct_record_is_a_regression_and_a_login_is_not() {
+    let (working, _) = rehearse("", "await api('PUT', '/records')").await;
+    for changed in [true, false] {
+        let (new, _) = rehearse(&format!("await api('PUT', '/first'); return {{ changed: {changed} }}"), "").await;
+        assert_eq!([new.is_suspect(), new.regression_from(&working).is_some()], [changed; 2], "{new:?}");
+        assert_eq!(new.regression_from(&new), None);
+    }
+}

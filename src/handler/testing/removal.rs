@@ -32,7 +32,12 @@ pub struct Rehearsed {
 impl Rehearsed {
     /// Whether the version is refused if the old one does better.
     pub const fn is_suspect(&self) -> bool {
-        matches!(self.removal, Finding::Failed(_) | Finding::NoWrite)
+        matches!(self.removal, Finding::Failed(_) | Finding::NoWrite) || self.always_changes()
+    }
+
+    /// Whether it makes the same change with and without a failure, as a version does that finds no records.
+    const fn always_changes(&self) -> bool {
+        matches!(self.removal, Finding::SameWrite) && matches!(self.end, RunEnd::Done { changed: true, .. })
     }
 
     /// Why this version must not replace the `old` one.
@@ -41,6 +46,9 @@ impl Rehearsed {
             (_, Finding::Failed(_) | Finding::Unknown(_)) => return None,
             (Finding::Failed(reason), _) => reason.as_str(),
             (Finding::NoWrite, Finding::Passed | Finding::OnlyAdded) => "it attempted no write, unlike the old version",
+            (_, Finding::Passed) if self.always_changes() && old.recorded.requests.iter().all(|it| it.sent) => {
+                "it changes the record even without a failure, unlike the old version. Check how it lists the records"
+            }
             _ => return None,
         };
         Some(format!("the new version failed to remove a server in a rehearsal: {reason}"))
