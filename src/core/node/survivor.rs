@@ -46,6 +46,12 @@ impl Node {
         } else if self.known.missing_peer().is_none() {
             return;
         }
+
+        let was_back = std::mem::replace(&mut self.known.is_peer_back, self.dispatcher.guards.is_peer_back());
+        if self.known.is_peer_back && !was_back {
+            self.publisher.look_again();
+        }
+
         let mut answering =
             self.visits.ask_absent(&self.known, now.at, || self.dispatcher.records.published_names(&self.known));
         self.visits.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));

@@ -125,7 +125,10 @@ impl Publisher {
                 AppCondition::MemberDown if known.site_answers(app, member) && (needs_other || is_in_dns(member)) => {
                     (claim.standing, claim.is_answering) = (AppCondition::Up, true);
                 }
-                AppCondition::TakenOut if needs_other && known.stopped_site_answers(app, member) => {
+                AppCondition::TakenOut
+                    if known.stopped_site_answers(app, member)
+                        && (needs_other || known.is_peer_back && is_in_dns(member)) =>
+                {
                     (claim.standing, claim.is_answering) = (AppCondition::Up, true);
                 }
                 AppCondition::MemberDown if published.contains(member) && !self.given_up.contains(member) => {

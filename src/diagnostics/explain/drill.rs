@@ -11,6 +11,9 @@ pub(super) fn line(status: &Status, app: &str, now: Wall) -> Option<String> {
     let time = moment(drill.time.as_deref().unwrap_or_default(), now);
 
     let text = match &drill.result {
+        DrillResult::Untested if status.primaries(app).is_some() => {
+            "not yet tested; `picored drill` says how".to_owned()
+        }
         DrillResult::Untested => "not yet tested; `picored drill` tries a failover".to_owned(),
         DrillResult::Outdated => format!("outdated; the check or a publisher has changed since {time}"),
         DrillResult::Partial => format!("passed in part at {time}; not tested: {}", drill.reason),

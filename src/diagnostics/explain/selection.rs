@@ -71,7 +71,9 @@ pub(super) fn primary_alarms<'a>(status: &'a Status, app: Option<&'a str>) -> im
             0 | 1 => None,
             _ => Some(format!("{app} has more than one primary: its check passes on {}.", list(&primaries, MAX_NAMES))),
         };
-        Some(ProblemKind::Primary.about(app, text?, format!("Make exactly one server the primary of {app}.")))
+        let remedy =
+            format!("Make exactly one server the primary of {app}. For a standby, see `picored help standby`.");
+        Some(ProblemKind::Primary.about(app, text?, remedy))
     })
 }
 

@@ -39,6 +39,23 @@ fn a_failing_server_yields_to_one_that_has_rebooted_behind_a_broken_link() {
 }
 
 #[test]
+fn a_server_that_has_rebooted_behind_a_broken_link_stays_in_the_record_until_it_dies() {
+    for (mut net, published) in [(equal(2), names([0, 1])), (with_backup(2), names([0]))] {
+        stop_first(&mut net, false);
+        net.cut([(0, 1)]);
+        net.start(0);
+        net.run(900_000);
+        assert_eq!(net.record(), published);
+        assert_eq!(said(&net, "web2 cannot reach web1, but www is still up"), 1, "{:#?}", net.chat());
+        assert_eq!(said(&net, "web1 is being removed"), 0, "{:#?}", net.chat());
+
+        net.kill(0);
+        net.run(20_000);
+        assert_eq!(net.record(), names([1]));
+    }
+}
+
+#[test]
 fn a_stopped_server_whose_site_answers_is_published_only_while_the_other_one_fails() {
     for mut net in [equal(2), with_backup(2)] {
         stop_first(&mut net, true);

@@ -96,6 +96,8 @@ pub(crate) struct Known {
     pub(crate) absent: Option<NodeName>,
     /// The same while it is stopped. It may be back behind a broken link, but nothing reports it as a failure.
     pub(crate) stopped_peer: Option<NodeName>,
+    /// Whether that stopped server has written itself back into DNS.
+    pub(crate) is_peer_back: bool,
     /// The applications whose site still answers on that server.
     pub(crate) answering: BTreeSet<AppName>,
     /// Whether a site answers there only over IPv6, and this node does not reach its witness over IPv4 either.
@@ -156,6 +158,7 @@ impl Known {
             is_survivor: false,
             absent: None,
             stopped_peer: None,
+            is_peer_back: false,
             answering: BTreeSet::new(),
             lacks_ipv4: false,
             awaits_returns: true,

@@ -42,6 +42,8 @@ use crate::types::uptime::length;
 
 /// The longest time between two tries of the second server.
 const MAX_PAUSE: Duration = Duration::from_secs(3600);
+/// For this long after a stop, a provider may still show the record from before it.
+const MAX_STALE_READ: Duration = Duration::from_secs(30);
 
 /// This node's claim to a record, against that of the missing server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,6 +79,8 @@ pub(super) struct Survivor {
     /// The applications for which this node was published when the other one went missing.
     chosen: BTreeSet<AppName>,
     tries: BTreeMap<ScopeKey, Tries>,
+    /// Whether a read has found the other server in a record from which its stop had removed it.
+    is_peer_back: bool,
 }
 
 /// The application of `key` and the missing server, once that is more than a suspect.
@@ -125,9 +129,14 @@ impl Guards {
         self.silence.follow_absence(cx, out);
 
         let chosen = cx.known.view.apps().filter(|app| cx.facts.governor.is_published(app, &cx.known.settings.name));
-        let new = Survivor { chosen: chosen.cloned().collect(), tries: BTreeMap::new() };
+        let new = Survivor { chosen: chosen.cloned().collect(), ..Survivor::default() };
         let tries = std::mem::replace(&mut self.survivor, new).tries.into_iter();
         out.push(Effect::Reconcile(tries.filter(|(_, it)| it.differs).filter_map(|(key, _)| key.app).collect()));
+    }
+
+    /// Whether the stopped one of two servers has written itself back, so that it runs behind a broken link.
+    pub(crate) const fn is_peer_back(&self) -> bool {
+        self.survivor.is_peer_back
     }
 
     /// Whether the run that starts now in `key` must leave the record to the other server.
@@ -196,6 +205,10 @@ impl Guards {
         let (published, _) = Receipt::tell(found.keys().copied(), std::iter::empty(), std::iter::empty());
         let tries = self.survivor.tries.get_mut(key)?;
         tries.differs = published != draft.published;
+        if known.stopped_peer.is_some() && has_other && !draft.has_published(other) {
+            let verdict = known.membership.verdict(other);
+            self.survivor.is_peer_back |= verdict.is_some_and(|it| cx.now.at.since(it.since) >= MAX_STALE_READ);
+        }
         if tries.differs {
             self.silence.record_activity(cx.now.at, out);
         }

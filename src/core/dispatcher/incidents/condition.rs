@@ -88,8 +88,9 @@ impl<'a> Condition<'a> {
         let Context { known, facts, .. } = cx;
         let member = member.filter(|_| !dead.contains(server) && !known.is_overdue(server));
         let health = member.map_or(Health::Down(Cause::Unreachable), |member| health(known, server, member, app));
-        let answers =
-            health == Health::Down(Cause::Unreachable) && app.is_some_and(|app| known.site_answers(app, server));
+        let is_back = known.is_peer_back && app.is_some_and(|app| known.stopped_site_answers(app, server));
+        let answers = is_back
+            || health == Health::Down(Cause::Unreachable) && app.is_some_and(|app| known.site_answers(app, server));
         let health = if answers { Health::Down(Cause::Link(&known.settings.name)) } else { health };
         let is_role = app.is_some_and(|app| facts.governor.follows_primary(app));
         let health = if is_role && matches!(health, Health::Down(Cause::Check(_))) { Health::Standby } else { health };
