@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use picored_core::config::diff::{Kind, Plan};
+use picored_core::config::diff::{Kind, Plan, Subject};
 use picored_core::types::status::HandlerStatus;
 
 use crate::admin::client;
@@ -49,9 +49,18 @@ pub(in crate::cli) fn view(daemon: &Daemon, plan: &Plan, mut before: Vec<Handler
         } else if let Some(status) = &handler.held {
             view.paragraph(runs);
             view.append(super::held("", name, status));
+        } else if handler.role.publishes && has_new_source(plan, name) {
+            view.paragraph(format!(
+                "{name} has a new source, and a reload rehearses no removal. Run `picored drill` to test it"
+            ));
         }
     }
     view
+}
+
+fn has_new_source(plan: &Plan, handler: &str) -> bool {
+    let mut changes = plan.changes.iter().filter(|it| it.what == Subject::Handler);
+    changes.any(|it| it.name.as_deref() == Some(handler) && it.keys.iter().any(|key| key == "source"))
 }
 
 /// Whether the handler is among the `edited` ones, and its status does not show the edit yet.

@@ -150,6 +150,9 @@ pub struct StoredDrill {
     pub reason: String,
     /// Identifies the check and the publishers that it tested.
     pub setup: Digest,
+    /// The versions of those publishers that are not built in. 0.7.0 has not stored them.
+    #[serde(default)]
+    pub components: Option<Vec<Digest>>,
     /// What it and earlier drills of that setup have found, oldest first. 0.7.0 has stored none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<DrillFinding>,

@@ -46,6 +46,19 @@ fn failure_outlasts_a_restart_and_each_drill_that_skips_its_step() {
 }
 
 #[test]
+fn new_version_of_a_publisher_outdates_a_pass_but_no_failure() {
+    for (result, afterwards) in [(Passed, DrillResult::Outdated), (Failed, Failed)] {
+        let mut net = Net::settled(1, 3);
+        drill(&mut net, result, None, &[]);
+
+        let dns = net.template().handlers[0].name.clone();
+        (0..3).for_each(|machine| net.upgrade(machine, &dns, 2));
+        net.run(10_000);
+        assert_eq!(net.node(0).status().drills[0].result, afterwards);
+    }
+}
+
+#[test]
 fn failure_of_an_early_step_needs_no_stop() {
     let mut net = Net::settled(1, 3);
     drill(&mut net, Failed, Some(Dns), &[Look, Remove, Return]);

@@ -88,6 +88,11 @@ impl Versions {
         stock::identity(&handler.source)
     }
 
+    /// The version that runs, unless it is a stock component, which changes with each upgrade of picored.
+    pub(crate) fn custom_version(&self, handler: &Handler) -> Option<Digest> {
+        self.version(&handler.name).filter(|_| self.stock_identity(handler).is_none())
+    }
+
     /// Whether the first attempt to load a handler has not ended yet.
     pub(super) fn is_loading(&self, handler: &HandlerName) -> bool {
         self.lifecycle(handler).is_some_and(Lifecycle::is_unloaded)

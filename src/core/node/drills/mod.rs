@@ -40,7 +40,8 @@ impl Node {
             Some(failure) => (DrillResult::Failed, failure.time, failure.reason.clone()),
             None => (report.result.clone(), now.wall, reason),
         };
-        let drill = StoredDrill { result, time, reason, setup: self.setup(&app), findings };
+        let components = Some(self.components(&app));
+        let drill = StoredDrill { result, time, reason, setup: self.setup(&app), components, findings };
         self.turns(now, |turns, known, facts| turns.record_drill(known, facts, app.name.clone(), drill));
         Some(self.last_drill(&app))
     }
@@ -89,10 +90,22 @@ impl Node {
         let stored = self.turns.last_drill(&app.name);
         let (result, reason) = match stored {
             None => (DrillResult::Untested, String::new()),
-            Some(drill) if drill.setup != self.setup(app) => (DrillResult::Outdated, String::new()),
+            Some(drill) if self.is_outdated(app, drill) => (DrillResult::Outdated, String::new()),
             Some(drill) => (drill.result.clone(), drill.reason.clone()),
         };
         DrillStatus { app: app.name.to_string(), result, time: stored.map(|it| it.time.rfc3339()), reason }
+    }
+
+    /// A new version of a publisher has passed no drill, but it does not show that a failure is repaired.
+    fn is_outdated(&self, app: &App, drill: &StoredDrill) -> bool {
+        let is_new = |version: &Digest| drill.components.as_ref().is_some_and(|tested| !tested.contains(version));
+        drill.setup != self.setup(app) || drill.result != DrillResult::Failed && self.components(app).iter().any(is_new)
+    }
+
+    /// The loaded versions of the publishers of `app` that are not built in.
+    fn components(&self, app: &App) -> Vec<Digest> {
+        let publishers = self.known.settings.handlers.iter().filter(|it| self.known.publishes(it, &app.name));
+        publishers.filter_map(|handler| self.dispatcher.scheduler.versions.custom_version(handler)).collect()
     }
 
     /// A digest of the settings that a drill of `app` tests: its check, and this node's publishers.

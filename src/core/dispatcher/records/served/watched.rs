@@ -284,7 +284,8 @@ impl Watched {
         let remedy = format!(
             "Check with `dig +trace {name}` that the domain is delegated to the provider that picored updates, and that \
              all its name servers get the changes. If visitors get other answers than this server, set `resolver` in \
-             [cluster]. This ends when a removal takes effect: put a published server into maintenance to test that."
+             [cluster]. This ends when a removal takes effect. To test that, keep a published server in maintenance for \
+             twice the TTL and two more minutes."
         );
         Some(ProblemKind::StillServed.about(name, text, remedy).since(since))
     }
