@@ -22,6 +22,12 @@ pub(crate) fn send(event: &Event, text: &str) -> Result<(), Failure> {
     if group.len() > MAX_GROUP {
         return Err(config::invalid("group", format_args!("it has more than {MAX_GROUP} bytes")));
     }
+
+    // Only a server itself knows that it has reported a lost majority. PagerDuty ignores a key that has no alert.
+    if let Some(server) = removed_server(event) {
+        post("enqueue", json!({ "event_action": "resolve", "dedup_key": format!("{group}/majority/{server}") }))?;
+    }
+
     let mut payload = json!({
         "summary": summary(text),
         "source": event.member.clone().unwrap_or_else(|| cluster::node().name),
@@ -46,6 +52,12 @@ pub(crate) fn send(event: &Event, text: &str) -> Result<(), Failure> {
         post("enqueue", json!({ "event_action": "resolve", "dedup_key": key }))?;
     }
     Ok(())
+}
+
+/// The server that has left or was forgotten, if this is its last notice. An all-clear has another kind.
+fn removed_server(event: &Event) -> Option<&str> {
+    let is_removal = event.kind == "reconcile" && event.attribute("incident-state") == Some("resolved");
+    event.attribute("incident").filter(|_| is_removal)?.strip_prefix("server/")
 }
 
 /// Whether the notice is about planned work, a finished rollback, a risk, or the recovery of a part of a server.
