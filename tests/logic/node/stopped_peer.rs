@@ -39,13 +39,19 @@ fn a_failing_server_yields_to_one_that_has_rebooted_behind_a_broken_link() {
 }
 
 #[test]
-fn a_server_that_has_rebooted_behind_a_broken_link_stays_in_the_record_until_it_dies() {
-    for (mut net, published) in [(equal(2), names([0, 1])), (with_backup(2), names([0]))] {
+fn a_stopped_server_that_writes_itself_back_stays_in_the_record_until_it_dies() {
+    for (mut net, expected) in [(equal(2), names([0, 1])), (with_backup(2), names([0]))] {
         stop_first(&mut net, false);
         net.cut([(0, 1)]);
+
+        // Without an answer from the other site, it takes that server for dead.
+        net.visits.paths.insert((0, published(1, 0)[0]), Reply::Silent("timed out".into()));
         net.start(0);
+        net.run_until("it writes itself back", 60_000, |net| net.record() == names([0]));
+        net.visits.paths.clear();
+
         net.run(900_000);
-        assert_eq!(net.record(), published);
+        assert_eq!(net.record(), expected);
         assert_eq!(said(&net, "web2 cannot reach web1, but www is still up"), 1, "{:#?}", net.chat());
         assert_eq!(said(&net, "web1 is being removed"), 0, "{:#?}", net.chat());
 
