@@ -116,3 +116,16 @@ fn each_lost_leader_of_a_fleet_is_one_message() {
         assert!(matches!(&messages[..], [it] if it.starts_with(&expected)), "{messages:?}");
     }
 }
+
+#[test]
+fn removal_of_a_server_that_is_cut_off_follows_its_own_alarm() {
+    let mut net = Net::new(1);
+    net.configure(|template| template.leave_on_stop = true);
+    (0..5).for_each(|slot| net.start_with_chat(slot, WAITS));
+    net.run(50_000);
+
+    net.isolate(4);
+    let messages = net.messages(90);
+    let [alarm, last] = &messages[..] else { panic!("{messages:?}") };
+    assert!(alarm.starts_with("web5 has no majority") && last.starts_with("Removed: web5"), "{messages:?}");
+}

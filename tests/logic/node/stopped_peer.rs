@@ -28,7 +28,8 @@ fn a_failing_server_yields_to_one_that_has_rebooted_behind_a_broken_link() {
         stop_first(&mut net, false);
         net.cut([(0, 1)]);
         net.start(0);
-        net.run(45_000);
+        net.run(60_000);
+        assert_eq!(said(&net, "web2 is being removed"), 0, "{:#?}", net.chat());
 
         net.set_apps(1, false);
         for _ in 0..35 {

@@ -80,6 +80,8 @@ pub(super) enum Subject {
     Deferred(Trouble),
     /// A failed server that is still in a record.
     Removal(NodeName),
+    /// The last notice about a lost member.
+    Lost(NodeName),
     Intermittent {
         server: NodeName,
         is_open: bool,

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::assess::{self, Assessment, Changes, Notice};
+use super::assess::{self, Assessment, Changes, Notice, Subject};
 use super::condition::Condition;
 use super::{RECENT, wording};
 use crate::cluster::known::Known;
@@ -18,6 +18,10 @@ use crate::types::event::EventKind;
 use crate::types::name::{HandlerName, NodeName};
 use crate::types::snapshot::Departure;
 use crate::types::time::Instant;
+
+/// The last notice about a lost member waits this long. If the member is only cut off, it reports its lost majority
+/// meanwhile, and a pager ends that alert with the last notice.
+const LAST_NOTICE_DELAY: Duration = Duration::from_secs(45);
 
 /// When this node first saw each member as gone.
 #[derive(Debug, Default)]
@@ -69,13 +73,19 @@ impl<'a> Assessment<'a> {
         }
 
         let unreported = if is_news { self.new_failures(server, conditions) } else { Vec::new() };
-        if unreported.is_empty() {
-            self.removal(server, conditions, false)
-        } else if self.may_defer_failures(&unreported) {
-            self.removal(server, conditions, true)
-        } else {
-            self.failure(server, conditions)
+        let is_deferred = !unreported.is_empty();
+        if is_deferred && !self.may_defer_failures(&unreported) {
+            return self.failure(server, conditions);
         }
+
+        let notice = self.removal(server, conditions, is_deferred)?;
+        let is_lost = known.view.members().get(server).is_some_and(|member| member.is_lost);
+        if is_lost && self.departures.age(server, self.cx.now.at) < LAST_NOTICE_DELAY {
+            // A wait makes the notifier look again.
+            self.waited(Subject::Lost(server.clone()));
+            return None;
+        }
+        Some(notice)
     }
 
     /// The next notice about a server that is gone and no member, as when it left before this node started.

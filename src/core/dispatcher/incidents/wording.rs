@@ -129,6 +129,10 @@ fn dns_sentence(known: &Known, group: &[&Condition<'_>]) -> String {
     };
     match why {
         None => format!("{server} {place}: {}.", contents(known, &records)),
+        // No gate keeps a server that this node has not seen since its start, but no run removes it either.
+        Some(Obstacle::Pending) if matches!(health, Health::Down(Cause::Link(_))) => {
+            format!("{server} {place} ({}).", names(&records))
+        }
         Some(Obstacle::Pending) if group[0].is_in_dns.is_some() => {
             let change = if is_wanted { "added to" } else { "removed from" };
             format!("{server} is being {change} DNS ({}), but the update has not finished yet.", names(&records))
