@@ -1,4 +1,4 @@
-//! Follows a site's redirects at one address, as a visitor would whom DNS has sent there. Test visits and drills call this.
+//! Follows a site's redirects at one address, as the browser of a visitor would. Test visits and drills call this.
 //!
 //! No name is resolved, and no request has a secret. A check has its own loop in `request`, because it carries secrets.
 

@@ -1,6 +1,6 @@
 //! Finds the addresses of a host that picored connects to. No other module asks the C library for them.
 //!
-//! Each call asks anew. `lookup` adds the last answer for those callers that may use one.
+//! Nothing is cached. `lookup` adds the last answer for those callers that may use one.
 //!
 //! musl, the C library of the static program, misses names that the system's other programs find. It asks all name servers at
 //! once and believes the fastest denial, and it drops the A records if the query for AAAA records fails. So a failed lookup
