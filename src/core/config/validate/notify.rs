@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::super::Source;
-use super::super::advice::did_you_mean;
+use super::super::advice::{did_you_mean, nearest};
 use super::super::error::{Findings, Reported};
 use super::super::raw::{Table, Text};
 use super::handler::list;
@@ -36,7 +36,13 @@ fn ignored_kind(text: &Text<'_>, findings: &mut Findings) -> Result<&'static str
     }
 
     let message = format!("`notify_ignore` has \"{}\", which is no warning that can be silenced", quoted(written));
-    Err(findings.report(text.span(), message, did_you_mean(written, &kinds)))
+    let help = if nearest(written, &kinds).is_empty() {
+        // There are too many kinds to list.
+        "use the kind that the warning's message names, such as `disk` or `hold`".to_owned()
+    } else {
+        did_you_mean(written, &kinds)
+    };
+    Err(findings.report(text.span(), message, help))
 }
 
 /// Whether a file or an artifact gets incidents is only known when it is loaded.
