@@ -25,7 +25,8 @@ from machines import CLONE_NEWNET, PATH, ip, report, wait_for
 from pages import sections
 from proxies import BOOT, PICORED, Services
 
-CONFIGURE, ROLL = sections("docs/install.md")["One config for all servers"].blocks("yaml")
+# The first block installs the package, which .ci/new-server.sh tests under systemd.
+_, CONFIGURE, ROLL = sections("docs/install.md")["One config for all servers"].blocks("yaml")
 [SYNC] = sections("docs/handlers.md")["Configuration management"].blocks("yaml")
 NAMES = ["web1", "web2", "web3"]
 
