@@ -7,7 +7,7 @@ No command is changed. The environment is made to fit the page:
 
 - The three servers and the reader's computer are copies of this machine, with real systemd, sshd, sudo and cron.
 - internet.py stands in for the name server, Let's Encrypt and the chat.
-- The clone has only examples/recipes, the DNS token, and $PICORED as target/release/picored.
+- The clone has only the DNS token, and $PICORED as target/release/picored.
 - The packages are installed already, so apt-get changes nothing. nginx is started, as its installation would do.
 - The clock of cron is set to just before 03:00.
 """
@@ -58,8 +58,7 @@ def prepare(internet: Internet, computer: Machine, servers: list[Machine]) -> No
     """Provides what the page's first table asks for."""
     computer.run(
         """
-        mkdir -p .ssh examples target/release
-        cp -r /mnt/recipes examples
+        mkdir -p .ssh target/release
         cp /mnt/picored target/release
         cat > dns-token
         ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519
