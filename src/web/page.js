@@ -184,7 +184,7 @@ async function show_checks() {
   $('checks').replaceChildren(...found.flatMap(chart));
 }
 
-// Uptime. The report about one application has the days of its servers too.
+// Uptime. The report about one application has the days of its servers too, and shorter steps for a short history.
 const DAY = 86400e3;
 let outages = [], uptime_round = 0, uptime_timer;
 // Rounded down, so that 100% means no loss.
@@ -219,26 +219,33 @@ function bar(days) {
 
 // The bars begin with this server's history, if that is younger than the report.
 const bars_start = report => Math.max(Date.parse(report.from), Date.parse(report.recorded_since ?? report.from));
+const box_start = (ms, step) => step === DAY ? date(ms) : step < 60e3 ? `${new Date(ms).toISOString().slice(11, 19)} UTC` : minute(ms);
+
+function axis(report) {
+  const step = report.step_ms ?? DAY;
+  const labels = [box_start(bars_start(report), step), `a box is ${step === DAY ? 'a day' : duration(step)}`, 'now'];
+  return make('div', 'axis soft', ...labels.map(text => make('span', '', text)));
+}
 
 function track(name, it, report) {
   const from = bars_start(report), until = Date.parse(report.until), chosen = make('output', 'soft');
-  const skipped = Math.floor(from / DAY) - Math.floor(Date.parse(report.from) / DAY);
-  const days = it.days.slice(skipped).map((times, x, all) => {
-    const start = (Math.floor(from / DAY) + x) * DAY, whole = Math.min(until, start + DAY) - Math.max(from, start);
+  const step = report.step_ms ?? DAY, first = Math.floor(from / step), count = Math.floor(until / step) - first + 1;
+  const boxes = (it.steps ?? it.days).slice(-count).map((times, x, all) => {
+    const start = (first + x) * step, whole = Math.min(until, start + step) - Math.max(from, start);
     // Visits that the site has lost are a failure, also in planned work.
     const shown = it.range ? { ...times, failed_ms: times.failed_ms + times.planned_ms } : times;
     const facts = [times.seen_ms && percent(Math.max(0, 1 - shown.failed_ms / times.seen_ms)),
       times.failed_ms && `failures ${duration(times.failed_ms)}`, times.planned_ms && `planned ${duration(times.planned_ms)}`,
       whole - times.seen_ms > 2000 && `unknown for ${duration(whole - times.seen_ms)}`];
     const shape = day(x, shown, whole, box_width(all.length)), title = draw('title', {});
-    title.textContent = `${date(start)}: ${facts.filter(Boolean).join(', ')}`;
+    title.textContent = `${box_start(start, step)}: ${facts.filter(Boolean).join(', ')}`;
     shape.append(title);
     // A touch screen shows no tooltip.
     shape.addEventListener('click', () => { chosen.textContent = title.textContent; });
     return shape;
   });
   const figure = it.range ? `${it.range.unknown_ms ? '≥ ' : ''}${percent(it.range.min)}` : percent(it.availability);
-  return make('div', 'track', name, bar(days), make('span', '', figure), chosen);
+  return make('div', 'track', name, bar(boxes), make('span', '', figure), chosen);
 }
 
 function tracks(report) {
@@ -246,14 +253,13 @@ function tracks(report) {
   if (!app) return [];
   const figure = (value, text) => make('div', '', make('strong', '', value), make('span', 'soft', text));
   const servers = app.servers.length > MANY ? app.servers.toSorted((a, b) => a.availability - b.availability) : app.servers;
-  const first_day = date(bars_start(report));
   const row = it => track(make('span', '', it.name), it, report);
   return [make('div', 'figures', app.site ? figure(site_percent(app.site), 'of visits went to a healthy server') : figure('unknown', 'no handler has confirmed a DNS record'),
       figure(app.average_availability === null ? 'unknown' : percent(app.average_availability), `average uptime of ${plural(servers.length, 'server')}, planned work aside`)),
     app.site?.range.unknown_ms ? make('p', 'soft', `The range counts ${duration(app.site.range.unknown_ms)} of unknown time as lost or as served. `
       + `The known time alone has ${percent(app.site.uptime)}.`) : '',
     app.site ? track(make('strong', '', 'The site'), app.site, report) : '', ...servers.slice(0, MANY).map(row),
-    make('div', 'track', make('div', 'axis soft', make('span', '', first_day === date(report.until) ? '' : first_day), make('span', '', 'today'))),
+    make('div', 'track', axis(report)),
     servers.length > MANY ? folded(`tracks ${app.name}`, `${servers.length - MANY} more, with the same or a higher uptime`, () => servers.slice(MANY).map(row)) : ''];
 }
 
@@ -287,7 +293,7 @@ function outage_of(event) {
 
 async function refresh_uptime() {
   const round = ++uptime_round, read = async app => (await ask(`v1/uptime?since=${$('days').value}d${app ? `&app=${encodeURIComponent(app)}` : ''}`)).json();
-  const failed = () => say('coverage', 'The history cannot be read now. `picored uptime` says why.');
+  const failed = () => $('coverage').replaceChildren(...with_code('The history cannot be read now. `picored uptime` says why.'));
   try {
     const report = await read(), reports = new Map(), is_few = report.apps.length <= 2;
     for (const { name } of report.apps) if (opened.get(`uptime ${name}`) ?? is_few) reports.set(name, await read(name));
@@ -312,7 +318,7 @@ async function refresh_uptime() {
 // One request for a burst of events, when DNS has probably followed.
 const refresh_uptime_soon = () => { uptime_timer ??= setTimeout(() => { uptime_timer = null; refresh_uptime(); }, 2000); };
 $('days').addEventListener('change', refresh_uptime);
-$('legend').append(make('span', '', 'A box is a day:'), ...[['no failure', {}], ['up to 0.1% failed', { failed_ms: 1 }], ['more', { failed_ms: DAY }], ['planned work', { planned_ms: 1 }],
+$('legend').append(...[['no failure', {}], ['up to 0.1% failed', { failed_ms: 1 }], ['more', { failed_ms: DAY }], ['planned work', { planned_ms: 1 }],
   ['unknown', { seen_ms: 0 }]].map(([text, times]) => make('span', '', bar([day(0, { seen_ms: DAY, ...times }, DAY)]), text)));
 
 // Events: the newest first.
@@ -373,6 +379,8 @@ $('more').addEventListener('click', () => { shown += PAGE; list(); });
 let last = 'never';
 const lost = () => {
   say('live', `No answer from the daemon since ${last}: trying again`);
+  $('summary').className = 'summary bad';
+  update($('summary'), 'lost', () => [make('p', '', make('strong', '', 'No answer'), ': this page cannot reach picored, so everything below may be out of date')]);
   document.body.className = 'stale';
   document.title = 'No answer · picored';
 };

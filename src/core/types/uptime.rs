@@ -82,6 +82,9 @@ pub struct Report {
     pub recorded_since: Option<String>,
     /// How much of the reported time the node has seen.
     pub seen_ms: u64,
+    /// The length of each of [`Uptime::steps`], if the report is about one application and its history is short.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step_ms: Option<u64>,
     /// The applications, by name.
     pub apps: Vec<AppUptime>,
     /// Failures and planned work, the newest first.
@@ -125,6 +128,9 @@ pub struct Uptime {
     /// The same for each UTC day of the report.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub days: Vec<Times>,
+    /// The same for each multiple of [`Report::step_ms`] since 1970 that the history covers. The last step has `until`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub steps: Vec<Times>,
 }
 
 /// The bounds of a site's uptime, from its first confirmed record on.

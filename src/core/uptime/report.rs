@@ -1,7 +1,7 @@
 //! The arithmetic of `picored uptime`: from segments to uptimes, days, outages and gaps.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::RETENTION;
@@ -18,39 +18,36 @@ const SIMILAR_MS: u64 = 5000;
 const GONE_AFTER_MS: u64 = 60_000;
 /// The correction of a clock that was set back is looked for in this many later segments.
 const MAX_LOOKAHEAD: usize = 1000;
+/// A short history is divided by the first of these lengths that gives at most `MAX_STEPS` steps.
+const STEP_SECONDS: [u64; 8] = [2, 5, 15, 60, 300, 900, 3600, 10_800];
+const MAX_STEPS: u64 = 90;
 
 /// The report of `node`, whose history has these segments in the order in which they were recorded.
 pub fn report(node: &str, mut segments: Vec<Segment>, query: &Query, now: Wall) -> Report {
     align(&mut segments, now);
     let window = now.before(query.since.min(RETENTION)).0..now.0;
     let is_wanted = |app: &AppName| query.app.as_ref().is_none_or(|wanted| wanted == app.as_str());
-    let mut tallies = Tallies { window: window.clone(), has_server_days: query.app.is_some(), apps: BTreeMap::new() };
-    for Segment { start: Wall(start), watches, periods, .. } in segments.iter().filter(|it| it.end() > window.start) {
-        for watch in watches {
-            for app in watch.apps.iter().filter(|app| is_wanted(app)) {
-                for server in &watch.servers {
-                    let time = start + watch.from..start + watch.until;
-                    tallies.add(app, server.as_ref(), &time, watch.until - watch.from, |it| &mut it.seen_ms);
-                }
-            }
-        }
-        for period in periods.iter().filter(|it| is_wanted(&it.app)) {
-            let time = start + period.from..start + period.until;
-            let field: Field = if period.cause.is_planned() { |it| &mut it.planned_ms } else { |it| &mut it.failed_ms };
-            tallies.add(&period.app, None, &time, period.lost, field);
-            if let Some(server) = &period.server {
-                tallies.add(&period.app, Some(server), &time, period.down, field);
-            }
-        }
+    let has_one_app = query.app.is_some();
+    let days = Tallies::new(window.clone(), DAY_MS, has_one_app).count(&segments, is_wanted);
+
+    let recorded = segments.first().map_or(now, |it| it.start).0.max(window.start)..now.0;
+    let step_ms = step_for(&recorded).filter(|_| has_one_app);
+    let steps = step_ms.map(|step| Tallies::new(recorded, step, true).count(&segments, is_wanted));
+    let mut steps = steps.unwrap_or_default();
+
+    let mut apps = Vec::new();
+    for (name, tracks) in days {
+        let steps = steps.remove(name).unwrap_or_default();
+        apps.extend(app_uptime(name, tracks, &steps, lifetime(name, &segments, &window)));
     }
-    let apps = tallies.apps.into_iter();
-    let apps = apps.filter_map(|(name, tracks)| app_uptime(name, tracks, lifetime(name, &segments, &window))).collect();
+
     Report {
         node: node.to_owned(),
         from: Wall(window.start).rfc3339(),
         until: now.rfc3339(),
         recorded_since: segments.first().map(|it| it.start.rfc3339()),
         seen_ms: segments.iter().map(|it| it.end().min(now.0).saturating_sub(it.start.0.max(window.start))).sum(),
+        step_ms,
         apps,
         unknown: gaps(&segments, &window),
         outages: outages(segments, is_wanted, &window),
@@ -80,30 +77,90 @@ fn align(segments: &mut [Segment], now: Wall) {
 }
 
 type Field = fn(&mut Times) -> &mut u64;
-/// The total and the days of each server, and of the site under `None`.
+/// The total and the steps of each server, and of the site under `None`.
 type Tracks<'a> = BTreeMap<Option<&'a NodeName>, (Times, Vec<Times>)>;
 
+/// The step that divides a short history. Days are fine enough for a long one.
+fn step_for(history: &Range<u64>) -> Option<u64> {
+    let mut steps = STEP_SECONDS.into_iter().map(|seconds| seconds * 1000);
+    steps.find(|step| history.end / step - history.start / step < MAX_STEPS)
+}
+
+/// Estimates for how long `period` has cost visits. A server stays down after its visitors have left, but the history has
+/// only the sum of the loss. So this assumes that the server lost an equal share of all visits until that sum was reached.
+fn loss_length(segment: &Segment, period: &Period) -> u64 {
+    let length = period.until - period.from;
+    if period.is_summary() {
+        return length;
+    }
+
+    let watches = segment.watches.iter().filter(|watch| watch.apps.contains(&period.app));
+    let servers = BTreeSet::from_iter(watches.flat_map(|watch| &watch.servers).flatten());
+    length.min(period.lost.saturating_mul(servers.len().max(1) as u64))
+}
+
+/// Sums up the times in a window, and in each of its steps. A step is at most a day.
 struct Tallies<'a> {
     window: Range<u64>,
-    has_server_days: bool,
+    step_ms: u64,
+    has_server_steps: bool,
     apps: BTreeMap<&'a AppName, Tracks<'a>>,
 }
 
 impl<'a> Tallies<'a> {
+    const fn new(window: Range<u64>, step_ms: u64, has_server_steps: bool) -> Self {
+        Self { window, step_ms, has_server_steps, apps: BTreeMap::new() }
+    }
+
+    fn count(
+        mut self,
+        segments: &'a [Segment],
+        is_wanted: impl Fn(&AppName) -> bool,
+    ) -> BTreeMap<&'a AppName, Tracks<'a>> {
+        let first = self.window.start;
+        for segment in segments.iter().filter(|it| it.end() > first) {
+            for watch in &segment.watches {
+                let time = segment.start.0 + watch.from..segment.start.0 + watch.until;
+                for app in watch.apps.iter().filter(|app| is_wanted(app)) {
+                    for server in &watch.servers {
+                        self.add(app, server.as_ref(), &time, watch.until - watch.from, |it| &mut it.seen_ms);
+                    }
+                }
+            }
+
+            for period in segment.periods.iter().filter(|it| is_wanted(&it.app)) {
+                self.add_period(segment, period);
+            }
+        }
+        self.apps
+    }
+
+    fn add_period(&mut self, segment: &Segment, period: &'a Period) {
+        let time = segment.start.0 + period.from..segment.start.0 + period.until;
+        let field: Field = if period.cause.is_planned() { |it| &mut it.planned_ms } else { |it| &mut it.failed_ms };
+        if let Some(server) = &period.server {
+            self.add(&period.app, Some(server), &time, period.down, field);
+        }
+
+        // Only short steps show when in an outage the visits were lost.
+        let end = if self.step_ms < DAY_MS { time.start + loss_length(segment, period) } else { time.end };
+        self.add(&period.app, None, &(time.start..end), period.lost, field);
+    }
+
     /// Spreads `amount` evenly over `time`, and counts the part that is in the window.
     fn add(&mut self, app: &'a AppName, server: Option<&'a NodeName>, time: &Range<u64>, amount: u64, field: Field) {
-        let day = |time: u64| (time / DAY_MS - self.window.start / DAY_MS) as usize;
-        let (total, days) = self.apps.entry(app).or_default().entry(server).or_default();
-        if server.is_none() || self.has_server_days {
-            days.resize(day(self.window.end) + 1, Times::default());
+        let step = |time: u64| (time / self.step_ms - self.window.start / self.step_ms) as usize;
+        let (total, steps) = self.apps.entry(app).or_default().entry(server).or_default();
+        if server.is_none() || self.has_server_steps {
+            steps.resize(step(self.window.end) + 1, Times::default());
         }
         let (mut from, end) = (time.start.max(self.window.start), time.end.min(self.window.end));
         let amount_until =
             |at: u64| (u128::from(amount) * u128::from(at - time.start) / u128::from(time.end - time.start)) as u64;
         while from < end {
-            let until = end.min((from / DAY_MS + 1) * DAY_MS);
+            let until = end.min((from / self.step_ms + 1) * self.step_ms);
             let part = amount_until(until) - amount_until(from);
-            days.get_mut(day(from)).into_iter().chain([&mut *total]).for_each(|times| *field(times) += part);
+            steps.get_mut(step(from)).into_iter().chain([&mut *total]).for_each(|times| *field(times) += part);
             from = until;
         }
     }
@@ -130,7 +187,7 @@ fn bounds(total: &Times, lifetime: u64) -> Bounds {
     Bounds { min: share(served), max: share(served + unknown_ms), unknown_ms }
 }
 
-fn app_uptime(name: &AppName, tracks: Tracks<'_>, lifetime: u64) -> Option<AppUptime> {
+fn app_uptime(name: &AppName, tracks: Tracks<'_>, steps: &Tracks<'_>, lifetime: u64) -> Option<AppUptime> {
     let all = tracks.into_iter().filter(|(_, (total, _))| total.seen_ms > 0).map(|(server, (total, days))| Uptime {
         name: server.map(ToString::to_string).unwrap_or_default(),
         uptime: total.seen_ms.saturating_sub(total.failed_ms + total.planned_ms) as f64 / total.seen_ms as f64,
@@ -138,6 +195,7 @@ fn app_uptime(name: &AppName, tracks: Tracks<'_>, lifetime: u64) -> Option<AppUp
         range: server.is_none().then(|| bounds(&total, lifetime)),
         total,
         days,
+        steps: steps.get(&server).map(|(_, steps)| steps.clone()).unwrap_or_default(),
     });
     let (mut site, servers): (Vec<_>, Vec<_>) = all.partition(|it| it.name.is_empty());
     (site.len() + servers.len() > 0).then(|| AppUptime {

@@ -63,6 +63,22 @@ fn midnight_and_the_window_split_an_outage() {
 }
 
 #[test]
+fn a_short_history_shows_for_how_many_minutes_visits_were_lost() {
+    // One of three servers is down for half an hour. It leaves DNS, or it keeps its third of the visits.
+    for (lost, minutes) in [(15_000, 1), (HOUR / 6, 30)] {
+        let outage = Period { until: HOUR, down: HOUR / 2, lost, ..failure("web2", HOUR / 2) };
+        let Report { step_ms, apps, .. } = whole(vec![hour(START, vec![outage])], START + HOUR);
+        let (site, server) = (apps[0].site.as_ref().unwrap(), &apps[0].servers[1]);
+
+        let failed = [site, server].map(|it| it.steps.iter().filter(|step| step.failed_ms > 0).count());
+        assert_eq!((step_ms, failed), (Some(60_000), [minutes, 30]));
+        assert_eq!(site.steps[30..][..minutes].iter().map(|step| step.failed_ms).sum::<u64>(), lost);
+    }
+
+    assert_eq!(whole(vec![hour(START, Vec::new())], START + 12 * DAY_MS).step_ms, None);
+}
+
+#[test]
 fn a_clock_that_was_wrong_for_a_while_moves_and_expires_nothing() {
     let history =
         |second| [START, second, START + 2 * HOUR].map(|start| hour(start, vec![failure("web2", 5)])).to_vec();

@@ -312,6 +312,7 @@ async fn people_see_which_server_is_out_and_why() {
     assert_eq!(log, json!([]), "no error, and nothing that the policy refused");
     serving.abort();
     browser.reads("live", "No answer from the daemon since").await;
+    browser.reads("summary", "No answer: this page cannot reach picored").await;
     assert_eq!(browser.run("return document.title").await, "No answer · picored");
     browser.end().await;
 }

@@ -125,6 +125,17 @@ async fn an_outage_has_its_cause_and_length(browser: &Browser) {
     browser.inspect("outage").await;
 }
 
+async fn a_failover_marks_only_the_start_of_a_long_outage_for_the_site(browser: &Browser) {
+    browser.open(without_web2("down"), vec![outage("web2", 20, 43_200, Cause::Unreachable, "")]).await;
+    browser.reads("uptime", "a box is a day").await;
+    browser.run("$('days').add(new Option('1 day', '1', true, true)); refresh_uptime()").await;
+    browser.reads("uptime", "a box is 1 h").await;
+
+    let site = browser.count("#uptime .track:has(> strong) :is(.day-bad, .day-wait)").await;
+    assert!((1..=2).contains(&site), "{site} boxes");
+    assert!(browser.count("#uptime .day-bad").await >= 12);
+}
+
 async fn planned_work_lowers_no_figure_and_unknown_time_gives_a_range(browser: &Browser) {
     let maintenance = || vec![outage("web2", 9, 8 * 86_400, Cause::Maintenance, "")];
     let figures =
@@ -251,6 +262,7 @@ async fn people_see_uptime_outages_and_deploys() {
     let browser = Browser::start().await;
     an_empty_history_claims_nothing(&browser).await;
     an_outage_has_its_cause_and_length(&browser).await;
+    a_failover_marks_only_the_start_of_a_long_outage_for_the_site(&browser).await;
     planned_work_lowers_no_figure_and_unknown_time_gives_a_range(&browser).await;
     who_is_in_dns_is_above_the_uptime(&browser).await;
     a_deploy_is_progress_and_red_only_if_it_fails(&browser).await;
