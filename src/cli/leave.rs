@@ -20,6 +20,10 @@ use crate::storage::config_file;
 
 /// How often to look whether the node has stopped.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// Even without a wait, the daemon stays for a few seconds, so that this command sees the result.
+const MAX_OVERRUN: Duration = Duration::from_secs(5);
+const LATE_WRITE: &str = "waits longer, because an older write may still reach the DNS provider: see \
+    `picored help rules.how-long-a-drain-waits`";
 
 /// Take this server out of DNS and out of the cluster, wait until its visitors are gone, and stop the daemon
 ///
@@ -133,16 +137,24 @@ fn fails_elsewhere(status: &Status, app: &str) -> bool {
 /// time; `None` if another daemon has taken its place.
 async fn wait_until_gone(socket: &Path, leaving: &Leaving) -> Option<(Status, Vec<String>)> {
     let (mut last, mut unconfirmed) = (Status::default(), None::<Vec<String>>);
-    let mut countdown = None;
+    let (mut countdown, mut is_explained) = (None::<Countdown>, false);
     loop {
+        let is_overdue = countdown.as_ref().is_some_and(|it| it.overrun() > MAX_OVERRUN);
         match client::status(socket).await {
             Ok(answer) if !matches!(answer.status.state, state::Node::Draining | state::Node::Leaving) => return None,
             Ok(answer) => {
                 last = answer.status;
                 let is_out = last.state == state::Node::Draining && last.may_be_published_here(|_| true).is_none();
-                if let Some(wait) = leaving.drain_wait_ms.filter(|_| is_out).map(Duration::from_millis) {
-                    countdown.get_or_insert_with(|| Countdown::new(wait, &leaving.node)).show();
+                let is_out = is_out && names::still_listed(&last, &last.node, |_| true).is_none();
+                match leaving.drain_wait_ms.filter(|_| is_out && !is_explained).map(Duration::from_millis) {
+                    Some(_) if is_overdue => {
+                        (countdown, is_explained) = (None, true);
+                        output::note(&format!("{} {LATE_WRITE}\n", leaving.node));
+                    }
+                    Some(wait) => countdown.get_or_insert_with(|| Countdown::new(wait, &leaving.node)).show(),
+                    None => countdown = None,
                 }
+
                 let failing = last.unconfirmed_apps(&last.node).map(str::to_owned);
                 unconfirmed =
                     Some(failing.filter(|app| unconfirmed.as_ref().is_none_or(|it| it.contains(app))).collect());
@@ -173,7 +185,7 @@ fn print(answer: &Leaving, status: &Status) {
     if let Some(wait) = answer.drain_wait_ms.filter(|_| answer.kept.is_empty()) {
         let wait = Duration::from_secs(wait.div_ceil(1000));
         let _ = output::print(&format!(
-            "{} is leaving: it stops {} after its addresses have left DNS\n",
+            "{} is leaving: it stops no sooner than {} after its addresses have left DNS\n",
             answer.node,
             Spoken(wait)
         ));

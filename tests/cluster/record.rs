@@ -155,7 +155,7 @@ async fn a_leaving_node_waits_until_it_is_out_of_the_record() {
     let ((code, text, error), ()) = tokio::join!(leaving.told(&["leave"]), is_draining);
     assert_eq!(
         (code, text.as_str(), error.as_str()),
-        (Some(0), "n1 is leaving: it stops 1s after its addresses have left DNS\nn1 has left\n", "")
+        (Some(0), "n1 is leaving: it stops no sooner than 1s after its addresses have left DNS\nn1 has left\n", "")
     );
     let ended = leaving.end().await;
     assert_eq!(ended.status.code(), Some(0));

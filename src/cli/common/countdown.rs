@@ -27,6 +27,11 @@ impl Countdown {
         let _ = self.screen.progress(&format!("{} left until {} has drained", Spoken(left), self.server));
     }
 
+    /// How long ago the wait should have ended.
+    pub(in crate::cli) fn overrun(&self) -> Duration {
+        self.end.elapsed()
+    }
+
     /// Keeps the line up to date for `time`.
     pub(in crate::cli) async fn sleep(self, time: Duration) {
         let end = Instant::now() + time;

@@ -34,7 +34,15 @@ fn drain_activity(known: &Known, facts: &Facts<'_>, left: Duration) -> String {
     let cached = listings
         .filter(|it| it.cached_until.is_some_and(|at| known.seen.at < at + drain::MARGIN))
         .max_by_key(|it| it.cached_until);
-    let cause = cached.map(|it| format!(": {}", it.cache_cause(known.settings.turns.drain))).unwrap_or_default();
+    let rules = known.settings.turns.drain;
+    let cause = match cached {
+        Some(listing) if listing.final_at > Some(known.seen.at) => {
+            format!(": an older write may still reach the DNS provider, and {}", listing.cache_cause(rules))
+        }
+        Some(listing) => format!(": {}", listing.cache_cause(rules)),
+        None => String::new(),
+    };
+
     let (seconds, remedy) = match left.as_secs() {
         seconds @ ..60 => ((seconds + 1).next_multiple_of(10), ""),
         ..90 => (60, ""),

@@ -266,6 +266,19 @@ fn an_ordinary_drain_blames_no_earlier_ttl() {
 }
 
 #[test]
+fn a_drain_just_after_a_start_blames_an_older_write() {
+    let mut net = site(1, |_| {});
+    (0..3).for_each(|machine| net.start_with(machine, |_| {}));
+    net.run_until("all are published", 40_000, |net| net.record() == names(0..3));
+
+    let caller = net.run_in_turn(0, Command::Restart);
+    net.run_until("it drains", 40_000, |net| net.turns.callers[caller].shown.contains("are gone: "));
+    net.run(2000);
+    let shown = &net.turns.callers[caller].shown;
+    assert!(shown.contains("are gone: an older write may still reach the DNS provider, and "), "{shown}");
+}
+
+#[test]
 fn a_reload_of_drain_wait_changes_a_drain_that_has_begun() {
     let (mut net, _) = wait_for_an_earlier_ttl();
     set_drain_wait(&mut net, Some(600));
