@@ -54,11 +54,11 @@ async fn a_server_that_observers_cannot_reach_is_removed() {
         holds(node, &["n2", "n3"]).await;
     }
     let down = sees(&n2, "observed-down", 1).await;
-    assert_eq!(down[0]["reason"], "status 503, expected 200-399", "{down:?}");
+    assert_eq!(down[0]["reason"], "status 503", "{down:?}");
     let members = async || n1.told(&["members"]).await.1.contains("www up, observed-down (127.0.43.1)").then_some(());
     site.until("n1 has the reports of both observers", found(members)).await;
     let text = n1.told(&["why", "www"]).await.1;
-    let why = "its own check passes, but n2 and n3 cannot reach it (status 503, expected 200-399)\n";
+    let why = "its own check passes, but n2 and n3 cannot reach it (status 503)\n";
     assert!(text.contains("  n1  not in DNS  127.0.43.1  since ") && text.contains(why), "{text}");
 
     public[0].1.store(true, Ordering::SeqCst);

@@ -197,6 +197,8 @@ async fn evaluate(
         Ok(())
     } else if check.expect_status.iter().any(|&(low, high)| (low..=high).contains(&status)) {
         read_body(check, &headers, body, doing).await
+    } else if check.expect_status == [HttpCheck::GOOD_STATUS] {
+        Err(format!("status {status}"))
     } else {
         Err(format!("status {status}, expected {}", ranges(&check.expect_status)))
     };

@@ -143,7 +143,7 @@ async fn observer_tries_each_address_until_one_passes() {
     let port = check.url.port().unwrap();
     let observed = App { publish: vec![Ipv4Addr::new(127, 0, 0, 2).into()], ..app(Check::Http(check), PATIENT) };
     let prober = Prober::new(&[], Arc::default()).unwrap();
-    assert_eq!(prober.observe(&observed).await, Err("status 404, expected 200-399".into()));
+    assert_eq!(prober.observe(&observed).await, Err("status 404".into()));
 
     let _bad = server_at(&format!("127.0.0.2:{port}"), "HTTP/1.1 404 Not Found\r\n\r\n", None).await;
     let _good = server_at(&format!("127.0.0.3:{port}"), "HTTP/1.1 200 OK\r\n\r\n", None).await;
@@ -153,9 +153,9 @@ async fn observer_tries_each_address_until_one_passes() {
 
 #[tokio::test]
 async fn server_without_a_final_response_is_cut_off() {
-    let interim = "HTTP/1.1 100 Continue\r\n\r\n";
-    let (check, _) = server(interim, Some(interim)).await;
-    let said = probe(&check, PATIENT).await.unwrap_err();
+    // The server yields after each write, so single responses would take 20,000 rounds to reach the limit.
+    let interim = "HTTP/1.1 100 Continue\r\n\r\n".repeat(1000).leak();
+    let said = endless("", interim, None).await.unwrap_err();
     assert!(said.contains("the server sent more than any answer needs"), "{said}");
 }
 
@@ -193,7 +193,7 @@ async fn names_and_ipv6_are_reached() {
 #[tokio::test]
 async fn wrong_status_is_named_with_what_was_expected() {
     let said = verdict("HTTP/1.1 503 Busy\r\n\r\n", |_| ()).await;
-    assert_eq!(said, Err("status 503, expected 200-399".into()));
+    assert_eq!(said, Err("status 503".into()));
     let said = verdict("HTTP/1.1 404 Gone\r\n\r\n", |check| check.expect_status = vec![(200, 299), (301, 301)]).await;
     assert_eq!(said, Err("status 404, expected 200-299, 301".into()));
 }
@@ -373,7 +373,7 @@ async fn response_counts_even_if_the_request_was_not_read() {
     });
     assert_eq!(probe(&unframed, PATIENT).await, Ok(()));
     let address = closing_server(b"HTTP/1.1 500 Broken\r\nContent-Length: 0\r\n\r\n").await;
-    assert_eq!(probe(&check(address), PATIENT).await, Err("status 500, expected 200-399".into()));
+    assert_eq!(probe(&check(address), PATIENT).await, Err("status 500".into()));
 }
 
 #[tokio::test]

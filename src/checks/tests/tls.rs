@@ -171,7 +171,7 @@ async fn certificate_is_verified_against_the_host_header() {
 async fn wrong_answers_over_tls_are_judged_as_over_tcp() {
     let (address, _task) = server("cert.pem", "HTTP/1.1 503 Busy\r\nContent-Length: 0\r\n\r\n", None).await;
     let said = probe(&check(address, "localhost", trusting("ca.pem")), PATIENT).await;
-    assert_eq!(said, Err("status 503, expected 200-399".into()));
+    assert_eq!(said, Err("status 503".into()));
 
     let (address, _task) = server("cert.pem", "HTTP/1.1 200 OK\r\nX-Half: ", None).await;
     let said = probe(&check(address, "localhost", trusting("ca.pem")), PATIENT).await;

@@ -78,6 +78,9 @@ pub struct HttpCheck {
 }
 
 impl HttpCheck {
+    /// The default of `expect_status`.
+    pub const GOOD_STATUS: (u16, u16) = (200, 399);
+
     /// The host in a redirect's `location`, if it is known to be another site than the check's own and the published
     /// `names`. A leading `www` makes no difference.
     pub fn other_site(&self, location: &str, names: &[String]) -> Option<String> {

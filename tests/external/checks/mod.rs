@@ -134,7 +134,7 @@ async fn nginx_gets_secrets_only_at_the_origin_of_the_check() {
     assert_eq!(prober.diagnose(&app).await, Some(Mistake::Redirect(redacted)));
     let (prober, app) = self::prober(&site, &format!("http = 'http://{web}/basic', {BASIC}"));
     write_private(&site, "secret", "rotated-too-early");
-    assert_eq!(prober.probe(&app).await, Err("status 401, expected 200-399".into()), "the file is read again");
+    assert_eq!(prober.probe(&app).await, Err("status 401".into()), "the file is read again");
 }
 
 #[tokio::test]

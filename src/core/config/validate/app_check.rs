@@ -78,8 +78,6 @@ const TTL_EXAMPLE: Duration = Duration::from_secs(30);
 const MAX_EXPECT_BODY: usize = 4096;
 /// The maximum number of ranges in `expect_status`.
 const MAX_STATUS_RANGES: usize = 16;
-/// The default of `expect_status`.
-const GOOD_STATUS: (u16, u16) = (200, 399);
 /// The maximum number of headers.
 const MAX_HEADERS: usize = 16;
 /// The maximum length of a header's name, in bytes.
@@ -266,7 +264,7 @@ fn get(url: Url, headers: Vec<(String, String)>, trust: Trust, options: HttpOpti
         url,
         method: CheckMethod::Get,
         headers,
-        expect_status: vec![GOOD_STATUS],
+        expect_status: vec![HttpCheck::GOOD_STATUS],
         expect_body: None,
         stream: false,
         options: Box::new(options),
@@ -447,7 +445,7 @@ fn trust(table: &Table<'_>, url: Option<&Url>, findings: &mut Findings) -> Resul
 }
 
 fn expect_status(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<(u16, u16)>, Reported> {
-    let Some(value) = table.get("expect_status") else { return Ok(vec![GOOD_STATUS]) };
+    let Some(value) = table.get("expect_status") else { return Ok(vec![HttpCheck::GOOD_STATUS]) };
     let text = value.get_ref().as_str();
     text.and_then(statuses).ok_or_else(|| {
         let respelled = all_meant(value.get_ref()).map(|texts| remedy::statuses(&texts.join(",")));
