@@ -8,6 +8,7 @@ use std::process::{Child, Command, Stdio};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, Signal, kill_process};
+use rustix::termios::{Winsize, tcsetwinsize};
 
 /// How long the next prompt may take, with trials before it, on a busy machine.
 const PATIENCE: Timespec = Timespec { tv_sec: 180, tv_nsec: 0 };
@@ -30,10 +31,15 @@ pub(crate) struct Ended {
 }
 
 impl Terminal {
-    /// Starts the program with a terminal as its standard input and standard error.
+    /// Starts the program with a terminal as its standard input and standard error. It is so wide that no line wraps.
     pub(crate) fn start(command: &mut Command) -> Self {
+        Self::with_width(command, 1000)
+    }
+
+    pub(crate) fn with_width(command: &mut Command, columns: u16) -> Self {
         let open = |path: &str| File::options().read(true).write(true).open(path).unwrap();
         let keyboard = open("/dev/ptmx");
+        tcsetwinsize(&keyboard, Winsize { ws_row: 24, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 }).unwrap();
         let end = open(&other_end(&keyboard));
         let copy = || Stdio::from(OwnedFd::from(end.try_clone().unwrap()));
         let program = command.stdin(copy()).stderr(copy()).stdout(Stdio::piped()).spawn().unwrap();

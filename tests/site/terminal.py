@@ -5,6 +5,7 @@ import pty
 import re
 import select
 import subprocess
+import termios
 
 PLAN = "the number of a line to change it"
 
@@ -15,6 +16,8 @@ def talk(command: list[str], answers: dict[str, str]) -> tuple[str, str]:
     A question gets the answer whose key it contains, or else an empty line. A changed plan is accepted.
     """
     keyboard, terminal = pty.openpty()
+    # So wide that no question wraps.
+    termios.tcsetwinsize(terminal, (24, 1000))
     process = subprocess.Popen(command, stdin=terminal, stderr=terminal, stdout=subprocess.PIPE, text=True)
     os.close(terminal)
     shown = ""

@@ -13,6 +13,7 @@ use zeroize::Zeroizing;
 use super::answers::has_credentials;
 use crate::cli::common::arguments::UsageError;
 use crate::telemetry::log::printable;
+use crate::terminal::{Screen, Style};
 
 /// Longest secret that can be pasted, in bytes: more than any that is accepted.
 const MAX_PASTED_BYTES: usize = 8192;
@@ -99,7 +100,7 @@ impl Asker {
                 Some("") => " [none]".to_owned(),
                 Some(default) => format!(" [{default}]"),
             };
-            prompt(&format!("{text}{shown}: "))?;
+            prompt(&format!("{text}{shown}:"))?;
             let mut line = String::new();
             if io::stdin().lock().read_line(&mut line)? == 0 {
                 bail!("standard input has ended: answer with {flag}, or take the defaults with --yes");
@@ -163,16 +164,18 @@ impl Asker {
 
     /// Prints a remark between two questions.
     pub(super) fn say(&self, text: &str) -> anyhow::Result<()> {
-        let mut out = io::stderr().lock();
-        for line in text.lines() {
-            writeln!(out, "  {}", printable(line))?;
+        let (mut out, layout) = (io::stderr().lock(), Screen::stderr().layout());
+        for line in text.lines().map(printable) {
+            // An indented line is a command, or is wrapped already.
+            let line = if line.starts_with(' ') { line.into_owned() } else { layout.wrap(Style::Plain, 2, &line) };
+            writeln!(out, "  {line}")?;
         }
         Ok(())
     }
 
     /// A line that the caller validates, for a terminal.
     pub(super) fn line(&self, text: &str) -> anyhow::Result<String> {
-        prompt(&format!("{text}: "))?;
+        prompt(&format!("{text}:"))?;
         let mut line = String::new();
         if io::stdin().lock().read_line(&mut line)? == 0 {
             bail!("interrupted: nothing was written");
@@ -182,15 +185,16 @@ impl Asker {
 
     /// A secret that is not shown while it is typed, for a terminal.
     pub(super) fn secret(&self, text: &str) -> anyhow::Result<Zeroizing<String>> {
-        let typed = hidden_line(&format!("{text}: "));
+        let typed = hidden_line(&format!("{text}:"));
         writeln!(io::stderr())?;
         typed
     }
 }
 
 fn prompt(text: &str) -> io::Result<()> {
+    let text = Screen::stderr().layout().wrap(Style::Plain, 0, text);
     let mut out = io::stderr().lock();
-    write!(out, "{text}").and_then(|()| out.flush())
+    write!(out, "{text} ").and_then(|()| out.flush())
 }
 
 /// Reads a line with the terminal's echo off, from before the prompt on: a paste may be fast. Ctrl-C is read as a
