@@ -136,6 +136,28 @@ async fn reload_and_upgrade_say_what_has_become_of_an_edited_script() {
 }
 
 #[tokio::test]
+async fn reload_says_that_a_publisher_in_a_new_file_was_not_rehearsed() {
+    let (site, script) = (Site::cold(), "export default (event) => event.kind;");
+    let (old, new) = (site.path("old.js"), site.path("new.js"));
+    fs::write(&old, script).unwrap();
+    fs::write(&new, format!("{script} // new")).unwrap();
+
+    let setup = site.setup("web1", "127.0.0.1:0").handler("told", &old, "on = ['app-*']\npublishes = true");
+    let node = site.start(&with_engine(setup.handler("alert", &old, "on = ['app-*']")));
+    runs(&node, script.as_bytes()).await;
+
+    for (before, after, warnings) in [("app-*", "app-down", 0), ("old.js", "new.js", 1)] {
+        let config = site.path("web1.toml");
+        fs::write(&config, fs::read_to_string(&config).unwrap().replace(before, after)).unwrap();
+        let (code, text, error) = node.reload(&[]).await;
+        assert!(code == Some(0) && text.contains("applied"), "{text}{error}");
+
+        let warning = "told has a new source, and a reload rehearses no removal. Run `picored drill`";
+        assert_eq!([warning, "rehearses"].map(|it| text.matches(it).count()), [warnings; 2], "{text}");
+    }
+}
+
+#[tokio::test]
 async fn reads_are_marked_only_with_their_own_flag() {
     let site = Site::new();
     let (laptop, url) = (Laptop::new(&site, "laptop"), api().origin());

@@ -1,4 +1,4 @@
-//! `picored handler rollback`: goes back to the last component that was seen to work.
+//! `picored handler rollback`: goes back to the previous component.
 
 use std::process::ExitCode;
 
