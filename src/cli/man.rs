@@ -4,8 +4,10 @@ use std::process::ExitCode;
 
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
+use picored_core::config::DEFAULT_ADMIN_SOCKET;
 
 use super::common::output;
+use crate::storage::config_file;
 
 /// Print the manual page
 ///
@@ -33,9 +35,32 @@ pub(super) fn run(command: clap::Command) -> anyhow::Result<ExitCode> {
             section(inner, &mut page)?;
         }
     }
+    files_and_references().to_writer(&mut page)?;
     man.render_version_section(&mut page)?;
     output::print(&String::from_utf8(page)?)?;
     Ok(ExitCode::SUCCESS)
+}
+
+fn files_and_references() -> Roff {
+    let mut roff = Roff::new();
+    roff.control("SH", ["FILES"]);
+    for (path, content) in [
+        (config_file::USUAL, "The config. See `picored help config`."),
+        ("/etc/picored.d/*.toml", "Drop-in files, which override the config."),
+        ("/etc/picored/", "The cluster's key and the tokens that `picored init` has stored."),
+        ("/var/lib/picored/", "The state directory. See `picored help state`."),
+        (DEFAULT_ADMIN_SOCKET, "The socket through which the verbs reach the daemon."),
+    ] {
+        roff.control("TP", []);
+        roff.text([roman(path)]);
+        roff.text([roman(content)]);
+    }
+
+    roff.control("SH", ["SEE ALSO"]);
+    roff.text([roman("`picored help manual` lists the pages of the manual, and `picored help WORD` searches them.")]);
+    roff.control("PP", []);
+    roff.text([roman("dig(1), journalctl(1), systemctl(1)")]);
+    roff
 }
 
 /// One verb.

@@ -65,6 +65,7 @@ Examples:
   picored init           # answer a few questions to set up this server
   picored status         # see which servers are in DNS, and what is wrong
   picored help why       # read about a verb
+  picored help WORD      # search the manual
   picored help manual    # list the pages of the manual
 
 Exit codes: 0 for success, 1 for a failure (standard error says why), and 2 for a command line that cannot be parsed. \
@@ -170,7 +171,7 @@ fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
         Verb::Sim(args) => sim::run(&args),
         Verb::Init(args) => init::run(*args),
         Verb::JoinScript(args) => join_script::run(&args),
-        Verb::Completions(args) => completions::run(&args, &mut command()),
+        Verb::Completions(args) => completions::run(&args, &mut help::for_completion(command())),
         Verb::Man(man::Args {}) => man::run(command()),
         Verb::Manual { topic } => manual::run(&topic),
         Verb::CompileComponent => Ok(crate::handler::load::compile::child_main()),

@@ -15,7 +15,7 @@ use super::{Cli, Verb, chosen, help, maintenance};
 pub(super) const EXIT_CODE: u8 = 2;
 
 /// Verbs of other programs, and what does that job here. Each line is a tip.
-const FOREIGN_VERBS: [(&[&str], &str); 11] = [
+const FOREIGN_VERBS: [(&[&str], &str); 14] = [
     (&["unhold"], "`picored release NAME` ends a hold"),
     (&["remove", "rm"], "`picored leave` removes this server\n`picored forget NAME` removes a dead one"),
     (&["deploy", "rollout"], "to deploy, run `picored set release VERSION --wait`\nsee `picored help deploys`"),
@@ -27,6 +27,9 @@ const FOREIGN_VERBS: [(&[&str], &str); 11] = [
     (&["join"], "run `picored join-script ADDRESS` on a server of the cluster"),
     (&["upgrade", "update"], "for picored, see `picored help upgrade`\nfor a handler, run `picored handler upgrade`"),
     (&["docs", "manual"], "`picored help manual` lists the pages of the manual"),
+    (&["uninstall"], "`picored help uninstall` has the steps"),
+    (&["validate", "configtest"], "`picored check` says what is wrong with a config"),
+    (&["handler install"], "`picored handler add` installs a handler"),
 ];
 
 /// Returns the verb to run, or prints help or an error and returns the exit code.
@@ -37,12 +40,20 @@ pub(super) fn parse() -> Result<Verb, ExitCode> {
     if is_verb(&words, &["maintenance"]) {
         move_subcommand_first(&mut words[2..]);
     }
-    if let Some(topic) = manual_topic(&words) {
-        return Ok(Verb::Manual { topic });
+    if is_verb(&words, &["help"]) {
+        if let Some(topic) = manual_topic(&words[2..]) {
+            return Ok(Verb::Manual { topic });
+        }
+        words[2..].iter_mut().for_each(|verb| verb.make_ascii_lowercase());
     }
     Cli::try_parse_from(&words).map(|cli| cli.verb).map_err(|error| {
         // The help is arranged only now, so a valid command line does not pay for that.
-        let mut error = help::arranged(Cli::command()).try_get_matches_from(&words).err().unwrap_or(error);
+        let mut program = help::arranged(Cli::command());
+        if words.len() == 1 || words.contains(&"-h".into()) {
+            program = help::shortened(program);
+        }
+
+        let mut error = program.try_get_matches_from(&words).err().unwrap_or(error);
         hide_internal_verbs(&mut error);
         if let Some(remedy) = instead_of_foreign_verb(&words) {
             error.remove(ContextKind::SuggestedSubcommand);
@@ -65,11 +76,14 @@ fn is_verb(words: &[OsString], verb: &[&str]) -> bool {
     words.get(1..=verb.len()).is_some_and(|start| start == verb)
 }
 
-/// The topic of `picored help TOPIC`, unless it is a verb. Several words name a part of a page, as with dots.
+/// The words after `picored help`, unless they name a verb.
 fn manual_topic(words: &[OsString]) -> Option<String> {
-    let first = words.get(2).filter(|_| is_verb(words, &["help"]))?.to_string_lossy();
-    let is_for_clap = first.starts_with('-') || first == "help" || Cli::command().find_subcommand(&*first).is_some();
-    (!is_for_clap).then(|| Vec::from_iter(words[2..].iter().map(|word| word.to_string_lossy())).join("."))
+    let words = Vec::from_iter(words.iter().map(|word| word.to_string_lossy()));
+    let program = Cli::command();
+    let verb = words.iter().try_fold(&program, |parent, word| parent.find_subcommand(word.to_ascii_lowercase()));
+
+    let is_for_clap = verb.is_some() || words[0] == "help" || words[0].starts_with('-');
+    (!is_for_clap).then(|| words.join(" "))
 }
 
 /// Turns `--socket PATH handler list` into `handler list --socket PATH`, and likewise `--config`.
@@ -90,7 +104,8 @@ fn move_daemon_flags_after_verb(words: &mut [OsString]) {
 }
 
 fn instead_of_foreign_verb(words: &[OsString]) -> Option<&'static str> {
-    FOREIGN_VERBS.iter().find(|(verbs, _)| verbs.iter().any(|verb| is_verb(words, &[verb]))).map(|(_, remedy)| *remedy)
+    let is_typed = |verb: &&str| is_verb(words, &Vec::from_iter(verb.split(' ')));
+    FOREIGN_VERBS.iter().find(|(verbs, _)| verbs.iter().any(is_typed)).map(|(_, remedy)| *remedy)
 }
 
 /// clap also suggests the verbs that only picored itself runs.

@@ -46,6 +46,9 @@ fn a_verb_of_another_program_names_the_right_command() {
         ("drain", "picored maintenance on"),
         ("logs", "journalctl -u picored"),
         ("version", "picored --version"),
+        ("uninstall", "picored help uninstall"),
+        ("validate", "picored check"),
+        ("handler install x.wasm", "picored handler add"),
     ] {
         let error = error_of(2, verb);
         assert!(error.contains(command) && !error.contains("apply"), "{error}");
@@ -74,7 +77,7 @@ fn help_shows_pages_sections_and_keys_of_the_manual() {
     assert!(key.starts_with("[node]\n") && key.contains("`drain_wait`") && !key.contains("`bind`"), "{key}");
     assert!(said(&["help", "nginx"]).contains("[file.upstream]\n"), "a recipe comes with its config");
     assert!(said(&["help", "status"]).contains("Usage: picored status"));
-    assert!(error_of(2, "help drain_wait").contains("picored help config.drain_wait"));
+    assert!(said(&["help", "drain_wait"]).contains("picored help config.drain_wait"));
     assert!(error_of(2, "help config.nothing").contains("has no key or section nothing"));
 }
 
@@ -92,11 +95,44 @@ fn help_prints_each_file_of_the_recipes_unchanged() {
 
 #[test]
 fn help_opens_a_section_without_its_page_unless_several_pages_have_one() {
-    assert_eq!(said(&["help", "uninstall"]), said(&["help", "install.uninstall"]));
-    assert_eq!(said(&["help", "replace", "a", "token"]), said(&["help", "operations.replace-a-token"]));
+    assert!(said(&["help", "uninstall"]).starts_with(&said(&["help", "install.uninstall"])));
+    assert!(said(&["help", "replace", "a", "token"]).starts_with(&said(&["help", "operations.replace-a-token"])));
 
-    let choices = error_of(2, "help limits");
+    let choices = said(&["help", "limits"]);
     assert!(choices.contains("help backups.limits") && choices.contains("help database.limits"), "{choices}");
+}
+
+#[test]
+fn help_searches_the_manual_for_other_words() {
+    for (words, expected) in [
+        ("Docker", "picored help setups.docker-compose"),
+        ("witnesses", "picored help two-servers.a-witness"),
+        ("status page", "picored help watch.open-the-status-page"),
+        ("key-rotation", "picored help operations.rotate-the-cluster-key"),
+        ("Two Servers", "# Two servers\n"),
+        ("Handler LIST", "Usage: picored handler list"),
+    ] {
+        let found = said(&Vec::from_iter(["help"].into_iter().chain(words.split(' '))));
+        assert!(found.contains(expected), "{words}: {found}");
+    }
+
+    for word in ["zebra", "", "?", "日本"] {
+        assert!(complaint(2, &["help", word]).contains("the manual has nothing about"), "{word}");
+    }
+}
+
+#[test]
+fn short_helps_fit_a_small_terminal_and_name_only_what_exists() {
+    assert_eq!(complaint(2, &[]), said(&["-h"]));
+
+    for verb in [&[][..], &["init"]] {
+        let [short, long] = ["-h", "--help"].map(|flag| said(&[verb, &[flag]].concat()));
+        assert!(short.lines().count() <= 22 && short.lines().all(|line| line.len() < 80), "{short}");
+
+        for (name, _) in short.lines().filter_map(|line| line.trim().split_once("  ")) {
+            assert!(long.contains(&format!("  {name}")), "{name} in {long}");
+        }
+    }
 }
 
 fn unwrapped_help(verb: &str) -> String {
@@ -227,7 +263,8 @@ fn completions_are_scripts_that_know_the_verbs() {
 #[test]
 fn the_manual_page_has_every_verb() {
     let page = said(&["man"]);
-    for section in ["PICORED RUN", "PICORED HANDLER INSPECT", "PICORED EVENTS", "PICORED BEAT"] {
+    for section in ["PICORED RUN", "PICORED HANDLER INSPECT", "PICORED EVENTS", "PICORED BEAT", ".SH FILES", "SEE ALSO"]
+    {
         assert!(page.contains(section), "{section} in {page}");
     }
     assert!(!page.contains("COMPILE"), "an inner matter");

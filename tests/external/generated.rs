@@ -29,3 +29,23 @@ fn bash_parses_the_completions() {
     let parsed = Command::new("bash").arg("-n").arg(script.path()).output().expect("apt-get install bash");
     assert!(parsed.status.success(), "{parsed:?}");
 }
+
+#[test]
+fn bash_offers_pages_and_values_but_no_internal_verb() {
+    let script = printed(&["completions", "bash"]);
+    let complete = r#"source "$0"; COMP_WORDS=(picored "$@" ""); COMP_CWORD=$(($# + 1))
+        _picored picored "" "${COMP_WORDS[-2]}"; echo " ${COMPREPLY[*]} ""#;
+
+    for (typed, expected) in [
+        ("", "status"),
+        ("help", "two-servers"),
+        ("help handler", "upgrade"),
+        ("init --dns", "hetzner"),
+        ("events --kind", "app-down"),
+    ] {
+        let mut bash = Command::new("bash");
+        let output = bash.args(["-c", complete]).arg(script.path()).args(typed.split_whitespace()).output().unwrap();
+        let offered = String::from_utf8(output.stdout).unwrap();
+        assert!(offered.contains(&format!(" {expected} ")) && !offered.contains("admin-bridge"), "{typed}: {offered}");
+    }
+}

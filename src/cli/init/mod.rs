@@ -190,6 +190,11 @@ enum Choice {
     No,
 }
 
+/// The values of `--dns`.
+pub(super) fn dns_choices() -> impl Iterator<Item = &'static str> {
+    providers::PROVIDERS.iter().map(|provider| provider.name).chain(["none"])
+}
+
 pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     if !is_free(&args.out) {
         bail!("{} is there already and stays as it is: name another file with --out", args.out.display());

@@ -3,10 +3,13 @@
 //! A topic is a page, such as `dns`. After a dot, it names a part of that page: a section by the words of its heading, as in
 //! `dns.how-long-it-takes`, or the rows of its tables that describe a name, as in `config.drain_wait`. The page can
 //! be left out if no other page has a section of that name. `moved.txt` keeps the topics of earlier releases working.
-//! The name of a recipe's file, such as `acme.conf`, prints that file unchanged.
+//! The name of a recipe's file, such as `acme.conf`, prints that file unchanged. Any other words are searched for.
 
 mod format;
 mod pager;
+mod results;
+mod search;
+mod words;
 
 use std::process::ExitCode;
 
@@ -39,7 +42,7 @@ pub(super) fn run(topic: &str) -> anyhow::Result<ExitCode> {
     let layout = screen.layout();
     // Long lines of prose are hard to read, however wide the terminal is.
     let width = if screen.is_live() { layout.width.min(MAX_WIDTH) } else { layout.width };
-    let text = view(topic)?.render(Layout { width, ..layout });
+    let text = answer(topic)?.render(Layout { width, ..layout });
     if !screen.is_live() || !pager::show(&text) {
         output::print(&text)?;
     }
@@ -49,6 +52,10 @@ pub(super) fn run(topic: &str) -> anyhow::Result<ExitCode> {
 /// Each page's topic and lines.
 fn pages() -> impl Iterator<Item = (&'static str, &'static str)> {
     MANUAL.split(PAGE).filter_map(|page| page.split_once('\n'))
+}
+
+pub(super) fn page_names() -> impl Iterator<Item = &'static str> {
+    pages().map(|(name, _)| name)
 }
 
 /// The name and the text of each file that belongs to a recipe.
@@ -65,6 +72,25 @@ fn moved_topics() -> impl Iterator<Item = (&'static str, &'static str)> {
     MOVED.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(' '))
 }
 
+/// The topic that `query` names, or else what a search for its words finds.
+fn answer(query: &str) -> Result<View, UsageError> {
+    if let Some(page) = page_names().find(|page| letters(page) == letters(query)) {
+        return view(page);
+    }
+
+    let named = view(&query.replace(' ', "."));
+    if query.split_once(['.', '#']).is_some_and(|(page, _)| named.is_ok() || page_names().any(|it| it == page)) {
+        return named;
+    }
+
+    let hits = search::search(&Vec::from_iter(pages()), query);
+    match named {
+        Ok(section) => Ok(results::with_others(section, &hits)),
+        Err(_) if hits.is_empty() => Err(unknown(query)),
+        Err(_) => results::best_or_list(&hits),
+    }
+}
+
 fn view(topic: &str) -> Result<View, UsageError> {
     // Earlier releases, and the comments of the examples, cite a page by its file.
     let topic = format::topic(topic);
@@ -77,7 +103,7 @@ fn view(topic: &str) -> Result<View, UsageError> {
 fn look_up(topic: &str) -> Result<View, UsageError> {
     let (name, part) = topic.split_once(['.', '#']).unwrap_or((topic, ""));
     let Some((_, page)) = pages().find(|(it, _)| *it == name) else {
-        return only_section(topic).ok_or_else(|| unknown(name));
+        return only_section(topic).ok_or_else(|| unknown(topic));
     };
 
     let lines = Vec::from_iter(page.lines());
@@ -103,25 +129,25 @@ fn letters(name: &str) -> String {
     name.to_lowercase().replace(|it: char| !it.is_alphanumeric(), "")
 }
 
-/// The error for a word that is no topic, with similar verbs and pages, and the pages that have a section or a row of that name.
-fn unknown(word: &str) -> UsageError {
-    let has_part = |page: &str| {
-        let lines = Vec::from_iter(page.lines());
-        section(&lines, word).is_some() || rows(&lines, word).is_some()
-    };
-    let guesses = pages().filter_map(|(name, page)| match name {
-        _ if name.starts_with(word) => Some(format!("\n  picored help {name}")),
-        _ => has_part(page).then(|| format!("\n  picored help {name}.{word}")),
-    });
+/// The error for words that the manual lacks, with similar verbs, pages and files.
+fn unknown(query: &str) -> UsageError {
+    let word = query.split_once(['.', '#']).map_or(query, |(word, _)| word);
     let program = super::command();
-    let verbs = program.get_subcommands().filter(|verb| !verb.is_hide_set()).map(clap::Command::get_name);
-    let names = Vec::from_iter(verbs.chain(pages().map(|(name, _)| name).filter(|name| !name.starts_with(word))));
-    let similar = nearest(word, &names).into_iter().map(|name| format!("\n  picored help {name}"));
-    let files = recipe_files().filter(|(name, _)| name.starts_with(word));
-    let files = files.map(|(name, _)| format!("\n  picored help {name}"));
-    let guesses: String = similar.chain(guesses).chain(files).collect();
-    let guesses = if guesses.is_empty() { guesses } else { format!(" You may mean:{guesses}") };
-    UsageError(format!("there is no verb or page {word}. `picored help manual` lists the pages.{guesses}"))
+    let mut names: Vec<&str> = page_names().collect();
+    names.extend(program.get_subcommands().filter(|verb| !verb.is_hide_set()).map(clap::Command::get_name));
+
+    let mut guesses = nearest(word, &names);
+    for (name, _) in pages().chain(recipe_files()) {
+        if !word.is_empty() && name.starts_with(word) && !guesses.contains(&name) {
+            guesses.push(name);
+        }
+    }
+
+    let mut error = format!("the manual has nothing about `{query}`. `picored help manual` lists the pages.");
+    if !guesses.is_empty() {
+        error += &format!(" You may mean:\n  picored help {}", guesses.join("\n  picored help "));
+    }
+    UsageError(error)
 }
 
 /// The level and the title, if `line` is a heading.
@@ -216,6 +242,16 @@ mod tests {
         for (old, new) in moved_topics() {
             assert!(look_up(old).is_err(), "{old} still exists");
             assert_eq!(view(old).unwrap().to_string(), look_up(new).unwrap().to_string(), "{old}");
+        }
+    }
+
+    #[test]
+    fn every_hit_can_be_opened() {
+        let pages = Vec::from_iter(pages());
+        for query in ["picored", "timeout", "drain_wait"] {
+            let hits = search::search(&pages, query);
+            assert!(!hits.is_empty(), "{query}");
+            assert_eq!(hits.iter().map(|hit| &hit.topic).find(|topic| look_up(topic).is_err()), None);
         }
     }
 
