@@ -90,7 +90,7 @@ fn help_prints_each_file_of_the_recipes_unchanged() {
     }
 
     assert!(said(&["help", "standby"]).contains("[help\u{a0}standby.sh]"));
-    assert!(error_of(2, "help acme.toml").contains("picored help acme-nginx.toml"));
+    assert!(error_of(2, "help acme.yaml").contains("picored help acme-nginx.toml"));
 }
 
 #[test]
