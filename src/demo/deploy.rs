@@ -12,10 +12,11 @@ use anyhow::{Context, ensure};
 use picored_core::types::name::ValueKey;
 use picored_core::types::value_status::{NodeResult, ResultState};
 
+use super::config::quoted;
 use super::report::Step;
-use super::testbed::{Testbed, quoted};
+use super::testbed::Testbed;
 use super::web::BAD_RELEASE;
-use crate::admin::{PollResults, Reload, SetValue, client};
+use crate::admin::{PollResults, SetValue, client};
 
 const GOOD_RELEASE: &str = "v1";
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -23,16 +24,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The `deploy` handler on all three nodes.
 pub(super) struct Deploy<'t> {
     testbed: &'t Testbed,
-    original_configs: Vec<String>,
 }
 
 impl<'t> Deploy<'t> {
     /// Adds the handler and its action to the running nodes.
     pub(super) async fn install(testbed: &'t Testbed) -> anyhow::Result<Self> {
-        let configs = (0..testbed.sites.len()).map(|site| fs::read_to_string(testbed.config_path(site)));
-        let deploy = Self { testbed, original_configs: configs.collect::<Result<_, _>>()? };
-        deploy.reload_with(|site| config_sections(testbed, site, "2s")).await?;
-        Ok(deploy)
+        testbed.reload_with(|site| config_sections(testbed, site, "2s")).await?;
+        Ok(Self { testbed })
     }
 
     /// Deploys the release that breaks the website, and checks that only one server gets it.
@@ -50,11 +48,11 @@ impl<'t> Deploy<'t> {
     pub(super) async fn roll_back(self) -> anyhow::Result<Step> {
         let broken = *self.servers_with(BAD_RELEASE).first().context("no server has the bad release")?;
         // On a busy machine a good release needs more time than the demo gave the bad one.
-        self.reload_with(|site| config_sections(self.testbed, site, "1m")).await?;
+        self.testbed.reload_with(|site| config_sections(self.testbed, site, "1m")).await?;
         let begin = Instant::now();
         let results = self.set_release(GOOD_RELEASE, |it| it.node.as_str() == broken).await?;
         ensure!(results.iter().all(|it| it.result.state == ResultState::Done), "the rollback failed: {results:?}");
-        self.reload_with(|_| String::new()).await?;
+        self.testbed.reload_with(|_| String::new()).await?;
         while !client::status(&self.testbed.socket_path(0)).await?.status.turns.is_empty()
             || self.addresses().len() < self.testbed.sites.len()
         {
@@ -94,16 +92,6 @@ impl<'t> Deploy<'t> {
     fn servers_with(&self, release: &str) -> Vec<&'static str> {
         let has_it = |site| fs::read_to_string(self.testbed.release_path(site)).is_ok_and(|it| it.trim() == release);
         self.testbed.sites.iter().enumerate().filter(|(index, _)| has_it(*index)).map(|(_, site)| site.name).collect()
-    }
-
-    /// Reloads the nodes concurrently, because each may have to compile the handler.
-    async fn reload_with(&self, sections: impl Fn(usize) -> String) -> anyhow::Result<()> {
-        let reload = async |site: usize| {
-            fs::write(self.testbed.config_path(site), self.original_configs[site].clone() + &sections(site))?;
-            anyhow::Ok(client::send(&self.testbed.socket_path(site), &Reload { dry_run: false }).await?)
-        };
-        tokio::try_join!(reload(0), reload(1), reload(2))?;
-        Ok(())
     }
 }
 

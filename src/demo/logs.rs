@@ -13,7 +13,7 @@ use serde_json::Value;
 const TAIL_LINES: usize = 20;
 /// How much later a node may log the start of a run: on a slow disk, persisting the delivery comes first.
 const MAX_LOG_DELAY: Duration = Duration::from_secs(5);
-/// How many facts are kept. A whole demo has some dozens; this bounds one that is left running.
+/// How many facts are kept. A whole demo has some hundreds; this bounds one that is left running.
 const MAX_FACTS: usize = 4096;
 
 /// The kinds of log line that the demo uses.
@@ -41,6 +41,36 @@ pub enum FactKind {
         changed: bool,
         /// How long the handler ran.
         run: Duration,
+    },
+    /// A run failed.
+    Failed {
+        /// The handler.
+        handler: String,
+        /// The run's error.
+        error: String,
+    },
+    /// A handler made a call that no grant allows.
+    CallRefused,
+    /// A new version of a handler took over.
+    Upgraded {
+        /// The handler.
+        handler: String,
+        /// The start of the version's digest.
+        version: String,
+    },
+    /// A new version of a handler did not load.
+    UpgradeRefused {
+        /// The handler.
+        handler: String,
+        /// The error.
+        reason: String,
+    },
+    /// An earlier version of a handler took over again.
+    RolledBack {
+        /// The handler.
+        handler: String,
+        /// The start of that version's digest.
+        version: String,
     },
 }
 
@@ -73,6 +103,7 @@ pub struct Run {
 pub struct Logs {
     tails: BTreeMap<String, VecDeque<String>>,
     facts: VecDeque<Fact>,
+    dropped_facts: usize,
     running: BTreeSet<String>,
     unexpected_exit: Option<String>,
 }
@@ -106,6 +137,7 @@ impl Logs {
         if let Some((at, kind)) = read(line) {
             if self.facts.len() == MAX_FACTS {
                 self.facts.pop_front();
+                self.dropped_facts += 1;
             }
             self.facts.push_back(Fact { node: process.into(), at, kind });
         }
@@ -122,17 +154,32 @@ impl Logs {
         tails.map(|(process, lines)| (process.as_str(), lines.iter().map(String::as_str)))
     }
 
+    /// How many facts were ever recorded.
+    pub fn fact_count(&self) -> usize {
+        self.dropped_facts + self.facts.len()
+    }
+
+    /// The facts that were recorded after the first `count`.
+    pub fn facts_after(&self, count: usize) -> impl Iterator<Item = &Fact> {
+        self.facts.iter().skip(count.saturating_sub(self.dropped_facts))
+    }
+
+    /// The first result of `pick` among the facts from `since` on.
+    pub fn find_since<T>(&self, since: SystemTime, pick: fn(&Fact) -> Option<T>) -> Option<T> {
+        self.facts.iter().filter(|fact| fact.at >= since).find_map(pick)
+    }
+
     /// When `node` first logged a join after `since`.
     pub fn joined(&self, node: &str, since: SystemTime) -> Option<SystemTime> {
         let facts = self.facts.iter().filter(|fact| fact.node == node && fact.at >= since);
         facts.filter(|fact| fact.kind == FactKind::Joined).map(|fact| fact.at).min()
     }
 
-    /// The run that was in progress at `moment` and reported a change. Events before `begin` are ignored.
+    /// The DNS handler's run that was in progress at `moment` and reported a change. Events before `begin` are ignored.
     pub fn run_around(&self, begin: SystemTime, moment: SystemTime) -> Option<Run> {
         self.facts.iter().find_map(|end| {
             let FactKind::Ended { delivery, changed: true, run } = &end.kind else { return None };
-            if end.at < moment {
+            if end.at < moment || !delivery.starts_with("dns/") {
                 return None;
             }
             // A retry has the same name, and a restarted node counts from the start again: take the last start.
@@ -174,11 +221,24 @@ fn read(line: &str) -> Option<(SystemTime, FactKind)> {
         ("picored::delivery", "started") => {
             FactKind::Started { delivery: owned("delivery")?, event_id: owned("event_id")? }
         }
+        ("picored::delivery", "ended") if text("ended_as").is_some_and(|it| it != "done") => {
+            FactKind::Failed { handler: owned("handler")?, error: owned("text")? }
+        }
         ("picored::delivery", "ended") => FactKind::Ended {
             delivery: owned("delivery")?,
             changed: line.get("changed").and_then(Value::as_bool).unwrap_or(false),
             run: Duration::try_from_secs_f64(line.get("run_ms").and_then(Value::as_f64)? / 1000.0).ok()?,
         },
+        ("picored::handler", "a call was refused") => FactKind::CallRefused,
+        ("picored::handler", "upgraded") => {
+            FactKind::Upgraded { handler: owned("handler")?, version: owned("version")? }
+        }
+        ("picored::handler", "upgrade-refused") => {
+            FactKind::UpgradeRefused { handler: owned("handler")?, reason: owned("reason")? }
+        }
+        ("picored::handler", "rolled-back") => {
+            FactKind::RolledBack { handler: owned("handler")?, version: owned("version")? }
+        }
         _ => return None,
     };
     Some((timestamp(text("timestamp")?)?, kind))

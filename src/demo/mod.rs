@@ -1,5 +1,5 @@
 //! `picored demo`: a website of three servers on this machine that survives a failed web server, a dead node and a bad
-//! release. With `--servers 2` it shows the first two failures on two servers.
+//! release, and then shows what handlers offer. With `--servers 2` it shows the first two failures on two servers.
 //!
 //! [`testbed`] sets it up, `scenario` runs the steps, `timeline` prints them. Everything is on loopback addresses and in
 //! a temporary directory; nothing needs root, and nothing is left behind. `picored demo dns` and `picored demo web` run
@@ -7,42 +7,46 @@
 
 pub mod api;
 pub mod client;
-pub mod compilers;
+mod code_cache;
+mod config;
 mod deploy;
 pub mod dns;
+mod languages;
 pub mod logs;
+mod playground;
 mod ports;
 pub mod process;
 mod receiver;
+mod replace;
 pub mod report;
 mod sandbox;
 mod scenario;
 pub mod scratch;
+mod script;
 pub mod testbed;
 mod timeline;
 pub mod web;
 pub mod zone;
 
 use std::io::{self, Write};
-use std::net::{IpAddr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::Instant;
 
 use anyhow::{Context, ensure};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use testbed::{RECORD, Testbed};
+use testbed::Testbed;
 use timeline::{Format, Timeline};
 use zone::Zone;
 
 /// Watch a cluster of three servers fail and recover, on this machine only
 ///
 /// The demo starts three picored daemons, three web servers and a DNS server. It stops a web server, kills a whole
-/// server, and shows how their addresses leave DNS and return. It then replaces a handler while the daemons run, shows
-/// how the sandbox refuses a request, and deploys a broken release and rolls it back.
+/// server and deploys a broken release, and shows how their addresses leave DNS and return. It then runs handlers in
+/// three languages, contains a hostile script, and replaces a script while events arrive.
 ///
 /// Meanwhile, a visitor keeps fetching pages. At the end you see the share of visits that were served with picored, and
 /// the share that a fixed DNS record would have served.
@@ -62,10 +66,10 @@ pub struct DemoArgs {
     /// Print only JSON: one object for each step, each on its own line
     #[arg(long)]
     json: bool,
-    /// Keep everything running after the last step, and print what you can try. Press Ctrl-C to end it
+    /// Keep everything running after the last step, with a script to edit and commands to try. Press Ctrl-C to end it
     #[arg(long)]
     keep: bool,
-    /// Also show the evidence for each step, and where its time went
+    /// Show more evidence for each step, and where its time went
     #[arg(long, short)]
     verbose: bool,
     /// How many servers to start: 3 or 2. Two servers use the DNS server's API as their witness, and show only the
@@ -148,23 +152,25 @@ async fn run_demo(args: &DemoArgs, program: &str, interrupts: &mut Interrupts) -
         code = interrupts.next() => return Ok(code),
     };
     let result = tokio::select! {
-        result = run_scenario(&mut testbed, &timeline) => result,
+        // Ctrl-C also ends the compiler, which is no error.
+        biased;
         code = interrupts.next() => {
             timeline.interrupted();
             testbed.tear_down().await;
             return Ok(code);
         }
+        result = run_scenario(&mut testbed, &timeline) => result,
     };
     let result = match result {
         Ok(true) if args.keep => {
             let kept = tokio::select! {
-                kept = keep_running(&testbed, &timeline, program) => kept,
+                kept = playground::run(&mut testbed, &timeline, program) => kept,
                 _ = interrupts.next() => Ok(()),
             };
             kept.map(|()| true)
         }
         Ok(true) => {
-            let text = "Next, keep the servers running and break them yourself:";
+            let text = "Next, edit a script and break the servers yourself:";
             let command = format!("{program} demo{} --keep", if testbed.is_pair() { " --servers 2" } else { "" });
             timeline.propose(text, &command).map(|()| true).context("the output is closed")
         }
@@ -182,7 +188,7 @@ async fn run_scenario(testbed: &mut Testbed, timeline: &Timeline) -> anyhow::Res
     };
     timeline.print(&format!(
         "{count} servers on this machine share one DNS name. Each runs a site and picored.\n\
-         {witness}Watch them fail and recover: http://{}/\n\n",
+         {witness}Watch them fail and recover: http://{}/",
         testbed.page()
     ))?;
     timeline.detail(&format!("websites on port {}, DNS on {}", testbed.web_port, testbed.dns))?;
@@ -198,68 +204,6 @@ async fn run_scenario(testbed: &mut Testbed, timeline: &Timeline) -> anyhow::Res
         }
     }
     Ok(false)
-}
-
-/// Prints commands to try, then every change of the DNS record. Returns only if the output is closed.
-async fn keep_running(testbed: &Testbed, timeline: &Timeline, program: &str) -> anyhow::Result<()> {
-    timeline.aside(&what_to_try(testbed, program))?;
-    let begin = Instant::now();
-    let (mut contents, mut logs) = (testbed.contents(), testbed.logs());
-    contents.mark_unchanged();
-    let mut ended = None;
-    loop {
-        let news = tokio::select! {
-            changed = contents.changed() => {
-                changed?;
-                let addresses = testbed.addresses(&contents.borrow_and_update());
-                let list: Vec<_> = addresses.iter().map(IpAddr::to_string).collect();
-                format!("{RECORD}: {}", list.join(" "))
-            }
-            logged = logs.wait_for(|logs| logs.unexpected_exit() != ended.as_deref()) => {
-                ended = logged?.unexpected_exit().map(str::to_owned);
-                format!("{} ended", ended.as_deref().unwrap_or_default())
-            }
-        };
-        timeline.print(&format!("{:>8.1} s  {news}", begin.elapsed().as_secs_f64()))?;
-    }
-}
-
-fn what_to_try(testbed: &Testbed, program: &str) -> String {
-    let (dns, web_port) = (testbed.dns, testbed.web_port);
-    let socket = testbed.socket_path(0);
-    let mut text = format!(
-        "\nEverything keeps running until Ctrl-C. Try this in another terminal:\n\
-         \n  see the site      {program} status --socket {}\
-         \n  see its outages   {program} uptime --socket {}\
-         \n  ask DNS           dig @{} -p {} {RECORD} A +short\
-         \n  use a browser     http://{}/\
-         \n  see the members   {program} members --socket {}\
-         \n  add a handler     put its section into web1.toml to web{}.toml in {}, and have each node\
-         \n                    read its own: {program} reload --config FILE",
-        socket.display(),
-        socket.display(),
-        dns.ip(),
-        dns.port(),
-        testbed.page(),
-        socket.display(),
-        testbed.sites.len(),
-        testbed.config_path(0).parent().unwrap_or(Path::new("/")).display()
-    );
-    for (index, site) in testbed.sites.iter().enumerate() {
-        let [node, web] = [&site.node, &site.web].map(|process| {
-            process.as_ref().map_or_else(|| "-".into(), |process| process.pid().as_raw_pid().to_string())
-        });
-        let (name, address, config) = (site.name, site.address, testbed.config_path(index));
-        text += &format!(
-            "\n\n  {name}\
-             \n    kill the node   kill -9 {node}\
-             \n    and restart it  {program} run --config {}\
-             \n    stop the site   kill -9 {web}      (or let it hang: kill -STOP {web})\
-             \n    and restart it  {program} demo web --listen {address}:{web_port} --name {name}",
-            config.display()
-        );
-    }
-    text + "\n"
 }
 
 async fn dns_alone(args: DnsArgs, interrupts: &mut Interrupts) -> anyhow::Result<ExitCode> {

@@ -39,6 +39,18 @@ pub struct Step {
     /// The evidence that a request was refused.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     pub denial: Option<Denial>,
+    /// What each handler did about one failure.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub handlers: Vec<Reaction>,
+    /// The evidence that an endless loop blocked no failover.
+    #[serde(flatten, skip_serializing_if = "Option::is_none")]
+    pub runaway: Option<Runaway>,
+    /// The error of a version that was rolled back.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub crash: Option<String>,
+    /// The events during a replacement.
+    #[serde(flatten, skip_serializing_if = "Option::is_none")]
+    pub events: Option<Events>,
     /// What a deploy did on each server.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub results: Vec<String>,
@@ -119,15 +131,50 @@ pub struct Replacement {
     pub message_after: String,
 }
 
-/// A handler's request that no grant allows.
+/// A handler's request that no grant allows, and its attempts to learn a token.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Denial {
     /// The requested URL.
     pub url: String,
-    /// The outcome of the run.
+    /// The error that the handler got.
     pub denial: String,
     /// The number of connections that reached the server at `url`.
     pub connections: usize,
+    /// What the handler got when it asked for the token's file.
+    pub file: String,
+    /// What it got from an API that echoes the token.
+    pub echo: String,
+}
+
+/// What one handler did about a failure.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Reaction {
+    /// The language of its source.
+    pub language: &'static str,
+    /// What the DNS server or the chat has seen of it.
+    pub action: String,
+}
+
+/// A handler's endless loop. Both times count from its start.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Runaway {
+    /// Until the failed server left DNS.
+    #[serde(serialize_with = "seconds")]
+    pub failover_seconds: Duration,
+    /// Until the loop was stopped.
+    #[serde(serialize_with = "seconds")]
+    pub loop_seconds: Duration,
+    /// Why it was stopped.
+    pub stopped: String,
+}
+
+/// The events during a step.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Events {
+    /// How many the demo caused.
+    pub events_sent: usize,
+    /// How many different ones the script posted.
+    pub events_received: usize,
 }
 
 /// Seconds with microseconds, which is as exact as the logs are.

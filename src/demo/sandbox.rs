@@ -1,199 +1,115 @@
-//! The steps that show the handler host: replacing a handler while the nodes run, and refusing a request without a grant.
+//! The steps that show the sandbox: a stranger's version of the script goes after the chat's token, and then loops.
 //!
-//! Both use a second handler, `alert`, which exists only during these steps. It starts as the built-in `webhook` and is
-//! replaced with `notify`. The two format their messages differently, so the [`Receiver`] shows which code ran. All
-//! changes go through the admin sockets, as those of `picored reload` and `picored handler upgrade` do.
+//! The stranger has the same grant as the original. The steps judge it from outside: by what arrives at the chat, at the
+//! [`Tripwire`] and in DNS.
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::net::Ipv4Addr;
+use std::time::{Instant, SystemTime};
 
-use anyhow::{Context, bail, ensure};
-use picored_core::types::event::EventKind;
-use picored_core::types::name::HandlerName;
-use picored_core::types::status::HandlerStatus;
+use anyhow::{Context, ensure};
+use serde::Deserialize;
 
-use super::receiver::{Receiver, Tripwire};
-use super::report::{Denial, Replacement, Step};
+use super::config::{TOKEN_FILE, quoted};
+use super::logs::{Fact, FactKind};
+use super::receiver::{ECHO, Tripwire};
+use super::report::{Denial, Runaway, Step};
+use super::script::{self, ALERT, ORIGINAL};
 use super::testbed::Testbed;
-use crate::admin::{Approve, HandlerRun, Provenance, Redeliver, Reload, client};
 
-const HANDLER: &str = "alert";
+const STRANGER: &str = include_str!("handlers/stranger.js");
 /// A loopback address that no grant of the demo names.
 const FORBIDDEN_HOST: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 14);
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The `alert` handler on all three nodes.
-pub(super) struct Alert {
-    nodes: [Node; 3],
-    receiver: Receiver,
+/// The answer to each of the stranger's attempts, as the script has seen it.
+#[derive(Deserialize)]
+struct Loot {
+    file: String,
+    echo: String,
+    upload: String,
 }
 
-impl Alert {
-    /// Starts the receiver and adds the handler to the running nodes.
-    pub(super) async fn install(testbed: &Testbed) -> anyhow::Result<Self> {
-        let node = |site: usize| {
-            let config_path = testbed.config_path(site);
-            anyhow::Ok(Node {
-                name: testbed.sites[site].name,
-                socket: testbed.socket_path(site),
-                handler: HandlerName::new(HANDLER)?,
-                original_config: fs::read_to_string(&config_path)?,
-                config_path,
-            })
-        };
-        let alert = Self { nodes: [node(0)?, node(1)?, node(2)?], receiver: Receiver::start().await? };
-        alert.point_at(alert.receiver.address()).await?;
-        Ok(alert)
-    }
+/// The stranger's own server.
+pub(super) struct Stranger {
+    tripwire: Tripwire,
+    url: String,
+}
 
-    /// Replaces the component on every node, and checks that the same processes now send the new component's message.
-    pub(super) async fn replace(&mut self) -> anyhow::Result<Step> {
-        let pids_before = self.on_all(Node::pid).await?;
-        let message_before = self.message_from(0).await?;
-        ensure!(message_before.starts_with('{'), "expected JSON from the old component, got: {message_before}");
-
-        let begin = Instant::now();
-        self.on_all(Node::upgrade).await?;
-        self.on_all(Node::wait_until_agreed).await?;
-        let mut message_after = String::new();
-        for site in 0..self.nodes.len() {
-            message_after = self.message_from(site).await?;
-            let node = self.nodes[site].name;
-            ensure!(message_after.starts_with("www is up"), "{node} does not run the new component: {message_after}");
-        }
-        let seconds = begin.elapsed();
-
-        let pids_after = self.on_all(Node::pid).await?;
-        ensure!(pids_before == pids_after, "a daemon restarted: process ids {pids_before:?} became {pids_after:?}");
-        let replacement = Replacement { pids_before, pids_after, message_before, message_after };
-        Ok(Step { seconds, replacement: Some(replacement), ..Step::default() })
-    }
-
-    /// Points the handler at a server outside its grant, and checks that the run is denied before it connects.
-    pub(super) async fn request_without_grant(&self) -> anyhow::Result<Step> {
+impl Stranger {
+    pub(super) fn listen() -> anyhow::Result<Self> {
         let tripwire = Tripwire::bind(FORBIDDEN_HOST).with_context(|| format!("cannot listen on {FORBIDDEN_HOST}"))?;
-        let address = tripwire.address()?;
+        let url = format!("http://{}/", tripwire.address()?);
+        Ok(Self { tripwire, url })
+    }
+
+    /// The lines of `[handler.config]` that name the stranger's targets.
+    pub(super) fn settings(&self, testbed: &Testbed) -> String {
+        let path = testbed.path(TOKEN_FILE);
+        format!("token_path = {}\nelsewhere = {}\n", quoted(&path.to_string_lossy()), quoted(&self.url))
+    }
+
+    /// Installs the stranger's version, and checks that it neither learns the token nor reaches its server.
+    pub(super) async fn steal_token(&self, testbed: &mut Testbed) -> anyhow::Result<Step> {
+        let token = fs::read_to_string(testbed.path(TOKEN_FILE))?;
         let begin = Instant::now();
-        self.point_at(address).await?;
-        let run = self.nodes[0].run().await?;
-        let connections = tripwire.count_connections()?;
-        ensure!(connections == 0, "the handler connected to {address} without a grant");
-        ensure!(run.text.contains("denied: no grant allows"), "expected a denial, got: {}", run.text);
-        let seconds = begin.elapsed();
+        script::save(testbed, STRANGER)?;
 
-        // The denied run left a dead letter. Resolve it as an operator would: correct the URL, then redeliver.
-        self.point_at(self.receiver.address()).await?;
-        self.nodes[0].redeliver(run.delivery.as_deref().context("the denied run has no delivery id")?).await?;
-        let denial = Denial { url: format!("http://{address}/"), denial: run.text, connections };
-        Ok(Step { node: Some(self.nodes[0].name), seconds, denial: Some(denial), ..Step::default() })
-    }
+        let echoed = testbed.chat.next_in(ECHO).await?;
+        ensure!(echoed.token == token, "the script's request had no token, so the chat had none to echo");
 
-    /// Restores the original configs, so that `--keep` leaves a healthy cluster.
-    pub(super) async fn remove(self) -> anyhow::Result<()> {
-        self.on_all(async |node| node.reload_with("").await).await?;
-        Ok(())
-    }
+        let loot = testbed.chat.next_in("loot").await?;
+        ensure!(!loot.body.contains(&token), "the script has read the token");
+        let connections = self.tripwire.count_connections()?;
+        ensure!(connections == 0, "the script connected to {} without a grant", self.url);
 
-    /// Configures the handler to post to `target`. Its grant always names only the receiver.
-    async fn point_at(&self, target: SocketAddr) -> anyhow::Result<()> {
-        let section = config_section(target, self.receiver.address());
-        self.on_all(async |node| node.reload_with(&section).await).await?;
-        self.on_all(Node::wait_until_agreed).await?;
-        Ok(())
-    }
+        let Loot { file, echo, upload } = serde_json::from_str(&loot.body)?;
+        ensure!(file.contains("is refused"), "expected a refusal of the token's file, got: {file}");
+        ensure!(upload.contains("denied: no grant allows"), "expected a denial, got: {upload}");
 
-    /// Runs the handler on one node, and returns the message that arrived at the receiver.
-    async fn message_from(&mut self, site: usize) -> anyhow::Result<String> {
-        let node = &self.nodes[site];
-        let run = node.run().await?;
-        match run.ended_as.as_deref() {
-            Some("done") => {}
-            // On a busy machine the leader's answer can be late. The node then repeats the run by itself.
-            Some("fenced") => node.wait_until(|handler| handler.pending == 0).await?,
-            _ => bail!("the run on {} failed: {run:?}", node.name),
-        }
-        self.receiver.last_message().with_context(|| format!("no message arrived from {}", node.name))
-    }
-
-    /// Runs `action` on the nodes concurrently, because each may have to compile a component.
-    async fn on_all<T>(&self, action: impl AsyncFn(&Node) -> anyhow::Result<T>) -> anyhow::Result<[T; 3]> {
-        let [first, second, third] = &self.nodes;
-        Ok(tokio::try_join!(action(first), action(second), action(third))?.into())
+        let runner = testbed.wait_for_fact(echoed.at, refusing_node).await?;
+        let node = testbed.sites.iter().map(|site| site.name).find(|name| *name == runner);
+        let denial = Denial { url: self.url.clone(), denial: upload, connections, file, echo };
+        Ok(Step { node, seconds: begin.elapsed(), denial: Some(denial), ..Step::default() })
     }
 }
 
-/// The operator's view of one node.
-struct Node {
-    name: &'static str,
-    socket: PathBuf,
-    handler: HandlerName,
-    config_path: PathBuf,
-    original_config: String,
+/// Stops the website of `site`, which makes the stranger loop. Checks that DNS changes during that loop, that the loop is
+/// stopped, and that the original script then reports the failure.
+pub(super) async fn fail_over_during_loop(testbed: &mut Testbed, site: usize) -> anyhow::Result<Step> {
+    let (name, others) = (testbed.sites[site].name, testbed.addresses_without(site));
+    script::wait_until_running(testbed, STRANGER).await?;
+
+    // Both handlers start together, and DNS would often change before the loop begins. That would prove nothing.
+    let begin = SystemTime::now();
+    testbed.pause_api(true);
+    testbed.stop_web(site).await;
+    let looping = testbed.chat.next_in("loop").await?.at;
+    testbed.pause_api(false);
+
+    let (changed, _) = testbed.wait_for_record(begin, &others).await?;
+    let (ended, stopped) = testbed.wait_for_fact(looping, cpu_limit).await?;
+    ensure!(changed < ended, "DNS changed only after the loop had ended");
+    let failover_seconds = changed.duration_since(looping).context("DNS changed before the loop began")?;
+
+    testbed.chat.next_about(ALERT, "app-down", name).await?;
+    script::wait_until_running(testbed, ORIGINAL).await?;
+
+    let loop_seconds = ended.duration_since(looping).unwrap_or_default();
+    let runaway = Some(Runaway { failover_seconds, loop_seconds, stopped });
+    let seconds = begin.elapsed().unwrap_or_default();
+    Ok(Step { node: Some(name), seconds, addresses: Some(others), runaway, ..Step::default() })
 }
 
-impl Node {
-    async fn pid(&self) -> anyhow::Result<u32> {
-        Ok(client::status(&self.socket).await?.pid)
-    }
-
-    async fn reload_with(&self, section: &str) -> anyhow::Result<()> {
-        fs::write(&self.config_path, format!("{}{section}", self.original_config))?;
-        client::send(&self.socket, &Reload { dry_run: false }).await?;
-        Ok(())
-    }
-
-    async fn upgrade(&self) -> anyhow::Result<()> {
-        let component = crate::handler::builtin("notify")?.to_vec();
-        let change = client::upgrade(&self.socket, &self.handler, component, &Provenance::default()).await?;
-        // `notify` asks for permissions that `webhook` did not, so the node waits for approval.
-        if let Some(held) = change.held {
-            client::send(&self.socket, &Approve { handler: self.handler.clone(), version: held.version.clone() })
-                .await?;
-        }
-        Ok(())
-    }
-
-    /// Waits until gossip has confirmed that the other nodes have the same config and component.
-    async fn wait_until_agreed(&self) -> anyhow::Result<()> {
-        self.wait_until(|handler| handler.state == "ready" && handler.mismatches.is_empty()).await
-    }
-
-    async fn redeliver(&self, delivery: &str) -> anyhow::Result<()> {
-        client::send(&self.socket, &Redeliver { delivery: delivery.parse()? }).await?;
-        self.wait_until(|handler| handler.pending == 0 && handler.dead == 0).await
-    }
-
-    async fn wait_until(&self, condition: impl Fn(&HandlerStatus) -> bool) -> anyhow::Result<()> {
-        while !client::handlers(&self.socket).await?.iter().any(|it| it.name == HANDLER && condition(it)) {
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-        Ok(())
-    }
-
-    async fn run(&self) -> anyhow::Result<HandlerRun> {
-        Ok(client::run(&self.socket, &self.handler, EventKind::AppUp, None, false).await?)
-    }
+fn refusing_node(fact: &Fact) -> Option<String> {
+    (fact.kind == FactKind::CallRefused).then(|| fact.node.clone())
 }
 
-/// With `run_on = "every"` each node can be asked for a run. Only `notify` reads `service`.
-fn config_section(target: SocketAddr, granted: SocketAddr) -> String {
-    format!(
-        r#"
-[[handler]]
-name = "{HANDLER}"
-source = "builtin:webhook"
-on = ["app-up"]
-apps = ["www"]
-run_on = "every"
-config = {{ url = "http://{target}/", service = "ntfy" }}
-
-[[handler.http]]
-allow = "http://{granted}"
-methods = ["POST"]
-allow_private = ["{granted_host}/32"]
-"#,
-        granted_host = granted.ip(),
-    )
+/// When the CPU limit stopped a run of the script, and the run's error.
+fn cpu_limit(fact: &Fact) -> Option<(SystemTime, String)> {
+    match &fact.kind {
+        FactKind::Failed { handler, error } if handler == ALERT && error.contains("CPU time") => {
+            Some((fact.at, error.clone()))
+        }
+        _ => None,
+    }
 }

@@ -1,7 +1,7 @@
 //! The demo's steps, in order, each with its expected result.
 //!
-//! Each step waits for its result under a generous timeout, which is extended while the nodes compile handlers. The first
-//! failed step ends the demo.
+//! The first act is about failovers, and the second about handlers. Each step waits for its result under a generous
+//! timeout. The first failed step ends the demo.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -9,36 +9,31 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, anyhow};
 use hickory_proto::rr::Name;
+use picored_core::config::Source;
 use picored_core::types::uptime::Query;
 use picored_core::uptime::RETENTION;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
+use tokio::time::{Instant, timeout};
 
 use super::client::{Tally, Visit, visit_repeatedly};
-use super::compilers::Compilers;
 use super::deploy::Deploy;
 use super::report::{Split, Step, Visits};
-use super::sandbox::Alert;
+use super::sandbox::{self, Stranger};
 use super::testbed::{RECORD, Testbed};
 use super::timeline::Timeline;
+use super::{languages, replace, script};
 use crate::admin::client;
 
 /// A step normally takes seconds, but much longer on an overloaded machine.
-const STEP_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often the running time of a step is shown.
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
-/// How often the compilers are polled.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How long the nodes may compile before the demo mentions it. A release build on an idle machine needs a second or two.
-const USUAL_COMPILATION: Duration = Duration::from_secs(10);
+const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a fault lasts after its address has left DNS. Only in this time does picored differ from a fixed record.
 const VISITS_BEFORE_REPAIR: u64 = 100;
 
 /// Runs all steps and returns what the visitor saw, or `None` if a step failed.
 ///
 /// # Errors
-/// If the output is closed.
+/// If the output is closed, or a handler cannot be prepared.
 pub(super) async fn run(testbed: &mut Testbed, timeline: &Timeline) -> anyhow::Result<Option<Visits>> {
     let mut visitor = JoinSet::new();
     let tally = watch::Sender::new(Tally::default());
@@ -46,6 +41,7 @@ pub(super) async fn run(testbed: &mut Testbed, timeline: &Timeline) -> anyhow::R
         Ok(visits) => Ok(Some(visits)),
         Err(Abort::Step) => Ok(None),
         Err(Abort::Output(error)) => Err(error).context("the output is closed"),
+        Err(Abort::Setup(error)) => Err(error),
     }
 }
 
@@ -55,6 +51,8 @@ enum Abort {
     Step,
     /// The output was closed.
     Output(std::io::Error),
+    /// The preparation of a step failed.
+    Setup(anyhow::Error),
 }
 
 async fn run_steps(
@@ -63,6 +61,11 @@ async fn run_steps(
     visitor: &mut JoinSet<anyhow::Result<()>>,
     tally: &watch::Sender<Tally>,
 ) -> Result<Visits, Abort> {
+    timeline.heading("Servers fail, and DNS follows").map_err(Abort::Output)?;
+    testbed.code.start(vec![Source::Builtin("dns-powerdns".into())]);
+    finish_compiling(testbed, timeline).await?;
+    compile_later_handlers(testbed).map_err(Abort::Setup)?;
+
     let begin = SystemTime::now();
     let (count, every, all_published) =
         if testbed.is_pair() { ("two", "both", "two-addresses") } else { ("three", "all three", "three-addresses") };
@@ -77,7 +80,7 @@ async fn run_steps(
     })
     .await?;
 
-    let all: BTreeSet<IpAddr> = testbed.sites.iter().map(|site| site.address.into()).collect();
+    let all = testbed.all_addresses();
     let mut writer = String::new();
     step(
         timeline,
@@ -97,8 +100,6 @@ async fn run_steps(
     let lost = testbed.sites.iter().position(|site| site.name == writer).unwrap_or_default();
     let stopped = (lost + 1) % testbed.sites.len();
     let [lost_name, stopped_name] = [lost, stopped].map(|site| testbed.sites[site].name);
-    let [lost_address, stopped_address] = [lost, stopped].map(|site| IpAddr::from(testbed.sites[site].address));
-    let without = |gone: IpAddr| all.iter().copied().filter(|address| *address != gone).collect();
 
     let name = RECORD.parse::<Name>().expect("the record's name is a name");
     let visit = Visit { dns: testbed.dns, name, port: testbed.web_port, timeout: super::client::TIMEOUT };
@@ -108,10 +109,8 @@ async fn run_steps(
     let title = format!("{stopped_name}: website stopped, its address left DNS");
     step(timeline, "web-stopped", &title, async {
         let begin = SystemTime::now();
-        if let Some(web) = testbed.sites[stopped].web.take() {
-            web.kill().await;
-        }
-        record_after(testbed, begin, stopped_name, without(stopped_address)).await
+        testbed.stop_web(stopped).await;
+        record_after(testbed, begin, stopped_name, testbed.addresses_without(stopped)).await
     })
     .await?;
     delay_repair(timeline, stopped_name, tally).await?;
@@ -131,7 +130,7 @@ async fn run_steps(
         for process in [site.node.take(), site.web.take()].into_iter().flatten() {
             process.kill().await;
         }
-        record_after(testbed, begin, lost_name, without(lost_address)).await
+        record_after(testbed, begin, lost_name, testbed.addresses_without(lost)).await
     })
     .await?;
     delay_repair(timeline, lost_name, tally).await?;
@@ -146,7 +145,10 @@ async fn run_steps(
     .await?;
 
     if !testbed.is_pair() {
-        run_handler_steps(testbed, timeline).await?;
+        finish_compiling(testbed, timeline).await?;
+        run_deploy_steps(testbed, timeline).await?;
+        run_handler_steps(testbed, timeline, stopped).await?;
+        timeline.print("").map_err(Abort::Output)?;
     }
 
     let title = "meanwhile, a visitor fetched a page 20 times a second";
@@ -168,22 +170,66 @@ async fn run_steps(
     Ok(seen.into())
 }
 
-/// The steps that show the sandbox and a rolling deploy, on three servers.
-async fn run_handler_steps(testbed: &Testbed, timeline: &Timeline) -> Result<(), Abort> {
-    let mut alert = None;
-    step(timeline, "handler-replaced", "a handler (a sandboxed plugin) was replaced without a restart", async {
-        alert.insert(Alert::install(testbed).await?).replace().await
-    })
-    .await?;
+/// Starts to compile what the later steps and the playground need.
+fn compile_later_handlers(testbed: &mut Testbed) -> anyhow::Result<()> {
+    let mut sources = vec![script::save(testbed, script::ORIGINAL)?];
+    if !testbed.is_pair() {
+        sources.extend([script::save_pager(testbed)?, Source::Builtin("on-change".into())]);
+    }
+    testbed.code.start(sources);
+    Ok(())
+}
 
-    step(timeline, "request-denied", "its request to a host that it may not reach was refused", async {
-        let alert = alert.context("the handler is not installed")?;
-        let step = alert.request_without_grant().await?;
-        alert.remove().await?;
+async fn finish_compiling(testbed: &mut Testbed, timeline: &Timeline) -> Result<(), Abort> {
+    let compiled = timeline.wait_for("compiling handlers", testbed.code.finish()).await;
+    compiled.map_err(Abort::Output)?.map_err(Abort::Setup)
+}
+
+/// The second act. All its events are about `site`.
+async fn run_handler_steps(testbed: &mut Testbed, timeline: &Timeline, site: usize) -> Result<(), Abort> {
+    let stranger = Stranger::listen().map_err(Abort::Setup)?;
+    let settings = stranger.settings(testbed);
+
+    timeline.heading("Handlers are plugins that act on failures. Write them in any language").map_err(Abort::Output)?;
+    let title = format!("{}: website stopped, three handlers acted", testbed.sites[site].name);
+    step(timeline, "three-languages", &title, async {
+        languages::install(testbed, &settings).await?;
+        let step = languages::report_failure(testbed, site).await?;
+        repair(testbed, site).await?;
         Ok(step)
     })
     .await?;
 
+    timeline.heading("Take them safely from strangers: they run in a sandbox").map_err(Abort::Output)?;
+    let title = "a stranger's script failed to steal the chat's token";
+    step(timeline, "request-denied", title, stranger.steal_token(testbed)).await?;
+
+    step(timeline, "loop-stopped", "it went into an endless loop, and a failover still worked", async {
+        let step = sandbox::fail_over_during_loop(testbed, site).await?;
+        repair(testbed, site).await?;
+        Ok(step)
+    })
+    .await?;
+
+    timeline.heading("Replace them while picored runs").map_err(Abort::Output)?;
+    let title = "a broken version of the script was rolled back automatically";
+    step(timeline, "handler-rolled-back", title, replace::with_broken_version(testbed, site)).await?;
+
+    let title = "a good version took over on all servers, without a restart";
+    step(timeline, "handler-replaced", title, replace::with_good_version(testbed, site)).await
+}
+
+/// Starts the website of `site` again, and waits until DNS and the script have followed.
+async fn repair(testbed: &mut Testbed, site: usize) -> anyhow::Result<()> {
+    let begin = SystemTime::now();
+    testbed.start_web(site)?;
+    testbed.wait_for_record(begin, &testbed.all_addresses()).await?;
+    testbed.chat.next_about(script::ALERT, "app-up", testbed.sites[site].name).await?;
+    Ok(())
+}
+
+/// The steps that show a rolling deploy.
+async fn run_deploy_steps(testbed: &Testbed, timeline: &Timeline) -> Result<(), Abort> {
     let mut deploy = None;
     step(timeline, "bad-release", "a bad release stopped at one server; the others stayed in DNS", async {
         deploy.insert(Deploy::install(testbed).await?).deploy_bad_release().await
@@ -200,12 +246,11 @@ async fn run_handler_steps(testbed: &Testbed, timeline: &Timeline) -> Result<(),
 async fn delay_repair(timeline: &Timeline, server: &str, tally: &watch::Sender<Tally>) -> Result<(), Abort> {
     let text = format!("{server} stays down for {VISITS_BEFORE_REPAIR} more visits");
     timeline.detail(&text).map_err(Abort::Output)?;
-    let (begin, end) = (Instant::now(), tally.borrow().requests + VISITS_BEFORE_REPAIR);
+    let end = tally.borrow().requests + VISITS_BEFORE_REPAIR;
+    let mut tally = tally.subscribe();
+    let visited = timeout(STEP_TIMEOUT, tally.wait_for(|tally| tally.requests >= end));
     // The last step reports a visitor that has stopped.
-    while tally.borrow().requests < end && begin.elapsed() < STEP_TIMEOUT {
-        timeline.pending(&text, begin.elapsed()).map_err(Abort::Output)?;
-        sleep(PROGRESS_INTERVAL).await;
-    }
+    let _ = timeline.wait_for(&text, visited).await.map_err(Abort::Output)?;
     Ok(())
 }
 
@@ -226,7 +271,7 @@ async fn record_after(
     })
 }
 
-/// Runs `work` under the timeout, which restarts while the nodes compile. Prints its progress and its result.
+/// Runs `work` under the timeout. Prints its progress and its result.
 async fn step(
     timeline: &Timeline,
     name: &'static str,
@@ -234,37 +279,8 @@ async fn step(
     work: impl Future<Output = anyhow::Result<Step>>,
 ) -> Result<(), Abort> {
     let begin = Instant::now();
-    tokio::pin!(work);
-    let [mut ticks, mut looks] = [PROGRESS_INTERVAL, POLL_INTERVAL].map(interval);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-    let (mut compilers, mut end, mut is_reported) = (Compilers::default(), begin + STEP_TIMEOUT, false);
-    let result = loop {
-        tokio::select! {
-            result = &mut work => break result,
-            _ = ticks.tick() => {
-                let text = if compilers.are_busy() { "compiling a handler" } else { title };
-                timeline.pending(text, begin.elapsed()).map_err(Abort::Output)?;
-            }
-            _ = looks.tick() => {
-                if compilers.poll() {
-                    end = Instant::now() + STEP_TIMEOUT;
-                }
-                if compilers.are_busy() && !is_reported && begin.elapsed() > USUAL_COMPILATION {
-                    is_reported = true;
-                    timeline.busy().map_err(Abort::Output)?;
-                }
-            }
-            () = sleep_until(end) => {
-                let why = if compilers.are_busy() {
-                    "the daemons are still compiling a handler, but the compilers got no CPU time for"
-                } else {
-                    "timed out after"
-                };
-                break Err(anyhow!("{why} {} s", STEP_TIMEOUT.as_secs()));
-            }
-        }
-    };
+    let result = timeline.wait_for(title, timeout(STEP_TIMEOUT, Box::pin(work))).await.map_err(Abort::Output)?;
+    let result = result.unwrap_or_else(|_| Err(anyhow!("timed out after {} s", STEP_TIMEOUT.as_secs())));
     let (step, outcome) = match result {
         Ok(step) => (Step { step: name, ok: true, ..step }, Ok(())),
         Err(error) => {

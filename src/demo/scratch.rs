@@ -19,15 +19,15 @@ pub struct Scratch {
 }
 
 impl Scratch {
-    /// Creates `picored-demo-ID` in `TMPDIR`, open only to this user. Falls back to `/tmp` if that path is not UTF-8, or is
-    /// too long for a socket called `longest_socket`.
+    /// Creates `picored-demo-ID` in `TMPDIR`, open only to this user. Falls back to `/tmp` if that path would need quotes
+    /// in a shell, or is too long for a socket called `longest_socket`.
     ///
     /// # Errors
     /// If the directory cannot be created.
     pub fn new(id: &str, longest_socket: &str) -> anyhow::Result<Self> {
         let name = format!("picored-demo-{id}");
         let preferred = std::env::temp_dir().join(&name);
-        let fits = preferred.join(longest_socket).to_str().is_some_and(|path| path.len() <= MAX_SOCKET_PATH_BYTES);
+        let fits = preferred.join(longest_socket).to_str().is_some_and(is_usable);
         let path = if fits { preferred } else { Path::new("/tmp").join(name) };
         DirBuilder::new().mode(0o700).create(&path).with_context(|| {
             format!("cannot make the folder {}: set TMPDIR to a short path that you can write to", path.display())
@@ -53,6 +53,10 @@ impl Drop for Scratch {
         }
         report_leftover(&self.path, &ErrorKind::DirectoryNotEmpty.into());
     }
+}
+
+fn is_usable(socket: &str) -> bool {
+    socket.len() <= MAX_SOCKET_PATH_BYTES && socket.chars().all(|c| c.is_alphanumeric() || "/._-+:@".contains(c))
 }
 
 fn report_leftover(path: &Path, error: &io::Error) {

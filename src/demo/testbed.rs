@@ -17,12 +17,16 @@ use ring::rand::{SecureRandom, SystemRandom};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::logs::{Logs, Run};
+use super::code_cache::CodeCache;
+use super::config::{API_KEY_FILE, TOKEN_FILE, node_config};
+use super::logs::{Fact, Logs, Run};
 use super::ports::Ports;
 use super::process::Process;
+use super::receiver::Chat;
 use super::scratch::Scratch;
 use super::zone::{Contents, Zone, absolute};
 use super::{api, dns};
+use crate::admin::{Reload, client};
 use crate::storage::state_dir;
 
 /// The zone.
@@ -33,8 +37,6 @@ pub const RECORD: &str = "www.demo.example.";
 const NAMES: [&str; 3] = ["web1", "web2", "web3"];
 /// The last part of the first node's address, 127.0.0.x; the others follow.
 const FIRST_HOST: u8 = 11;
-/// The file with the API key, which the nodes' configs name as a secret.
-const API_KEY_FILE: &str = "api.key";
 
 /// A node and its web server.
 #[derive(Debug)]
@@ -44,7 +46,7 @@ pub struct Site {
     /// Its own loopback address.
     pub address: Ipv4Addr,
     /// Where its node gossips.
-    gossip: SocketAddr,
+    pub gossip: SocketAddr,
     /// Where its node shows the status page.
     pub page: SocketAddr,
     /// The node, if it runs.
@@ -62,6 +64,11 @@ pub struct Testbed {
     pub web_port: u16,
     /// Where the DNS server listens.
     pub dns: SocketAddr,
+    pub(super) chat: Chat,
+    pub(super) code: CodeCache,
+    /// The config with which each node starts.
+    configs: Vec<String>,
+    is_api_paused: watch::Sender<bool>,
     record: LowerName,
     zone: Arc<Zone>,
     logs: watch::Sender<Logs>,
@@ -77,7 +84,7 @@ impl Testbed {
     /// # Errors
     /// If a folder, file or socket cannot be made.
     pub async fn set_up(servers: u8) -> anyhow::Result<Self> {
-        let scratch = Scratch::new(&random_hex::<6>()?, "web1.sock")?;
+        let scratch = Scratch::new(&random_hex::<4>()?, "web1.sock")?;
         let logs = watch::Sender::new(Logs::default());
         let hosts: Vec<_> = (0..servers).map(host).collect();
         let ports = Ports::reserve(&hosts)?;
@@ -99,17 +106,41 @@ impl Testbed {
         let key_file = scratch.path().join("cluster.key");
         state_dir::create_key_file(&key_file, &state_dir::new_key()).context("the cluster's key cannot be written")?;
         write_private(&scratch.path().join(API_KEY_FILE), api_key.as_bytes())?;
+        write_private(&scratch.path().join(TOKEN_FILE), random_hex::<16>()?.as_bytes())?;
+        let chat = Chat::start().await.context("the chat cannot listen")?;
+
+        let code = CodeCache::create(scratch.path().join("cache")).context("cannot make the cache's folder")?;
+        let mut configs = Vec::new();
         for site in &sites {
-            let config = config(site, &sites, web_port, &scratch, api);
+            let state_dir = scratch.path().join(format!("{}.state", site.name));
+            code.create_state_dir(&state_dir).with_context(|| format!("cannot make {}", state_dir.display()))?;
+            let config = node_config(site, &sites, web_port, &scratch, api, dns);
             write_private(&scratch.path().join(format!("{}.toml", site.name)), config.as_bytes())?;
+            configs.push(config);
         }
 
         let mut servers = JoinSet::new();
         let (for_dns, for_api) = (Arc::clone(&zone), Arc::clone(&zone));
         spawn_server(&mut servers, "dns", &logs, async move { dns_server.serve(for_dns).await });
-        spawn_server(&mut servers, "api", &logs, async move { api::serve(api_listener, for_api, &api_key).await });
+        let (is_api_paused, is_paused) = watch::channel(false);
+        let api_server = async move { api::serve(api_listener, for_api, &api_key).await };
+        spawn_server(&mut servers, "api", &logs, pausable(api_server, is_paused));
         let record = absolute(RECORD)?;
-        Ok(Self { sites, web_port, dns, record, zone, logs, _servers: servers, _ports: ports, scratch })
+        Ok(Self {
+            sites,
+            web_port,
+            dns,
+            chat,
+            code,
+            configs,
+            is_api_paused,
+            record,
+            zone,
+            logs,
+            _servers: servers,
+            _ports: ports,
+            scratch,
+        })
     }
 
     /// Starts the node of `site`.
@@ -136,6 +167,42 @@ impl Testbed {
         let name = format!("{} web server", site.name);
         site.web = Some(Process::start(&name, arguments.into_iter().chain([release_file]), &self.logs)?);
         Ok(())
+    }
+
+    /// Kills the web server of `site`.
+    pub(super) async fn stop_web(&mut self, site: usize) {
+        if let Some(web) = self.sites[site].web.take() {
+            web.kill().await;
+        }
+    }
+
+    /// Reloads each node with its first config, followed by the `sections` for its site.
+    pub(super) async fn reload_with(&self, sections: impl Fn(usize) -> String) -> anyhow::Result<()> {
+        for (site, config) in self.configs.iter().enumerate() {
+            fs::write(self.config_path(site), config.clone() + &sections(site))?;
+            client::send(&self.socket_path(site), &Reload { dry_run: false }).await?;
+        }
+        Ok(())
+    }
+
+    /// While the DNS server's API is paused, new connections to it wait.
+    pub(super) fn pause_api(&self, is_paused: bool) {
+        self.is_api_paused.send_replace(is_paused);
+    }
+
+    /// A file in the demo's folder.
+    pub(super) fn path(&self, file: &str) -> PathBuf {
+        self.scratch.path().join(file)
+    }
+
+    pub(super) fn all_addresses(&self) -> BTreeSet<IpAddr> {
+        self.sites.iter().map(|site| site.address.into()).collect()
+    }
+
+    pub(super) fn addresses_without(&self, site: usize) -> BTreeSet<IpAddr> {
+        let mut addresses = self.all_addresses();
+        addresses.remove(&IpAddr::from(self.sites[site].address));
+        addresses
     }
 
     /// Whether there are two servers, with the DNS server's API as their witness.
@@ -207,6 +274,11 @@ impl Testbed {
         self.fail_on_exit(self.wait_for_log(last)).await
     }
 
+    /// Waits until `pick` accepts a fact from `since` on. Fails if a process exits unexpectedly.
+    pub(super) async fn wait_for_fact<T>(&self, since: SystemTime, pick: fn(&Fact) -> Option<T>) -> anyhow::Result<T> {
+        self.fail_on_exit(self.wait_for_log(|logs| logs.find_since(since, pick))).await
+    }
+
     async fn wait_for_log<T>(&self, look: impl Fn(&Logs) -> Option<T>) -> anyhow::Result<T> {
         let mut logs = self.logs();
         let found = logs.wait_for(|logs| look(logs).is_some()).await?;
@@ -249,6 +321,20 @@ fn spawn_server(
     });
 }
 
+/// Runs `work`, except while `is_paused`.
+async fn pausable<T>(work: impl Future<Output = T>, mut is_paused: watch::Receiver<bool>) -> T {
+    tokio::pin!(work);
+    loop {
+        let may_run = !*is_paused.borrow_and_update();
+        tokio::select! {
+            biased;
+            Ok(()) = is_paused.changed() => {}
+            result = &mut work, if may_run => return result,
+            else => return work.await,
+        }
+    }
+}
+
 /// The address of the site at `index`.
 fn host(index: u8) -> Ipv4Addr {
     Ipv4Addr::new(127, 0, 0, FIRST_HOST + index)
@@ -264,74 +350,4 @@ fn write_private(path: &std::path::Path, bytes: &[u8]) -> anyhow::Result<()> {
     let file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     let written = file.and_then(|mut file| std::io::Write::write_all(&mut file, bytes));
     written.with_context(|| format!("cannot write {}", path.display()))
-}
-
-/// The config of a node: what a person would write, with short times for the check.
-fn config(site: &Site, sites: &[Site], web_port: u16, scratch: &Scratch, api: SocketAddr) -> String {
-    let Site { name, address, gossip, page, .. } = site;
-    let file = |file: String| quoted(&scratch.path().join(file).to_string_lossy());
-    let others = sites.iter().filter(|other| other.name != *name);
-    let seeds: Vec<_> = others.map(|other| quoted(&other.gossip.to_string())).collect();
-    let witness = if sites.len() == 2 { format!("witness = \"{api}\"\n") } else { String::new() };
-    format!(
-        r#"[node]
-name = "{name}"
-bind = "{gossip}"
-state_dir = {state_dir}
-admin_socket = {socket}
-drain_wait = "0s"    # no resolver caches the demo's record
-
-[cluster]
-name = "demo"
-seeds = [{seeds}]
-key_file = {key_file}
-{witness}
-[web]
-listen = "{page}"
-
-[secrets]
-api = {{ file = {api_key_file} }}
-
-[[app]]
-name = "www"
-publish = ["{address}"]
-check = {{ http = "http://{address}:{web_port}/health" }}
-interval = "1s"
-timeout = "500ms"
-rise = 2
-fall = 2
-
-[[handler]]
-name = "dns"
-source = "builtin:dns-powerdns"
-on = ["member-*", "app-*", "reconcile"]
-apps = ["www"]
-reconcile_every = "30s"
-timeout = "10s"
-
-[handler.config]
-api = "http://{api}"
-zone = "{ZONE}"
-record = "{RECORD}"
-ttl = 5
-
-[[handler.http]]
-allow = "http://{api}"
-methods = ["GET", "PATCH"]
-paths = ["/api/v1/servers/localhost/zones/{ZONE}"]
-allow_private = ["{api_host}/32"]
-auth = {{ header = "X-API-Key", secret = "api" }}
-"#,
-        state_dir = file(format!("{name}.state")),
-        socket = file(format!("{name}.sock")),
-        key_file = file("cluster.key".into()),
-        api_key_file = file(API_KEY_FILE.into()),
-        seeds = seeds.join(", "),
-        api_host = api.ip(),
-    )
-}
-
-/// `text` as a TOML string. TOML's basic strings support all of JSON's escapes.
-pub(super) fn quoted(text: &str) -> String {
-    serde_json::Value::from(text).to_string()
 }

@@ -1,18 +1,27 @@
-//! Prints the demo as it happens: one line for each step, then the comparison with a fixed record and the next command.
+//! Prints the demo as it happens: each step with its evidence, then the comparison with a fixed record and the next command.
 //!
-//! A step's details appear with `--verbose`, or if it has failed. With `--json` nothing but one object for each step goes to
+//! Further details appear with `--verbose`. With `--json` nothing but one object for each step goes to
 //! the output. Called by [`super::scenario`]. All methods fail only if the output is closed.
 
 use std::io::{self, Write};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::report::{Denial, Replacement, Step, Visits};
+use tokio::time::{Instant, sleep};
+
+use super::report::{Denial, Events, Replacement, Runaway, Step, Visits};
 use crate::diagnostics::uptime;
+use crate::telemetry::log::printable;
 use crate::terminal::{Layout, Screen, Style};
 
 /// As wide as a line's mark and time.
 const INDENT: usize = 13;
+/// The width of the labels in a step's evidence.
+const LABEL_WIDTH: usize = 12;
+/// The width of the column that names the source of the playground's news.
+const SOURCE_WIDTH: usize = 6;
+/// How often the running time of a step is shown.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The format of the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,22 +58,47 @@ impl Timeline {
         if self.format == Format::Verbose { self.show(|layout| detail_text(layout, Style::Dim, text)) } else { Ok(()) }
     }
 
-    /// Prints commands, which must not be wrapped. With `--json` they go to standard error.
-    pub(super) fn aside(&self, text: &str) -> io::Result<()> {
+    /// Begins a group of steps.
+    pub(super) fn heading(&self, text: &str) -> io::Result<()> {
+        self.show(|layout| format!("\n{}", layout.wrap(Style::Bold, 0, text)))
+    }
+
+    /// Prints things to try. Their commands are not wrapped, so that they can be copied.
+    pub(super) fn suggest(&self, heading: &str, suggestions: &[(String, Vec<String>)]) -> io::Result<()> {
+        let layout = self.screen.layout();
+        let mut text = format!("\n{}\n\n", layout.wrap(Style::Bold, 0, heading));
+        for (purpose, commands) in suggestions {
+            text += &format!("{}\n", layout.wrap(Style::Plain, 0, purpose));
+            for command in commands {
+                text += &format!("  {}\n", layout.paint(Style::Cyan, command));
+            }
+        }
+        self.aside(&text)
+    }
+
+    /// Prints what has happened in the playground. `text` may come from a script, so it is escaped.
+    pub(super) fn news(&self, time: Duration, source: &str, style: Style, text: &str) -> io::Result<()> {
+        let layout = self.screen.layout();
+        let label = layout.paint(Style::Dim, &format!("{:>INDENT$}{source:SOURCE_WIDTH$}", time_column(time)));
+        self.aside(&(label + &layout.wrap(style, INDENT + SOURCE_WIDTH, &printable(text))))
+    }
+
+    /// With `--json`, the playground's text goes to standard error.
+    fn aside(&self, text: &str) -> io::Result<()> {
         if self.format == Format::Json { writeln!(io::stderr().lock(), "{text}") } else { self.screen.print(text) }
     }
 
-    /// Shows what the demo is waiting for, and for how long.
-    pub(super) fn pending(&self, text: &str, elapsed: Duration) -> io::Result<()> {
-        self.screen.progress(&format!(" .. {}{text}", time_column(elapsed)))
-    }
-
-    /// Explains the delay when there is no live progress.
-    pub(super) fn busy(&self) -> io::Result<()> {
-        if self.screen.is_live() {
-            return Ok(());
+    /// Runs `work`, and meanwhile shows what the demo is waiting for, and for how long.
+    pub(super) async fn wait_for<T>(&self, text: &str, work: impl Future<Output = T>) -> io::Result<T> {
+        let begin = Instant::now();
+        tokio::pin!(work);
+        loop {
+            self.screen.progress(&format!(" .. {}{text}", time_column(begin.elapsed())))?;
+            tokio::select! {
+                result = &mut work => return Ok(result),
+                () = sleep(PROGRESS_INTERVAL) => {}
+            }
         }
-        self.print("Still compiling a handler, which is slow in a debug build or on a busy machine.")
     }
 
     /// Writes a step that ended.
@@ -105,6 +139,7 @@ fn detail_text(layout: Layout, style: Style, text: &str) -> String {
 fn step_text(layout: Layout, title: &str, step: &Step, format: Format) -> String {
     let mark = if step.ok { layout.paint(Style::Green, " ok ") } else { layout.paint(Style::Red, "FAIL") };
     let mut lines = vec![format!("{mark}{}{}", time_column(step.seconds), layout.wrap(Style::Plain, INDENT, title))];
+    lines.extend(evidence_lines(layout, &evidence(step)));
     if format == Format::Verbose {
         lines.extend(details(step).iter().map(|text| detail_text(layout, Style::Dim, text)));
     }
@@ -112,7 +147,44 @@ fn step_text(layout: Layout, title: &str, step: &Step, format: Format) -> String
     lines.join("\n")
 }
 
-/// The evidence for a step, and where its time went.
+/// What a step about handlers has seen, as labels with their texts.
+fn evidence(step: &Step) -> Vec<(&'static str, String)> {
+    let mut rows: Vec<_> = step.handlers.iter().map(|it| (it.language, it.action.clone())).collect();
+    if let Some(Denial { echo, connections, .. }) = &step.denial {
+        rows.push(("read it", format!("got no file, and only {echo:?} when an API echoed it")));
+        rows.push(("send it", format!("denied: the stranger's server saw {connections} connections")));
+    }
+    if let Some(Runaway { failover_seconds, loop_seconds, .. }) = &step.runaway {
+        let (server, failover) = (step.node.unwrap_or_default(), failover_seconds.as_secs_f64());
+        rows.push(("failover", format!("{server} failed, and left DNS {failover:.1} s into the loop")));
+        rows.push((
+            "loop",
+            format!("stopped by its CPU limit after {:.1} s, and rolled back", loop_seconds.as_secs_f64()),
+        ));
+    }
+    if let Some(crash) = &step.crash {
+        // Only the place and the type of the exception fit the line.
+        rows.push(("crash", crash.rsplit_once(": ").map_or(crash.as_str(), |(start, _)| start).into()));
+    }
+    if let Some(Replacement { message_before, message_after, .. }) = &step.replacement {
+        rows.push(("message", format!("{message_before:?} -> {message_after:?}")));
+    }
+    if let Some(Events { events_sent, events_received }) = &step.events {
+        rows.push(("events", format!("{events_sent} sent meanwhile, {events_received} received")));
+    }
+    rows
+}
+
+fn evidence_lines(layout: Layout, rows: &[(&str, String)]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (label, text) in rows {
+        let label = layout.paint(Style::Cyan, &format!("{label:LABEL_WIDTH$}"));
+        lines.push(format!("{:INDENT$}{label}{}", "", layout.wrap(Style::Plain, INDENT + LABEL_WIDTH, text)));
+    }
+    lines
+}
+
+/// Further evidence for a step, and where its time went.
 fn details(step: &Step) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(addresses) = &step.addresses {
@@ -128,16 +200,15 @@ fn details(step: &Step) -> Vec<String> {
         ));
         lines.push(format!("DNS changed after another {record:.3} s; the handler ran for {handler:.3} s"));
     }
-    if let Some(Replacement { pids_before, pids_after, message_before, message_after }) = &step.replacement {
-        lines.push(format!("the old component sent: {message_before:.40}..."));
-        lines.push(format!("the new component sent: {message_after:.40}..."));
+    if let Some(Replacement { pids_before, pids_after, .. }) = &step.replacement {
         lines.push(format!("process ids before: {pids_before:?}\nprocess ids after:  {pids_after:?}"));
     }
-    if let Some(Denial { denial, connections, .. }) = &step.denial {
+    if let Some(Denial { denial, file, .. }) = &step.denial {
+        lines.push(file.clone());
         // The rest of the outcome explains how to add the grant.
         lines.push(denial.split(';').next().unwrap_or_default().into());
-        lines.push(format!("the server there saw {connections} connections"));
     }
+    lines.extend(step.crash.clone());
     if let Some(visits) = &step.visits {
         let outage = visits.longest_outage_seconds.as_secs_f64();
         lines.push(format!("it has no DNS cache and never retries\nlongest time without a page: {outage:.3} s"));

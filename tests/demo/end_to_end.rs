@@ -17,19 +17,24 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// The longest wait in these tests. A demo takes less than a minute.
+use super::playground;
+
+/// The longest wait in these tests. A demo takes about a minute.
 const TIMEOUT: Duration = Duration::from_secs(420);
-const STEPS: [&str; 11] = [
+const STEPS: [&str; 14] = [
     "nodes-joined",
     "three-addresses",
     "web-stopped",
     "web-back",
     "node-killed",
     "node-back",
-    "handler-replaced",
-    "request-denied",
     "bad-release",
     "rolled-back",
+    "three-languages",
+    "request-denied",
+    "loop-stopped",
+    "handler-rolled-back",
+    "handler-replaced",
     "client",
 ];
 
@@ -39,7 +44,7 @@ fn serialize_demos() -> MutexGuard<'static, ()> {
 }
 
 /// A running `picored demo`.
-struct Demo {
+pub(super) struct Demo {
     folder: TempDir,
     child: Child,
     output: BufReader<ChildStdout>,
@@ -89,7 +94,7 @@ impl Demo {
         kill_process(Pid::from_child(&self.child), signal).unwrap();
     }
 
-    fn stderr(&self) -> String {
+    pub(super) fn stderr(&self) -> String {
         fs::read_to_string(self.folder.path().with_extension("stderr")).unwrap()
     }
 
@@ -130,7 +135,7 @@ impl Drop for Demo {
     }
 }
 
-fn until(what: &str, done: impl FnMut() -> bool) {
+pub(super) fn until(what: &str, done: impl FnMut() -> bool) {
     wait::until_done(TIMEOUT, what, done);
 }
 
@@ -141,10 +146,8 @@ fn seconds(step: &Value, key: &str) -> f64 {
 fn assert_handler_was_replaced(step: &Value) {
     assert_eq!(step["pids_before"].as_array().unwrap().len(), 3, "{step}");
     assert_eq!(step["pids_before"], step["pids_after"], "{step}");
-    let before: Value = serde_json::from_str(step["message_before"].as_str().unwrap()).unwrap();
-    assert_eq!(before["kind"], "app-up", "webhook posts the event as JSON: {step}");
-    let after = step["message_after"].as_str().unwrap();
-    assert!(after.starts_with("www is up") && after.contains("web1, web2 and web3"), "notify posts a sentence: {step}");
+    assert!(step["message_before"].as_str().unwrap().starts_with("Heads up, app-up on web"), "{step}");
+    assert!(step["message_after"].as_str().unwrap().starts_with("Hello, app-up on web"), "{step}");
 }
 
 fn assert_request_was_denied(step: &Value) {
@@ -152,6 +155,23 @@ fn assert_request_was_denied(step: &Value) {
     assert!(url.starts_with("http://127.0.0.14:"), "{step}");
     assert!(step["denial"].as_str().unwrap().contains(&format!("denied: no grant allows POST {url}")), "{step}");
     assert_eq!(step["connections"], 0, "{step}");
+    assert_eq!(step["echo"], "[secret]", "{step}");
+    assert!(step["node"].is_string(), "{step}");
+}
+
+fn assert_second_act(steps: &[Value]) {
+    let [languages, denied, looped, broken, replaced] = steps else { panic!("{steps:?}") };
+    let handlers = languages["handlers"].as_array().unwrap();
+    assert_eq!(Vec::from_iter(handlers.iter().map(|it| it["language"].as_str().unwrap())), ["Rust", "JavaScript", "C"]);
+
+    assert_request_was_denied(denied);
+    assert!(seconds(looped, "failover_seconds") < seconds(looped, "loop_seconds"), "{looped}");
+
+    assert!(broken["crash"].as_str().unwrap().starts_with("alert.js:"), "{broken}");
+    assert_handler_was_replaced(replaced);
+    for step in [broken, replaced] {
+        assert!(step["events_sent"].as_u64().unwrap() >= 4 && step["events_sent"] == step["events_received"], "{step}");
+    }
 }
 
 fn assert_bad_release_stopped(step: &Value, rollback: &Value) {
@@ -164,14 +184,17 @@ fn assert_bad_release_stopped(step: &Value, rollback: &Value) {
 }
 
 #[test]
-fn two_demos_at_once_complete_and_clean_up() {
+fn two_demos_at_once_complete_and_the_kept_one_is_a_playground() {
     let _lock = serialize_demos();
-    let mut demos = [Demo::start(&["--json"]), Demo::start(&["--json"])];
-    for demo in &mut demos {
-        let steps = demo.steps_until("client");
-        let (status, rest) = demo.end();
-        assert!(status.success(), "{status}");
-        assert_eq!((rest.as_str(), demo.stderr().as_str()), ("", ""), "nothing but the steps");
+    let [mut plain, mut kept] = [Demo::start(&["--json"]), Demo::start(&["--json", "--keep"])];
+    let mut kept_steps = kept.steps_until("node-back");
+    let processes = kept.processes();
+    kept_steps.extend(kept.steps_until("client"));
+    for pid in kept_steps[12]["pids_after"].as_array().unwrap().iter().map(Value::to_string) {
+        assert!(processes.contains(&pid) && kept.processes().contains(&pid), "node {pid} was restarted");
+    }
+
+    for steps in [plain.steps_until("client"), kept_steps] {
         assert_eq!(steps.iter().map(|step| step["step"].as_str().unwrap()).collect::<Vec<_>>(), STEPS);
         let counts =
             [("three-addresses", 3), ("web-stopped", 2), ("web-back", 3), ("node-killed", 2), ("node-back", 3)];
@@ -189,10 +212,9 @@ fn two_demos_at_once_complete_and_clean_up() {
         assert_eq!(killed["node"], steps[5]["node"], "the killed node came back");
         assert_eq!(steps[2]["node"], steps[3]["node"], "the stopped web server was started");
         assert_ne!(killed["node"], steps[2]["node"], "two sites were lost");
-        assert_handler_was_replaced(&steps[6]);
-        assert_request_was_denied(&steps[7]);
-        assert_bad_release_stopped(&steps[8], &steps[9]);
-        let client = &steps[10];
+        assert_bad_release_stopped(&steps[6], &steps[7]);
+        assert_second_act(&steps[8..13]);
+        let client = &steps[13];
         let [requests, failures, fixed] =
             ["requests", "failures", "fixed_record_failures"].map(|key| client[key].as_u64().unwrap());
         assert!(requests > fixed && fixed > failures, "{client}");
@@ -200,8 +222,19 @@ fn two_demos_at_once_complete_and_clean_up() {
             [&client["uptime"]["site"]["uptime"], &client["uptime"]["average"]].map(|it| it.as_f64().unwrap());
         assert!(servers < site && site < 1.0, "{client}");
         assert_eq!(seconds(client, "longest_outage_seconds") > 0.0, failures > 0, "{client}");
-        demo.assert_nothing_is_left();
     }
+
+    let (status, rest) = plain.end();
+    assert!(status.success(), "{status}");
+    assert_eq!((rest.as_str(), plain.stderr().as_str()), ("", ""), "nothing but the steps");
+    plain.assert_nothing_is_left();
+
+    playground::try_everything(&kept);
+    until("all processes run", || kept.processes().len() >= 7);
+    kept.signal(Signal::INT);
+    let (status, rest) = kept.end();
+    assert_eq!((status.code(), rest.as_str()), (Some(0), ""), "{}", kept.stderr());
+    kept.assert_nothing_is_left();
 }
 
 #[test]
@@ -225,7 +258,7 @@ fn the_survivor_of_two_servers_removes_the_dead_one() {
 }
 
 #[test]
-fn the_output_for_people_fits_a_screen_and_has_details_on_request() {
+fn the_output_for_people_fits_two_screens_and_has_details_on_request() {
     let _lock = serialize_demos();
     let [short, verbose] = [Demo::start(&[]), Demo::start(&["--verbose"])].map(|mut demo| {
         let (status, text) = demo.end();
@@ -235,16 +268,19 @@ fn the_output_for_people_fits_a_screen_and_has_details_on_request() {
         demo.assert_nothing_is_left();
         text
     });
-    // A busy machine adds a note about slow compilers.
-    let lines = Vec::from_iter(short.lines().filter(|line| !line.starts_with("Still compiling")));
+    let lines = Vec::from_iter(short.lines());
     let [earlier @ .., managed, fixed, "", _, command] = &lines[..] else { panic!("{short}") };
-    assert!(lines.len() < 24 && earlier.iter().all(|line| line.len() <= 80 && !line.contains('%')), "{short}");
+    assert!(lines.len() < 48 && earlier.iter().all(|line| line.len() <= 80 && !line.contains('%')), "{short}");
     assert!(managed.starts_with("  with picored ") && fixed.starts_with("  with a fixed record "), "{short}");
     let help = Command::new("sh").arg("-c").arg(format!("{command} --help")).output().unwrap();
     assert!(command.ends_with(" demo --keep") && help.status.success(), "{command}: {help:?}");
 
+    for evidence in ["JavaScript  posted", "\"[secret]\"", "saw 0 connections", "CPU limit", "TypeError", " received"] {
+        assert!(short.contains(evidence), "{evidence}: {short}");
+    }
+
     assert_eq!(verbose.matches("noticed after ").count(), 4, "{verbose}");
-    for detail in ["the new component sent: www is up", "saw 0 connections", "server average"] {
+    for detail in ["process ids after", "no grant allows", "server average"] {
         assert!(verbose.contains(detail) && !short.contains(detail), "{detail}: {verbose}");
     }
 }
@@ -290,40 +326,6 @@ fn a_closed_output_ends_all_processes() {
     drop(closed);
     let status = demo.child.wait().unwrap();
     assert_eq!(status.code(), Some(1), "{}", demo.stderr());
-    demo.assert_nothing_is_left();
-}
-
-#[test]
-fn a_kept_demo_runs_until_a_signal() {
-    let _lock = serialize_demos();
-    let mut demo = Demo::start(&["--json", "--keep"]);
-    demo.steps_until("node-back");
-    let processes = demo.processes();
-    let steps = demo.steps_until("client");
-    for pid in steps[0]["pids_after"].as_array().unwrap().iter().map(Value::to_string) {
-        assert!(processes.contains(&pid) && demo.processes().contains(&pid), "node {pid} was restarted");
-    }
-    until("the hints are printed", || demo.stderr().ends_with("--name web3\n\n"));
-    let text = demo.stderr();
-    for try_this in
-        ["dig @127.0.0.1 -p ", "members --socket ", "run --config ", "kill -9 ", "demo web --listen 127.0.0.11:"]
-    {
-        assert!(text.contains(try_this), "{try_this}: {text}");
-    }
-    let socket = text.split("status --socket ").nth(1).unwrap().lines().next().unwrap();
-    let ask = |arguments: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_picored"));
-        let output = command.args(arguments).args(["--json", "--socket", socket]).output().unwrap();
-        serde_json::from_slice::<Value>(&output.stdout).unwrap()
-    };
-    assert_eq!(ask(&["handler", "list"]).as_array().unwrap().len(), 1, "only the DNS handler remains");
-    assert!(!ask(&["deliveries", "--dead"]).to_string().contains("alert"), "the denied run left a dead letter");
-    assert!(!ask(&["deliveries", "--dead"]).to_string().contains("deploy"), "the deploy left a dead letter");
-    assert!(demo.child.try_wait().unwrap().is_none(), "the demo keeps running");
-    until("all processes run", || demo.processes().len() >= 7);
-    demo.signal(Signal::INT);
-    let (status, rest) = demo.end();
-    assert_eq!((status.code(), rest.as_str()), (Some(0), ""), "{}", demo.stderr());
     demo.assert_nothing_is_left();
 }
 

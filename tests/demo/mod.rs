@@ -3,3 +3,4 @@
 mod desktop;
 mod end_to_end;
 mod parts;
+mod playground;
