@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use super::Peers;
+use super::departed::Departed;
 use crate::cluster::known::Known;
 use crate::node::effect::Effect;
 use crate::protocol::envelope::MAX_DATAGRAM;
@@ -26,7 +27,10 @@ impl Peers {
         let in_range = |name: &NodeName| from.is_none_or(|from| name >= from) && to.is_none_or(|to| name <= to);
         let line = |node: &NodeName| DigestLine { node: node.clone(), standing: None, node_state: None };
         let own = (known.membership.identity(), known.membership.standing());
-        let members = known.membership.reported().chain([own]);
+        let departed = Departed::new(known);
+        let others =
+            known.membership.reported().filter(|(identity, standing)| departed.is_passed_on(identity, *standing));
+        let members = others.chain([own]);
         for (identity, standing) in members.filter(|(identity, _)| in_range(&identity.name)) {
             lines.entry(identity.name.clone()).or_insert_with(|| line(&identity.name)).standing = Some(standing);
         }
@@ -93,11 +97,14 @@ impl Peers {
         let ours = Self::digest_lines(known, digest.from.as_ref(), digest.to.as_ref());
         let theirs: BTreeMap<&NodeName, &DigestLine> = digest.lines.iter().map(|line| (&line.node, line)).collect();
         let own = &known.settings.name;
+        let departed = Departed::new(known);
         let behind = theirs.iter().any(|(name, line)| {
             let held = ours.get(*name);
+            // 0.7.0 lists all departed members.
+            let standing = line.standing.filter(|standing| !departed.is_obsolete(name, *standing));
             // A node knows its own state best.
             *name != own
-                && (line.standing > held.and_then(|held| held.standing)
+                && (standing > held.and_then(|held| held.standing)
                     || line.node_state > held.and_then(|held| held.node_state))
         });
         let mut lacking = Vec::new();

@@ -9,6 +9,7 @@
 
 mod compare;
 mod datagram;
+mod departed;
 mod exchange;
 mod families;
 #[cfg(debug_assertions)]

@@ -1,0 +1,49 @@
+//! Which departed members a node still tells others about. `compare` asks this.
+//!
+//! Foca lists a dead member for four days after it has heard of it. Each newcomer would start that time again and pass the member
+//! back, so a fleet's list would grow with each replacement. Only the youngest ones are therefore passed on. All nodes choose the
+//! same ones, by their node states. Those are still passed on, and say that the others are gone.
+
+use crate::cluster::known::Known;
+use crate::config::Seed;
+use crate::protocol::identity::Identity;
+use crate::protocol::message::Standing;
+use crate::protocol::node_state::NodeState;
+use crate::types::name::NodeName;
+use crate::types::snapshot::Departure;
+
+/// How many departed members a newcomer lists.
+const MAX_PASSED_ON: usize = 16;
+
+pub(super) struct Departed<'a> {
+    known: &'a Known,
+    /// The boot of the oldest member that is passed on.
+    oldest_boot: u64,
+}
+
+fn has_departed(state: &NodeState) -> bool {
+    state.is_gone() && state.departure != Some(Departure::Stopped)
+}
+
+impl<'a> Departed<'a> {
+    pub(super) fn new(known: &'a Known) -> Self {
+        let mut boots: Vec<_> = known.node_states.iter().filter(|it| has_departed(it)).map(|it| it.boot).collect();
+        boots.sort_unstable();
+
+        Self { known, oldest_boot: boots.into_iter().nth_back(MAX_PASSED_ON - 1).unwrap_or_default() }
+    }
+
+    /// Whether this is the standing of an older departed member, which no node needs.
+    pub(super) fn is_obsolete(&self, name: &NodeName, standing: Standing) -> bool {
+        let is_old = |state: &NodeState| {
+            has_departed(state) && state.boot < self.oldest_boot && state.leaving >= Some(standing.generation)
+        };
+        standing.down && self.known.node_states.get(name).is_some_and(is_old)
+    }
+
+    /// A former seed is always passed on, because its address would otherwise count as a missing server.
+    pub(super) fn is_passed_on(&self, identity: &Identity, standing: Standing) -> bool {
+        !self.is_obsolete(&identity.name, standing)
+            || self.known.settings.seeds.contains(&Seed::Address(identity.address))
+    }
+}
