@@ -38,7 +38,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use picored_core::config::Config;
-use picored_core::types::status::{DrillResult, Protection, Status, state};
+use picored_core::types::status::{DrillResult, DrillStatus, Protection, Status, state};
 use ring::rand::SystemRandom;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -52,7 +52,8 @@ use self::visitor::Visitor;
 use super::common::client::Daemon;
 use super::common::interrupts::Interrupts;
 use super::common::runtime::runtime;
-use crate::admin::client;
+use crate::admin::RecordDrill;
+use crate::admin::client::{self, ClientError};
 use crate::telemetry::events::{Happening, Wanted};
 
 /// The pause between two looks at the daemon.
@@ -136,7 +137,7 @@ impl Drill {
         }
 
         for record in self.config.apps.iter().filter_map(|app| report.record(&app.name)) {
-            if let Err(error) = client::send(&self.socket, &record).await {
+            if let Err(error) = self.save(record).await {
                 report.note(format!("The result was not saved: {error}"));
                 break;
             }
@@ -145,6 +146,18 @@ impl Drill {
             self.report_status(&mut report).await;
         }
         report.finish()
+    }
+
+    /// A daemon of 0.7.0 refuses the steps, so it gets only the result.
+    async fn save(&self, mut record: RecordDrill) -> Result<DrillStatus, ClientError> {
+        let answer = client::send(&self.socket, &record).await;
+        if !matches!(answer, Err(ClientError::Refused { status: 400, .. })) {
+            return answer;
+        }
+
+        record.report.step = None;
+        record.report.passed.clear();
+        client::send(&self.socket, &record).await
     }
 
     /// A drill can pass although an earlier failure stands, or on a site that would not survive a dead machine.
