@@ -24,6 +24,9 @@ use crate::types::time::Instant;
 
 /// How long a node does not run a scope after its run failed, unless no other node is left.
 const FAILURE_COOLDOWN: Duration = Duration::from_secs(300);
+/// A queue has no regular run that could show a recovery. So its cooldown, which is also a warning, lasts only as long as it has
+/// been failing, but at least this long.
+const MIN_QUEUE_COOLDOWN: Duration = Duration::from_secs(60);
 /// How long it waits instead once all nodes have failed. This doubles each time until a run succeeds.
 const RETRY_AFTER_ALL_FAILED: Duration = Duration::from_secs(4);
 /// The longest such wait.
@@ -34,6 +37,8 @@ pub(crate) const QUEUE_MOVES_AFTER: u32 = 3;
 /// The failed runs of this node in one scope.
 #[derive(Debug, Default)]
 pub(super) struct Failures {
+    /// The first of them.
+    since: Instant,
     /// Until when it leaves the scope to others.
     cooldown: Option<Instant>,
     /// How often all nodes had failed since a run last succeeded.
@@ -51,8 +56,8 @@ impl Runners {
         out: &mut Outbox,
     ) {
         let key = &delivery.key;
-        let keeps_queue =
-            delivery.attempt < QUEUE_MOVES_AFTER && known.scope_mode(key).is_some_and(|mode| mode.queues_events);
+        let is_queue = known.scope_mode(key).is_some_and(|mode| mode.queues_events);
+        let keeps_queue = is_queue && delivery.attempt < QUEUE_MOVES_AFTER;
         let has_failed = match end {
             RunEnd::Done { .. } => false,
             // This says nothing about the node: the run was to stop, or the provider said when to retry.
@@ -64,7 +69,9 @@ impl Runners {
         if !has_failed {
             self.failures.remove(key);
         } else if known.scope_mode(key).is_some_and(Mode::has_stand_in) {
-            self.failures.entry(key.clone()).or_default().cooldown = Some(now + FAILURE_COOLDOWN);
+            let failures = self.failures.entry(key.clone()).or_insert(Failures { since: now, ..Failures::default() });
+            let shortest = if is_queue { MIN_QUEUE_COOLDOWN } else { FAILURE_COOLDOWN };
+            failures.cooldown = Some(now + now.since(failures.since).clamp(shortest, FAILURE_COOLDOWN));
         }
         if had_cooldown != self.has_cooldown(key) {
             out.push(Effect::Announce);
