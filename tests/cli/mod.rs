@@ -12,6 +12,7 @@ mod init;
 mod init_advice;
 mod init_check;
 mod init_plan;
+mod init_simulated;
 mod init_witness;
 mod join_script;
 mod keygen;

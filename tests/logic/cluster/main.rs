@@ -25,6 +25,7 @@ mod jobs;
 mod known;
 mod largest;
 mod leader;
+mod life;
 mod mixed;
 mod newcomer;
 mod oracle;
