@@ -116,6 +116,25 @@ fn stand_in_delivers_what_the_leader_cannot() {
 }
 
 #[test]
+fn failing_leader_is_reported_for_a_minute_and_longer_if_it_fails_again() {
+    let (mut net, leader) = site(APP_EVENTS, 3);
+    let is_reported = |net: &Net| !net.node(leader).status().handlers[0].failing.is_empty();
+    net.run_ends.insert(leader, RunEnd::Retry("status 503".into()));
+
+    net.toggle(1, 2);
+    net.run(50_000);
+    assert!(is_reported(&net));
+    net.run(30_000);
+    assert!(!is_reported(&net));
+
+    net.run(240_000);
+    net.toggle(1, 2);
+    net.run(280_000);
+    assert!(is_reported(&net));
+    assert_eq!(net.received_about(1).len(), 4);
+}
+
+#[test]
 fn events_that_a_broken_version_refused_arrive_after_its_rollback() {
     let (mut net, leader) = site(APP_EVENTS, 3);
     let mut caused = net.toggle(1, 2);
