@@ -9,7 +9,7 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use crate::known::storms;
-use crate::setting::{secs, seeds, settle, without_holds};
+use crate::setting::{secs, seeds, seeds_with_variants, settle, without_holds};
 use crate::troubles::{explained, is_right, nothing_is_wrong, publishes};
 
 struct Fleet {
@@ -138,7 +138,7 @@ fn no_storm_with_replacements_elects_two_leaders() {
 
 #[test]
 fn the_record_the_files_and_the_receivers_follow_each_replacement() {
-    for seed in seeds(2) {
+    for seed in seeds_with_variants(2, 2) {
         let template = Template::website().with_all_handlers().with_hook(&EventKind::ALL);
         let mut fleet = Fleet::new(seed, [5, 3][seed as usize % 2], template, Safeguards::default());
 
@@ -155,6 +155,28 @@ fn the_record_the_files_and_the_receivers_follow_each_replacement() {
         fleet.simulation.judge_healed();
         nothing_is_wrong(&fleet.simulation);
     }
+}
+
+#[test]
+fn newcomer_inherits_only_the_youngest_departed_servers() {
+    let mut fleet = Fleet::new(1, 3, without_holds(), Safeguards::default());
+    for _ in 0..20 {
+        fleet.terminate_one();
+        fleet.add_one();
+        publishes(&mut fleet.simulation, &fleet.machines, 20);
+        fleet.simulation.run(secs(25));
+    }
+
+    fleet.add_one();
+    fleet.simulation.run(secs(90));
+    let newcomer = fleet.simulation.node(fleet.simulation.len() - 1).unwrap();
+    assert_eq!(newcomer.status().members.len(), fleet.machines.len() + 16);
+
+    // The first of them was only cut off.
+    let oldest = (0..).find(|it| !fleet.machines.contains(it)).unwrap();
+    fleet.simulation.start(oldest);
+    fleet.machines.push(oldest);
+    publishes(&mut fleet.simulation, &fleet.machines, 60);
 }
 
 /// The simulation asserts that there is one leader at most.

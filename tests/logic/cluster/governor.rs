@@ -15,7 +15,8 @@ use rand::seq::SliceRandom;
 
 use crate::known::storms;
 use crate::setting::{
-    are_in_time, nodes, perhaps_with_backups, secs, seeds, settle, settled, with_observers, without_holds,
+    are_in_time, nodes, perhaps_with_backups, secs, seeds, seeds_with_variants, settle, settled, with_observers,
+    without_holds,
 };
 use crate::troubles::{Troubles, is_right, nothing_is_wrong, publishes, stays, were_judged, what_was_done};
 
@@ -454,7 +455,7 @@ fn the_record_follows_the_majority_and_is_soon_right() {
 #[test]
 fn the_smaller_part_of_a_large_cluster_removes_nobody() {
     let (www, count) = (AppName::new("www").unwrap(), 33);
-    for seed in seeds(2) {
+    for seed in seeds_with_variants(2, 2) {
         let mut simulation = nodes(seed, count);
         simulation.run(secs(60));
         let voters = simulation.node(0).unwrap().status().leader.expect("one leads").voters;

@@ -7,7 +7,9 @@ use picored_sim::{Conditions, System, Template, node_name};
 use rand::RngExt;
 
 use crate::known::storms;
-use crate::setting::{are_in_time, nodes, perhaps_with_backups, secs, seeds, settled, with_observers, without_holds};
+use crate::setting::{
+    are_in_time, nodes, perhaps_with_backups, secs, seeds, seeds_with_variants, settled, with_observers, without_holds,
+};
 use crate::troubles::{Troubles, publishes, were_judged};
 
 #[test]
@@ -25,7 +27,7 @@ fn a_voter_that_the_leader_never_saw_keeps_its_vote() {
 
 #[test]
 fn a_voter_that_restarts_learns_which_member_is_dead() {
-    for seed in seeds(4) {
+    for seed in seeds_with_variants(4, 2) {
         let mut simulation = nodes(seed, 3);
         (1..3).for_each(|machine| simulation.kill(machine));
         simulation.run(secs(20));

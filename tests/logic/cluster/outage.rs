@@ -11,7 +11,7 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use crate::known::storms;
-use crate::setting::{perhaps_with_backups, secs, seeds, settled, with_observers};
+use crate::setting::{perhaps_with_backups, secs, seeds, seeds_with_variants, settled, with_observers};
 use crate::troubles::{Troubles, explained, nothing_is_wrong, publishes, were_judged, what_was_done};
 
 /// A site with observers for half of the seeds, and with the checks of `init`, the default ones or slow ones.
@@ -50,7 +50,7 @@ pub(crate) fn record_becomes(simulation: &mut Simulation, expected: &[usize], wi
 
 #[test]
 fn a_shared_failure_causes_no_write() {
-    for seed in seeds(10) {
+    for seed in seeds_with_variants(10, 6) {
         let (count, mut template) = (2 + (seed % 5) as usize, perhaps_with_backups(seed, drawn_checks(seed)));
         template.apps[0].selection.fallback.clear();
         let mut simulation = settled(seed, System::Picored, template, count);
@@ -68,7 +68,7 @@ fn a_shared_failure_causes_no_write() {
 
 #[test]
 fn broken_servers_leave_while_one_is_healthy() {
-    for seed in seeds(6) {
+    for seed in seeds_with_variants(6, 6) {
         let count = 2 + (seed % 4) as usize;
         let mut simulation = settled(seed, System::Picored, drawn_checks(seed), count);
         let healthy = simulation.rng().random_range(0..count);
@@ -130,7 +130,7 @@ fn a_server_that_broke_long_before_stays_out_of_a_shared_failure() {
 
 #[test]
 fn running_servers_replace_the_last_one_when_it_is_off() {
-    for seed in seeds(9) {
+    for seed in seeds_with_variants(9, 6) {
         let mut template = Template::website();
         let is_single = seed % 2 == 0;
         template.apps[0].selection.mode = if is_single { Mode::Single } else { Mode::All };

@@ -8,7 +8,7 @@ use picored_sim::{Simulation, System, Template, node_name};
 use rand::RngExt;
 
 use crate::known::storms;
-use crate::setting::{nodes, secs, seeds, settled};
+use crate::setting::{nodes, secs, seeds, seeds_with_variants, settled};
 use crate::troubles::{nothing_is_wrong, publishes};
 
 /// A settled cluster of three: the leader first, then the other two.
@@ -69,7 +69,7 @@ fn a_new_leader_corrects_the_late_write_of_its_predecessor() {
 
 #[test]
 fn the_second_server_to_stop_leaves_the_record_as_fast_as_the_first() {
-    for seed in seeds(3) {
+    for seed in seeds_with_variants(3, 3) {
         for profile in [Profile::Lan, Profile::Wan, Profile::Local, Profile::Fast] {
             // Each of them may be the leader.
             let (mut simulation, mut order) = three(seed, with_profile(profile));
@@ -138,7 +138,7 @@ fn a_server_that_left_does_not_count_after_the_others_restart() {
 
 #[test]
 fn the_survivor_of_two_acts_alone_after_a_clean_stop() {
-    for seed in seeds(4) {
+    for seed in seeds_with_variants(4, 2) {
         let (mut simulation, stopped) = (nodes(seed, 2), (seed % 2) as usize);
         simulation.stop(stopped);
         publishes(&mut simulation, &[1 - stopped], 2);

@@ -8,7 +8,7 @@ use picored_sim::{Simulation, System, node_name};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
-use crate::setting::{are_in_time, nodes, secs, seeds, settled, with_observers};
+use crate::setting::{are_in_time, nodes, secs, seeds, seeds_with_variants, settled, with_observers};
 use crate::troubles::nothing_is_wrong;
 
 /// How long a program is away for a restart.
@@ -71,7 +71,7 @@ fn restarts_in_turn_delay_no_removal() {
 
 #[test]
 fn restarts_in_turn_change_nothing_in_dns() {
-    for seed in seeds(10) {
+    for seed in seeds_with_variants(10, 4) {
         let (mut simulation, order) = cluster(seed);
         // A server that is out must stay out.
         simulation.set_apps(1, seed % 4 != 0);

@@ -7,10 +7,15 @@ pub(crate) fn number(name: &str) -> Option<u64> {
 
 /// The seeds of a test that has `count` of them. A plain `cargo test` runs the first quarter, and `.ci/run` asks for all.
 pub(crate) fn seeds(count: u64) -> Vec<u64> {
+    seeds_with_variants(count, 1)
+}
+
+/// The same for a scenario whose seed also selects one of several `variants`. Each of them always runs.
+pub(crate) fn seeds_with_variants(count: u64, variants: u64) -> Vec<u64> {
     if std::env::var_os("PICORED_ALL_SEEDS").is_some() || number("PICORED_SEEDS").is_some() {
         all_seeds(count)
     } else {
-        all_seeds(count.div_ceil(4))
+        all_seeds(count.div_ceil(4).max(variants))
     }
 }
 

@@ -7,7 +7,7 @@ use picored_sim::{Conditions, Simulation, System, Template};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-pub(crate) use crate::seeds::{number, seeds};
+pub(crate) use crate::seeds::{number, seeds, seeds_with_variants};
 
 /// How long to simulate a cluster of `nodes` for `node_hours`, unless `PICORED_HOURS` asks for more.
 pub(crate) fn length(nodes: usize, node_hours: u64) -> Duration {

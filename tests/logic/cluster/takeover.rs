@@ -9,7 +9,7 @@ use picored_sim::{Simulation, System, Template, node_name};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
-use crate::setting::{secs, seeds, settled, without_holds};
+use crate::setting::{secs, seeds, seeds_with_variants, settled, without_holds};
 use crate::troubles::{nothing_is_wrong, publishes, what_was_done};
 
 /// A site in the `single` mode. Returns it with its leader, which is the next in line, and the published machine.
@@ -89,7 +89,7 @@ fn the_newest_disk_counts_if_its_server_has_only_tcp() {
 /// Each stop makes the leader choose again, and the last choice may never be written.
 #[test]
 fn the_last_server_in_the_record_stays_when_all_reboot() {
-    for seed in seeds(6) {
+    for seed in seeds_with_variants(6, 6) {
         let (mut simulation, ..) = site(seed);
         let mut machines = Vec::from_iter(0..simulation.len());
         machines.shuffle(simulation.rng());

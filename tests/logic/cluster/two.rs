@@ -7,7 +7,7 @@ use picored_sim::{System, Template, What, node_name};
 use rand::RngExt;
 
 use crate::known::storms;
-use crate::setting::{perhaps_with_backups, secs, seeds, settled, without_holds};
+use crate::setting::{perhaps_with_backups, secs, seeds, seeds_with_variants, settled, without_holds};
 use crate::troubles::{Troubles, publishes, were_judged, what_was_done};
 
 /// Nodes compare their views at least this often, in seconds.
@@ -63,7 +63,7 @@ fn a_survivor_gives_no_vote_to_a_suspect() {
 #[test]
 fn a_survivor_without_a_vote_goes_on_alone() {
     let www = AppName::new("www").unwrap();
-    for seed in seeds(4) {
+    for seed in seeds_with_variants(4, 2) {
         let mut simulation = settled(seed, System::Picored, template(seed), 2);
         let unheard = simulation.rng().random_range(0..2);
         simulation.cut_one_way(unheard, 1 - unheard);

@@ -10,7 +10,7 @@ use rand::RngExt;
 
 use crate::known::storms;
 use crate::outage::{drawn_checks, record, record_becomes, with_checks_of_init};
-use crate::setting::{number, secs, seeds, settled};
+use crate::setting::{number, secs, seeds_with_variants, settled};
 use crate::troubles::{nothing_is_wrong, publishes, what_was_done};
 
 /// A site with a chat and visitors, and a machine for each capacity. It has next to no load.
@@ -75,7 +75,7 @@ fn the_model_counts_the_ttl_and_the_capacity() {
 
 #[test]
 fn an_overload_is_one_incident_and_costs_few_visits() {
-    for seed in seeds(4) {
+    for seed in seeds_with_variants(4, 4) {
         let ttl = [10, 60][(seed / 2 % 2) as usize];
         let mut simulation = three(seed, ttl);
         simulation.set_demand(3.3);
@@ -128,7 +128,7 @@ fn the_weakest_server_is_tested_after_a_fifth_of_each_stay_and_only_then_is_an_o
 
 #[test]
 fn a_new_leader_continues_the_stay() {
-    for seed in seeds(2) {
+    for seed in seeds_with_variants(2, 2) {
         let mut simulation = staying(seed);
         simulation.set_demand(3.6);
         simulation.run(secs(60));
@@ -143,7 +143,7 @@ fn a_new_leader_continues_the_stay() {
 
 #[test]
 fn a_dead_or_refusing_server_leaves_during_a_stay_and_is_reported() {
-    for seed in seeds(8) {
+    for seed in seeds_with_variants(8, 8) {
         let mut simulation = staying(seed);
         // In half of the cases no server is healthy.
         simulation.set_demand(if seed & 2 == 0 { 2.85 } else { 6.0 });
@@ -203,7 +203,7 @@ fn a_stay_ends_a_minute_after_the_overload() {
 
 #[test]
 fn a_stay_does_not_return_a_server_that_fails_without_visitors() {
-    for seed in seeds(4) {
+    for seed in seeds_with_variants(4, 2) {
         let mut simulation = three(seed, 10);
         simulation.set_apps(0, false);
         simulation.run(secs(90));
@@ -215,7 +215,7 @@ fn a_stay_does_not_return_a_server_that_fails_without_visitors() {
 
 #[test]
 fn failures_of_single_servers_start_no_stay() {
-    for seed in seeds(8) {
+    for seed in seeds_with_variants(8, 8) {
         let mut simulation = three(seed, 60);
         match seed / 2 % 4 {
             0 => simulation.set_errors(0, 0.5),

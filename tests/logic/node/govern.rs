@@ -10,7 +10,7 @@ use picored_core::types::event::{EventKind, RunEnd};
 use picored_sim::What;
 use rand::RngExt;
 
-use crate::net::{Net, address, names, node_name, seeds, wanted};
+use crate::net::{Net, address, names, node_name, seeds, seeds_with_variants, wanted};
 use crate::reload::as_started;
 
 /// The gates that `slot` has reported.
@@ -260,7 +260,7 @@ fn a_member_lost_in_a_power_cut_can_be_forgotten() {
 
 #[test]
 fn the_only_member_that_returns_from_a_power_cut_goes_on_when_the_others_are_forgotten() {
-    for seed in seeds(2) {
+    for seed in seeds_with_variants(2, 2) {
         let mut net = Net::settled(seed, 3);
         (0..3).for_each(|slot| net.kill(slot));
         let mut settings = net.settings(0);

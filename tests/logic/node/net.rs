@@ -15,7 +15,7 @@ use picored_sim::{Line, Simulation, System, Template, What};
 
 pub(crate) use picored_sim::node_name;
 
-pub(crate) use crate::seeds::seeds;
+pub(crate) use crate::seeds::{seeds, seeds_with_variants};
 
 pub(crate) fn address(machine: usize) -> SocketAddr {
     picored_sim::address(machine, 0)

@@ -9,7 +9,7 @@ use picored_core::types::event::EventKind;
 use picored_core::types::status::{AppStatus, Protection};
 use picored_sim::What;
 
-use crate::net::{Net, names, node_name, seeds, www};
+use crate::net::{Net, names, node_name, seeds, seeds_with_variants, www};
 
 fn observed(seed: u64, count: usize, observers: u8) -> Net {
     let mut net = Net::new(seed);
@@ -150,7 +150,7 @@ fn with_one_observer_left(seed: u64) -> (Net, usize) {
 
 #[test]
 fn a_verdict_outlasts_an_observer_until_the_other_one_reaches_the_server() {
-    for seed in seeds(3) {
+    for seed in seeds_with_variants(3, 2) {
         let (mut net, other) = with_one_observer_left(seed);
         for slot in [0, other] {
             let app = app_on(&net, slot, 0);

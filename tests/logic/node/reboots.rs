@@ -4,7 +4,7 @@ use picored_core::config::Profile;
 
 use picored_sim::published;
 
-use crate::net::{Net, address, names, node_name, seeds, www};
+use crate::net::{Net, address, names, node_name, seeds_with_variants, www};
 
 fn leaders(net: &Net) -> Vec<usize> {
     let leads = |slot: &usize| net.is_running(*slot) && net.node(*slot).leads(net.now().at);
@@ -47,7 +47,7 @@ fn each_stop_takes_the_address_out_within_two_seconds() {
 
 #[test]
 fn servers_that_stop_together_leave_dns_and_keep_their_votes() {
-    for seed in seeds(6) {
+    for seed in seeds_with_variants(6, 3) {
         let mut net = Net::settled(seed, 3);
         let last = (seed % 3) as usize;
         let two: Vec<_> = (0..3).filter(|slot| *slot != last).collect();

@@ -6,7 +6,7 @@ use picored_core::config::Source;
 use picored_core::types::event::RunEnd;
 use rand::RngExt;
 
-use crate::net::{Net, names, seeds, wanted};
+use crate::net::{Net, names, seeds_with_variants, wanted};
 
 /// A site whose first server is dead, right after the provider has refused to remove it.
 fn refused(seed: u64, handler: &str, count: usize) -> Net {
@@ -32,7 +32,7 @@ fn refused(seed: u64, handler: &str, count: usize) -> Net {
 
 #[test]
 fn refusal_delays_the_write_by_at_most_its_own_length() {
-    for seed in seeds(8) {
+    for seed in seeds_with_variants(8, 4) {
         let count = 2 + (seed % 2) as usize;
         let mut net = refused(seed, "dns-cloudflare", count);
         let length = if seed % 4 < 2 { 0 } else { net.rng().random_range(1000..200_000) };
@@ -69,7 +69,7 @@ fn try_after_a_refusal_obeys_retry_after() {
 
 #[test]
 fn servers_that_are_all_refused_slow_down_and_one_that_may_write_still_takes_a_new_event() {
-    for seed in seeds(4) {
+    for seed in seeds_with_variants(4, 2) {
         for handler in ["dns-desec", "ok"] {
             let count = 3 + (seed % 2) as usize;
             let mut net = refused(seed, handler, count);

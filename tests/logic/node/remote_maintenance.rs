@@ -7,7 +7,7 @@ use picored_core::protocol::message::MaintenanceOrder;
 use picored_core::types::status::MaintenanceStatus;
 use picored_sim::Conditions;
 
-use crate::net::{Net, names, node_name, seeds, www};
+use crate::net::{Net, names, node_name, seeds_with_variants, www};
 
 const NOTE: &str = "new disk <b>";
 const HOUR: Duration = Duration::from_secs(3600);
@@ -35,7 +35,7 @@ fn shown(net: &Net, slot: usize, of: usize) -> Option<MaintenanceStatus> {
 
 #[test]
 fn an_order_survives_loss_and_is_ended_from_a_third_node() {
-    for seed in seeds(2) {
+    for seed in seeds_with_variants(2, 2) {
         let mut net = Net::settled(seed, 3);
         net.network.conditions = Conditions { loss: 0.2, duplicate: f64::from(seed % 2 == 0), ..Conditions::default() };
         let done = order(&mut net, 0, 2, on()).unwrap();

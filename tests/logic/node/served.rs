@@ -10,7 +10,7 @@ use picored_core::types::status::ProblemKind;
 use picored_sim::published;
 use rand::RngExt;
 
-use crate::net::{Net, names, seeds, www};
+use crate::net::{Net, names, seeds_with_variants, www};
 
 fn all_addresses() -> Vec<IpAddr> {
     (0..3).map(|machine| published(machine, 0)[0]).collect()
@@ -244,7 +244,7 @@ fn internal_or_empty_answer_is_no_all_clear() {
 /// The layout, the failovers before and after the move, and their lengths are drawn.
 #[test]
 fn old_copy_of_the_zone_gets_an_all_clear_only_after_its_repair() {
-    for seed in seeds(4) {
+    for seed in seeds_with_variants(4, 2) {
         let mut net = Net::new(seed);
         net.configure(|it| it.priorities = vec![1, 1 + (seed % 2) as u8, 2]);
         (0..3).for_each(|machine| net.start_with_chat(machine, |_, _| {}));

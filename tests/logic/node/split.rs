@@ -10,7 +10,7 @@ use picored_core::types::status::ProblemKind;
 use picored_core::types::visit::Reply;
 use picored_sim::published;
 
-use crate::net::{Net, chat, names, node_name, seeds};
+use crate::net::{Net, chat, names, node_name, seeds, seeds_with_variants};
 use crate::survivor::{assert_no_writes, equal, said, site, split, with_backup, writes};
 
 fn with_receivers(seed: u64, count: usize, has_witness: bool) -> Net {
@@ -65,8 +65,8 @@ fn servers_that_were_offline_tell_nobody_that_the_other_one_is_down() {
                 net.go_online(&offline, &cuts);
                 net.run(40_000);
                 assert_eq!(downs(&net, count - 1), [0, 0], "{count} servers, {outage} s");
-                let problems = net.node(0).status().problems;
-                assert!(problems.iter().all(|it| !it.text.starts_with("chat fails")), "{problems:?}");
+                let handlers = net.node(0).status().handlers;
+                assert!(handlers.iter().all(|it| it.failing.is_empty()), "{count} servers, {outage} s: {handlers:#?}");
             }
         }
     }
@@ -170,7 +170,7 @@ fn plain_death_waits_for_no_probe_and_gets_one_all_clear() {
 
 #[test]
 fn both_incidents_of_a_split_get_one_all_clear_also_after_a_restart() {
-    for seed in seeds(6) {
+    for seed in seeds_with_variants(6, 6) {
         let mut net = equal(seed);
         net.cut([(0, 1)]);
         net.run(20_000);
@@ -296,7 +296,7 @@ fn removal_for_silence_starts_no_stay() {
 
 #[test]
 fn primary_that_keeps_dropping_out_stays_out_unless_it_alone_is_healthy() {
-    for seed in seeds(4) {
+    for seed in seeds_with_variants(4, 4) {
         let mut net = with_backup(seed);
         for _ in 0..5 {
             if seed % 4 < 2 {
@@ -318,7 +318,7 @@ fn primary_that_keeps_dropping_out_stays_out_unless_it_alone_is_healthy() {
 
 #[test]
 fn primary_that_keeps_dropping_out_stays_out_behind_a_broken_link_until_the_backup_dies() {
-    for seed in seeds(4) {
+    for seed in seeds_with_variants(4, 2) {
         let mut net = with_backup(seed);
         for _ in 0..5 {
             net.pause_for(0, Duration::from_secs(16));

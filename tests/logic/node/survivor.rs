@@ -6,7 +6,7 @@ use picored_core::types::status::ProblemKind;
 use picored_core::types::visit::Reply;
 use picored_sim::{What, published};
 
-use crate::net::{Net, at_ms, chat, names, seeds, www};
+use crate::net::{Net, at_ms, chat, names, seeds, seeds_with_variants, www};
 
 pub(crate) fn site(seed: u64, count: usize, priorities: &[u8], mode: Mode, has_witness: bool) -> Net {
     let mut net = Net::new(seed);
@@ -62,7 +62,7 @@ pub(crate) fn split(net: &mut Net) {
 
 #[test]
 fn broken_link_removes_nobody_and_a_later_death_is_noticed() {
-    for seed in seeds(4) {
+    for seed in seeds_with_variants(4, 2) {
         for (mut net, dead) in [(equal(seed), 1), (with_backup(seed), 0)] {
             net.cut([(0, 1)]);
             net.run(900_000);
@@ -100,7 +100,7 @@ fn death_raises_no_alarm_about_a_split_and_takes_no_longer_than_with_three() {
         );
         took
     };
-    for seed in seeds(4) {
+    for seed in seeds_with_variants(4, 2) {
         let (two, three) = (took(equal(seed)), took(site(seed, 3, &[], Mode::All, false)));
         assert!(two <= three + 2000, "{two} ms against {three}");
     }
@@ -157,7 +157,7 @@ fn answer_adds_no_server_and_does_not_undo_its_maintenance() {
 
 #[test]
 fn failing_primary_behind_a_broken_link_leaves_and_returns() {
-    for seed in seeds(4) {
+    for seed in seeds_with_variants(4, 2) {
         let mut net = with_backup(seed);
         net.cut([(0, 1)]);
         net.run(30_000);
@@ -172,7 +172,7 @@ fn failing_primary_behind_a_broken_link_leaves_and_returns() {
 
 #[test]
 fn backup_that_restarts_behind_a_broken_link_keeps_the_primary() {
-    for seed in seeds(4) {
+    for seed in seeds_with_variants(4, 2) {
         let mut net = with_backup(seed);
         net.cut([(0, 1)]);
         net.run(30_000);
@@ -239,7 +239,7 @@ fn after_a_split_the_single_server_in_the_record_stays() {
 
 #[test]
 fn equal_survivor_of_a_full_split_corrects_the_record_at_its_next_reconcile() {
-    for seed in seeds(4) {
+    for seed in seeds_with_variants(4, 2) {
         let mut net = equal(seed);
         split(&mut net);
         net.run(1_000_000);
@@ -288,7 +288,7 @@ fn home_page_that_would_keep_no_server_has_a_note() {
 fn server_behind_a_broken_link_removes_itself_when_it_stops_and_does_not_return_while_it_fails() {
     let faults: [fn(&mut Net); 2] = [|net| net.stop(1), |net| net.set_apps(1, false)];
     for (seed, (fault, is_stop)) in
-        seeds(4).into_iter().flat_map(|seed| [(seed, (faults[0], true)), (seed, (faults[1], false))])
+        seeds_with_variants(4, 2).into_iter().flat_map(|seed| [(seed, (faults[0], true)), (seed, (faults[1], false))])
     {
         let mut net = equal(seed);
         net.cut([(0, 1)]);
@@ -317,7 +317,7 @@ fn long_absence_asks_the_witness_seldom_and_keeps_the_lead() {
 
 #[test]
 fn backup_that_was_offline_keeps_the_primary() {
-    for seed in seeds(4) {
+    for seed in seeds_with_variants(4, 2) {
         let mut net = with_backup(seed);
         for (outage, is_link_broken) in (20..60).step_by(3).zip([false, false, true].into_iter().cycle()) {
             let link = if is_link_broken { net.cut_links([(0, 1)]) } else { Vec::new() };

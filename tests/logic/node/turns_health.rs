@@ -7,7 +7,7 @@ use picored_core::types::status::TurnPhase;
 use picored_core::types::value_status::ResultState::{Blocked, Failed};
 use picored_sim::{Command, Template};
 
-use crate::net::{Net, names, seeds};
+use crate::net::{Net, names, seeds, seeds_with_variants};
 use crate::turns::{deployed, settled, site, start};
 
 /// Three servers whose drains take the TTL of 60 s.
@@ -182,7 +182,7 @@ fn no_rollback_begins_on_the_last_healthy_server() {
 /// The days are left out. One night has an outage of all servers, which begins at another point of the turns for each seed.
 #[test]
 fn thirty_nights_of_harmless_upgrades_need_no_operator() {
-    for seed in seeds(1) {
+    for seed in seeds_with_variants(2, 2) {
         let change = |it: &mut Template| {
             it.turns = Default::default();
             add_blog(it, 5);

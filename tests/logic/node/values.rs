@@ -9,7 +9,7 @@ use picored_core::types::event::RunEnd;
 use picored_core::types::value_status::{ResultState, ValueResult};
 use picored_sim::DiskState;
 
-use crate::net::{Net, address, node_name, seeds, wanted};
+use crate::net::{Net, address, node_name, seeds, seeds_with_variants, wanted};
 use crate::single_scope::{cause, runs_on, settled, with_file_handler};
 
 pub(crate) fn write(net: &mut Net, slot: usize, key: &str, text: Option<&str>) -> Result<(), ValueError> {
@@ -50,7 +50,7 @@ pub(crate) fn results(net: &mut Net) -> Vec<ValueResult> {
 
 #[test]
 fn concurrent_sets_end_with_one_value_under_loss_and_partitions() {
-    for seed in seeds(2) {
+    for seed in seeds_with_variants(2, 2) {
         let mut net = settled(seed, 5);
         net.network.conditions.loss = 0.2;
         if seed % 2 == 0 {

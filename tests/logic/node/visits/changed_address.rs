@@ -7,7 +7,7 @@ use picored_core::types::visit::Reply;
 use picored_sim::{published, run_with_problems};
 use rand::RngExt;
 
-use crate::net::{Net, address, seeds};
+use crate::net::{Net, address, seeds_with_variants};
 use crate::survivor::{said, site};
 
 /// Gives the leader or another server a new address, at a drawn time. Returns that server.
@@ -33,7 +33,7 @@ fn restore_address(net: &mut Net, machine: usize) {
 
 #[test]
 fn one_of_two_is_reported_once_within_two_minutes_and_cleared_after_the_repair() {
-    for seed in seeds(4) {
+    for seed in seeds_with_variants(4, 2) {
         for (is_leader, with_reboot) in [(false, false), (true, false), (false, true), (true, true)] {
             let mut net = site(seed, 2, &[1, 1 + (seed % 2) as u8], Mode::All, true);
             let machine = change_address(&mut net, is_leader, with_reboot);
@@ -55,7 +55,7 @@ fn one_of_two_is_reported_once_within_two_minutes_and_cleared_after_the_repair()
 
 #[test]
 fn one_of_three_is_reported_as_a_lasting_warning() {
-    for seed in seeds(4) {
+    for seed in seeds_with_variants(4, 4) {
         let mut net = site(seed, 3, &[], Mode::All, false);
         change_address(&mut net, seed % 2 == 1, seed % 4 > 1);
         run_with_problems(&mut net, 900, &[]);
@@ -65,7 +65,7 @@ fn one_of_three_is_reported_as_a_lasting_warning() {
 
 #[test]
 fn link_that_keeps_failing_for_moments_is_no_changed_address() {
-    for seed in seeds(4) {
+    for seed in seeds_with_variants(4, 2) {
         let mut net = site(seed, 2, &[], Mode::All, true);
         for _ in 0..10 {
             let machine = change_address(&mut net, seed.is_multiple_of(2), false);
