@@ -6,8 +6,9 @@ use std::path::Path;
 use picored_testkit::http::{Recorder, response};
 use serde_json::json;
 
-use super::init::{ACCEPT, DATA, PLAN, at_terminal, init, talk, written};
+use super::init::{ACCEPT, DATA, PLAN, at_terminal, init, installed, talk, written};
 use super::names;
+use super::terminal::Terminal;
 
 const TOKEN: &str = "a-token-for-this-test";
 const ZONE_ID: &str = "023e105f4ecef8ad9ca31a8372d0c353";
@@ -79,6 +80,18 @@ fn seven_answers_take_over_a_site_whose_name_is_a_cname() {
     assert_eq!(written(dir.path()).handlers[0].config["zone_id"], ZONE_ID);
     assert!(ended.result.ends_with("picored drill --config p.toml\n"), "{}", ended.result);
     assert!(api.seen().iter().all(|request| request.starts_with("GET ")));
+}
+
+#[test]
+fn questions_and_remarks_are_wrapped_between_words() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = installed(dir.path(), &["--service=no", "--try=no", "--expect=3", "--publish=203.0.113.5"]);
+    let mut terminal = Terminal::with_width(&mut command, 70);
+    terminal.answer("none: ", "x");
+
+    let shown = terminal.interrupt("none: ").shown;
+    assert!(shown.contains("the plan before\n  anything is written."), "{shown}");
+    assert!(shown.contains("(several with\nspaces between), or none: x\n"), "{shown}");
 }
 
 #[test]
