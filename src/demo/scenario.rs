@@ -25,8 +25,8 @@ use super::timeline::Timeline;
 use super::{languages, replace, script};
 use crate::admin::client;
 
-/// A step normally takes seconds, but much longer on an overloaded machine.
-const STEP_TIMEOUT: Duration = Duration::from_secs(120);
+/// A step normally takes seconds. On an overloaded machine, the endless loop needs minutes to reach its CPU limit.
+const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long a fault lasts after its address has left DNS. Only in this time does picored differ from a fixed record.
 const VISITS_BEFORE_REPAIR: u64 = 100;
 

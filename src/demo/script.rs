@@ -68,7 +68,7 @@ pub(super) async fn wait_until_running(testbed: &Testbed, text: &str) -> anyhow:
 pub(super) fn alert_sections(testbed: &Testbed, settings: &str) -> String {
     let token_file = quoted(&testbed.path(TOKEN_FILE).to_string_lossy());
     // With the long timeout, a loop meets the CPU limit first, also on a busy machine.
-    let handler = handler_sections(testbed, ALERT, ALERT_FILE, "watch = true\ntimeout = \"2m\"", settings);
+    let handler = handler_sections(testbed, ALERT, ALERT_FILE, "watch = true\ntimeout = \"5m\"", settings);
     format!("\n[secrets.chat]\nfile = {token_file}\n{handler}")
 }
 
