@@ -154,9 +154,11 @@ async fn a_leaving_node_waits_until_it_is_out_of_the_record() {
     };
     let ((code, text, error), ()) = tokio::join!(leaving.told(&["leave"]), is_draining);
     assert_eq!(
-        (code, text.as_str(), error.as_str()),
-        (Some(0), "n1 is leaving: it stops no sooner than 1s after its addresses have left DNS\nn1 has left\n", "")
+        (code, text.as_str()),
+        (Some(0), "n1 is leaving: it stops no sooner than 1s after its addresses have left DNS\nn1 has left\n")
     );
+    // Whether it does depends on which server wrote the record before.
+    assert!(error.lines().all(|line| line.starts_with("n1 waits longer, because an older write")), "{error}");
     let ended = leaving.end().await;
     assert_eq!(ended.status.code(), Some(0));
     let told = |line: &&Line| is(line, "picored::node", "drained") && line["level"] == "INFO";
