@@ -63,6 +63,10 @@ pub(super) struct Life {
     broken: Option<(usize, u64)>,
     /// For how long a failure is neglected.
     neglect: Range<u64>,
+    /// While nothing is broken, at most this much of a pause between two events is simulated.
+    pub(super) max_pause: u64,
+    /// The sum of what was left out of those pauses.
+    pub(super) skipped: u64,
     /// The time of each failover that was compared with that of a fresh cluster.
     pub(super) failovers: Vec<u64>,
 }
@@ -73,6 +77,8 @@ impl Life {
             site: Site::new(seed, layout, template),
             broken: None,
             neglect: 15 * MINUTE..30 * MINUTE,
+            max_pause: YEAR,
+            skipped: 0,
             failovers: Vec::new(),
         }
     }
@@ -96,10 +102,10 @@ impl Life {
         calendar.sort_by_key(|(time, _)| *time);
 
         for (time, event) in calendar {
-            self.run_until(time);
+            self.run_until(time.saturating_sub(self.skipped));
             self.happen(event);
         }
-        self.run_until(length);
+        self.run_until(length - self.skipped);
     }
 
     /// Repairs everything, and then tries one more failure.
@@ -139,7 +145,11 @@ impl Life {
             self.site.run(repair.saturating_sub(self.site.now()));
             self.repair();
         }
-        self.site.run(time.saturating_sub(self.site.now()));
+
+        let pause = time.saturating_sub(self.site.now());
+        let simulated = if self.broken.is_some() { pause } else { pause.min(self.max_pause) };
+        self.site.run(simulated);
+        self.skipped += pause - simulated;
     }
 
     pub(super) fn happen(&mut self, event: Event) {

@@ -5,6 +5,7 @@
 //! - Over the whole run, visitors are better off than with a fixed record.
 //!
 //! `PICORED_HOURS` sets the length. A run that is shorter than a year has the year's events closer together.
+//! `PICORED_PAUSE_HOURS` saves time by cutting each longer pause while all is well.
 
 mod events;
 mod layout;
@@ -26,15 +27,21 @@ use crate::setting::{number, secs};
 fn storm(layout: Layout) {
     storms(1, |seed| {
         let mut life = Life::new(seed, layout, layout.template());
+        if let Some(hours) = number("PICORED_PAUSE_HOURS") {
+            life.max_pause = hours * HOUR;
+        }
         life.live(number("PICORED_HOURS").unwrap_or(2) * HOUR);
         life.finish();
 
-        let Life { site, failovers, .. } = life;
-        let [picored, fixed, instant] = site.visits.each_ref().map(|it| 100.0 - 100.0 * it.lost / site.now() as f64);
+        let Life { site, skipped, failovers, .. } = life;
+        let length = (site.now() + skipped) as f64;
+        let [picored, fixed, instant] = site.visits.each_ref().map(|it| 100.0 - 100.0 * it.lost / length);
         println!(
-            "{layout:?}, seed {seed}: served {picored:.3}%, fixed record {fixed:.3}%, instant record {instant:.3}%; \
+            "{layout:?}, seed {seed}, {} hours: served {picored:.3}%, fixed record {fixed:.3}%, instant record {instant:.3}%; \
              {} pages in {} messages; failovers in {failovers:?} s",
-            site.pager.pages, site.pager.messages
+            site.now() / HOUR,
+            site.pager.pages,
+            site.pager.messages
         );
 
         assert_none(&site.mistakes, || site.traces.clone());
