@@ -3,7 +3,7 @@
 use picored_core::config::Seed;
 use picored_core::node::{Settings, Stored};
 use picored_core::types::event::RunEnd;
-use picored_sim::{Simulation, System, Template, address, node_name};
+use picored_sim::{Simulation, System, Template, What, address, node_name};
 
 use super::layout::Layout;
 use super::pager::{Facts, Pager};
@@ -106,10 +106,13 @@ impl Site {
         names.map(|name| name.as_str().trim_start_matches("web").parse::<usize>().unwrap() - 1).collect()
     }
 
-    /// Whether the record has this machine, or had it when one of the unread messages was sent.
+    /// Whether the record has had this machine in the last second. In a split, the other server may undo that at once.
     fn was_published(&self, machine: usize) -> bool {
-        let mut earlier = self.simulation.handlers.chat.iter().flat_map(|message| message.records.values());
-        self.record().contains(&machine) || earlier.any(|record| record.contains(&node_name(machine)))
+        let lines = self.simulation.trace.lines.iter().rev();
+        let mut latest = lines.take_while(|line| line.at.since_origin().as_secs() + 1 >= self.now());
+        let adds_it = |what: &What| matches!(what, What::Written(text) if text.ends_with(node_name(machine).as_str()));
+
+        self.record().contains(&machine) || latest.any(|line| adds_it(&line.what))
     }
 
     /// Those of `machines` that belong in DNS.
