@@ -58,7 +58,7 @@ impl Pager {
                 Some(trouble) if facts.troubles.len() > 1 => (trouble.end, trouble.alone_since) = (now, now),
                 Some(trouble) => trouble.end = now,
                 None => {
-                    self.troubles.push(Trouble { incident: incident.clone(), start: now, end: now, alone_since: now })
+                    self.troubles.push(Trouble { incident: incident.clone(), start: now, end: now, alone_since: now });
                 }
             }
         }

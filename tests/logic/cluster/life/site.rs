@@ -199,7 +199,8 @@ impl Site {
         let together = self.servers.iter().filter(|it| is_in_touch(it)).count() + self.apart.len() / 2;
         let lacks_majority = self.servers.len() > 2 && together * 2 <= self.servers.len();
         let is_site_down = record.iter().all(|it| !working.contains(it));
-        let is_stuck = provider_fails && record.iter().any(|it| troubled.contains(&it));
+        // A silent backup may have written itself into the record, which nobody can read now.
+        let is_stuck = provider_fails && troubled.iter().any(|it| record.contains(it) || !is_in_touch(it));
         let is_on_backup = self.layout == Layout::Backup && self.was_published(self.servers[1]);
 
         let mut troubles: Vec<_> = troubled.iter().map(|it| format!("server/{}", node_name(**it))).collect();
