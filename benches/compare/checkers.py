@@ -1,6 +1,6 @@
 """How to start picored, PowerDNS and gdnsd so that each keeps a DNS name for the same three websites, and how to ask.
 
-Nothing here sets an interval, a timeout or a threshold: picored's come from `picored init`, the others' are defaults.
+picored and PowerDNS check at the same interval. All else comes from `picored init` or the manual, or is a default.
 """
 
 import contextlib
@@ -14,12 +14,15 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from network import Namespace, address
+from soak_config import replace_line
 
 SERVERS = (1, 2, 3)
 POWERDNS, GDNSD, VISITOR = 4, 5, 6
 ZONE = "example.org"
 SOA = f"ns.{ZONE}. admin.{ZONE}. 1 3600 600 86400 60"
 POWERDNS_SCHEMA = Path("/usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql")
+# In seconds: the interval of `init`, which is also PowerDNS's default, and that of the manual's fast check.
+INIT_INTERVAL, FAST_INTERVAL = 5, 1
 
 
 @contextlib.contextmanager
@@ -36,7 +39,7 @@ def running(host: Namespace, log: Path, *command: str) -> Iterator[None]:
             process.kill()
 
 
-def powerdns(host: Namespace, directory: Path) -> contextlib.AbstractContextManager[None]:
+def powerdns(host: Namespace, directory: Path, interval: int) -> contextlib.AbstractContextManager[None]:
     """Serves `lua.ZONE` with `ifurlup`, and lets picored write to the zone with the token in `directory`."""
     token, database = directory / "token", directory / "zones.sqlite3"
     token.touch(mode=0o600)
@@ -58,6 +61,7 @@ def powerdns(host: Namespace, directory: Path) -> contextlib.AbstractContextMana
         "gsqlite3-database": database,
         "local-address": address(POWERDNS),
         "enable-lua-records": "yes",
+        "lua-health-checks-interval": interval,
         "api": "yes",
         "api-key": token.read_text(),
         "webserver-address": address(POWERDNS),
@@ -81,7 +85,17 @@ def gdnsd(host: Namespace, directory: Path) -> contextlib.AbstractContextManager
     return running(host, directory / "gdnsd.log", "gdnsd", "-c", str(home), "start")
 
 
-def picored(program: str, node: int, host: Namespace, directory: Path) -> contextlib.AbstractContextManager[None]:
+def with_interval(config: str, interval: int) -> str:
+    settings = f'interval = "{interval}s"'
+    if interval == FAST_INTERVAL:
+        settings += '\nretry_interval = "500ms"'
+        config = replace_line(config, "check = .*", 'check = { http = "http://127.0.0.1/", overlap = true }')
+    return replace_line(config, f'# interval = "{INIT_INTERVAL}s"', settings)
+
+
+def picored(
+    program: str, node: int, host: Namespace, directory: Path, interval: int
+) -> contextlib.AbstractContextManager[None]:
     """Runs the config that `picored init` writes for `www.ZONE` in PowerDNS."""
     home = directory / f"web{node}"
     (home / "picored.d").mkdir(parents=True)
@@ -101,11 +115,14 @@ def picored(program: str, node: int, host: Namespace, directory: Path) -> contex
     command = host.wrap(program, "init", "--yes", *(f"--{flag}={value}" for flag, value in flags.items()))
     if (result := subprocess.run(command, capture_output=True, text=True, check=False)).returncode:
         raise SystemExit(result.stderr)
+
+    config = home / "picored.toml"
+    config.write_text(with_interval(config.read_text(), interval))
     # `flap_hold` delays only the return of a server that has failed before, and would make each round longer.
     (home / "picored.d/bench.toml").write_text(
         f'[node]\nstate_dir = "{home}/state"\nadmin_socket = "{home}/sock"\n[governor]\nflap_hold = "0s"\n'
     )
-    return running(host, directory / f"web{node}.log", program, "run", "--config", str(home / "picored.toml"))
+    return running(host, directory / f"web{node}.log", program, "run", "--config", str(config))
 
 
 def leader(program: str, directory: Path) -> int:

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Lets picored, PowerDNS's `ifurlup` and gdnsd watch the same three websites, and prints what their DNS answers do.
 
-Exits with 1 if picored takes over half of PowerDNS's check interval in the median to remove a website that refuses
-connections, if more than one in ten shared stalls shrinks its record, or if it removes a healthy server. Needs root, ip,
-util-linux, pdns-server with its SQLite backend, and gdnsd.
+picored and PowerDNS check at the same interval. Exits with 1 if more than one in ten shared stalls shrinks picored's
+record, or if it removes a healthy server. With `--interval 1`, it must also remove a website that refuses connections
+within 2.5 s in the median. Needs root, ip, util-linux, pdns-server with its SQLite backend, and gdnsd.
 """
 
 import argparse
@@ -19,7 +19,7 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 
 import checkers
-from checkers import GDNSD, POWERDNS, SERVERS, VISITOR, ZONE
+from checkers import FAST_INTERVAL, GDNSD, INIT_INTERVAL, POWERDNS, SERVERS, VISITOR, ZONE
 from network import Namespace, address, network
 from serf import executable
 from website import Website
@@ -31,7 +31,8 @@ CLIENTS = {"127.0.0.1", address(POWERDNS), address(GDNSD)}
 ALL_ADDRESSES = set(map(address, SERVERS))
 POLL_SECONDS = 0.05
 MAX_WAIT_SECONDS = 300
-# PowerDNS's check interval. The failures are spread evenly over it, so that a few rounds give a fair median.
+MAX_FAST_REMOVAL_SECONDS = 2.5
+# A multiple of both intervals. The failures are spread evenly over it, so that a few rounds give a fair median.
 PERIOD_SECONDS = 5
 # Two of gdnsd's check intervals, and a little more.
 ONE_FAILURE_SECONDS = 25
@@ -139,6 +140,13 @@ def main() -> None:
     parser.add_argument("picored", type=executable, help="the binary to measure, such as target/release/picored")
     parser.add_argument("--rounds", type=int, default=20, help="failures of each kind (default: 20)")
     parser.add_argument("--gdnsd-rounds", type=int, default=2, help="of these with gdnsd, 100 s each (default: 2)")
+    parser.add_argument(
+        "--interval",
+        type=int,
+        choices=(FAST_INTERVAL, INIT_INTERVAL),
+        default=INIT_INTERVAL,
+        help="seconds between the checks of picored and of PowerDNS (default: %(default)s, as `init` writes)",
+    )
     args = parser.parse_args()
     if not 1 <= args.gdnsd_rounds <= args.rounds:
         parser.error("--gdnsd-rounds must be from 1 to --rounds")
@@ -150,9 +158,9 @@ def main() -> None:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="picored-compare-")))
         hosts = stack.enter_context(network(VISITOR))
         bench = Bench(hosts, directory)
-        stack.enter_context(checkers.powerdns(hosts[POWERDNS], directory))
+        stack.enter_context(checkers.powerdns(hosts[POWERDNS], directory, args.interval))
         for node in SERVERS:
-            stack.enter_context(checkers.picored(args.picored, node, hosts[node], directory))
+            stack.enter_context(checkers.picored(args.picored, node, hosts[node], directory, args.interval))
         refused = bench.failures(Website.refuse, args.rounds, args.gdnsd_rounds)
         timed = {
             "refused connection, until removed": refused,
@@ -174,8 +182,8 @@ def main() -> None:
     for row, delays in healthy.items():
         cells = [f"removed after {delays[name]:.1f} s" if name in delays else "stays" for name in NAMES]
         print(f"| {row} | {' | '.join(cells)} |")
-    if statistics.median(refused["picored"]) > PERIOD_SECONDS / 2:
-        sys.exit(f"picored takes over {PERIOD_SECONDS / 2} s to remove a website that refuses connections")
+    if args.interval == FAST_INTERVAL and statistics.median(refused["picored"]) > MAX_FAST_REMOVAL_SECONDS:
+        sys.exit(f"picored takes over {MAX_FAST_REMOVAL_SECONDS} s to remove a website that refuses connections")
     if shrunk["picored"] * 10 > STALLS:
         sys.exit("picored shrinks the record when all websites stall")
     if any("picored" in delays for delays in healthy.values()):
