@@ -44,7 +44,7 @@ jobs:
         with: { pattern: picored-*, path: target, merge-multiple: true }
       - run: chmod +x target/picored-*
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      - run: sudo apt-get update && sudo apt-get install -y rpm
+      - run: sudo apt-get update && sudo apt-get install -y nftables rpm
       - run: .ci/upgrade target/picored-x86_64
       - run: |
           mkdir release

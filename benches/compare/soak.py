@@ -15,10 +15,12 @@ from pathlib import Path
 
 from agents import name
 from soak_checks import Checks
-from soak_config import DEFAULT_TTL, LAYOUTS
+from soak_config import ALERT_HANDLER, DEFAULT_TTL, LAYOUTS, PAGER_AND_WEBHOOK, ROLLING_DEPLOY
 from soak_faults import Round, draw_faults
 from soak_lab import Lab, laboratory
 from transcript import Transcript
+
+HANDLERS = PAGER_AND_WEBHOOK + ALERT_HANDLER + ROLLING_DEPLOY
 
 
 def soak(lab: Lab, seconds: int, seed: int) -> None:
@@ -68,8 +70,9 @@ def main() -> None:
     arguments = parse_arguments()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
 
-    transcript = Transcript()
-    with laboratory(transcript, arguments.picored, LAYOUTS[arguments.layout], arguments.ttl, arguments.logs) as lab:
+    transcript, layout = Transcript(), LAYOUTS[arguments.layout]
+    with laboratory(transcript, arguments.picored, layout, arguments.ttl, HANDLERS, arguments.logs) as lab:
+        lab.start_visitors()
         soak(lab, arguments.seconds, arguments.seed)
 
     if transcript.failures:

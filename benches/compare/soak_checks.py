@@ -75,7 +75,7 @@ class Checks:
         if score.picored < score.fixed_record:
             self.transcript.fail("a fixed record serves more visits")
 
-    def _problems(self) -> list[str]:
+    def problems(self) -> list[str]:
         """Returns what still differs from a healthy site."""
         lab = self.lab
         problems = [f"the page {key} is open" for key in lab.receivers.open_pages()]
@@ -84,9 +84,11 @@ class Checks:
         if record != lab.layout.primaries:
             problems.append(f"the record has {names(record)}")
 
+        # The last events must say "up", except about a server that has been replaced.
+        servers = {name(node) for node in lab.servers}
         for prefix in "app", "member":
             for server, kind in lab.receivers.last_webhook_events(prefix).items():
-                if not kind.endswith("-up"):
+                if kind.endswith("-up") != (server in servers):
                     problems.append(f"the webhook's last event about {server} is {kind}")
 
         releases = {name(node): lab.picored.release(node) for node in lab.servers}
@@ -111,11 +113,11 @@ class Checks:
         faults_ended = self.transcript.now()
         time.sleep(MIN_QUIET_SECONDS)
 
-        problems, waited_for = self._problems(), ""
+        problems, waited_for = self.problems(), ""
         while problems and self.transcript.now() - faults_ended < self._recovery_limit(problems):
             waited_for = f"; waited because {problems[0]}"
             time.sleep(5)
-            problems = self._problems()
+            problems = self.problems()
         self.transcript.log(f"=== quiet for {self.transcript.now() - faults_ended:.0f} s{waited_for}")
 
         if not self._are_known(problems):

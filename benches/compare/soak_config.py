@@ -1,4 +1,4 @@
-"""The layouts of soak.py, and each server's config: the output of `picored init`, and four more handlers."""
+"""The layouts of soak.py, and each server's config: the output of `picored init`, and up to four more handlers."""
 
 import re
 import subprocess
@@ -14,7 +14,7 @@ DEFAULT_TTL = 60
 API = f"{address(HUB)}:{API_PORT}"
 RECEIVERS = f"http://{address(HUB)}:{RECEIVERS_PORT}"
 
-HANDLERS = """
+PAGER_AND_WEBHOOK = """
 [[handler]]
 name = "pager"
 provider = "pagerduty"
@@ -28,7 +28,9 @@ name = "hook"
 provider = "webhook"
 on = ["member-*", "app-*"]
 url = "{receivers}/hook"
+"""
 
+ALERT_HANDLER = """
 [[handler]]
 name = "alert"
 source = "file:{directory}/alert.js"
@@ -40,7 +42,9 @@ allow = "{receivers}"
 methods = ["POST"]
 paths = ["/alert"]
 allow_private = ["{hub}/32"]
+"""
 
+ROLLING_DEPLOY = """
 [action.deploy]
 command = ["{directory}/deploy", "{release_file}"]
 arguments = ["{{word}}"]
@@ -106,11 +110,12 @@ def replace_line(config: str, pattern: str, line: str) -> str:
 
 
 class SoakPicored(Picored):
-    """Owns the files of all servers."""
+    """Owns the files of all servers. `additions` follows the output of `init` in each config."""
 
-    def __init__(self, program: str, directory: Path, layout: Layout, ttl: int) -> None:
+    def __init__(self, program: str, directory: Path, layout: Layout, ttl: int, additions: str) -> None:
         super().__init__(program, directory, "lan")
-        self.layout, self.ttl = layout, ttl
+        self.layout, self.ttl, self.additions = layout, ttl, additions
+        self.programs = dict.fromkeys(layout.servers, program)
 
         self._write("api.key", "key-of-tests\n")
         self._write("pager.key", "0123456789abcdef0123456789abcdef\n")
@@ -134,7 +139,9 @@ class SoakPicored(Picored):
             config = replace_line(config, "# rise = .*", "priority = 2")
 
         release_file = self.path(node, "release")
-        config += HANDLERS.format(receivers=RECEIVERS, hub=address(HUB), directory=self.directory, release_file=release_file)
+        config += self.additions.format(
+            receivers=RECEIVERS, hub=address(HUB), directory=self.directory, release_file=release_file
+        )
         self.path(node, "toml").write_text(config)
 
         release_file.touch()
@@ -148,7 +155,7 @@ class SoakPicored(Picored):
         return self.path(node, "release").read_text().strip()
 
     def cli(self, node: int, *arguments: str) -> list[str]:
-        return [self.program, *arguments, "--config", str(self.path(node, "toml"))]
+        return [self.programs[node], *arguments, "--config", str(self.path(node, "toml"))]
 
     def command(self, node: int) -> list[str]:
         files = [str(self.path(node, "boot_id")), str(self.directory / "resolv.conf")]
@@ -158,7 +165,7 @@ class SoakPicored(Picored):
         return None
 
     def _init_command(self, node: int) -> list[str]:
-        command = [self.program, "init", "--yes", "--try=no", "--name", name(node), "--publish", address(node)]
+        command = [self.programs[node], "init", "--yes", "--try=no", "--name", name(node), "--publish", address(node)]
         command += ["--out", str(self.path(node, "toml")), "--key", str(self.directory / "key")]
         command += ["--expect", str(len(self.layout.servers))]
         command += [f"--seed={address(other)}" for other in sorted(self.layout.servers - {node})]

@@ -1,4 +1,4 @@
-"""The simulated site of soak.py: its daemons, websites and network, with the controls that the faults use."""
+"""The simulated site of soak.py, upgrade.py and idle.py: its daemons, websites and network, and their controls."""
 
 import contextlib
 import enum
@@ -101,39 +101,52 @@ class Daemons(Cluster):
 class Lab:
     def __init__(self, transcript: Transcript, picored: SoakPicored, router: Namespace, hosts: dict[int, Namespace]) -> None:
         self.transcript, self.picored, self.hosts = transcript, picored, hosts
-        self.layout, self.ttl = picored.layout, picored.ttl
-        self.servers = sorted(self.layout.servers)
+        self.ttl = picored.ttl
 
         self.firewall = Firewall(router)
-        self.daemons = Daemons(picored, {node: hosts[node] for node in self.servers})
+        self.daemons = Daemons(picored, hosts)
         self.provider = Provider(transcript)
         self.receivers = Receivers(transcript)
         self.visitors = Visitors(transcript, self.provider, self.layout, self.ttl)
 
-        self.modes = dict.fromkeys(self.servers, Mode.OK)
+        self.modes = dict.fromkeys(hosts, Mode.OK)
         # The names of the releases that were deployed, in order.
         self.deploys: list[str] = []
         self.stopping = threading.Event()
         self.threads: list[threading.Thread] = []
 
+    @property
+    def layout(self) -> Layout:
+        return self.picored.layout
+
+    @property
+    def servers(self) -> list[int]:
+        return sorted(self.layout.servers)
+
+    def install(self, node: int) -> None:
+        """Writes the server's config, and starts its website."""
+        self.picored.configure(node, self.hosts[node])
+        self.threads.append(self.transcript.start_thread(functools.partial(self._run_website, node)))
+
     def start(self) -> None:
         for node in self.servers:
-            self.picored.configure(node, self.hosts[node])
-            self.threads.append(self.transcript.start_thread(functools.partial(self._run_website, node)))
+            self.install(node)
 
         for node in self.servers:
             self.daemons.start(node)
 
         deadline = time.monotonic() + MAX_START_SECONDS
-        while not self._is_ready():
+        while not self.is_ready():
             self.daemons.check_running()
             if time.monotonic() > deadline:
                 raise ClusterError(f"{''.join(self.daemons.log)}the cluster did not start in {MAX_START_SECONDS} s")
             time.sleep(0.5)
 
+        self.transcript.log(f"ready; {name(self.leader())} leads")
+
+    def start_visitors(self) -> None:
         self.threads.append(self.transcript.start_thread(functools.partial(self.visitors.probe_until, self.stopping)))
         time.sleep(5)
-        self.transcript.log(f"ready; {name(self.leader())} leads")
 
     def close(self) -> None:
         self.stopping.set()
@@ -144,7 +157,8 @@ class Lab:
     def save_logs(self, directory: Path) -> None:
         directory.mkdir(parents=True, exist_ok=True)
         for node, lines in self.daemons.lines.items():
-            (directory / f"{name(node)}.log").write_text("".join(lines))
+            if lines:
+                (directory / f"{name(node)}.log").write_text("".join(lines))
 
     def announce(self, text: str) -> None:
         self.transcript.log(f"* {text}")
@@ -219,7 +233,7 @@ class Lab:
         self.show(node, "status")
         self.show(node, "status", "--check")
 
-    def _is_ready(self) -> bool:
+    def is_ready(self) -> bool:
         return self.provider.record() == self.layout.primaries and all(
             self.picored.is_ready(node, self.hosts[node], len(self.servers)) for node in self.servers
         )
@@ -254,14 +268,16 @@ class Lab:
 
 
 @contextlib.contextmanager
-def laboratory(transcript: Transcript, program: str, layout: Layout, ttl: int, logs: Path | None) -> Iterator[Lab]:
+def laboratory(
+    transcript: Transcript, program: str, layout: Layout, ttl: int, additions: str = "", logs: Path | None = None
+) -> Iterator[Lab]:
     """Moves the calling thread to the hub, and yields a running site. New threads inherit the hub's namespace."""
     with contextlib.ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="soak-")))
         router, hosts = stack.enter_context(routed_network(HUB))
         stack.enter_context(hosts[HUB].entered())
 
-        lab = Lab(transcript, SoakPicored(program, directory, layout, ttl), router, hosts)
+        lab = Lab(transcript, SoakPicored(program, directory, layout, ttl, additions), router, hosts)
         stack.enter_context(serving(JsonServer(API_PORT, lab.provider.respond), transcript))
         stack.enter_context(serving(JsonServer(RECEIVERS_PORT, lab.receivers.respond), transcript))
         stack.enter_context(serving(NameServer(lab.provider, ttl), transcript))

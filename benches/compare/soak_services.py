@@ -18,7 +18,8 @@ from agents import name
 from network import address
 from transcript import Transcript
 
-HUB = 4
+# The lower numbers are for up to five servers and a replacement.
+HUB = 7
 API_PORT, RECEIVERS_PORT, DNS_PORT = 8081, 8082, 53
 ZONE, RECORD = "example.org", "www.example.org"
 DNS_HEADER_BYTES = 12
