@@ -71,7 +71,11 @@ pub(super) fn search(pages: &[(&str, &str)], query: &str) -> Vec<Hit> {
         } else {
             (section.topic.clone(), score)
         };
-        hits.push(Hit { topic, excerpt: section.excerpt(&terms), score: score * section.weight });
+        let mut excerpt = section.excerpt(&terms);
+        if excerpt.is_empty() {
+            (_, excerpt) = index_entry(section.page, index);
+        }
+        hits.push(Hit { topic, excerpt, score: score * section.weight });
     }
 
     hits.sort_by(|a, b| b.score.total_cmp(&a.score));
@@ -228,5 +232,6 @@ mod tests {
     fn the_excerpt_is_the_sentence_with_the_word() {
         let excerpts = Vec::from_iter(search(&PAGES, "walk").into_iter().map(|hit| hit.excerpt));
         assert_eq!(excerpts, ["A walk is long.", "A dog likes a long walk with other dogs."]);
+        assert_eq!(search(&PAGES, "animal")[0].excerpt, "Animals");
     }
 }
