@@ -63,13 +63,16 @@ fn what_to_try(testbed: &Testbed, program: &str) -> anyhow::Result<Vec<(String, 
     let edit = format!("${{EDITOR:-nano}} {}", testbed.path(ALERT_FILE).display());
 
     Ok(vec![
-        (format!("Look at the site, here or at http://{}/", testbed.page()), vec![picored("status"), dig]),
+        (format!("See the status, here or at http://{}/", testbed.page()), vec![picored("status"), dig]),
         (
             format!("Break the website of {name}, and repair it:"),
             vec![format!("kill -STOP {web}"), format!("kill -CONT {web}")],
         ),
-        (format!("Kill picored on {name}, and start it again:"), vec![format!("kill -9 {node}"), picored("run")]),
-        ("Run a drill, which tests a failover:".into(), vec![picored("drill")]),
+        (
+            format!("Kill picored on {name}, and start it again (end that one yourself):"),
+            vec![format!("kill -9 {node}"), picored("run")],
+        ),
+        ("Run a drill, which tests a failover and lists what it cannot test:".into(), vec![picored("drill")]),
         ("Change the script's message and save it. The new message appears below:".into(), vec![edit]),
     ])
 }
