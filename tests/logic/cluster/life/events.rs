@@ -36,12 +36,13 @@ pub(super) enum Event {
     Replacement,
     /// A machine or its application fails, and is soon repaired.
     Failure,
-    /// The same, but nobody repairs it for days.
-    NeglectedFailure,
+    /// Nobody repairs these for days, so they outlast picored's longest timers.
+    NeglectedDeath,
+    NeglectedHang,
 }
 
 /// How often each event happens in a year.
-fn rates(layout: Layout) -> [(Event, usize); 10] {
+fn rates(layout: Layout) -> [(Event, usize); 11] {
     let servers = layout.size();
     [
         (Event::Restart, 12),
@@ -53,7 +54,8 @@ fn rates(layout: Layout) -> [(Event, usize); 10] {
         (Event::ProviderOutage, 2),
         (Event::Replacement, if layout == Layout::Fleet { 100 } else { servers }),
         (Event::Failure, 4 * servers),
-        (Event::NeglectedFailure, 3),
+        (Event::NeglectedDeath, 1),
+        (Event::NeglectedHang, 1),
     ]
 }
 
@@ -86,7 +88,7 @@ impl Life {
     /// Lives through a year's events in this time, or through as many as fit, but at least through one of each kind.
     pub(super) fn live(&mut self, length: u64) {
         if length >= 10 * DAY {
-            self.neglect = DAY..5 * DAY;
+            self.neglect = 4 * DAY..5 * DAY;
         }
 
         let rates = rates(self.site.layout);
@@ -108,10 +110,10 @@ impl Life {
         self.run_until(length - self.skipped);
     }
 
-    /// Repairs everything, and then tries one more failure.
+    /// Repairs everything, and then tries one more death.
     pub(super) fn finish(&mut self) {
         self.calm_down();
-        self.fail(self.site.servers[0], 10 * MINUTE..11 * MINUTE);
+        self.fail(self.site.servers[0], true, 10 * MINUTE..11 * MINUTE);
         self.site.run(10 * MINUTE);
         self.calm_down();
 
@@ -166,8 +168,12 @@ impl Life {
             Event::ProviderOutage => self.break_provider(15 * MINUTE..30 * MINUTE),
             Event::Replacement if self.site.layout == Layout::Fleet => self.terminate(machine),
             Event::Replacement => self.replace_oldest(),
-            Event::Failure => self.fail(machine, 10 * MINUTE..30 * MINUTE),
-            Event::NeglectedFailure => self.fail(machine, self.neglect.clone()),
+            Event::Failure => {
+                let is_death = self.draw(0..2) == 0;
+                self.fail(machine, is_death, 10 * MINUTE..30 * MINUTE);
+            }
+            Event::NeglectedDeath => self.fail(machine, true, self.neglect.clone()),
+            Event::NeglectedHang => self.fail(machine, false, self.neglect.clone()),
         }
         self.wait(20..40);
     }
@@ -272,13 +278,12 @@ impl Life {
     }
 
     /// A server fails, unless one is broken already. After a calm time, it must leave DNS as fast as in a fresh cluster.
-    fn fail(&mut self, machine: usize, length: Range<u64>) {
+    fn fail(&mut self, machine: usize, is_death: bool, length: Range<u64>) {
         if self.broken.is_some() {
             return;
         }
 
         let server = self.site.servers.iter().position(|it| *it == machine).unwrap();
-        let is_death = self.draw(0..2) == 0;
         let is_judged = self.site.is_calm() && self.site.record().contains(&machine);
         let took = failover(&mut self.site, machine, is_death);
 
