@@ -54,7 +54,9 @@ async fn watched_script_that_does_not_load_needs_attention_until_it_does() {
     runs(&node, script).await;
     fs::write(site.path("hook.js"), "export default (").unwrap();
     node.shows_handler("told", "the refusal", |shown| shown.upgrade.is_some()).await;
-    assert!(output(&node, &["status"]).await.contains("- the file of told has changed and does not load"));
+    node.shows("a leader", |status| status.quorum.then_some(())).await;
+    let status = output(&node, &["status"]).await;
+    assert!(status.starts_with("WARNING: the file of told has changed and does not load"), "{status}");
     fs::write(site.path("hook.js"), script).unwrap();
     node.shows_handler("told", "no refusal", |shown| shown.upgrade.is_none()).await;
 

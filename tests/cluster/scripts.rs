@@ -195,7 +195,8 @@ async fn approval_and_inspect_show_the_grants_in_force() {
     node.shows_handler("x", "what waits", |shown| shown.held.is_some()).await;
     let (_, held, _) = node.told(&["handler", "upgrade", "x", &second]).await;
     assert!(held.contains("new: grant http PUT https://api.invalid/v2.js\n"), "{held}");
-    assert_eq!(node.told(&["handler", "approve", "x", &version(text.as_bytes())]).await.0, Some(0));
+    let (code, _, error) = node.told(&["handler", "approve", "x", &version(text.as_bytes())]).await;
+    assert_eq!(code, Some(0), "{error}");
 
     let inspect = async |flag: &str| {
         let output = picored_testkit::handler_command::handler(&config, &["inspect", "--handler", "x", flag]).await;
