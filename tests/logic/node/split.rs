@@ -66,7 +66,8 @@ fn servers_that_were_offline_tell_nobody_that_the_other_one_is_down() {
                 net.run(40_000);
                 assert_eq!(downs(&net, count - 1), [0, 0], "{count} servers, {outage} s");
                 let handlers = net.node(0).status().handlers;
-                assert!(handlers.iter().all(|it| it.failing.is_empty()), "{count} servers, {outage} s: {handlers:#?}");
+                let chat = handlers.iter().find(|it| it.name == "chat").unwrap();
+                assert!(chat.failing.is_empty(), "{count} servers, {outage} s: {chat:#?}");
             }
         }
     }

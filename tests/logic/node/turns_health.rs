@@ -189,6 +189,8 @@ fn thirty_nights_of_harmless_upgrades_need_no_operator() {
         };
         let mut net = start(site(seed, change), 3, |_, _| {});
         net.checks.failing.extend((0..[3, 1][seed as usize % 2]).map(|machine| (machine, "blog".parse().unwrap())));
+        // If an application is down everywhere, only a command that was started after that gets a turn.
+        net.run(60_000);
         (0..3).for_each(|machine| net.set_errors(machine, 0.05));
         for night in 0..30 {
             let command = if night % 7 == 0 { Command::Reboot } else { Command::Restart };
