@@ -25,7 +25,9 @@ impl Driver {
                     let handler = &loaded.handler().name;
                     tracing::warn!(target: "picored::handler", %handler, %event, reason, "has a programming error");
                 }
-                let denied = config_lint::denied_requests(&loaded, scenes).await;
+
+                // Nobody waits for this, so a busy server gets as much time as for a real run.
+                let denied = config_lint::denied_requests(&loaded, scenes, loaded.handler().timeout).await;
                 Report::Preflight { loaded, denied }
             });
         }

@@ -170,7 +170,7 @@ pub(crate) async fn of_handler(
             "handler {name} does not run until its grants are approved: with this config in force, see `picored handler list`"
         ));
     }
-    let denied = denied_requests(loaded, scenes(config, handler)).await;
+    let denied = denied_requests(loaded, scenes(config, handler), Duration::from_secs(1)).await;
     for missing in loaded.missing().into_iter().chain(denied) {
         let lines = missing.remedy.replace('\n', "\n  ");
         doubts.push(format!(
@@ -235,11 +235,15 @@ pub(crate) fn scenes(config: &Config, handler: &Handler) -> Vec<(Event, Arc<Snap
 
 /// The first requests of the handler in `scenes` that its grants refuse. Later ones depend on answers, and are not found.
 /// Empty if its description already names a missing right.
-pub(crate) async fn denied_requests(loaded: &Arc<Loaded>, scenes: Vec<(Event, Arc<Snapshot>)>) -> Vec<MissingAsk> {
+pub(crate) async fn denied_requests(
+    loaded: &Arc<Loaded>,
+    scenes: Vec<(Event, Arc<Snapshot>)>,
+    timeout: Duration,
+) -> Vec<MissingAsk> {
     let mut denied = Vec::new();
     let is_explained = !loaded.missing().is_empty();
     for (event, snapshot) in scenes.into_iter().filter(|_| !is_explained) {
-        let missing = loaded.first_denial(event, snapshot).await.as_deref().and_then(super::denial::missing);
+        let missing = loaded.first_denial(event, snapshot, timeout).await.as_deref().and_then(super::denial::missing);
         denied.extend(missing.filter(|missing| !denied.contains(missing)));
     }
     denied

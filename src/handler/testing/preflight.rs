@@ -82,7 +82,7 @@ impl Loaded {
         let mut uncertain = Vec::new();
         let mut is_complete = true;
         for (event, snapshot) in scenes.iter().filter(|_| self.needs_preflight()) {
-            let progress = self.run_until_first_call(event.clone(), snapshot.clone(), &Arc::default()).await;
+            let progress = self.run_until_first_call(event.clone(), snapshot.clone(), &Arc::default(), TIMEOUT).await;
             is_complete &= !matches!(progress, Progress::TimedOut);
             let Progress::Ended(end, error) = progress else { continue };
             let defect = |is_certain| Defect { event: event.kind, reason: end.text().to_owned(), is_certain };
@@ -120,7 +120,7 @@ impl Loaded {
 
     /// Why the handler fails permanently on this event before any call to the outside; `None` if it gets that far.
     pub async fn preflight(self: &Arc<Self>, event: Event, snapshot: Arc<Snapshot>) -> Option<String> {
-        let Progress::Ended(end, _) = self.run_until_first_call(event, snapshot, &Arc::default()).await else {
+        let Progress::Ended(end, _) = self.run_until_first_call(event, snapshot, &Arc::default(), TIMEOUT).await else {
             return None;
         };
         match end {
@@ -130,10 +130,15 @@ impl Loaded {
         }
     }
 
-    /// Why the handler's first call on this event is denied, if it is.
-    pub async fn first_denial(self: &Arc<Self>, event: Event, snapshot: Arc<Snapshot>) -> Option<String> {
+    /// Why the handler's first call on this event is denied, if it is within `timeout`.
+    pub async fn first_denial(
+        self: &Arc<Self>,
+        event: Event,
+        snapshot: Arc<Snapshot>,
+        timeout: Duration,
+    ) -> Option<String> {
         let first_call = Arc::default();
-        self.run_until_first_call(event, snapshot, &first_call).await;
+        self.run_until_first_call(event, snapshot, &first_call, timeout).await;
         first_call.denial.get().cloned()
     }
 
@@ -142,6 +147,7 @@ impl Loaded {
         event: Event,
         snapshot: Arc<Snapshot>,
         first_call: &Arc<FirstCall>,
+        timeout: Duration,
     ) -> Progress {
         let run =
             self.run_in(Mode::Preflight(first_call.clone()), Arc::new(self.handler().clone()), event, 1, snapshot);
@@ -149,7 +155,7 @@ impl Loaded {
             biased;
             () = first_call.attempted.notified() => Progress::Called,
             (end, report) = run => Progress::Ended(end, report.trace.script_error),
-            () = tokio::time::sleep(TIMEOUT) => Progress::TimedOut,
+            () = tokio::time::sleep(timeout) => Progress::TimedOut,
         }
     }
 }
