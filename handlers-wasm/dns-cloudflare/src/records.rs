@@ -159,6 +159,23 @@ impl Batch {
         patched.chain(self.posts.iter().map(|post| post.ttl)).map(seconds).fold(0, u32::max)
     }
 
+    /// Makes the deletions from `set` depend on a record that remains.
+    ///
+    /// Two servers that have lost contact may both list the set, and each delete the other's record. So the batch also patches
+    /// a remaining record with the TTL that it has. If that record is gone, Cloudflare applies nothing.
+    fn require_remaining(&mut self, set: &Entries<'_>, published: &BTreeSet<IpAddr>) {
+        let is_deleted = |entry: &Entry| self.deletes.iter().any(|delete| delete.id == entry.id);
+        let is_patched = |entry: &Entry| self.patches.iter().any(|patch| patch.id == entry.id);
+        if !set.iter().any(|(entry, _)| is_deleted(entry)) || set.iter().any(|(entry, _)| is_patched(entry)) {
+            return;
+        }
+
+        let remaining = set.iter().find(|(entry, address)| published.contains(address) && !is_deleted(entry));
+        if let Some((entry, _)) = remaining {
+            self.patches.push(Patch { id: entry.id.clone(), content: None, ttl: Some(entry.ttl), proxied: None });
+        }
+    }
+
     fn is_empty(&self) -> bool {
         self.deletes.is_empty() && self.patches.is_empty() && self.posts.is_empty()
     }
@@ -250,6 +267,7 @@ pub(crate) fn compare(
         if !altered.is_empty() {
             plan.note(format!("set ttl or proxying of {}", list(&altered)));
         }
+        batch.require_remaining(current, &plan.published);
         words.push(plan.to_string());
     }
     Ok(Step { change: (!batch.is_empty()).then_some(batch), text: format!("{name} {}", words.join(", ")) })

@@ -28,7 +28,7 @@ impl Handler for DigitalOcean {
         let wants = [
             ("http", "GET {api=https://api.digitalocean.com/v2}/domains/{zone}/records", "Lists the records"),
             ("http", "POST {api=https://api.digitalocean.com/v2}/domains/{zone}/records", "Adds an address"),
-            ("http", "PATCH {api=https://api.digitalocean.com/v2}/domains/{zone}/records", "Corrects a TTL"),
+            ("http", "PATCH {api=https://api.digitalocean.com/v2}/domains/{zone}/records", "Edits a record"),
             ("http", "DELETE {api=https://api.digitalocean.com/v2}/domains/{zone}/records", "Removes an address"),
             ("secret", "bearer", "A personal access token with the four `domain` scopes"),
             ("config", "ttl", "Optional: seconds that resolvers may keep the records, 30 or more; default 60"),
@@ -78,6 +78,11 @@ impl Records for DigitalOcean {
 
     fn delete(&mut self, entry: &Entry) -> Result<(), Failed> {
         self.0.request("DELETE", &format!("/{}", entry.id)).retry_on(404).send().map(drop)
+    }
+
+    fn set_address(&mut self, entry: &Entry, address: IpAddr) -> Result<(), Failed> {
+        let change = json!({ "type": entry.kind, "data": address });
+        self.0.request("PATCH", &format!("/{}", entry.id)).json(&change)?.retry_on(404).send().map(drop)
     }
 
     fn set_ttl(&mut self, entry: &Entry, ttl: u32) -> Result<(), Failed> {

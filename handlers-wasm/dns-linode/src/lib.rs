@@ -37,7 +37,7 @@ impl Handler for Linode {
         let wants = [
             ("http", "GET {api=https://api.linode.com/v4}/domains/{zone_id}", "Reads the zone and its records"),
             ("http", "POST {api=https://api.linode.com/v4}/domains/{zone_id}/records", "Adds an address"),
-            ("http", "PUT {api=https://api.linode.com/v4}/domains/{zone_id}/records", "Corrects a TTL"),
+            ("http", "PUT {api=https://api.linode.com/v4}/domains/{zone_id}/records", "Edits a record"),
             ("http", "DELETE {api=https://api.linode.com/v4}/domains/{zone_id}/records", "Removes an address"),
             ("secret", "bearer", "A personal access token with Read/Write for Domains alone"),
             ("config", "zone_id", "The number at the end of the address of the domain's page in Cloud Manager"),
@@ -117,6 +117,11 @@ impl Records for Linode {
 
     fn delete(&mut self, entry: &Entry) -> Result<(), Failed> {
         send(self.api.request("DELETE", &format!("/records/{}", entry.id)).retry_on(404)).map(drop)
+    }
+
+    fn set_address(&mut self, entry: &Entry, address: IpAddr) -> Result<(), Failed> {
+        let request = self.api.request("PUT", &format!("/records/{}", entry.id)).json(&json!({ "target": address }))?;
+        send(request.retry_on(404)).map(drop)
     }
 
     fn set_ttl(&mut self, entry: &Entry, ttl: u32) -> Result<(), Failed> {

@@ -45,7 +45,7 @@ impl Handler for Ovh {
         let wants = [
             ("http", "GET {api=https://eu.api.ovh.com/1.0}/domain/zone/{zone}/record", "Reads the records"),
             ("http", "POST {api=https://eu.api.ovh.com/1.0}/domain/zone/{zone}/record", "Adds an address"),
-            ("http", "PUT {api=https://eu.api.ovh.com/1.0}/domain/zone/{zone}/record", "Corrects a TTL"),
+            ("http", "PUT {api=https://eu.api.ovh.com/1.0}/domain/zone/{zone}/record", "Edits a record"),
             ("http", "DELETE {api=https://eu.api.ovh.com/1.0}/domain/zone/{zone}/record", "Removes an address"),
             ("http", "POST {api=https://eu.api.ovh.com/1.0}/domain/zone/{zone}/refresh", "Applies the changes"),
             ("secret", "ovh", "API keys with rights to the records of this zone alone"),
@@ -127,6 +127,11 @@ impl Records for Ovh {
         self.api.request("DELETE", &format!("/record/{}", entry.id)).retry_on(404).send()?;
         self.count -= 1;
         Ok(())
+    }
+
+    fn set_address(&mut self, entry: &Entry, address: IpAddr) -> Result<(), Failed> {
+        let record = json!({ "subDomain": entry.name, "target": address, "ttl": entry.ttl });
+        self.api.request("PUT", &format!("/record/{}", entry.id)).json(&record)?.retry_on(404).send().map(drop)
     }
 
     fn set_ttl(&mut self, entry: &Entry, ttl: u32) -> Result<(), Failed> {

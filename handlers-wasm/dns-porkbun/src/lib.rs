@@ -8,7 +8,7 @@ mod pace;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
-use picored_handler::http::{Explained, Failed, Request, encoded, json, unlike};
+use picored_handler::http::{Explain, Explained, Failed, Request, encoded, json, unlike};
 use picored_handler::name::{below, canonical};
 use picored_handler::record::{ASKS, Family};
 use picored_handler::rrset::Target;
@@ -22,8 +22,9 @@ use crate::pace::Pace;
 const API: &str = "https://api.porkbun.com/api/json/v3";
 /// The TTLs that every account has, in seconds. Porkbun raises a shorter one to the account's minimum without an error.
 const TTLS: RangeInclusive<u32> = 600..=i32::MAX as u32;
+const DUPLICATE: &str = "DUPLICATE_RECORD";
 /// Error codes that mean the records changed after they were read.
-const CHANGED_MEANWHILE: [&str; 2] = ["DUPLICATE_RECORD", "INVALID_RECORD_ID"];
+const CHANGED_MEANWHILE: [&str; 2] = [DUPLICATE, "INVALID_RECORD_ID"];
 /// The types of `next_action` that advise sending the same request again.
 const RETRY_ACTIONS: [&str; 2] = ["retry", "wait_and_retry"];
 
@@ -44,7 +45,7 @@ impl Handler for Porkbun {
         let wants = [
             ("http", "GET {api=https://api.porkbun.com/api/json/v3}/dns/retrieve/{zone}", "Lists the records"),
             ("http", "POST {api=https://api.porkbun.com/api/json/v3}/dns/create/{zone}", "Adds an address"),
-            ("http", "POST {api=https://api.porkbun.com/api/json/v3}/dns/edit/{zone}", "Corrects a TTL"),
+            ("http", "POST {api=https://api.porkbun.com/api/json/v3}/dns/edit/{zone}", "Edits a record"),
             ("http", "POST {api=https://api.porkbun.com/api/json/v3}/dns/delete/{zone}", "Removes an address"),
             ("secret", "header:X-Secret-API-Key", "The secret key (sk1_...) of an API key for this domain alone"),
             ("config", "api_key", "The public part of the API key (pk1_...)"),
@@ -91,7 +92,7 @@ impl Records for Porkbun {
     const MAX_RAISED_TTL: u32 = *TTLS.start();
 
     fn list(&mut self, zone: &Zone) -> Result<Vec<Entry>, Failure> {
-        let answer = match self.send(self.api.request("GET", &format!("/retrieve/{}", self.zone))) {
+        let answer = match self.send(self.api.request("GET", &format!("/retrieve/{}", self.zone)), explain) {
             Err(failed) if failed.kind == "too-large" => {
                 let problem = "has more records than a handler can read in one answer: use a smaller zone";
                 return Err(config::invalid("zone", problem));
@@ -117,6 +118,14 @@ impl Records for Porkbun {
         self.post(&format!("/delete/{}/{}", self.zone, entry.id), &json!({}))
     }
 
+    fn set_address(&mut self, entry: &Entry, address: IpAddr) -> Result<(), Failed> {
+        let record = json!({ "type": entry.kind, "name": entry.name, "content": address, "ttl": entry.ttl });
+        let request = self.api.request("POST", &format!("/edit/{}/{}", self.zone, entry.id)).json(&record)?;
+        // The record that had this address may just have been deleted, so the run must not end here.
+        self.pace.allow_one_more();
+        self.send(request, explain_edit).map(drop)
+    }
+
     fn set_ttl(&mut self, entry: &Entry, ttl: u32) -> Result<(), Failed> {
         let record = json!({ "type": entry.kind, "name": entry.name, "content": entry.value, "ttl": ttl });
         self.post(&format!("/edit/{}/{}", self.zone, entry.id), &record)
@@ -125,12 +134,12 @@ impl Records for Porkbun {
 
 impl Porkbun {
     fn post(&mut self, path: &str, body: &Value) -> Result<(), Failed> {
-        self.send(self.api.request("POST", path).json(body)?).map(drop)
+        self.send(self.api.request("POST", path).json(body)?, explain).map(drop)
     }
 
     /// Returns the body of a success. A refusal may come with status 200, and a deletion must not follow a failed add.
-    fn send(&mut self, request: Request) -> Result<Vec<u8>, Failed> {
-        let answer = self.pace.send(request.header("x-api-key", &self.api_key))?;
+    fn send(&mut self, request: Request, explain: Explain) -> Result<Vec<u8>, Failed> {
+        let answer = self.pace.send(request.header("x-api-key", &self.api_key).explained_by(explain))?;
         if answer.is_silent() {
             return Ok(answer.body);
         }
@@ -203,4 +212,13 @@ fn explain(answer: &[u8]) -> Option<Explained> {
         || action.is_some_and(|action| RETRY_ACTIONS.contains(&action))
         || next_action["retryable"] == true;
     Some(Explained { text: message, passing })
+}
+
+/// An edit may ask for a duplicate on purpose, so a retry would be refused too.
+fn explain_edit(answer: &[u8]) -> Option<Explained> {
+    let Refusal { code, message, .. } = serde_json::from_slice(answer).ok()?;
+    if code.as_deref() == Some(DUPLICATE) {
+        return Some(Explained { text: message, passing: false });
+    }
+    explain(answer)
 }

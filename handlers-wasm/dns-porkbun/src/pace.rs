@@ -30,6 +30,11 @@ impl Pace {
         Ok(Self { interval_ms, backoff_ms: attempt.saturating_mul(1000), deadline: now + MAX_RUN, next: now })
     }
 
+    /// Lets the next request start even if the run's time is over.
+    pub(crate) fn allow_one_more(&mut self) {
+        self.deadline = self.deadline.max(self.next + Duration::from_nanos(1));
+    }
+
     /// Sends the request when its turn has come. Other clients may share the limit, and a proxy in front of the API
     /// answers a burst with 503 and no `Retry-After`, so the request is repeated once after that status.
     pub(crate) fn send(&mut self, request: Request) -> Result<Response, Failed> {

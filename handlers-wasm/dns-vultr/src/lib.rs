@@ -26,7 +26,7 @@ impl Handler for Vultr {
         let wants = [
             ("http", "GET {api=https://api.vultr.com/v2}/domains/{zone}/records", "Lists the records"),
             ("http", "POST {api=https://api.vultr.com/v2}/domains/{zone}/records", "Adds an address"),
-            ("http", "PATCH {api=https://api.vultr.com/v2}/domains/{zone}/records", "Corrects a TTL"),
+            ("http", "PATCH {api=https://api.vultr.com/v2}/domains/{zone}/records", "Edits a record"),
             ("http", "DELETE {api=https://api.vultr.com/v2}/domains/{zone}/records", "Removes an address"),
             ("secret", "bearer", "The API key of a user that may only manage DNS"),
             ("config", "ttl", "Optional: seconds that resolvers may keep the records, 60 or more; default 60"),
@@ -73,6 +73,12 @@ impl Records for Vultr {
         self.0.request("DELETE", &format!("/{}", encoded(&entry.id))).retry_on(404).send().map(drop)
     }
 
+    fn set_address(&mut self, entry: &Entry, address: IpAddr) -> Result<(), Failed> {
+        let change = json!({ "name": entry.name, "data": address });
+        let request = self.0.request("PATCH", &format!("/{}", encoded(&entry.id))).json(&change)?;
+        request.explained_by(explain_edit).retry_on(404).send().map(drop)
+    }
+
     fn set_ttl(&mut self, entry: &Entry, ttl: u32) -> Result<(), Failed> {
         // Vultr's own client always repeats the name, and an empty one is the apex.
         let change = json!({ "name": entry.name, "ttl": ttl });
@@ -115,4 +121,9 @@ fn explain(answer: &[u8]) -> Option<Explained> {
     let Refusal { error } = serde_json::from_slice(answer).ok()?;
     // Another run has added the same address since the listing.
     Some(Explained { passing: error.contains("Duplicate"), text: error })
+}
+
+/// An edit may ask for a duplicate on purpose, so a retry would be refused too.
+fn explain_edit(answer: &[u8]) -> Option<Explained> {
+    Some(Explained { passing: false, ..explain(answer)? })
 }

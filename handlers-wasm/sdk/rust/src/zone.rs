@@ -12,6 +12,7 @@
 //! All of them keep foreign addresses, never leave a name without an address, fall back to smaller changes after a
 //! [refusal](crate::write), and write the other names if one fails.
 
+mod anchor;
 mod api;
 mod batches;
 mod records;

@@ -1,12 +1,14 @@
 //! Writes to APIs that have one record with an id for each address, and change one in each request.
 //!
-//! A name first gets its new addresses, then loses the dead ones and the duplicates, and its TTL comes last. So a run that
-//! ends after any request leaves the name with all healthy addresses that it had. Foreign records are never changed.
+//! First, `anchor` edits the one record of each set that must not be deleted. The name then gets its new addresses, then
+//! loses the dead ones and the duplicates, and its TTL comes last. So a run that ends after any of these requests leaves the
+//! name with all healthy addresses that it had. Foreign records are never changed.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use super::anchor::Anchors;
 use super::{Sequence, Zone};
 use crate::http::Failed;
 use crate::record::{Family, Record, beside, beside_alias, is_duplicate, list};
@@ -47,6 +49,13 @@ pub trait Records {
     /// Deletes a record.
     fn delete(&mut self, entry: &Entry) -> Result<(), Failed>;
 
+    /// Changes the address of a record, which keeps its id and TTL. The refusal of a duplicate must be a permanent failure.
+    ///
+    /// Without this method, two servers that write at the same moment can leave a name empty.
+    fn set_address(&mut self, _entry: &Entry, _address: IpAddr) -> Result<(), Failed> {
+        Err(Failure::Permanent("the handler does not implement `set_address`".to_string()).into())
+    }
+
     /// Changes the TTL of a record.
     fn set_ttl(&mut self, entry: &Entry, ttl: u32) -> Result<(), Failed>;
 }
@@ -78,15 +87,26 @@ impl Zone {
         // A record appears on two pages if the zone changes between them.
         entries.sort_by(|a, b| a.id.cmp(&b.id));
         entries.dedup_by(|a, b| a.id == b.id);
+        let mut anchors = Anchors::default();
         self.each(|target| {
-            let sets = find(P::NAME, target, &entries)?;
+            let listed = find(P::NAME, target, &entries)?;
+            let mut edited: Vec<_> = listed.iter().flatten().map(|(entry, _)| (*entry).clone()).collect();
+            for family in Family::ALL {
+                anchors.repoint(provider, target, family, &mut edited)?;
+            }
+            let sets = find(P::NAME, target, &edited)?;
+
             let sequence = RefCell::new(Sequence::new(|a, b| {
                 matches!((a, b), (Write::Add(a, _), Write::Add(b, _)) if a == b) || a == b
             }));
-            let step = |extent| Ok(compare::<P>(target, &sets, &sequence.borrow().done, extent));
+            let step = |extent| {
+                // The text tells the whole run's change, including the edits.
+                let text = compare::<P>(target, &listed, &[], extent).text;
+                Ok(Step { text, ..compare::<P>(target, &sets, &sequence.borrow().done, extent) })
+            };
             let outcome = write(P::NAME, step, |change| send(provider, target, &mut sequence.borrow_mut(), change))?;
             let sequence = sequence.into_inner();
-            let used = sets.iter().flatten().filter(|(_, address)| target.wanted.concerns(Family::of(*address)));
+            let used = listed.iter().flatten().filter(|(_, address)| target.wanted.concerns(Family::of(*address)));
             let written = sequence.done.iter().map(|write| match write {
                 Write::Add(_, ttl) | Write::SetTtl(_, ttl) => P::MAX_RAISED_TTL.max(*ttl),
                 Write::Delete(_) => 0,
@@ -94,7 +114,7 @@ impl Zone {
             let ttl =
                 used.map(|(entry, _)| entry.ttl).chain(written).fold(0, u32::max).saturating_add(P::PROPAGATION_DELAY);
             let foreign = target.wanted.foreign(sets.iter().flatten().map(|(_, address)| *address));
-            let changed = !sequence.done.is_empty();
+            let changed = sets != listed || !sequence.done.is_empty();
             Ok(Outcome { changed, ..outcome }.with_dns_record(&target.record, foreign).with_dns_ttl(ttl))
         })
     }
@@ -134,7 +154,7 @@ fn find<'a>(provider: &str, target: &Target, entries: &'a [Entry]) -> Result<[Se
     Ok(sets)
 }
 
-/// The change of `extent`. `sets` are from before the run, and `done` are its accepted requests.
+/// The change of `extent`. `sets` are from before the requests that are `done`.
 fn compare<'a, P: Records>(
     target: &Target,
     sets: &[Set<'a>; 2],
