@@ -1,4 +1,4 @@
-# A tag such as v0.8.0 publishes a release. A run by hand makes the same files, and publishes nothing.
+# A tag such as v0.9.0 publishes a release. A run by hand makes the same files, and publishes nothing.
 name: release
 on:
   push:
@@ -6,7 +6,7 @@ on:
   workflow_dispatch:
     inputs:
       tag:
-        description: The tag that you will push, such as v0.8.0
+        description: The tag that you will push, such as v0.9.0
         required: true
 permissions:
   contents: read

@@ -376,3 +376,32 @@ async fn state_directory_of_0_7_0_opens_whole() {
     assert_eq!((drill.result.as_str(), drill.reason.as_str()), ("failed", "the check still passes"));
     assert_undamaged(&node, &setup.state_dir);
 }
+
+/// All nodes were killed while the application on web3 was down. The incidents also have the tombstone of a fourth server,
+/// which had been forgotten.
+#[tokio::test]
+async fn state_directory_of_0_8_0_opens_whole() {
+    let (site, website) = (Site::new(), Website::start(|_| Answer::Good).await);
+    let url = format!("http://{}", website.address());
+    let section = format!(
+        "on = [\"app-*\"]\nconfig = {{ service = \"ntfy\", url = \"{url}/chat\" }}\n[[handler.http]]\nallow = \"{url}\"\n\
+         methods = [\"POST\"]\nallow_private = [\"127.0.0.1/32\"]"
+    );
+    let setup = site.setup("web1", "127.0.0.1:0").app(&website, "192.0.2.1", APP);
+    let setup = setup.handler_from("people", "builtin:notify", &section);
+    restore("0.8.0", &setup.state_dir).await;
+    DirBuilder::new().mode(0o700).create(setup.state_dir.join("cache")).unwrap();
+    warm_cache::copy_to(&setup.state_dir.join("cache"));
+
+    let node = start(&site, &setup);
+    node.shows("who was there", |status| (status.known_size == 3).then_some(())).await;
+    let seed = node.address().await;
+    let _others = [("web2", "192.0.2.2"), ("web3", "192.0.2.3")]
+        .map(|(name, address)| site.start(&site.setup(name, "127.0.0.1:0").seed(seed).app(&website, address, APP)));
+
+    // The others have new disks, so only this directory knows of the outage.
+    let runs = node.logs("the all-clear", 1, |line| has_ended(line, "people") && line["ended_as"] == "done").await;
+    assert!(runs[0]["text"].as_str().unwrap().contains("All clear: www is up on web3"), "{runs:?}");
+    assert_eq!(node.told(&["get", "motd"]).await, (Some(0), "hello\n".into(), String::new()));
+    assert_undamaged(&node, &setup.state_dir);
+}
