@@ -70,7 +70,7 @@ fn dead_address_is_removed_and_foreign_address_stays() {
         entry("e", "TXT", "\"192.0.2.3\"", 300, false),
     ];
     let (batch, text) = update(&found, &wanted(&["192.0.2.1"], &["192.0.2.1", "192.0.2.3"]), None);
-    assert_eq!(batch, json!({ "deletes": [{ "id": "b" }] }));
+    assert_eq!(batch, json!({ "deletes": [{ "id": "b" }], "patches": [{ "id": "a", "ttl": 60 }] }));
     assert_eq!(text, "www.example.org A: 192.0.2.1 (removed 192.0.2.3; kept foreign 198.51.100.9)");
 }
 
@@ -156,7 +156,10 @@ fn address_only_change_keeps_all_settings() {
     let found = [entry("a", "A", "192.0.2.1", 300, true), entry("b", "A", "192.0.2.2", 300, true)];
     let claimed = ["192.0.2.1", "192.0.2.2"];
     let addresses = |wanted: &Wanted| update_for(Extent::Addresses, &found, wanted, Some(false)).0;
-    assert_eq!(addresses(&wanted(&["192.0.2.1"], &claimed)), json!({ "deletes": [{ "id": "b" }] }));
+    assert_eq!(
+        addresses(&wanted(&["192.0.2.1"], &claimed)),
+        json!({ "deletes": [{ "id": "b" }], "patches": [{ "id": "a", "ttl": 300 }] })
+    );
     let patch = json!({ "id": "b", "content": "192.0.2.3" });
     let posts = [post("AAAA", "2001:db8::1", 300, true)];
     let moved = wanted(&["192.0.2.1", "192.0.2.3", "2001:db8::1"], &claimed);
