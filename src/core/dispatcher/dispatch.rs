@@ -70,6 +70,20 @@ impl Dispatcher {
         }
     }
 
+    /// Starts the checks that are due. None waits in the ledger, where it would absorb a `reconcile` that must write.
+    pub(super) fn check_for_empty_names(&mut self, cx: Context<'_>) {
+        let (may_start, ledger) = (self.may_start(cx), &self.scheduler.ledger);
+        let is_ready = |key: &ScopeKey| may_start(key) && ledger.is_free(key) && ledger.waiting(key).is_none();
+
+        for key in self.guards.empty_names.take_due(cx.now.at, is_ready) {
+            self.scheduler.reconcile_where(cx, |own| *own == key);
+            if let Some(delivery) = self.scheduler.ledger.start(cx.now.at, |due| *due == key) {
+                self.guards.start_empty_check(&delivery);
+                self.invoke(cx, delivery);
+            }
+        }
+    }
+
     /// Completes the event of a delivery that starts now, or returns the outcome with which it ends instead.
     fn prepare(&mut self, cx: Context<'_>, delivery: &mut Delivery) -> Result<(), Outcome> {
         let (key, sources) = (&delivery.key, Sources { cx, records: &self.records, turns: self.single.turns() });
@@ -111,7 +125,9 @@ impl Dispatcher {
         };
         match (read, &delivery.key.app) {
             (Some(Read::Record), Some(app)) => guards::narrow_to_own(known, app, Arc::make_mut(&mut snapshot)),
-            (Some(Read::Unwritten), Some(app)) => guards::claim_nothing(known, app, Arc::make_mut(&mut snapshot)),
+            (Some(Read::Unwritten | Read::EmptyNames), Some(app)) => {
+                guards::claim_nothing(known, app, Arc::make_mut(&mut snapshot));
+            }
             _ => {}
         }
         let has_turn = self.single.start_rolling(cx, handler, &mut scheduler.out);
@@ -144,6 +160,7 @@ impl Dispatcher {
                 self.guards.end_first_read(cx, key, &end, &mut self.scheduler.out);
                 return self.end_unwritten(known, now, id, &end, took);
             }
+            Some((key, Read::EmptyNames)) => return self.end_empty_check(cx, id, key, &end, took),
             Some((key, Read::Record)) => {
                 self.guards.end_read(cx, key, &mut end, contact, &mut draft, &mut self.scheduler.out);
             }
@@ -161,6 +178,9 @@ impl Dispatcher {
             && let Some(app) = self.guards.record_try(cx, &delivery.key, draft, &end, &mut scheduler.out)
         {
             self.incidents.record_switch(known, app);
+        }
+        if draft.is_some() && read.is_none() {
+            self.guards.empty_names.record_write(known, now.at, &delivery.key, &end);
         }
         scheduler.runners.record_end(known, now.at, &delivery, &end, &mut scheduler.out);
         if known.scope_mode(&delivery.key).is_some_and(|mode| mode.is_receiver()) && contact != Contact::Untried {
@@ -235,12 +255,34 @@ impl Dispatcher {
         self.incidents.mark_changed();
     }
 
-    /// Ends a run that has read a record from before picored. Its set was made up, so it leaves no receipt and no report.
+    /// Ends a run that has read a record from before picored.
     fn end_unwritten(&mut self, known: &Known, now: Now, id: &DeliveryId, end: &RunEnd, took: Duration) {
         let text = match end {
             RunEnd::Done { .. } => "only read, because no check has passed yet".to_owned(),
             _ => format!("no check has passed yet, and the record cannot be read: {}", end.text()),
         };
+        self.end_without_receipt(known, now, id, text, took);
+    }
+
+    /// Ends a check for empty names, and queues the repair if it has found one.
+    fn end_empty_check(&mut self, cx: Context<'_>, id: &DeliveryId, key: &ScopeKey, end: &RunEnd, took: Duration) {
+        self.guards.empty_names.record_check(cx.known, key, end);
+        let needs_repair = self.guards.empty_names.needs_repair(key);
+
+        let text = match end {
+            _ if needs_repair => "a name has none of the servers' addresses, so it is written again".to_owned(),
+            RunEnd::Done { .. } => "only read, to check that no name is empty".to_owned(),
+            _ => format!("cannot check that no name is empty: {}", end.text()),
+        };
+        self.end_without_receipt(cx.known, cx.now, id, text, took);
+
+        if needs_repair {
+            self.scheduler.reconcile_where(cx, |own| own == key);
+        }
+    }
+
+    /// Ends a read whose set was made up, so that it leaves no receipt and no report.
+    fn end_without_receipt(&mut self, known: &Known, now: Now, id: &DeliveryId, text: String, took: Duration) {
         let end = RunEnd::Done { changed: false, text, attributes: Vec::new() };
 
         let backoff = backoff_of(known, &id.handler);

@@ -91,13 +91,21 @@ impl Dispatcher {
         for key in self.records.take_due(known, now.at, |key| self.scheduler.runners.is_own(key)) {
             self.scheduler.reconcile_scope(cx, &key);
         }
+        if self.guards.empty_names.poll_timeout().is_some_and(|at| at <= now.at) {
+            self.check_for_empty_names(cx);
+        }
     }
 
     /// The next deadline of any part.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        [self.scheduler.poll_timeout(), self.records.poll_timeout(), self.single.next_inquiry()]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            self.scheduler.poll_timeout(),
+            self.records.poll_timeout(),
+            self.single.next_inquiry(),
+            self.guards.empty_names.poll_timeout(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 }

@@ -49,6 +49,8 @@ pub enum Safeguard {
     SiteAnswers,
     /// The survivor of two servers repeats its write.
     SurvivorRetries,
+    /// The survivor of two servers checks that its change has left no name empty.
+    EmptyNames,
     /// A node that was offline probes a silent member again before it removes or reports it.
     SecondProbe,
     /// The incidents that two servers have opened while they were apart all outlast their meeting.
@@ -59,7 +61,7 @@ pub enum Safeguard {
 
 impl Safeguard {
     /// All defences.
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 25] = [
         Self::DownNoticeFilter,
         Self::BuddyNotice,
         Self::Confirmations,
@@ -81,6 +83,7 @@ impl Safeguard {
         Self::SharedFeed,
         Self::SiteAnswers,
         Self::SurvivorRetries,
+        Self::EmptyNames,
         Self::SecondProbe,
         Self::LoneIncidents,
         Self::Forgetting,

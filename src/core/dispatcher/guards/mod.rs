@@ -1,9 +1,10 @@
 //! Runs that only read or connect, because a write could do harm now. `offline`, `receivers`, `survivor` and `unwritten`
-//! have the reasons.
+//! have the reasons. `emptied` adds reads of its own.
 //!
 //! A guard never changes what is published, and never skips a run: it only turns the run into a read, whose result goes into the
 //! receipt. So what nodes report stays true, and each reason ends by itself or after a bounded pause.
 
+mod emptied;
 mod offline;
 mod receivers;
 mod silence;
@@ -38,6 +39,8 @@ pub(super) enum Read {
     Record,
     /// It finds out which servers are in a record that picored has never written.
     Unwritten,
+    /// It finds out whether two servers have emptied a name between them.
+    EmptyNames,
 }
 
 #[derive(Debug, Default)]
@@ -51,6 +54,7 @@ pub(crate) struct Guards {
     survivor: survivor::Survivor,
     silence: silence::Silence,
     found: unwritten::Found,
+    pub(super) empty_names: emptied::EmptyNames,
 }
 
 impl Guards {
@@ -63,6 +67,10 @@ impl Guards {
         is_doubted: bool,
     ) -> Option<Read> {
         let Delivery { id, key, event, .. } = delivery;
+        if let Some((_, read)) = self.reads.get(id) {
+            return Some(*read);
+        }
+
         let writes_state = cx.known.scope_mode(key).is_some_and(|mode| mode.publishes && mode.has_receipts());
         let read = if self.must_connect_first(cx, delivery, is_doubted || records.is_unreached(cx.known)) {
             Some(Read::Receiver)
@@ -73,11 +81,16 @@ impl Guards {
         } else if self.may_be_offline(cx, records, key) {
             Some(Read::Provider)
         } else {
-            self.yields_record(cx, records, key).then_some(Read::Record)
+            (self.yields_record(cx, records, key) && !self.empty_names.needs_repair(key)).then_some(Read::Record)
         };
         self.probes.after.remove(key);
         self.reads.extend(read.map(|read| (id.clone(), (key.clone(), read))));
         read
+    }
+
+    /// Makes the run of `delivery`, which is about to start, a check for empty names.
+    pub(super) fn start_empty_check(&mut self, delivery: &Delivery) {
+        self.reads.insert(delivery.id.clone(), (delivery.key.clone(), Read::EmptyNames));
     }
 
     /// Why a run that has ended has only read, if it has.

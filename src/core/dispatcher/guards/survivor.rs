@@ -42,8 +42,8 @@ use crate::types::uptime::length;
 
 /// The longest time between two tries of the second server.
 const MAX_PAUSE: Duration = Duration::from_secs(3600);
-/// For this long after a stop, a provider may still show the record from before it.
-const MAX_STALE_READ: Duration = Duration::from_secs(30);
+/// For this long after a change, a provider may still show the record from before it.
+pub(super) const MAX_STALE_READ: Duration = Duration::from_secs(30);
 
 /// This node's claim to a record, against that of the missing server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -216,7 +216,7 @@ impl Ledger {
     }
 
     /// Whether a delivery of `key` can start: no run overlaps with it, and its handler does not run too much already.
-    fn is_free(&self, key: &ScopeKey) -> bool {
+    pub fn is_free(&self, key: &ScopeKey) -> bool {
         let runs = |other: &ScopeKey, line: &Line| line.running.is_some() && other.handler == key.handler;
         let running = || self.lines.iter().filter(|(other, line)| runs(other, line)).map(|(other, _)| other);
         let overlaps = |other: &ScopeKey| other.app == key.app || other.app.is_none() || key.app.is_none();

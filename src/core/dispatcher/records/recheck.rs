@@ -5,8 +5,6 @@
 //! the next waits twice as long. A provider that never keeps a change must not use up its quota of requests.
 //!
 //! A node that takes a scope over cannot know what the runner before it has sent, so it reads again too.
-//!
-//! The survivor of two servers skips the read after a change.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
