@@ -33,7 +33,7 @@ pub use network::{Conditions, CutId, Datagram, Network, Packets, Tcp, Traffic};
 pub use oracle::{CAUSE_WINDOW, Cause, Invariant, Removals, SETTLE_TIME, Violation, judge_protection};
 pub use problems::run_with_problems;
 pub use program::System;
-pub use provider::{MAX_WRITE_DELAY, Mood, RUN_TIMEOUT, Sets};
+pub use provider::{Api, MAX_WRITE_DELAY, Mood, Provider, RUN_TIMEOUT, Sets};
 pub use report::Report;
 pub use scenario::{Fault, FaultKind, Progress, Scenario, ScenarioError};
 pub use simulation::{Caller, Calls, Checks, Command, EPOCH_MS, Jobs, Order, Rollouts, Simulation, Turns, component};

@@ -15,7 +15,7 @@ use picored_core::uptime::Recorder;
 use crate::disk::{Disk, DiskState};
 use crate::network::{Datagram, GRACE, TOLERATED_OUTAGE, UNNOTICED};
 use crate::program::Program;
-use crate::provider::Asked;
+use crate::provider::{Asked, Request};
 use crate::simulation::{CallerStep, EPOCH_MS, Run, StreamStep};
 use crate::template::{address, node_name};
 use crate::visitors::Load;
@@ -49,8 +49,8 @@ pub(crate) enum Arrival {
         id: u64,
         step: StreamStep,
     },
-    /// A run of a handler ends.
-    RunDone {
+    /// A run of a handler sends a request, or ends.
+    RunStep {
         machine: usize,
         life: u32,
         run: Box<Run>,
@@ -69,6 +69,8 @@ pub(crate) enum Arrival {
     Jobs(Duration),
     /// The provider carries out what a run requested, even though that run has ended.
     Late(Asked),
+    /// The same for a request that changes one record.
+    LateRequest(Request),
 }
 
 pub(crate) struct Machine {

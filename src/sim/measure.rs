@@ -11,7 +11,7 @@ use picored_core::types::time::Instant;
 
 use crate::machine::Machine;
 use crate::network::{GRACE, Network, UNNOTICED};
-use crate::oracle::Oracle;
+use crate::oracle::{Invariant, Oracle};
 use crate::provider::Sets;
 use crate::report::Report;
 use crate::trace::What;
@@ -261,7 +261,7 @@ impl Measures {
             self.writes += 1;
             if members.is_empty() {
                 self.empty_records += 1;
-                mistake = Some(What::Wrong(format!("the record of {app} is empty")));
+                mistake = Some(What::Broken(Invariant::NeverEmpty.broken(format!("the record of {app} is empty"))));
             }
             let is_dead = |it: &&Machine| !it.is_there() && truth.now.since(it.since) > KNOWN_DEAD;
             let is_known = |name: &NodeName| !before.contains(name) && !gone_unknown.contains(name);

@@ -5,6 +5,8 @@ use std::fmt;
 /// A rule that holds whatever goes wrong. "After healing" means: when [`crate::Simulation::judge_healed`] is called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Invariant {
+    /// A record that has had one of our addresses is never empty, not even between two requests.
+    NeverEmpty,
     /// After healing, all nodes run one version of each handler.
     OneVersion,
     /// No phase after staging is first reached on a node that is cut off from the majority.
@@ -77,7 +79,8 @@ pub enum Invariant {
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 34] = [
+    pub const ALL: [Self; 35] = [
+        Self::NeverEmpty,
         Self::OneVersion,
         Self::RolloutMajority,
         Self::OneValue,

@@ -10,6 +10,7 @@ mod files;
 mod jobs;
 mod load;
 mod operator;
+mod requests;
 mod resolver;
 mod rollouts;
 mod runs;
@@ -39,7 +40,7 @@ use crate::measure::{Measures, Truth};
 use crate::network::{Datagram, Network};
 use crate::oracle::{Oracle, Violation};
 use crate::program::{Program, System};
-use crate::provider::{Mood, Zone};
+use crate::provider::{Mood, Provider, Zone};
 use crate::template::Template;
 use crate::trace::{Line, Trace, What};
 use crate::visitors::Visitors;
@@ -93,6 +94,8 @@ pub struct Simulation {
     pub trace: Trace,
     fingerprint: Option<Fingerprint>,
     zone: Zone,
+    /// The API through which handlers change the zone.
+    pub provider: Provider,
     /// The resolver that the nodes ask for the published names.
     pub resolver: resolver::Resolver,
     visitors: Option<Visitors>,
@@ -173,6 +176,7 @@ impl Simulation {
             trace: Trace::default(),
             fingerprint: Fingerprint::from_env(seed),
             zone: Zone::default(),
+            provider: Provider::new(seed),
             resolver: resolver::Resolver::default(),
             visitors: None,
             writer: None,
@@ -371,11 +375,15 @@ impl Simulation {
             | Arrival::Read { machine, life }
             | Arrival::Resume { machine, life }
             | Arrival::OrdersWritten { machine, life, .. }
-            | Arrival::RunDone { machine, life, .. } => (*machine, *life),
+            | Arrival::RunStep { machine, life, .. } => (*machine, *life),
             Arrival::Stream { id, step } => return self.on_stream_step(*id, *step),
             Arrival::Caller(caller, step) => return self.advance_caller(*caller, step),
             Arrival::Crash(machine) => return self.advance_crashes(*machine),
             Arrival::Jobs(period) => return self.schedule_jobs(*period),
+            Arrival::LateRequest(request) => {
+                _ = self.send_request(None, request);
+                return;
+            }
             Arrival::Late(asked) => {
                 self.write(None, asked, 1.0, true);
                 return;
@@ -407,8 +415,13 @@ impl Simulation {
             Arrival::OrdersWritten { store, .. } => self.end_persist_orders(machine, store),
             Arrival::Told { input, .. } => self.tell(machine, *input),
             // These were handled above, as they need no program.
-            Arrival::Stream { .. } | Arrival::Caller(..) | Arrival::Crash(_) | Arrival::Jobs(_) | Arrival::Late(_) => {}
-            Arrival::RunDone { run, .. } => self.end_run(machine, &run),
+            Arrival::Stream { .. }
+            | Arrival::Caller(..)
+            | Arrival::Crash(_)
+            | Arrival::Jobs(_)
+            | Arrival::Late(_)
+            | Arrival::LateRequest(_) => {}
+            Arrival::RunStep { run, .. } => self.advance_run(machine, run),
         }
     }
 

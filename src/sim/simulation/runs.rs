@@ -1,4 +1,5 @@
-//! Runs handlers. The oracle judges each run when it starts, and the run takes effect when it ends.
+//! Runs handlers. The oracle judges each run when it starts, and the run takes effect when it ends, unless it
+//! sends several `requests`.
 
 use std::time::Duration;
 
@@ -10,27 +11,30 @@ use picored_core::types::role::Contact;
 use picored_core::types::time::Instant;
 use rand::RngExt;
 
+use super::requests::Progress;
 use super::turns::WORK_TAKES;
 use super::{Simulation, files};
 use crate::disk::{DiskState, NO_SPACE};
 use crate::handlers::{ChatMessage, Role, SLOW_RUN, attribute};
 use crate::machine::Arrival;
 use crate::measure::Truth;
-use crate::provider::{self, Answer, Asked, RUN_TIMEOUT};
+use crate::provider::{self, Answer, Api, Asked, RUN_TIMEOUT, Sets};
 use crate::trace::{What, listed};
 
 /// A run in progress.
 pub(crate) struct Run {
-    invocation: Box<Invocation>,
+    pub(super) invocation: Box<Invocation>,
     /// The handler's config when the run started.
     handler: Handler,
     version: Option<Digest>,
-    began: Instant,
-    answer: Answer,
+    pub(super) began: Instant,
+    pub(super) answer: Answer,
     /// Whether it calls a rolling action.
     needs_turn: bool,
     /// Whether it has begun offline, and will not connect any more.
     is_doomed: bool,
+    /// Set if it changes one DNS record in each request.
+    pub(super) progress: Option<Progress>,
 }
 
 impl Simulation {
@@ -74,10 +78,15 @@ impl Simulation {
             }
             Role::Notifier | Role::Webhook | Role::File => Answer::good(takes),
         };
-        let (end, version) = (self.now + answer.takes, self.handlers.running(machine, &handler.name));
+        let is_write = Role::of(&handler) == Role::Dns && !invocation.is_read_only;
+        let progress = (is_write && self.provider.api != Api::Sets).then(Progress::default);
+        // The provider makes the listing early in the run.
+        let first_step = if progress.is_some() && !is_offline { answer.takes / 4 } else { answer.takes };
+        let version = self.handlers.running(machine, &handler.name);
         let is_doomed = fails_after.is_some();
-        let run = Box::new(Run { invocation, handler, version, began: self.now, answer, needs_turn, is_doomed });
-        self.arrivals.push(end, Arrival::RunDone { machine, life, run });
+        let run =
+            Box::new(Run { invocation, handler, version, began: self.now, answer, needs_turn, is_doomed, progress });
+        self.arrivals.push(self.now + first_step, Arrival::RunStep { machine, life, run });
     }
 
     fn ask_provider(&mut self, machine: usize, run: &Invocation, takes: Duration) -> Answer {
@@ -92,9 +101,11 @@ impl Simulation {
         let is_change = asked.members().iter().any(|(app, members)| self.record(app) != Some(members));
         let answer = match self.next_write_takes.take_if(|_| is_change) {
             Some(delay) => Answer::late(delay),
-            None => provider::answer(&self.moods, &mut self.rng, takes),
+            None => provider::answer(&self.moods, &mut self.rng, takes + self.provider.draw_delay()),
         };
-        if let Some(after) = answer.late.filter(|_| !self.run_ends.contains_key(&machine)) {
+        if let Some(after) =
+            answer.late.filter(|_| self.provider.api == Api::Sets && !self.run_ends.contains_key(&machine))
+        {
             self.arrivals.push(self.now + after, Arrival::Late(asked));
         }
         answer
@@ -152,7 +163,7 @@ impl Simulation {
     }
 
     /// How a run ends because of the fence or a fault, whatever its handler would do.
-    fn forced_end(&self, machine: usize, run: &Run, role: Role) -> Option<RunEnd> {
+    pub(super) fn forced_end(&self, machine: usize, run: &Run, role: Role) -> Option<RunEnd> {
         // As the daemon's host does. The oracle judges this rule without reading the origin.
         let has_no_right = run.invocation.delivery.event.origin.needs_leader()
             && self.node(machine).is_some_and(|node| node.acts_until(self.now).is_none());
@@ -203,12 +214,12 @@ impl Simulation {
         match role {
             Role::Dns if invocation.is_read_only => {
                 let asked = Asked::new(invocation);
-                done(self.zone.lacks(&asked), self.zone.attributes(handler, &asked))
+                let listing = self.provider.list(self.now, &self.zone);
+                done(listing.lacks(&asked), listing.attributes(handler, &asked))
             }
             Role::Dns => {
                 let asked = Asked::new(invocation);
-                let removed = self.zone.removed_by(&asked);
-                let changed = answer.late.is_none() && self.write(Some(machine), &asked, answer.share, false);
+                let (removed, changed) = self.finish_write(machine, run, &asked);
                 if changed && answer.failure.is_none() {
                     self.oracle.events.on_written(self.now, machine, &removed, &asked.members());
                 }
@@ -255,6 +266,20 @@ impl Simulation {
         }
     }
 
+    /// Returns the members that a DNS handler's run was to remove, and whether it has changed a record.
+    fn finish_write(&mut self, machine: usize, Run { answer, progress, .. }: &Run, asked: &Asked) -> (Sets, bool) {
+        let Some(progress) = progress else {
+            let removed = self.zone.removed_by(asked);
+            return (removed, answer.late.is_none() && self.write(Some(machine), asked, answer.share, false));
+        };
+
+        let sets = self.zone.members(asked);
+        if answer.failure.is_none() && sets == asked.members() {
+            self.record_write(Some(machine), sets, false, true, false);
+        }
+        (progress.removed.clone(), progress.has_written)
+    }
+
     /// The provider carries out this share of a run's removals. With a share of 0 it writes nothing at all. Returns
     /// whether a DNS record has changed.
     pub(super) fn write(&mut self, machine: Option<usize>, asked: &Asked, share: f64, is_late: bool) -> bool {
@@ -262,19 +287,30 @@ impl Simulation {
             return false;
         }
         let changed = self.zone.write(asked, share, &mut self.rng);
-        let sets = self.zone.members(asked);
+        self.record_write(machine, self.zone.members(asked), changed, share == 1.0, is_late);
+        changed
+    }
+
+    /// Shows the records after a write to the oracle and the visitors. `is_whole` says that the run has done all it wanted.
+    pub(super) fn record_write(
+        &mut self,
+        machine: Option<usize>,
+        sets: Sets,
+        changed: bool,
+        is_whole: bool,
+        is_late: bool,
+    ) {
         if changed {
             self.judge_records();
             self.note(machine, What::Written(listed(&sets)));
         }
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
-        if let Some(mistake) = self.measures.on_written(&truth, sets, share == 1.0, is_late) {
+        if let Some(mistake) = self.measures.on_written(&truth, sets, is_whole, is_late) {
             self.note(machine, mistake);
         }
         if changed {
             self.show_record_to_visitors();
             self.visit_fragile_releases();
         }
-        changed
     }
 }

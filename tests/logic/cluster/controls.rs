@@ -230,6 +230,15 @@ fn without_the_question_tcp_only_nodes_are_called_down() {
 }
 
 #[test]
+fn without_the_check_for_empty_names_a_record_stays_empty_for_over_a_minute() {
+    let safeguards = Safeguards::without(Safeguard::EmptyNames);
+    let equal_pairs = (1..=300).filter(|seed| seed % 6 < 2);
+    assert!(
+        equal_pairs.flat_map(|seed| crate::writers::gaps_without_edits(seed, safeguards)).any(|gap| gap > secs(60))
+    );
+}
+
+#[test]
 fn without_forgetting_servers_that_have_lost_their_votes_elect_a_second_leader() {
     assert!((1..=100).any(|seed| crate::fleet::elects_two(seed, Safeguards::without(Safeguard::Forgetting))));
 }

@@ -10,7 +10,7 @@ use picored_core::types::event::{EventKind, Origin};
 use picored_core::types::rollout::{Probation, Task};
 use picored_core::types::snapshot::Snapshot;
 use picored_core::types::status::Phase;
-use picored_sim::{Calls, Command, Invariant, Order, Simulation, System, Template, What};
+use picored_sim::{Api, Calls, Command, Invariant, Order, Simulation, System, Template, What};
 
 use crate::mixed::{dns, keys_after, release, with_interface};
 use crate::pair::{Layout, pair, pair_of, with_chat};
@@ -39,6 +39,9 @@ fn site(invariant: Invariant) -> Simulation {
     if invariant == Invariant::Fence {
         template = template.with_hook(&[EventKind::Reconcile]);
         template.handlers.last_mut().unwrap().values = vec![release()];
+    }
+    if invariant == Invariant::NeverEmpty {
+        return pair(1, Layout::Equal, true);
     }
     if invariant == Invariant::PrimaryStays {
         return pair(1, Layout::Backup, false);
@@ -94,6 +97,20 @@ fn with_snapshot(mut output: Output, handler: &str, change: fn(&mut Snapshot)) -
 
 fn unless(is_lost: bool, output: Output) -> Vec<Output> {
     if is_lost { Vec::new() } else { vec![output] }
+}
+
+#[test]
+fn two_servers_that_only_add_and_delete_empty_the_record() {
+    control(Invariant::NeverEmpty, |simulation, has_bug| {
+        crate::writers::use_slow_provider(simulation, if has_bug { Api::AddAndDelete } else { Api::Records });
+        simulation.close_site_paths(true);
+        let link = simulation.cut_links([(0, 1)]);
+        simulation.run(secs(120));
+
+        simulation.close_site_paths(false);
+        simulation.mend(&link);
+        simulation.run(secs(120));
+    });
 }
 
 #[test]

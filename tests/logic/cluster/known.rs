@@ -1,6 +1,7 @@
 //! Runs the seeds of a storm against `known-failures.txt`. A failure that is not listed fails the test, and so does a
 //! listed one that does not occur.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -9,6 +10,11 @@ use crate::seeds::{number, seeds};
 const LIST: &str = include_str!("known-failures.txt");
 /// In the message of a panic, each mistake has a line that starts with this.
 const MARK: &str = "mistake: ";
+
+thread_local! {
+    /// Whether this test runs storms. Their sites draw the provider's API.
+    pub(crate) static IS_STORM: Cell<bool> = const { Cell::new(false) };
+}
 
 /// One line of the list.
 struct Known<'a> {
@@ -36,6 +42,7 @@ pub(crate) fn assert_none(mistakes: &[String], details: impl FnOnce() -> String)
 /// Runs `storm` with the first `count` seeds, and the first seed of each line of the list. With `PICORED_SEEDS` it runs
 /// all listed seeds. The replay of one seed ignores the list.
 pub(crate) fn storms(count: u64, mut storm: impl FnMut(u64)) {
+    IS_STORM.set(true);
     if let Some(seed) = number("PICORED_SEED") {
         return storm(seed);
     }

@@ -49,3 +49,4 @@ mod uptime;
 mod uptime_of_two;
 mod visitors;
 mod world;
+mod writers;

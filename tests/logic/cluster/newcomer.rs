@@ -5,7 +5,7 @@ use picored_sim::{Simulation, System, Template, node_name};
 use rand::RngExt;
 
 use crate::known::storms;
-use crate::setting::secs;
+use crate::setting::{draw_api_in_storms, secs};
 use crate::troubles::is_right;
 
 const FIRST: usize = 0;
@@ -28,6 +28,7 @@ fn first_server(seed: u64) -> Simulation {
     simulation.add();
     simulation.run(secs(60));
     assert!(is_right(&simulation, &[FIRST]), "{}", simulation.trace());
+    draw_api_in_storms(&mut simulation);
     simulation
 }
 

@@ -176,7 +176,7 @@ fn no_storm_of_two_servers_with_failing_checks_misleads_the_chat() {
         simulation.judge_healed();
 
         // Two servers that are apart both report what they see, so messages may repeat.
-        let judged = [Invariant::NoFalseDeath, Invariant::AllClear, Invariant::LastEventIsTrue];
+        let judged = [Invariant::NeverEmpty, Invariant::NoFalseDeath, Invariant::AllClear, Invariant::LastEventIsTrue];
         let violations = simulation.violations().iter().filter(|it| judged.contains(&it.invariant));
         assert_none(&Vec::from_iter(violations.map(ToString::to_string)), String::new);
         assert!(is_right(&simulation, &[0, 1]));

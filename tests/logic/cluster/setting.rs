@@ -7,6 +7,7 @@ use picored_sim::{Conditions, Simulation, System, Template};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
+use crate::known::IS_STORM;
 pub(crate) use crate::seeds::{number, seeds, seeds_with_variants};
 
 /// How long to simulate a cluster of `nodes` for `node_hours`, unless `PICORED_HOURS` asks for more.
@@ -36,7 +37,14 @@ pub(crate) fn settle(mut simulation: Simulation, count: usize) -> Simulation {
     simulation.settle(secs(30)).expect("they find each other");
     // By then, what the start caused has been delivered, and checked again.
     simulation.run(secs(15));
+    draw_api_in_storms(&mut simulation);
     simulation
+}
+
+pub(crate) fn draw_api_in_storms(simulation: &mut Simulation) {
+    if IS_STORM.get() {
+        simulation.provider.draw_api();
+    }
 }
 
 pub(crate) fn nodes(seed: u64, count: usize) -> Simulation {

@@ -8,7 +8,7 @@ use picored_sim::{Simulation, System, Template, What, address, node_name};
 use super::layout::Layout;
 use super::pager::{Facts, Pager};
 use super::visits::{TTL, Visits};
-use crate::setting::{number, secs};
+use crate::setting::{draw_api_in_storms, number, secs};
 
 /// When all has been well for this many seconds, each documented pause is over, and each warning has had its all-clear.
 pub(super) const CALM: u64 = 15 * 60;
@@ -39,6 +39,7 @@ impl Site {
     pub(super) fn new(seed: u64, layout: Layout, template: Template) -> Self {
         let mut simulation = Simulation::new(seed, System::Picored, template, layout.size());
         simulation.trace.is_complete = number("PICORED_TRACE").is_some();
+        draw_api_in_storms(&mut simulation);
         simulation.visits.has_timeouts = true;
         simulation.handlers.connect_timeout = Some(secs(5));
         // Both of two servers may lead, also after a replacement.

@@ -1,6 +1,8 @@
 //! The DNS provider of a simulated site. It usually does what a run of a handler requests. In a bad mood it does so
 //! slowly, late, in part or not at all. Its DNS records are what the world sees.
 
+mod api;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
@@ -12,6 +14,9 @@ use picored_core::types::event::{RunEnd, StopReason};
 use picored_core::types::name::{AppName, NodeName};
 use rand::RngExt;
 use rand::seq::IndexedRandom;
+
+pub(crate) use self::api::Request;
+pub use self::api::{Api, Provider};
 
 /// The TTL of a record whose handler has none in its config.
 const DEFAULT_TTL: Duration = Duration::from_secs(60);
@@ -67,8 +72,9 @@ impl Answer {
     }
 }
 
-/// The addresses in a DNS record, each with the member for which it was written.
-type Entries = BTreeSet<(IpAddr, NodeName)>;
+/// An address in a DNS record, and the member for which it was written.
+type Entry = (IpAddr, NodeName);
+type Entries = BTreeSet<Entry>;
 
 /// The change that a run requests for one DNS record.
 struct Change {
@@ -112,12 +118,21 @@ fn members<'a>(entries: impl IntoIterator<Item = &'a (IpAddr, NodeName)>) -> BTr
 }
 
 /// The DNS record of each application.
-#[derive(Default)]
-pub(crate) struct Zone(BTreeMap<AppName, Entries>);
+#[derive(Clone, Default)]
+pub(crate) struct Zone {
+    /// Each entry has an id, and may have duplicates.
+    records: BTreeMap<AppName, BTreeMap<u64, Entry>>,
+    last_id: u64,
+}
 
 impl Zone {
     pub(crate) fn entries(&self, app: &AppName) -> impl Iterator<Item = &(IpAddr, NodeName)> + use<'_> {
-        self.0.get(app).into_iter().flatten()
+        BTreeSet::from_iter(self.records.get(app).into_iter().flat_map(BTreeMap::values)).into_iter()
+    }
+
+    fn add(&mut self, app: &AppName, entry: Entry) {
+        self.last_id += 1;
+        self.records.entry(app.clone()).or_default().insert(self.last_id, entry);
     }
 
     /// The members in the records that `asked` is about.
@@ -145,7 +160,9 @@ impl Zone {
         for (app, change) in &asked.0 {
             let staying = self.entries(app).filter(|entry| !change.removes(entry) || !rng.random_bool(share));
             let entries: Entries = staying.chain(&change.wanted).cloned().collect();
-            changed |= self.0.insert(app.clone(), entries.clone()) != Some(entries);
+            changed |= !self.records.contains_key(app) || self.entries(app).ne(&entries);
+            self.records.insert(app.clone(), BTreeMap::new());
+            entries.into_iter().for_each(|entry| self.add(app, entry));
         }
         changed
     }
