@@ -13,6 +13,8 @@ import * as z from "zod";
 const API = "https://api.cloudflare.com/client/v4";
 const RECORDS_URL = `{api=${API}}/zones/{zone_id}/dns_records`;
 const PAGE_SIZE = 100;
+/** Error codes that mean the records changed after they were read: a record is gone, or a duplicate exists. */
+const CHANGED_MEANWHILE = [81044, 81057, 81058];
 
 export const description: Description = {
   name: "dns-cloudflare-ts",
@@ -43,7 +45,9 @@ const Settings = z.object({
 type Settings = z.infer<typeof Settings>;
 
 // The SDK does not validate answers, and a misread list must not lead to a deletion.
-const Records = z.array(z.object({ id: z.string(), name: z.string(), type: z.string(), content: z.string() }));
+const Records = z.array(
+  z.object({ id: z.string(), name: z.string(), type: z.string(), content: z.string(), ttl: z.number() }),
+);
 
 export default async function (event: Event): Promise<Outcome> {
   const settings = readSettings();
@@ -75,7 +79,7 @@ async function publish({ api, zone_id, record: name, ttl }: Settings): Promise<O
   if (page.result.length >= PAGE_SIZE) throw permanent(`${name} has ${PAGE_SIZE} records or more`);
   const found = Records.parse(page.result)
     .filter((record) => record.name === name && ["A", "AAAA"].includes(record.type))
-    .map(({ id, content }) => ({ id, address: canonical(content) }));
+    .map(({ id, content, ttl }) => ({ id, ttl, address: canonical(content) }));
 
   const added = [...published].filter((address) => !found.some((record) => record.address === address));
   const removed = found.filter(({ address }) => claimed.has(address) && !published.has(address));
@@ -83,17 +87,24 @@ async function publish({ api, zone_id, record: name, ttl }: Settings): Promise<O
   const attributes = dnsRecord(name, foreign);
   if (added.length + removed.length === 0) return outcome(false, `${name} is up to date`, attributes);
 
-  // A batch is a transaction, so the name is never empty.
+  // Two servers that have lost touch would each delete the other's record, and leave the name empty. So a batch that
+  // deletes also patches the records that stay. It is a transaction, and fails as a whole if one of them is gone.
+  const staying = removed.length > 0 ? found.filter(({ address }) => published.has(address)) : [];
   await client.dns.records.batch({
     zone_id,
     deletes: removed.map(({ id }) => ({ id })),
-    posts: added.map((content) => ({ type: content.includes(":") ? "AAAA" : "A", name, content, ttl })),
+    patches: staying.map((record) => ({ id: record.id, type: typeOf(record.address), name, ttl: record.ttl })),
+    posts: added.map((content) => ({ type: typeOf(content), name, content, ttl })),
   });
   const changes = [
     ...added.map((address) => `added ${address}`),
     ...removed.map(({ address }) => `removed ${address}`),
   ];
   return outcome(true, `${name}: ${changes.join(", ")}`, attributes);
+}
+
+function typeOf(address: string): "A" | "AAAA" {
+  return address.includes(":") ? "AAAA" : "A";
 }
 
 /** An IPv6 address has many spellings. */
@@ -107,5 +118,6 @@ function toFailure(error: unknown): unknown {
   const reason = `Cloudflare: status ${error.status}: ${error.errors[0]?.message ?? "no reason given"}`;
   const seconds = Number(error.headers?.get("retry-after"));
   if (error.status === 429 && seconds > 0) return retryAfter(seconds * 1000, reason);
+  if (CHANGED_MEANWHILE.includes(error.errors[0]?.code ?? 0)) return retry(reason);
   return [408, 409, 429].includes(error.status) || error.status >= 500 ? retry(reason) : permanent(reason);
 }

@@ -11,6 +11,7 @@ export const description = {
   wants: [
     { kind: "http", value: "GET {api}/v1/zones/{zone_id}", reason: "Lists the records" },
     { kind: "http", value: "POST {api}/v1/zones/{zone_id}/records", reason: "Adds an address" },
+    { kind: "http", value: "PUT {api}/v1/zones/{zone_id}/records", reason: "Changes an address" },
     { kind: "http", value: "DELETE {api}/v1/zones/{zone_id}/records", reason: "Removes an address" },
     { kind: "secret", value: "header:X-API-Key", reason: "The API key, as PREFIX.SECRET" },
     { kind: "config", value: "api", reason: "The API's URL: https://api.hosting.ionos.com/dns" },
@@ -55,6 +56,11 @@ async function removeRecord(record) {
   await api("DELETE", `${zonePath()}/records/${record.id}`);
 }
 
+/** @type {(record: Entry, address: string) => Promise<void>} */
+async function editRecord(record, address) {
+  await api("PUT", `${zonePath()}/records/${record.id}`, { content: address, ttl: record.ttl, disabled: false });
+}
+
 // The rest is the same for every provider.
 
 /**
@@ -66,7 +72,11 @@ async function api(method, path, body) {
   const headers = new Headers({ accept: "application/json" });
   if (body !== undefined) headers.set("content-type", "application/json");
 
-  const text = await ensureOk(await fetch(url, { method, headers, body: JSON.stringify(body) })).text();
+  const response = await fetch(url, { method, headers, body: JSON.stringify(body) });
+  // Another server may have removed the record since our listing.
+  if (method === "DELETE" && response.status === 404) throw retry(`DELETE ${path.split("?")[0]}: status 404`);
+
+  const text = await ensureOk(response).text();
   return text.trim() ? JSON.parse(text) : undefined;
 }
 
@@ -107,54 +117,185 @@ function addressOf({ address }) {
   throw new TypeError(`listRecords has returned a record whose address is ${address}`);
 }
 
-/**
- * Lists one name. Another name, such as that of a mail server, may have the same addresses.
- * @type {(name: string, fullName: string) => Promise<Entry[]>}
- */
-async function ownRecords(name, fullName) {
-  return (await listRecords(name)).filter((record) => [name, fullName].includes(nameOf(record)));
+/** @param {string} address */
+function typeOf(address) {
+  return address.includes(":") ? "AAAA" : "A";
 }
 
 /**
- * Updates one name. It is listed again between two writes, because a write can change the other records' ids or sets.
- * @type {(name: string, fullName: string, ttl: number) => Promise<import("picored").Outcome>}
+ * The shorter id comes first, and then the text decides.
+ * @type {(a: Entry, b: Entry) => number}
  */
-async function updateName(name, fullName, ttl) {
-  const wanted = addresses();
-  const claimed = cluster.endpoints(app()).attributes.flatMap(([key, value]) => (key === "claimed" ? [value] : []));
+function compareIds(a, b) {
+  const [left, right] = [String(a.id), String(b.id)];
+  if (left === right) return 0;
+  return left.length - right.length || (left < right ? -1 : 1);
+}
 
-  const before = await ownRecords(name, fullName);
-  const missing = wanted.filter((address) => !before.map(addressOf).includes(address));
-  const stale = before.map(addressOf).filter((address) => claimed.includes(address) && !wanted.includes(address));
+/**
+ * Whether the API has refused a second record with the same address.
+ * @param {unknown} error
+ */
+function isDuplicateError(error) {
+  return /duplicate|identical|already exists/i.test(String(retry(error).val));
+}
 
-  let records = before;
-  const changes = [];
-  for (const address of missing) {
-    if (changes.length > 0) records = await ownRecords(name, fullName);
-    if (records.map(addressOf).includes(address)) continue;
+/**
+ * The update of one name.
+ *
+ * Two servers that have lost touch would each remove the other's address, and leave the name empty. So the anchor, which
+ * is our record with the smallest id of its type, is never removed. If its address is dead, it gets a healthy one.
+ */
+class Update {
+  wanted = addresses();
+  claimed = cluster.endpoints(app()).attributes.flatMap(([key, value]) => (key === "claimed" ? [value] : []));
+  /** @type {Entry[]} the latest listing without foreign records, sorted by id */
+  records = [];
+  /** @type {string[]} */
+  foreign = [];
+  /** @type {string[]} */
+  changes = [];
+  /** The types that have an anchor. The others are only added and removed. */
+  anchoredTypes = new Set(typeof editRecord === "function" ? this.wanted.map(typeOf) : []);
 
-    await addRecord(name, address.includes(":") ? "AAAA" : "A", address, ttl);
-    changes.push(`added ${address}`);
+  /**
+   * @param {string} name
+   * @param {string} fullName
+   * @param {number} ttl
+   */
+  constructor(name, fullName, ttl) {
+    this.name = name;
+    this.fullName = fullName;
+    this.ttl = ttl;
+    this.longestTtl = ttl;
   }
 
-  for (const address of stale) {
-    if (changes.length > 0) records = await ownRecords(name, fullName);
-    const record = records.find((it) => addressOf(it) === address);
-    if (!record) continue;
+  async apply() {
+    await this.read();
+    if (this.records.some((it) => it.id === undefined)) this.anchoredTypes.clear();
 
-    // If the API has dropped or delayed an addition, the removal could leave the name empty.
-    const unlisted = wanted.find((it) => !records.map(addressOf).includes(it));
+    const edited = [await this.repairAnchor("A"), await this.repairAnchor("AAAA")];
+    await this.addMissing(this.wanted.filter((address) => !edited.includes(address)));
+    for (const address of this.surplus().map(addressOf)) await this.remove(address);
+
+    const report = dnsRecord(this.fullName, this.foreign, { ttl: this.longestTtl, lag: LAG });
+    return outcome(this.changes.length > 0, `${this.fullName}: ${this.changes.join(", ") || "up to date"}`, report);
+  }
+
+  /** Follows each change, because a write can alter the other records' ids or sets. */
+  async read() {
+    // Another name, such as that of a mail server, may have the same addresses.
+    const listed = (await listRecords(this.name)).filter((it) => [this.name, this.fullName].includes(nameOf(it)));
+    const own = [...this.wanted, ...this.claimed];
+    this.records = listed.filter((it) => own.includes(addressOf(it))).sort(compareIds);
+    this.foreign = listed.map(addressOf).filter((address) => !own.includes(address));
+    // Resolvers may still have a removed record.
+    this.longestTtl = Math.max(this.longestTtl, ...listed.map((it) => it.ttl ?? 0));
+  }
+
+  /** @param {string} address */
+  find(address) {
+    return this.records.find((it) => addressOf(it) === address);
+  }
+
+  /** @param {"A" | "AAAA"} type */
+  anchor(type) {
+    if (!this.anchoredTypes.has(type)) return undefined;
+    return this.records.find((it) => typeOf(it.address) === type);
+  }
+
+  /** The records with dead addresses, and the duplicates that an edit leaves behind. */
+  surplus() {
+    return this.records.filter((it) => {
+      if (!this.wanted.includes(addressOf(it))) return true;
+      return this.anchoredTypes.has(typeOf(it.address)) && it.id !== this.find(addressOf(it))?.id;
+    });
+  }
+
+  /**
+   * Gives a dead anchor a healthy address, and returns that address.
+   * @param {"A" | "AAAA"} type
+   */
+  async repairAnchor(type) {
+    const anchor = this.anchor(type);
+    if (!anchor || this.wanted.includes(addressOf(anchor))) return undefined;
+
+    const healthy = this.wanted.filter((it) => typeOf(it) === type);
+    const address = healthy.find((it) => !this.find(it)) ?? healthy[0];
+    let error = await tryEdit(anchor, address);
+    if (error && isDuplicateError(error)) {
+      const staying = this.find(address);
+      if (!staying) throw retry(error);
+
+      await removeRecord(staying);
+      error = await tryEdit(anchor, address);
+      if (error) await this.add(address);
+    }
+    if (error?.tag === "retry-after") throw error;
+
+    await this.read();
+    if (!error) {
+      this.changes.push(`replaced ${addressOf(anchor)} with ${address}`);
+      return address;
+    }
+
+    // If the edit has failed because another server has removed the record, the next anchor must still be kept.
+    if (!this.find(addressOf(anchor))) throw retry(error);
+    console.warn(`cannot edit ${this.fullName}, so its addresses are added and removed: ${retry(error).val}`);
+    this.anchoredTypes.delete(type);
+    return undefined;
+  }
+
+  /** @param {string} address */
+  async add(address) {
+    try {
+      await addRecord(this.name, typeOf(address), address, this.ttl);
+    } catch (error) {
+      // Another server may have added the address since our listing.
+      throw isDuplicateError(error) ? retry(error) : error;
+    }
+    this.changes.push(`added ${address}`);
+  }
+
+  /** @param {string[]} candidates */
+  async addMissing(candidates) {
+    for (const address of candidates) {
+      if (this.find(address)) continue;
+      await this.add(address);
+      await this.read();
+    }
+  }
+
+  /** @param {string} address */
+  async remove(address) {
+    const record = this.surplus().find((it) => addressOf(it) === address);
+    if (!record) return;
+
+    // If the API has dropped or delayed a write, the removal could leave the name empty.
+    const unlisted = this.wanted.find((it) => !this.find(it));
     if (unlisted) throw retry(`${address} stays until the API lists ${unlisted}`);
+    if (record === this.anchor(typeOf(address))) return;
 
     await removeRecord(record);
-    changes.push(`removed ${address}`);
-  }
+    this.changes.push(this.wanted.includes(address) ? `removed a duplicate of ${address}` : `removed ${address}`);
 
-  const foreign = records.map(addressOf).filter((address) => !wanted.includes(address) && !claimed.includes(address));
-  // Resolvers may still have a removed record.
-  const longestTtl = Math.max(ttl, ...[...before, ...records].map((record) => record.ttl ?? ttl));
-  const report = dnsRecord(fullName, foreign, { ttl: longestTtl, lag: LAG });
-  return outcome(changes.length > 0, `${fullName}: ${changes.join(", ") || "up to date"}`, report);
+    // Another server may have removed our addresses at the same moment.
+    await this.read();
+    await this.addMissing(this.wanted);
+  }
+}
+
+/**
+ * Returns the error of a failed edit, because a failover must also work with a token that may not edit.
+ * @type {(record: Entry, address: string) => Promise<any>}
+ */
+async function tryEdit(record, address) {
+  try {
+    await editRecord(record, address);
+    return undefined;
+  } catch (error) {
+    return error;
+  }
 }
 
 /**
@@ -189,7 +330,7 @@ export default async function (event) {
   const errors = new Map();
   for (const [name, fullName] of names) {
     try {
-      outcomes.push(await updateName(name, fullName, ttl));
+      outcomes.push(await new Update(name, fullName, ttl).apply());
       correct.push(fullName);
     } catch (error) {
       if (names.size === 1) throw error;

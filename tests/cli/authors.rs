@@ -30,11 +30,11 @@ fn new_dns_script_passes_its_cases_and_a_crash_shows_its_stack() {
     let folder = tempfile::tempdir().unwrap();
     assert!(output(folder.path(), "new --dns --lang go acme").contains("--lang script or --lang python-script"));
     output(folder.path(), "new --dns acme");
-    assert_eq!(output(folder.path(), "test acme"), "5 passed, 0 failed\n");
+    assert_eq!(output(folder.path(), "test acme"), "6 passed, 0 failed\n");
     assert!(!output(folder.path(), "inspect acme/acme.js").contains("warning"));
 
     fs::write(folder.path().join("common.toml"), include_str!("dns_template.toml")).unwrap();
-    assert_eq!(output(folder.path(), "test acme/acme.js common.toml"), "8 passed, 0 failed\n");
+    assert_eq!(output(folder.path(), "test acme/acme.js common.toml"), "16 passed, 0 failed\n");
     examples_pass_their_cases_and_end_like_the_template(folder.path());
 
     let script = folder.path().join("acme/acme.js");

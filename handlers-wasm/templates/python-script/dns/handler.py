@@ -1,11 +1,13 @@
 """Keeps the A and AAAA records of some names pointed at the healthy servers.
 
-Adapt description.json and the three functions to your provider's API. picored adds the token to each request.
+Adapt description.json and the four functions to your provider's API. picored adds the token to each request.
 """
 
 import json
+import re
 from ipaddress import ip_address
 from typing import Any, NamedTuple
+from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
 from prelude import Failure, Permanent, addresses, app, failure_of, report, required, run
@@ -33,6 +35,13 @@ def remove_record(record: dict[str, Any]) -> None:
     api("DELETE", f"/zones/{zone()}/records/{record['id']}")
 
 
+def edit_record(record: dict[str, Any], address: str) -> None:
+    """Changes the address of a listed record. Delete this function if the API cannot, or if its ids are not stable."""
+    answer = api("PATCH", f"/zones/{zone()}/records/{record['id']}", {"content": address})
+    if answer is not None and "id" not in answer:
+        raise RuntimeError(f"the answer is not a record: {answer}")
+
+
 # The rest is the same for every provider.
 
 
@@ -43,7 +52,13 @@ def api(method: str, path: str, body: object = None) -> Any:
         request.data = json.dumps(body).encode()
         request.add_header("Content-Type", "application/json")
 
-    text = urlopen(request).read()
+    try:
+        text = urlopen(request).read()
+    except HTTPError as error:
+        # Another server may have removed the record since our listing.
+        if method == "DELETE" and error.code == 404:
+            raise Failure({"text": failure_of(error)["text"]}) from None
+        raise
     return json.loads(text) if text.strip() else None
 
 
@@ -96,9 +111,28 @@ def address_of(record: dict[str, Any]) -> str:
         raise TypeError(f"list_records has returned a record whose address is {record['address']}") from None
 
 
-def own_records(name: str, full_name: str) -> list[dict[str, Any]]:
-    """Lists one name. Another name, such as that of a mail server, may have the same addresses."""
-    return [record for record in list_records(name) if name_of(record) in (name, full_name)]
+def kind_of(address: str) -> str:
+    return "AAAA" if ":" in address else "A"
+
+
+def id_order(record: dict[str, Any]) -> tuple[int, str]:
+    """The shorter id comes first, and then the text decides."""
+    text = str(record.get("id"))
+    return len(text), text
+
+
+def is_duplicate_error(failure: dict[str, Any]) -> bool:
+    """Whether the API has refused a second record with the same address."""
+    return re.search("duplicate|identical|already exists", failure["text"].lower()) is not None
+
+
+def try_edit(record: dict[str, Any], address: str) -> dict[str, Any] | None:
+    """Returns the failure of an edit, because a failover must also work with a token that may not edit."""
+    try:
+        edit_record(record, address)
+    except Exception as error:
+        return failure_of(error)
+    return None
 
 
 class Outcome(NamedTuple):
@@ -106,46 +140,130 @@ class Outcome(NamedTuple):
     attributes: list[tuple[str, str]]
 
 
-def update_name(name: str, full_name: str, ttl: int) -> Outcome:
-    """Updates one name. It is listed again between two writes, because a write can change other records' ids or sets."""
-    wanted = addresses()
-    claimed = run["apps"][app()]["claimed"]
+class Update:
+    """The update of one name.
 
-    before = own_records(name, full_name)
-    missing = [address for address in wanted if address not in map(address_of, before)]
-    stale = [address for address in map(address_of, before) if address in claimed and address not in wanted]
+    Two servers that have lost touch would each remove the other's address, and leave the name empty. So the anchor, which
+    is our record with the smallest id of its kind, is never removed. If its address is dead, it gets a healthy one.
+    """
 
-    records = before
-    changes: list[str] = []
-    for address in missing:
-        if changes:
-            records = own_records(name, full_name)
-        if address in map(address_of, records):
-            continue
+    def __init__(self, name: str, full_name: str, ttl: int) -> None:
+        self.name = name
+        self.full_name = full_name
+        self.ttl = ttl
+        self.longest_ttl = ttl
+        self.wanted = addresses()
+        # The latest listing without foreign records, sorted by id.
+        self.records: list[dict[str, Any]] = []
+        self.foreign: list[str] = []
+        self.changes: list[str] = []
+        # The kinds that have an anchor. The others are only added and removed.
+        self.anchored_kinds = set(map(kind_of, self.wanted)) if "edit_record" in globals() else set()
 
-        add_record(name, "AAAA" if ":" in address else "A", address, ttl)
-        changes.append(f"added {address}")
+    def apply(self) -> Outcome:
+        self.read()
+        if any("id" not in it for it in self.records):
+            self.anchored_kinds.clear()
 
-    for address in stale:
-        if changes:
-            records = own_records(name, full_name)
-        listed = {address_of(record): record for record in records}
-        if address not in listed:
-            continue
+        edited = [self.repair_anchor("A"), self.repair_anchor("AAAA")]
+        self.add_missing([address for address in self.wanted if address not in edited])
+        for address in [address_of(it) for it in self.records if self.is_surplus(it)]:
+            self.remove(address)
 
-        # If the API has dropped or delayed an addition, the removal could leave the name empty.
-        unlisted = [it for it in wanted if it not in listed]
+        attributes = [("dns-record", self.full_name), ("dns-ttl", str(self.longest_ttl + LAG))]
+        return Outcome(self.changes, attributes + [("dns-foreign", address) for address in self.foreign])
+
+    def read(self) -> None:
+        """Follows each change, because a write can alter the other records' ids or sets."""
+        # Another name, such as that of a mail server, may have the same addresses.
+        listed = [it for it in list_records(self.name) if name_of(it) in (self.name, self.full_name)]
+        own = self.wanted + run["apps"][app()]["claimed"]
+        self.records = sorted((it for it in listed if address_of(it) in own), key=id_order)
+        self.foreign = [address for address in map(address_of, listed) if address not in own]
+        # Resolvers may still have a removed record.
+        self.longest_ttl = max([self.longest_ttl, *(int(it.get("ttl") or 0) for it in listed)])
+
+    def find(self, address: str) -> dict[str, Any] | None:
+        return next((it for it in self.records if address_of(it) == address), None)
+
+    def anchor(self, kind: str) -> dict[str, Any] | None:
+        if kind not in self.anchored_kinds:
+            return None
+        return next((it for it in self.records if kind_of(address_of(it)) == kind), None)
+
+    def is_surplus(self, record: dict[str, Any]) -> bool:
+        """Whether the record has a dead address, or is a duplicate such as an edit leaves behind."""
+        address = address_of(record)
+        if address not in self.wanted:
+            return True
+        return kind_of(address) in self.anchored_kinds and id_order(record) > id_order(self.find(address) or record)
+
+    def repair_anchor(self, kind: str) -> str | None:
+        """Gives a dead anchor a healthy address, and returns that address."""
+        anchor = self.anchor(kind)
+        if not anchor or address_of(anchor) in self.wanted:
+            return None
+
+        healthy = [it for it in self.wanted if kind_of(it) == kind]
+        address = next((it for it in healthy if not self.find(it)), healthy[0])
+        failure = try_edit(anchor, address)
+        if failure and is_duplicate_error(failure):
+            staying = self.find(address)
+            if not staying:
+                raise Failure({"text": failure["text"]})
+
+            remove_record(staying)
+            failure = try_edit(anchor, address)
+            if failure:
+                self.add(address)
+        if failure and "retry_after_ms" in failure:
+            raise Failure(failure)
+
+        self.read()
+        if not failure:
+            self.changes.append(f"replaced {address_of(anchor)} with {address}")
+            return address
+
+        # If the edit has failed because another server has removed the record, the next anchor must still be kept.
+        if not self.find(address_of(anchor)):
+            raise Failure({"text": failure["text"]})
+        print(f"cannot edit {self.full_name}, so its addresses are added and removed: {failure['text']}")
+        self.anchored_kinds.remove(kind)
+        return None
+
+    def add(self, address: str) -> None:
+        try:
+            add_record(self.name, kind_of(address), address, self.ttl)
+        except HTTPError as error:
+            # Another server may have added the address since our listing.
+            failure = failure_of(error)
+            raise Failure({"text": failure["text"]} if is_duplicate_error(failure) else failure) from None
+        self.changes.append(f"added {address}")
+
+    def add_missing(self, candidates: list[str]) -> None:
+        for address in candidates:
+            if not self.find(address):
+                self.add(address)
+                self.read()
+
+    def remove(self, address: str) -> None:
+        record = next((it for it in self.records if address_of(it) == address and self.is_surplus(it)), None)
+        if not record:
+            return
+
+        # If the API has dropped or delayed a write, the removal could leave the name empty.
+        unlisted = [it for it in self.wanted if not self.find(it)]
         if unlisted:
             raise Failure({"text": f"{address} stays until the API lists {unlisted[0]}"})
+        if record is self.anchor(kind_of(address)):
+            return
 
-        remove_record(listed[address])
-        changes.append(f"removed {address}")
+        remove_record(record)
+        self.changes.append(f"removed a duplicate of {address}" if address in self.wanted else f"removed {address}")
 
-    # Resolvers may still have a removed record.
-    longest_ttl = max([ttl, *(int(record.get("ttl") or ttl) for record in before + records)])
-    attributes = [("dns-record", full_name), ("dns-ttl", str(longest_ttl + LAG))]
-    attributes += [("dns-foreign", it) for it in map(address_of, records) if it not in wanted and it not in claimed]
-    return Outcome(changes, attributes)
+        # Another server may have removed our addresses at the same moment.
+        self.read()
+        self.add_missing(self.wanted)
 
 
 def merge_failures(failures: dict[str, dict[str, Any]], correct: list[str]) -> Failure:
@@ -172,7 +290,7 @@ def main() -> None:
     failures = {}
     for name, full_name in names.items():
         try:
-            outcomes[full_name] = update_name(name, full_name, ttl)
+            outcomes[full_name] = Update(name, full_name, ttl).apply()
         except Exception as error:
             if len(names) == 1:
                 raise
