@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use percent_encoding::percent_decode_str;
-use picored::handler::{Limits, Loaded};
+use picored::handler::{Host, Limits, Loaded};
 use picored_core::config::Handler;
 use picored_testkit::http::{read, response};
 use picored_testkit::live::erase;
@@ -16,8 +16,10 @@ use serde_json::Value;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
+use super::errors::error;
+use super::writer::Writers;
 use super::zone::{Provider, Refused, State, Zone};
-use super::{CONFIG, LARGE_ZONE, Writes, check, check_duplicates, check_large_zone};
+use super::{CONFIG, LARGE_ZONE, Writes, anchor, check, check_duplicates, check_large_zone, two_writers};
 
 /// Records on a page, few enough that every listing has several.
 const PAGE_SIZE: usize = 5;
@@ -97,21 +99,34 @@ type Api = fn(&mut Zone, &Request) -> Answer;
 
 /// Checks the contract for the handler `name`, which has `more` config. A script's name is its path in the repository.
 pub(super) async fn fulfils(name: &str, more: &[(&str, &str)], writes: Writes, api: Api) {
-    against(name, more, api, async |loaded, provider| check(name, loaded, provider, writes).await).await;
+    against(name, more, api, async |host, loaded, provider| {
+        check(name, loaded, provider, writes, &mut Writers::load(host, loaded, provider).await).await;
+        can_be_erased(loaded, provider).await;
+    })
+    .await;
 }
 
 /// Like [`fulfils`], for an API that has one record with an id for each address.
 pub(super) async fn fulfils_with_ids(name: &str, more: &[(&str, &str)], writes: Writes, api: Api) {
-    against(name, more, api, async |loaded, provider| {
-        check(name, loaded, provider, writes).await;
+    against(name, more, api, async |host, loaded, provider| {
+        let mut writers = Writers::load(host, loaded, provider).await;
+        check(name, loaded, provider, writes, &mut writers).await;
+        two_writers::check_with_ids(&mut writers).await;
+        anchor::check(&writers).await;
         check_duplicates(loaded, provider).await;
         check_large_zone(loaded, provider).await;
+        can_be_erased(loaded, provider).await;
     })
     .await;
 }
 
 /// Runs `test` with the handler `name`, which talks to `api`.
-async fn against(name: &str, more: &[(&str, &str)], api: Api, test: impl AsyncFnOnce(&Arc<Loaded>, &Provider)) {
+pub(super) async fn against(
+    name: &str,
+    more: &[(&str, &str)],
+    api: Api,
+    test: impl AsyncFnOnce(&Host, &Arc<Loaded>, &Provider),
+) {
     let listener = Listener::new();
     let (origin, provider) = (listener.origin(), Provider::default());
     let config = CONFIG.iter().chain(more).copied().chain([("api", origin.as_str())]);
@@ -122,27 +137,29 @@ async fn against(name: &str, more: &[(&str, &str)], api: Api, test: impl AsyncFn
         false => (host(Limits::default()), guest(name)),
     };
     let loaded = host.load(&Handler { config, http, ..handler(source) }).await.unwrap();
-    let server = listener.serve_inline(async |stream| serve(stream, &provider, api).await);
+    let server = listener.serve_inline(async |stream| serve(stream, name, &provider, api).await);
     tokio::select! {
-        () = async { test(&loaded, &provider).await; can_be_erased(&loaded, &provider).await } => {}
+        () = test(&host, &loaded, &provider) => {}
         () = server => {}
     }
 }
 
 /// The live test of a provider must be able to delete its scratch name.
 async fn can_be_erased(loaded: &Arc<Loaded>, provider: &Provider) {
-    *provider.state() = State { zone: Zone::default(), history: Vec::new(), last_request: None };
+    *provider.state() = State::default();
     erase::by_api(&script_engine::host(Limits::default()), loaded, &erase::BOTH_FAMILIES).await.unwrap();
     let state = provider.state();
     assert!(state.history.iter().any(|zone| !zone.records.is_empty()));
     assert_eq!(state.zone.served(), []);
 }
 
-async fn serve(mut stream: TcpStream, provider: &Provider, api: Api) {
+async fn serve(mut stream: TcpStream, name: &str, provider: &Provider, api: Api) {
     let Some(request) = read(&mut stream).await else { return };
-    let (status, body) = match provider.request(|zone| api(zone, &Request::parse(&request))) {
+    let request = Request::parse(&request);
+    let text = format!("{} {} {:?} {}", request.method, request.path, request.query, request.text);
+    let (status, body) = match provider.request(text, move |zone| api(zone, &request)) {
         None => return,
-        Some(Err(Refused)) => (400, "refused".to_owned()),
+        Some(Err(refused)) => error(name, refused),
         Some(Ok(Value::String(body))) => (200, body),
         Some(Ok(body)) => (200, body.to_string()),
     };

@@ -4,12 +4,16 @@
 //! untouched. A run that is cut off after any request is completed by the next one, and a further run changes nothing.
 //! A refused name or TTL holds up nothing else. Where each address is a record, duplicates are deleted,
 //! and a large zone takes few requests.
-//! Each name's `dns-ttl` includes the provider's lag.
+//! Each name's `dns-ttl` includes the provider's lag. Two servers that write at once never leave a name empty.
 
+mod anchor;
+mod errors;
 mod http;
 mod records;
 mod rfc2136;
 mod sets;
+mod two_writers;
+mod writer;
 pub(crate) mod zone;
 
 use std::collections::BTreeSet;
@@ -19,7 +23,8 @@ use picored::handler::Loaded;
 use picored_core::types::event::RunEnd;
 use picored_testkit::support::{cluster, run_in};
 
-use self::zone::{Provider, Record, Zone, full};
+use self::writer::Writers;
+use self::zone::{Provider, Record, Refused, Zone, full};
 
 /// The config that the contract expects of the handler.
 pub(crate) const CONFIG: [(&str, &str); 3] = [("zone", "example.org"), ("record", "@ www *"), ("ttl", "3600")];
@@ -66,7 +71,7 @@ fn lag(name: &str) -> u32 {
 }
 
 /// Checks the whole contract. The handler `name` has [`CONFIG`], and talks to an imitation of `provider`.
-pub(crate) async fn check(name: &str, loaded: &Arc<Loaded>, provider: &Provider, writes: Writes) {
+async fn check(name: &str, loaded: &Arc<Loaded>, provider: &Provider, writes: Writes, writers: &mut Writers) {
     let contract = Contract { loaded, provider };
     for change in [ONE_FAILS, ALL_REPLACED, ONLY_IPV6_LEFT, FIRST_RUN] {
         contract.survives_every_interruption(change).await;
@@ -80,6 +85,7 @@ pub(crate) async fn check(name: &str, loaded: &Arc<Loaded>, provider: &Provider,
         contract.reports_address_of_unused_family().await;
     }
     contract.crowded_names_fail_over().await;
+    two_writers::check(writers).await;
 }
 
 /// Checks the rest of the contract for an API that has one record with an id for each address.
@@ -108,7 +114,7 @@ async fn check_large_zone(loaded: &Arc<Loaded>, provider: &Provider) {
     start.records.reverse();
 
     // Fewer requests than the zone has pages at DigitalOcean.
-    *provider.state() = zone::State { zone: start, history: Vec::new(), last_request: Some(25) };
+    *provider.state() = zone::State { zone: start, last_request: Some(25), ..zone::State::default() };
     let end = run_in(loaded, cluster(ONE_FAILS.healthy, &CLAIMED)).await;
 
     assert!(matches!(end, RunEnd::Done { changed: true, .. }), "{end:?}");
@@ -227,9 +233,10 @@ impl Contract<'_> {
 
     /// Runs the handler on `start`, and checks the zone after each request. Returns those zones.
     async fn run(&self, change: Change, start: &Zone, last_request: Option<usize>) -> (RunEnd, Vec<Zone>) {
-        *self.provider.state() = zone::State { zone: start.clone(), history: Vec::new(), last_request };
+        *self.provider.state() = zone::State { zone: start.clone(), last_request, ..zone::State::default() };
         let end = run_in(self.loaded, cluster(change.healthy, &CLAIMED)).await;
-        let history = std::mem::take(&mut self.provider.state().history);
+        let zone::State { history, refusals, .. } = std::mem::take(&mut *self.provider.state());
+        assert!(refusals.iter().all(|it| *it == Refused::Invalid), "a conflict without a second writer: {refusals:?}");
         assert!(!history.is_empty(), "{end:?}");
         for (before, after) in std::iter::once(start).chain(&history).zip(&history) {
             change.assert_safe(&before.records, &after.records);

@@ -3,8 +3,10 @@
 use serde_json::{Value, json};
 
 use super::Writes::{OneForAll, OneForEachName};
-use super::http::{Answer, Request, fulfils_with_ids, items, seconds, text};
+use super::http::{Answer, Request, against, fulfils_with_ids, items, seconds, text};
+use super::writer::Writers;
 use super::zone::{Record, Zone, full, relative};
+use super::{anchor, two_writers};
 
 const CLOUDFLARE_ZONE: &str = "023e105f4ecef8ad9ca31a8372d0c353";
 
@@ -154,6 +156,29 @@ async fn vultr() {
         }
     })
     .await;
+}
+
+/// The template corrects no TTL, so only a part of the contract applies to it.
+#[tokio::test]
+async fn script_template() {
+    against("handlers-wasm/templates/script/dns/notify.js", &[], template_api, async |host, loaded, provider| {
+        let mut writers = Writers::load(host, loaded, provider).await;
+        two_writers::check(&mut writers).await;
+        two_writers::check_with_ids(&mut writers).await;
+        anchor::check(&writers).await;
+    })
+    .await;
+}
+
+fn template_api(zone: &mut Zone, request: &Request) -> Answer {
+    const FIELDS: Fields = Fields { name: "name", kind: "type", value: "content", ttl: "ttl", apex: "@" };
+    match (request.method.as_str(), &request.below("/zones/example.org/records")[..]) {
+        ("GET", []) => Ok(json!({ "records": zone.records.iter().map(|it| FIELDS.show(it)).collect::<Value>() })),
+        ("POST", []) => FIELDS.add(zone, request),
+        ("PATCH", [record]) => FIELDS.edit(zone, record, request),
+        ("DELETE", [record]) => delete(zone, record),
+        _ => request.unknown(),
+    }
 }
 
 /// What an API calls the fields of a record, and the apex.

@@ -18,6 +18,7 @@ use ring::hmac;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use super::writer::Writers;
 use super::zone::{Provider, Refused, Zone, relative};
 use super::{CONFIG, Writes, check};
 
@@ -45,19 +46,27 @@ async fn serve(mut stream: TcpStream, provider: &Provider, key: &[u8]) -> Option
         let mut response = Message::response(request.metadata.id, request.metadata.op_code);
         response.metadata.authoritative = true;
         response.add_queries(request.queries.clone());
-        let code = provider.request(|zone| match request.metadata.op_code {
-            OpCode::Update => update(zone, &request),
-            _ => {
-                let (name, kind) = (request.queries[0].name(), request.queries[0].query_type());
-                let record = |(ttl, address): (u32, IpAddr)| Record::from_rdata(name.clone(), ttl, address.into());
-                response.add_answers(stored(zone, &name.to_ascii(), kind).into_iter().map(record));
-                Ok(ResponseCode::NoError)
-            }
-        })?;
-        response.metadata.response_code = code.unwrap_or(ResponseCode::Refused);
+
+        let text = format!("{} if {:?} then {:?}", request.queries[0], request.answers, request.authorities);
+        let copy = request.clone();
+        let answered = provider.request(text, move |zone| answer(zone, &copy))?;
+        let (code, records) = answered.unwrap_or((ResponseCode::Refused, Vec::new()));
+        response.metadata.response_code = code;
+        response.add_answers(records);
+
         let bytes = signed(response, &request.additionals[0], key);
         stream.write_all(&[&u16::try_from(bytes.len()).unwrap().to_be_bytes(), &bytes[..]].concat()).await.ok()?;
     }
+}
+
+fn answer(zone: &mut Zone, request: &Message) -> Result<(ResponseCode, Vec<Record>), Refused> {
+    if request.metadata.op_code == OpCode::Update {
+        return Ok((update(zone, request)?, Vec::new()));
+    }
+
+    let (name, kind) = (request.queries[0].name(), request.queries[0].query_type());
+    let record = |(ttl, address): (u32, IpAddr)| Record::from_rdata(name.clone(), ttl, address.into());
+    Ok((ResponseCode::NoError, stored(zone, &name.to_ascii(), kind).into_iter().map(record).collect()))
 }
 
 /// The TTLs and addresses of one set, sorted.
@@ -82,6 +91,7 @@ fn update(zone: &mut Zone, request: &Message) -> Result<ResponseCode, Refused> {
             DNSClass::ANY if zone.sets(relative(&name)).is_empty() => return Ok(ResponseCode::NXDomain),
             DNSClass::ANY => {}
             _ if found.eq(listed(&request.answers, prerequisite)) => {}
+            DNSClass::NONE => return Ok(ResponseCode::YXRRSet),
             _ => return Ok(ResponseCode::NXRRSet),
         }
     }
@@ -132,7 +142,9 @@ async fn stock(server: &str, more: &str) -> (Host, Arc<Loaded>) {
 #[tokio::test]
 async fn rfc2136() {
     let (address, provider) = start(KEY).await;
-    check("dns-rfc2136", &stock(&address.to_string(), OPEN).await.1, &provider, Writes::OneForAll).await;
+    let (host, loaded) = stock(&address.to_string(), OPEN).await;
+    let mut writers = Writers::load(&host, &loaded, &provider).await;
+    check("dns-rfc2136", &loaded, &provider, Writes::OneForAll, &mut writers).await;
 }
 
 #[tokio::test]

@@ -53,6 +53,9 @@ async fn gandi() {
             ("PUT" | "DELETE", [name, kind]) => {
                 let values: Vec<_> = items(&request.json["rrset_values"]).map(text).collect();
                 assert_eq!(values.is_empty(), request.method == "DELETE");
+                if values.is_empty() && set(zone, without_at(&decoded(name)), kind).is_none() {
+                    return Err(Refused::Missing);
+                }
                 let ttl = seconds(&request.json["rrset_ttl"]).unwrap_or_default();
                 zone.replace(without_at(&decoded(name)), kind, ttl, &values).map(|()| Value::Null)
             }
@@ -85,7 +88,7 @@ async fn google() {
                         let (ttl, values): (_, Vec<_>) =
                             (seconds(&sent["ttl"]).unwrap(), items(&sent["rrdatas"]).map(text).collect());
                         let whole = (ttl, values.iter().map(ToString::to_string).collect());
-                        assert_eq!(set(zone, name, kind), is_deletion.then_some(whole), "{sent}");
+                        require(zone, name, kind, is_deletion.then_some(whole))?;
                         zone.replace(name, kind, ttl, if is_deletion { &[] } else { &values })?;
                     }
                 }
@@ -115,12 +118,12 @@ async fn hetzner() {
             }
             ("POST", []) => {
                 let (name, kind) = (without_at(text(&request.json["name"])), text(&request.json["type"]));
-                assert_eq!(set(zone, name, kind), None, "the set exists");
+                require(zone, name, kind, None)?;
                 zone.replace(name, kind, ttl.unwrap(), &sent)?;
             }
             ("POST", [name, kind, "actions", action]) => {
                 let name = without_at(name);
-                let (old_ttl, old) = set(zone, name, kind).ok_or(Refused)?;
+                let (old_ttl, old) = set(zone, name, kind).ok_or(Refused::Missing)?;
                 let values = match *action {
                     "set_records" => sent,
                     "remove_records" => old.iter().map(String::as_str).filter(|it| !sent.contains(it)).collect(),
@@ -188,7 +191,7 @@ async fn route53() {
                     let [action, name, kind, ttl] = ["Action", "Name", "Type", "TTL"].map(|it| contents(change, it)[0]);
                     let (name, ttl, values) = (relative(name), ttl.parse().unwrap(), contents(change, "Value"));
                     let sent = (ttl, values.iter().map(ToString::to_string).collect());
-                    assert_eq!(set(zone, name, kind), (action == "DELETE").then_some(sent), "{change}");
+                    require(zone, name, kind, (action == "DELETE").then_some(sent))?;
                     zone.replace(name, kind, ttl, if action == "DELETE" { &[] } else { &values })?;
                 }
                 Ok(element("ChangeResourceRecordSetsResponse", "").into())
@@ -203,6 +206,16 @@ async fn route53() {
 fn set(zone: &Zone, name: &str, kind: &str) -> Option<(u32, Vec<String>)> {
     let (_, ttl, values) = zone.sets(name).into_iter().find(|set| set.0 == kind)?;
     Some((ttl, values.iter().map(ToString::to_string).collect()))
+}
+
+/// The precondition that a set is as `expected`, where `None` means that it does not exist.
+fn require(zone: &Zone, name: &str, kind: &str, expected: Option<(u32, Vec<String>)>) -> Result<(), Refused> {
+    match (set(zone, name, kind), expected) {
+        (found, expected) if found == expected => Ok(()),
+        (None, _) => Err(Refused::Missing),
+        (_, None) => Err(Refused::Exists),
+        _ => Err(Refused::Changed),
+    }
 }
 
 fn with_at(name: &str) -> &str {
