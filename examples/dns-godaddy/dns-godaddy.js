@@ -250,8 +250,8 @@ class Update {
       return address;
     }
 
-    // If the edit has failed because another server has removed the record, the next anchor must still be kept.
-    if (!this.find(addressOf(anchor))) throw retry(error);
+    // If another server's write has made the edit fail, that server may remove all records but the anchor.
+    if (isDuplicateError(error) || !this.find(addressOf(anchor))) throw retry(error);
     console.warn(`cannot edit ${this.fullName}, so its addresses are added and removed: ${retry(error).val}`);
     this.anchoredTypes.delete(type);
     return undefined;

@@ -163,9 +163,14 @@ async fn vultr() {
 async fn script_template() {
     against("handlers-wasm/templates/script/dns/notify.js", &[], template_api, async |host, loaded, provider| {
         let mut writers = Writers::load(host, loaded, provider).await;
-        two_writers::check(&mut writers).await;
-        two_writers::check_with_ids(&mut writers).await;
+        two_writers::check_short_situations(&mut writers).await;
         anchor::check(&writers).await;
+
+        // The template lists after each write, so the other situations take far more runs. `.ci/long js` sets this.
+        if std::env::var_os("PICORED_ALL_SITUATIONS").is_some() {
+            two_writers::check(&mut writers).await;
+            two_writers::check_with_ids(&mut writers).await;
+        }
     })
     .await;
 }

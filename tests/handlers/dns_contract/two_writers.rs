@@ -54,8 +54,23 @@ pub(super) async fn check_with_ids(writers: &mut Writers) {
         situation.check(writers, Rules { refuses_duplicates: true, ..Rules::default() }).await;
     }
 
+    // web2 adds the address that web1 is about to give the anchor. web1 must not take that refusal for a missing permission.
+    for before in [WEB2, &["192.0.2.2", "192.0.2.1"]] {
+        let situation = Situation { before, runs: [&[WEB1], &[BOTH, WEB2, WEB2]] };
+        situation.check(writers, Rules { refuses_duplicates: true, ..Rules::default() }).await;
+    }
+
     // Here a new record becomes the anchor, while the old listing still shows the previous one.
     OLD_LISTING.check(writers, Rules { has_falling_ids: true, ..Rules::default() }).await;
+}
+
+/// Checks only the situations with few requests, for an API with ids.
+pub(super) async fn check_short_situations(writers: &mut Writers) {
+    for situation in [EACH_REMOVES_THE_OTHER, TAKEOVER, ONE_HAS_NO_IPV6, NEW_NAME] {
+        for refuses_duplicates in [false, true] {
+            situation.check(writers, Rules { refuses_duplicates, ..Rules::default() }).await;
+        }
+    }
 }
 
 /// The state after some requests. Orders that lead to the same state continue alike, so they are merged.

@@ -224,8 +224,8 @@ class Update:
             self.changes.append(f"replaced {address_of(anchor)} with {address}")
             return address
 
-        # If the edit has failed because another server has removed the record, the next anchor must still be kept.
-        if not self.find(address_of(anchor)):
+        # If another server's write has made the edit fail, that server may remove all records but the anchor.
+        if is_duplicate_error(failure) or not self.find(address_of(anchor)):
             raise Failure({"text": failure["text"]})
         print(f"cannot edit {self.full_name}, so its addresses are added and removed: {failure['text']}")
         self.anchored_kinds.remove(kind)
