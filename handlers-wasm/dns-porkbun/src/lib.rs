@@ -218,7 +218,7 @@ fn explain(answer: &[u8]) -> Option<Explained> {
 fn explain_edit(answer: &[u8]) -> Option<Explained> {
     let Refusal { code, message, .. } = serde_json::from_slice(answer).ok()?;
     if code.as_deref() == Some(DUPLICATE) {
-        return Some(Explained { text: message, passing: false });
+        return Some(Explained { text: format!("{message} ({DUPLICATE})"), passing: false });
     }
     explain(answer)
 }

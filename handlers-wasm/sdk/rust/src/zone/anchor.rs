@@ -65,7 +65,7 @@ impl Anchors {
         Edit { anchor, address, holder }: &Edit,
         entries: &mut Vec<Entry>,
     ) -> Result<(), Failed> {
-        let Some(holder) = holder else { return provider.set_address(anchor, *address) };
+        let Some(holder) = holder else { return provider.set_address(anchor, *address).map_err(retry_duplicate) };
 
         if !self.refuses_duplicates {
             match provider.set_address(anchor, *address) {
@@ -78,7 +78,7 @@ impl Anchors {
         let mut answer = provider.delete(holder);
         if answer.is_ok() {
             entries.retain(|entry| entry.id != holder.id);
-            answer = provider.set_address(anchor, *address);
+            answer = provider.set_address(anchor, *address).map_err(retry_duplicate);
         }
         self.refuses_duplicates = answer.is_ok();
 
@@ -114,6 +114,22 @@ fn plan(target: &Target, family: Family, entries: &[Entry]) -> Option<Edit> {
     let missing = published.iter().find(|address| holder(address).is_none());
     let address = missing.or(published.first())?;
     Some(Edit { anchor: anchor.clone(), address: *address, holder: holder(address).cloned() })
+}
+
+/// Turns the refusal of a duplicate into a retry, for a write whose address the run knows in no other record.
+///
+/// Another server has then added the address since the listing. If the run took that for a lasting refusal, it would delete
+/// the anchor, while the other server deletes the remaining record.
+pub(super) fn retry_duplicate(failed: Failed) -> Failed {
+    let Failure::Permanent(reason) = &failed.failure else { return failed };
+    let Some((_, answer)) = reason.split_once(": ") else { return failed };
+
+    // The part before the answer has the URL, and a zone's name may contain any word.
+    let answer = answer.to_ascii_lowercase();
+    if !["duplicate", "identical", "already exists"].iter().any(|word| answer.contains(word)) {
+        return failed;
+    }
+    Failed { failure: Failure::Retry(reason.clone()), ..failed }
 }
 
 /// Whether the provider has refused the record's content. APIs have no common error for a duplicate, but they do for a

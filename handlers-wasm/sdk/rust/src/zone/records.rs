@@ -8,7 +8,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use super::anchor::Anchors;
+use super::anchor::{Anchors, retry_duplicate};
 use super::{Sequence, Zone};
 use crate::http::Failed;
 use crate::record::{Family, Record, beside, beside_alias, is_duplicate, list};
@@ -49,7 +49,8 @@ pub trait Records {
     /// Deletes a record.
     fn delete(&mut self, entry: &Entry) -> Result<(), Failed>;
 
-    /// Changes the address of a record, which keeps its id and TTL. The refusal of a duplicate must be a permanent failure.
+    /// Changes the address of a record, which keeps its id and TTL. The refusal of a duplicate must be a permanent failure
+    /// whose text has "duplicate", "identical" or "already exists".
     ///
     /// Without this method, two servers that write at the same moment can leave a name empty.
     fn set_address(&mut self, _entry: &Entry, _address: IpAddr) -> Result<(), Failed> {
@@ -127,7 +128,7 @@ fn send<'a>(
     change: &Change<'a>,
 ) -> Result<(), Failed> {
     let mut request = |write: &Write<'_>| match *write {
-        Write::Add(address, ttl) => provider.add(target, address, ttl),
+        Write::Add(address, ttl) => provider.add(target, address, ttl).map_err(retry_duplicate),
         Write::Delete(entry) => provider.delete(entry),
         Write::SetTtl(entry, ttl) => provider.set_ttl(entry, ttl),
     };
