@@ -123,7 +123,8 @@ def id_order(record: dict[str, Any]) -> tuple[int, str]:
 
 def is_duplicate_error(failure: dict[str, Any]) -> bool:
     """Whether the API has refused a second record with the same address."""
-    return re.search("duplicate|identical|already exists", failure["text"].lower()) is not None
+    # The failure can quote the URL, and a zone's name may contain any word.
+    return re.search("duplicate|identical|already exists", failure["text"].replace(zone(), "").lower()) is not None
 
 
 def try_edit(record: dict[str, Any], address: str) -> dict[str, Any] | None:

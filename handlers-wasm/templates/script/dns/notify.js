@@ -138,7 +138,8 @@ function compareIds(a, b) {
  * @param {unknown} error
  */
 function isDuplicateError(error) {
-  return /duplicate|identical|already exists/i.test(String(retry(error).val));
+  // The error can quote the URL, and a zone's name may contain any word.
+  return /duplicate|identical|already exists/i.test(String(retry(error).val).replaceAll(zone(), ""));
 }
 
 /**
