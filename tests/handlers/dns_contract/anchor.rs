@@ -8,13 +8,13 @@ use picored_core::types::event::RunEnd;
 use super::two_writers::{others, own_addresses, zone_with};
 use super::writer::{Addresses, Writers};
 use super::zone::{Rules, State, Zone};
-use super::{FOREIGN, differ};
+use super::{FOREIGN, Writes, differ};
 
 const HEALTHY: &str = "192.0.2.1";
 const ONE_STAYS: Addresses = &[FOREIGN, "192.0.2.2", HEALTHY];
 const NONE_STAYS: Addresses = &["192.0.2.2", "192.0.2.3"];
 
-pub(super) async fn check(writers: &Writers) {
+pub(super) async fn check(writers: &Writers, writes: Writes) {
     for (before, refuses_duplicates, forbids_edits, max_gap) in [
         (ONE_STAYS, false, false, 0),
         (ONE_STAYS, false, true, 0),
@@ -25,6 +25,11 @@ pub(super) async fn check(writers: &Writers) {
         (NONE_STAYS, true, false, 0),
         (NONE_STAYS, false, true, 0),
     ] {
+        // An API with batches has one permission for all that a batch can do.
+        if forbids_edits && matches!(writes, Writes::OneForAll) {
+            continue;
+        }
+
         let start = zone_with(before, Rules { refuses_duplicates, forbids_edits, ..Rules::default() });
         survives_every_interruption(writers, &start, max_gap).await;
     }

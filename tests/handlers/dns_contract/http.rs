@@ -112,7 +112,7 @@ pub(super) async fn fulfils_with_ids(name: &str, more: &[(&str, &str)], writes: 
         let mut writers = Writers::load(host, loaded, provider).await;
         check(name, loaded, provider, writes, &mut writers).await;
         two_writers::check_with_ids(&mut writers).await;
-        anchor::check(&writers).await;
+        anchor::check(&writers, writes).await;
         check_duplicates(loaded, provider).await;
         check_large_zone(loaded, provider).await;
         can_be_erased(loaded, provider).await;

@@ -164,7 +164,7 @@ async fn script_template() {
     against("handlers-wasm/templates/script/dns/notify.js", &[], template_api, async |host, loaded, provider| {
         let mut writers = Writers::load(host, loaded, provider).await;
         two_writers::check_short_situations(&mut writers).await;
-        anchor::check(&writers).await;
+        anchor::check(&writers, OneForEachName).await;
 
         // The template lists after each write, so the other situations take far more runs. `.ci/long js` sets this.
         if std::env::var_os("PICORED_ALL_SITUATIONS").is_some() {
