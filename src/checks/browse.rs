@@ -48,6 +48,7 @@ impl Prober {
             is_within_site: &|host| request.names.iter().any(|name| name == host),
             cache_buster: request.cache_buster,
             kept_bytes: READ_BYTES,
+            body_wait: None,
         };
         let first = self.fetch(app, &request_at(&url, address, request.trust), READ_BYTES).await.map_err(reply)?;
         let Walk { url, answer, end } = self.walk(app, &route, url, first).await;

@@ -15,8 +15,10 @@ use picored_core::types::visit::{Finding, OtherPage};
 use url::{Host, Position};
 
 use super::Prober;
+use super::browse::title_text;
 use super::http::Answer;
 use super::request::MAX_REDIRECTS;
+use super::welcome::is_welcome_page;
 
 /// How much of a body is read. Half of that is compared, so that the length of a repeated name does not move the end.
 pub(super) const READ_BYTES: usize = 16 * 1024;
@@ -95,7 +97,7 @@ impl Comparison<'_> {
             let answer = self.prober.fetch(self.app, &check, if check.stream { 0 } else { READ_BYTES }).await.ok()?;
             let hop = answer.redirect.as_ref().filter(|_| follows).and_then(|it| it.follow(&first, &check).ok());
             next = hop.map(|hop| hop.check).filter(|next| self.is_within_site(next));
-            pages.push(Page { check, status: answer.status, digest: self.digest(&answer) });
+            pages.push(Page { check, status: answer.status, digest: digest(&answer, &self.hosts) });
         }
         Some(pages)
     }
@@ -121,17 +123,30 @@ impl Comparison<'_> {
         let host = next.visible_url().host().as_ref().map(Host::to_string).unwrap_or_default();
         next.url.host() == self.check.url.host() && SiteNames::from_iter(&self.hosts).contains(&host)
     }
+}
 
-    fn digest(&self, answer: &Answer) -> u64 {
-        let text = match &answer.redirect {
-            Some(redirect) => redirect.location.split('?').next().unwrap_or_default().to_ascii_lowercase(),
-            None => String::from_utf8_lossy(&answer.body).to_ascii_lowercase(),
-        };
-        let text = self.hosts.iter().fold(text, |text, host| text.replace(host, ""));
-        let text = text.replace("www.", "").replace("https:", "http:");
-        let text = &text[..text.floor_char_boundary(READ_BYTES / 2)];
-        let mut hasher = DefaultHasher::new();
-        (answer.status, title(text).unwrap_or(text)).hash(&mut hasher);
-        hasher.finish()
+/// The digest by which a site's page is recognised later. `None` for a page that a stranger's server may have too.
+pub(super) fn distinctive_digest(answer: &Answer) -> Option<u64> {
+    let page = String::from_utf8_lossy(&answer.body);
+    let heading = title_text(&answer.body);
+    let is_blank = if title(&page).is_some() { heading.is_empty() } else { page.trim().is_empty() };
+    if is_blank || is_welcome_page(&heading) {
+        return None;
     }
+
+    Some(digest(answer, &[]))
+}
+
+/// Equal pages have the same digest, whichever of `hosts` they repeat.
+fn digest(answer: &Answer, hosts: &[String]) -> u64 {
+    let text = match &answer.redirect {
+        Some(redirect) => redirect.location.split('?').next().unwrap_or_default().to_ascii_lowercase(),
+        None => String::from_utf8_lossy(&answer.body).to_ascii_lowercase(),
+    };
+    let text = hosts.iter().fold(text, |text, host| text.replace(host, ""));
+    let text = text.replace("www.", "").replace("https:", "http:");
+    let text = &text[..text.floor_char_boundary(READ_BYTES / 2)];
+    let mut hasher = DefaultHasher::new();
+    (answer.status, title(text).unwrap_or(text)).hash(&mut hasher);
+    hasher.finish()
 }

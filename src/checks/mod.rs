@@ -238,7 +238,7 @@ impl Prober {
                 let work = async {
                     let stream = TcpStream::connect(address).await.map_err(|error| io_reason(&error))?;
                     let transport = Transport::tcp(stream, &check.options).await?;
-                    let request = Request { check: &check, secrets: &[], kept_bytes: 0 };
+                    let request = Request { check: &check, secrets: &[], kept_bytes: 0, body_wait: None };
                     http::ask(&request, config, transport, &mut doing).await.map_err(|failure| failure.text)?.verdict
                 };
                 timeout(limit, work).await.unwrap_or_else(|_| Err(format!("timed out after {limit:?} {doing}")))

@@ -153,7 +153,7 @@ impl Prober {
                 Transport::tcp(connect(host, &addresses, deadline, doing).await?, options).await?
             }
         };
-        http::ask(&Request { check, secrets: &secrets, kept_bytes: 0 }, config, transport, doing).await
+        http::ask(&Request { check, secrets: &secrets, kept_bytes: 0, body_wait: None }, config, transport, doing).await
     }
 
     /// Redacts the secrets of `app` from a text that may quote its server.

@@ -14,7 +14,7 @@ use picored_core::types::visit::{AddressResult, Finding, Grade, Page, Question, 
 use tokio::time::{Instant, timeout, timeout_at};
 use url::{Position, Url};
 
-use super::compare::{READ_BYTES, title};
+use super::compare::{READ_BYTES, distinctive_digest, title};
 use super::http::{self, Answer, Request, Transport};
 use super::walk::{Route, Walk};
 use super::{Prober, connect, witness};
@@ -22,6 +22,8 @@ use crate::net::tls;
 
 /// The shortest timeout of a request. A home page on another server can take longer than a local health endpoint.
 pub(super) const MIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a test visit waits for a page's text. A home page that streams without end must still count as an answer.
+const BODY_WAIT: Duration = Duration::from_secs(1);
 
 /// A response, with the URL that a visitor would have asked for.
 type Response = (Url, Answer);
@@ -39,7 +41,7 @@ impl Prober {
                         continue;
                     }
                     let (mut reply, response) = match source {
-                        Some(_) => self.ask_site(app, site, address, 0).await,
+                        Some(_) => self.ask_site(app, site, address, READ_BYTES).await,
                         None => (Reply::NoRoute, None),
                     };
                     let page = match response {
@@ -159,11 +161,12 @@ impl Prober {
         let mut best = None;
         for url in &site.urls {
             let check = request_at(url, address, &site.trust);
-            let answer = self.fetch(app, &check, kept_bytes).await;
+            let answer = self.fetch_within(app, &check, kept_bytes, Some(BODY_WAIT)).await;
             let next = answer.as_ref().ok().and_then(|answer| answer.redirect.as_ref()?.follow(&check, &check).ok());
             let is_upgrade = |next: &HttpCheck| next.tls.is_some() && next.visible_url().host() == url.host();
             if let Some(next) = next.map(|hop| hop.check).filter(|next| check.tls.is_none() && is_upgrade(next)) {
-                let reply = match self.fetch(app, &next, kept_bytes).await.map_err(Reply::from) {
+                let reply = match self.fetch_within(app, &next, kept_bytes, Some(BODY_WAIT)).await.map_err(Reply::from)
+                {
                     Ok(answer) => return (Reply::Status(answer.status), Some((next.visible_url(), answer))),
                     Err(Reply::Silent(reason)) => Reply::Silent(format!("after the redirect to HTTPS, {reason}")),
                     Err(other) => Reply::Failed(format!("after the redirect to HTTPS, {other}")),
@@ -187,16 +190,39 @@ impl Prober {
         let hosts = site.urls.iter().filter_map(Url::host_str);
         let names = SiteNames::from_iter(hosts.chain(site.aliases.iter().map(String::as_str)));
         let is_within_site = &|host: &str| names.contains(host);
-        let route = Route { address, trust: &site.trust, is_within_site, cache_buster: None, kept_bytes: 0 };
+        let route = Route {
+            address,
+            trust: &site.trust,
+            is_within_site,
+            cache_buster: None,
+            kept_bytes: READ_BYTES,
+            body_wait: Some(BODY_WAIT),
+        };
         let Walk { url, answer, .. } = self.walk(app, &route, first.0, first.1).await;
 
         // Java's servers append a session to the path.
         let path = url.path().split(';').next()?.to_owned();
-        Some(Page { port: url.port_or_known_default()?, path, status: answer.status })
+        Some(Page {
+            port: url.port_or_known_default()?,
+            path,
+            status: answer.status,
+            digest: distinctive_digest(&answer),
+        })
     }
 
     /// Sends one request without secrets, and keeps up to `kept_bytes` of the body.
     pub(super) async fn fetch(&self, app: &App, check: &HttpCheck, kept_bytes: usize) -> Result<Answer, NoResponse> {
+        self.fetch_within(app, check, kept_bytes, None).await
+    }
+
+    /// The same, but keeps only as much of the body as arrives within `body_wait`.
+    pub(super) async fn fetch_within(
+        &self,
+        app: &App,
+        check: &HttpCheck,
+        kept_bytes: usize,
+        body_wait: Option<Duration>,
+    ) -> Result<Answer, NoResponse> {
         let unsent = |reason: String| NoResponse { failure: reason.into(), is_connected: false };
         let config = match check.tls.as_ref().map(|tls| &tls.trust) {
             None => None,
@@ -212,7 +238,7 @@ impl Prober {
             let stream = connect(host, &addresses, deadline, &mut doing).await?;
             is_connected = true;
             let transport = Transport::tcp(stream, &check.options).await?;
-            http::ask(&Request { check, secrets: &[], kept_bytes }, config, transport, &mut doing).await
+            http::ask(&Request { check, secrets: &[], kept_bytes, body_wait }, config, transport, &mut doing).await
         };
         let answer = timeout_at(deadline, work).await;
         let answer = answer.unwrap_or_else(|_| Err(format!("timed out after {limit:?} {doing}").into()));

@@ -3,6 +3,7 @@
 //! No name is resolved, and no request has a secret. A check has its own loop in `request`, because it carries secrets.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use picored_core::config::{App, Trust};
 use url::{Position, Url};
@@ -22,6 +23,8 @@ pub(super) struct Route<'a> {
     pub(super) cache_buster: Option<&'a str>,
     /// How much of each body is kept.
     pub(super) kept_bytes: usize,
+    /// After this time, the part that has arrived is enough. Without it, a slow body is a timeout.
+    pub(super) body_wait: Option<Duration>,
 }
 
 /// The last response of a walk, and why no other has followed.
@@ -62,7 +65,8 @@ impl Prober {
                 next.set_query(route.cache_buster);
             }
 
-            answer = match self.fetch(app, &request_at(&next, route.address, route.trust), route.kept_bytes).await {
+            let request = request_at(&next, route.address, route.trust);
+            answer = match self.fetch_within(app, &request, route.kept_bytes, route.body_wait).await {
                 Ok(answer) => answer,
                 Err(failure) => break End::Failed(failure),
             };

@@ -13,6 +13,7 @@ mod search;
 mod transport;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use picored_core::config::{CheckMethod, CheckProtocol, HttpCheck, HttpOptions, Trust};
 use picored_core::types::failure::Failure;
@@ -55,6 +56,8 @@ pub(super) struct Request<'a> {
     pub(super) secrets: &'a [SecretHeader],
     /// How much of the body to return. A request that keeps any does not search it.
     pub(super) kept_bytes: usize,
+    /// After this time, the part that has arrived is enough. Without it, a slow body is a timeout.
+    pub(super) body_wait: Option<Duration>,
 }
 
 impl Request<'_> {
@@ -178,7 +181,7 @@ impl Body for Response<'_> {
 
 /// Evaluates a response. The body of a redirect that will be followed is not read.
 async fn evaluate(
-    &Request { check, kept_bytes, .. }: &Request<'_>,
+    &Request { check, kept_bytes, body_wait, .. }: &Request<'_>,
     status: u16,
     headers: Headers,
     mut body: impl Body,
@@ -189,10 +192,16 @@ async fn evaluate(
     let verdict = if is_redirect && check.options.redirects.is_some() {
         Ok(())
     } else if kept_bytes > 0 {
-        while kept.len() < kept_bytes
-            && let Ok(Some(data)) = body.next(kept_bytes - kept.len()).await
-        {
-            kept.extend(data);
+        let read = async {
+            while kept.len() < kept_bytes
+                && let Ok(Some(data)) = body.next(kept_bytes - kept.len()).await
+            {
+                kept.extend(data);
+            }
+        };
+        match body_wait {
+            Some(wait) => tokio::time::timeout(wait, read).await.unwrap_or_default(),
+            None => read.await,
         }
         Ok(())
     } else if check.expect_status.iter().any(|&(low, high)| (low..=high).contains(&status)) {

@@ -1,6 +1,7 @@
 //! Tests the requests of test visits, against servers that have a site for each name.
 
-use std::net::IpAddr;
+use std::io::{Read, Write};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -8,6 +9,7 @@ use picored_core::config::{Check, TcpCheck, Trust};
 use picored_core::types::address::Family;
 use picored_core::types::visit::{Connection, Finding, Question, Reply, Site, Visit};
 use picored_testkit::http::{Recorder, path, response};
+use picored_testkit::tcp::Listener;
 
 use super::{PATIENT, app, closed_port, configured};
 use crate::checks::Prober;
@@ -262,4 +264,42 @@ async fn server_error_behind_a_redirect_is_the_reply_but_a_login_is_not() {
         let url = format!("http://example.org:{}/{last}", server.address().port());
         assert_eq!(replies(&[url], &["127.0.0.1"]).await, [Reply::Status(expected)]);
     }
+}
+
+async fn digest_at(server: SocketAddr, path: &str) -> Option<u64> {
+    let urls = vec![format!("http://{WWW}:{}{path}", server.port()).parse().unwrap()];
+    let site = Site { urls, aliases: Vec::new(), trust: Trust::Anyone };
+    let question = Question::Addresses { site, addresses: vec![server.ip()], stays_local: true };
+
+    let Finding::Addresses(mut results) = ask(question).await else { panic!("another finding") };
+    results.remove(0).page?.digest
+}
+
+#[tokio::test]
+async fn page_is_recognised_by_its_title_unless_any_server_could_have_it() {
+    let server = serve(|number, _, path| match path {
+        "/" => (200, format!("<title>Shop</title>token {number}")),
+        "/moved" => (301, "/".into()),
+        "/blog" => (200, "<title>Blog</title>".into()),
+        "/welcome" => (200, "<title>Welcome to nginx!</title>".into()),
+        "/untitled" => (200, "<title> </title>text".into()),
+        "/away" => (301, "https://example.net/".into()),
+        _ => (200, "\n".into()),
+    });
+    let shop = digest_at(server.address(), "/").await.unwrap();
+
+    assert_eq!(digest_at(server.address(), "/moved").await, Some(shop));
+    assert_ne!(digest_at(server.address(), "/blog").await.unwrap(), shop);
+    for path in ["/welcome", "/untitled", "/away", "/blank"] {
+        assert_eq!(digest_at(server.address(), path).await, None, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn page_that_never_ends_is_an_answer() {
+    let server = Listener::new().serve_blocking(|mut stream| {
+        stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n<title>Shop</title>").unwrap();
+        drop(stream.read_to_end(&mut Vec::new()));
+    });
+    assert!(digest_at(server, "/").await.is_some());
 }

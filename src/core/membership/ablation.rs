@@ -47,6 +47,8 @@ pub enum Safeguard {
     SharedFeed,
     /// The survivor of two servers keeps the other one while its site answers.
     SiteAnswers,
+    /// It adds the other one only if the page there is still the site's.
+    SitePage,
     /// The survivor of two servers repeats its write.
     SurvivorRetries,
     /// A node that was offline probes a silent member again before it removes or reports it.
@@ -59,7 +61,7 @@ pub enum Safeguard {
 
 impl Safeguard {
     /// All defences.
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 25] = [
         Self::DownNoticeFilter,
         Self::BuddyNotice,
         Self::Confirmations,
@@ -80,6 +82,7 @@ impl Safeguard {
         Self::Stay,
         Self::SharedFeed,
         Self::SiteAnswers,
+        Self::SitePage,
         Self::SurvivorRetries,
         Self::SecondProbe,
         Self::LoneIncidents,

@@ -61,6 +61,12 @@ impl Node {
             self.carry_out(now, Effect::Reconcile(answering.iter().cloned().collect()));
         }
 
+        let recognised = self.visits.recognised(now.at);
+        if recognised != self.known.recognised {
+            self.known.recognised = recognised;
+            self.publisher.look_again();
+        }
+
         let before = std::mem::replace(&mut self.known.answering, answering);
         let changed = Vec::from_iter(&before ^ &self.known.answering);
         let Some(member) = self.known.missing_peer().filter(|_| !changed.is_empty()).cloned() else { return };

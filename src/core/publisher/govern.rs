@@ -99,6 +99,8 @@ impl Publisher {
         // It adds the member only in place of this node. With one server at a time, that would be a switch for good.
         let needs_other = claims.get(&known.settings.name).is_some_and(|own| own.standing == AppCondition::CheckFailed)
             && self.governor.policy(app).is_none_or(|policy| policy.mode == Mode::All);
+        // A cancelled server's address may answer with a stranger's page, which is worse for visitors than this node's error.
+        let may_add = needs_other && (known.recognised.contains(app) || !known.safeguards.has(Safeguard::SitePage));
         for (member, claim) in &mut claims {
             match claim.standing {
                 // The view keeps it up through a restart or a pause. That is enough to stay, but not to enter.
@@ -122,12 +124,12 @@ impl Publisher {
                         }
                     }
                 }
-                AppCondition::MemberDown if known.site_answers(app, member) && (needs_other || is_in_dns(member)) => {
+                AppCondition::MemberDown if known.site_answers(app, member) && (may_add || is_in_dns(member)) => {
                     (claim.standing, claim.is_answering) = (AppCondition::Up, true);
                 }
                 AppCondition::TakenOut
                     if known.stopped_site_answers(app, member)
-                        && (needs_other || known.is_peer_back && is_in_dns(member)) =>
+                        && (may_add || (needs_other || known.is_peer_back) && is_in_dns(member)) =>
                 {
                     (claim.standing, claim.is_answering) = (AppCondition::Up, true);
                 }

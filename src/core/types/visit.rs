@@ -99,6 +99,8 @@ pub struct Page {
     pub path: String,
     /// The status of that response.
     pub status: u16,
+    /// A digest of its title, or else of its text. `None` if any web server could have sent it, such as a welcome page.
+    pub digest: Option<u64>,
 }
 
 /// What one address has answered.

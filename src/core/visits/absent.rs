@@ -3,6 +3,9 @@
 //! The questions begin with the suspicion, and nothing waits for them, so a death leaves DNS no later. An answer counts for as
 //! long as it takes to find a dead member, which bridges a lost request. Each address and URL has a visit of its own, so that a
 //! silent one does not delay the others.
+//!
+//! Any successful answer keeps the other server in DNS. Adding it takes the site's own page, because the address of a cancelled
+//! server goes to the provider's next customer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -15,11 +18,12 @@ use super::ipv4::OwnIpv4;
 use super::{Visited, plan};
 use crate::cluster::known::Known;
 use crate::config::{App, Mode};
+use crate::membership::FORGET_AFTER;
 use crate::protocol::node_state::AppState;
 use crate::types::address::Family;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
-use crate::types::visit::{Finding, Question, Site};
+use crate::types::visit::{AddressResult, Finding, Question, Site};
 
 /// The pause between two rounds of questions, in probe periods.
 const PERIODS: u32 = 2;
@@ -28,13 +32,23 @@ const MAX_ADDRESSES: usize = 8;
 
 type Target = (IpAddr, Url);
 
+#[derive(Debug)]
+struct Answer {
+    at: Instant,
+    target: Target,
+    /// Whether a healthy server has shown the same page.
+    is_site_page: bool,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Absent {
     /// When the next round is due. `None` while no member is missing.
     due: Option<Instant>,
+    /// Since when the member has been missing.
+    since: Option<Instant>,
     running: BTreeMap<u64, (AppName, Target)>,
     /// The last answer of each site over each family.
-    answers: BTreeMap<(AppName, Family), (Instant, Target)>,
+    answers: BTreeMap<(AppName, Family), Answer>,
     /// The applications that answer only over IPv6, although both servers publish IPv4.
     without_ipv4: BTreeSet<AppName>,
     own_ipv4: OwnIpv4,
@@ -79,15 +93,32 @@ fn expects_ipv4(known: &Known, app: &App, addresses: &[IpAddr], earlier: Option<
     usable.iter().any(IpAddr::is_ipv4) && known.addresses.published(app).iter().any(IpAddr::is_ipv4)
 }
 
+impl Answer {
+    /// The answer among the `results` of a visit to `target`, if it keeps a server in DNS.
+    fn of(at: Instant, target: Target, results: &[AddressResult], earlier: Option<&Addresses>) -> Option<Self> {
+        let page = results.iter().find(|it| !it.is_local)?.page.as_ref()?;
+
+        // Another page than the usual one may be an apology.
+        let usual = earlier.and_then(Addresses::healthy_path);
+        if !(200..300).contains(&page.status) || usual.is_some_and(|path| path != page.path) {
+            return None;
+        }
+
+        Some(Self { at, target, is_site_page: earlier.is_some_and(|it| it.is_site_page(page)) })
+    }
+}
+
 impl Absent {
     /// Forgets the answers that are too old, or all if no member is missing.
     pub(super) fn update(&mut self, known: &Known, now: Instant) {
-        if known.missing_peer().is_none() {
+        let Some(member) = known.missing_peer() else {
             *self = Self::default();
-        } else {
-            self.due.get_or_insert(now);
-            self.answers.retain(|_, (at, _)| now.since(*at) < known.failover_time());
-        }
+            return;
+        };
+
+        self.due.get_or_insert(now);
+        self.since.get_or_insert(known.membership.silent_since(member).unwrap_or(now));
+        self.answers.retain(|_, it| now.since(it.at) < known.failover_time());
     }
 
     pub(super) fn is_due(&self, now: Instant) -> bool {
@@ -158,8 +189,8 @@ impl Absent {
     ) -> Vec<Target> {
         let mut targets = Vec::new();
         for family in Family::ALL {
-            match self.answers.get(&(app.clone(), family)).filter(|(at, _)| now.since(*at) <= period(known)) {
-                Some((_, target)) => targets.push(target.clone()),
+            match self.answers.get(&(app.clone(), family)).filter(|it| now.since(it.at) <= period(known)) {
+                Some(answer) => targets.push(answer.target.clone()),
                 None => {
                     let addresses = addresses.iter().filter(|it| Family::of(**it) == family);
                     targets.extend(addresses.flat_map(|address| urls.iter().map(|url| (*address, url.clone()))));
@@ -178,19 +209,31 @@ impl Absent {
         self.running.contains_key(&number) || self.own_ipv4.awaits(number)
     }
 
-    pub(super) fn finish(&mut self, now: Instant, number: u64, finding: &Finding, visited: &[Visited]) {
+    pub(super) fn finish(&mut self, known: &Known, now: Instant, number: u64, finding: &Finding, visited: &[Visited]) {
         match (self.running.remove(&number), finding) {
             (Some((app, target)), Finding::Addresses(results)) => {
-                // Another page than the usual one may be an apology.
-                let usual = earlier(visited, &app).and_then(Addresses::healthy_path);
-                let mut pages = results.iter().filter(|it| !it.is_local).filter_map(|it| it.page.as_ref());
-                if pages.any(|page| (200..300).contains(&page.status) && usual.is_none_or(|path| path == page.path)) {
-                    self.answers.insert((app, Family::of(target.0)), (now, target));
+                if let Some(answer) = Answer::of(now, target, results, earlier(visited, &app)) {
+                    self.record(known, app, answer);
                 }
             }
             (_, Finding::Connection(connection)) if self.own_ipv4.awaits(number) => self.own_ipv4.finish(*connection),
             _ => {}
         }
+    }
+
+    fn record(&mut self, known: &Known, app: AppName, answer: Answer) {
+        let key = (app, Family::of(answer.target.0));
+
+        // Only the last target is asked again. So a default site at port 443 must not displace the real one at port 80.
+        if let Some(last) = self.answers.get(&key)
+            && last.is_site_page
+            && last.target.1 != answer.target.1
+            && answer.at.since(last.at) <= period(known)
+        {
+            return;
+        }
+
+        self.answers.insert(key, answer);
     }
 
     /// The applications whose site answers on the missing member.
@@ -200,11 +243,28 @@ impl Absent {
         answers.map(|(app, _)| app.clone()).collect()
     }
 
+    /// The applications for which the missing member may be added to DNS, provided that they are [answering](Self::answering).
+    pub(super) fn recognised(&self, now: Instant) -> BTreeSet<AppName> {
+        // A server that nobody has looked after for days may have the right title and outdated data.
+        if self.since.is_none_or(|since| now.since(since) >= FORGET_AFTER) {
+            return BTreeSet::new();
+        }
+
+        // All its addresses would be added, and only the IPv4 address may have gone to a stranger.
+        let mut apps = BTreeSet::from_iter(self.answers.keys().map(|(app, _)| app.clone()));
+        for ((app, _), answer) in &self.answers {
+            if !answer.is_site_page {
+                apps.remove(app);
+            }
+        }
+        apps
+    }
+
     pub(super) fn lacks_ipv4(&self) -> bool {
         self.own_ipv4.is_broken()
     }
 
     pub(super) fn poll_timeout(&self, known: &Known) -> Option<Instant> {
-        self.answers.values().map(|(at, _)| *at + known.failover_time()).chain(self.due).min()
+        self.answers.values().map(|it| it.at + known.failover_time()).chain(self.due).min()
     }
 }

@@ -44,6 +44,8 @@ pub(super) struct Addresses {
     detection: Duration,
     /// The best page that another member has shown in its last visit.
     others_page: Option<Page>,
+    /// The digest of the page that this node has last shown while its check passed.
+    own_digest: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -158,6 +160,7 @@ impl Addresses {
             answered: BTreeSet::new(),
             detection: Duration::ZERO,
             others_page: None,
+            own_digest: None,
         });
         new.detection = app.time_to_down().map_or(Duration::ZERO, |(_, hanging)| app.interval + hanging);
         let mut old = std::mem::replace(&mut new.targets, targets(known, app));
@@ -197,6 +200,13 @@ impl Addresses {
         if let Some(page) = healthy.filter_map(|(_, it)| it.page.as_ref()).min_by_key(|page| page.status) {
             self.others_page = Some(page.clone());
         }
+
+        // Behind a NAT, a request for the own address may get the router's page.
+        let own = visit.iter().filter(|(target, it)| target.is_own && it.is_local && it.reply.grade() == Grade::Good);
+        if let Some(page) = own.filter_map(|(_, it)| it.page.as_ref()).min_by_key(|page| page.status) {
+            self.own_digest = page.digest;
+        }
+
         let verdicts: Vec<_> = self.targets.iter().map(|it| judge(&visit, it, result_of(it)?)).collect();
         for (target, verdict) in self.targets.iter_mut().zip(verdicts) {
             let before = target.failure.take();
@@ -226,6 +236,12 @@ impl Addresses {
     /// The path at which visitors have arrived while the other server was healthy.
     pub(super) fn healthy_path(&self) -> Option<&str> {
         self.others_page.as_ref().filter(|page| page.status < 300).map(|page| page.path.as_str())
+    }
+
+    /// Whether `page` is what this node or the other server has last shown while it was healthy.
+    pub(super) fn is_site_page(&self, page: &Page) -> bool {
+        let others_digest = self.others_page.as_ref().and_then(|it| it.digest);
+        page.digest.is_some() && [self.own_digest, others_digest].contains(&page.digest)
     }
 
     pub(super) fn has_answered(&self, address: &IpAddr) -> bool {
@@ -350,6 +366,7 @@ mod tests {
             answered: BTreeSet::new(),
             detection: Duration::ZERO,
             others_page: None,
+            own_digest: None,
         };
         let mut pause_after = |status| {
             let now = addresses.schedule.due;

@@ -160,6 +160,11 @@ impl Visits {
         self.absent.answering()
     }
 
+    /// See [`Known::recognised`].
+    pub(crate) fn recognised(&self, now: Instant) -> BTreeSet<AppName> {
+        self.absent.recognised(now)
+    }
+
     /// See [`Known::lacks_ipv4`].
     pub(crate) fn lacks_ipv4(&self) -> bool {
         self.absent.lacks_ipv4()
@@ -234,7 +239,7 @@ impl Visits {
 
     /// Takes the result of a visit, unless its plan has changed since.
     pub(crate) fn on_finding(&mut self, known: &Known, now: Now, number: u64, finding: &Finding) {
-        self.absent.finish(now.at, number, finding, &self.apps);
+        self.absent.finish(known, now.at, number, finding, &self.apps);
         for visited in &mut self.apps {
             let app = known.settings.apps.iter().find(|app| app.name == visited.app);
             match (visited.watch.as_mut().zip(app), finding) {

@@ -67,6 +67,8 @@ pub enum Invariant {
     OkIsTrue,
     /// Of two healthy servers, the backup does not replace the primary while it can ask for it.
     PrimaryStays,
+    /// An address that has left DNS and gone to a stranger is never published again.
+    NoStranger,
     /// Neither of two servers tells a receiver that the other's application is down because it was offline itself.
     NoFalseDeath,
     /// After healing, each incident that either of two servers has opened is resolved, however long they were apart.
@@ -77,7 +79,7 @@ pub enum Invariant {
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 34] = [
+    pub const ALL: [Self; 35] = [
         Self::OneVersion,
         Self::RolloutMajority,
         Self::OneValue,
@@ -109,6 +111,7 @@ impl Invariant {
         Self::Fence,
         Self::OkIsTrue,
         Self::PrimaryStays,
+        Self::NoStranger,
         Self::NoFalseDeath,
         Self::AllClear,
         Self::LoneFailureLeaves,

@@ -14,6 +14,7 @@ mod resolver;
 mod rollouts;
 mod runs;
 mod state;
+mod strangers;
 mod stream;
 mod turns;
 mod uptime;
@@ -236,6 +237,7 @@ impl Simulation {
 
     /// Lets the oracle judge the DNS records before they or the faults change.
     fn judge_records(&mut self) {
+        self.judge_strangers();
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
         let mut violations = self.oracle.judge_standbys(&truth, self.measures.records());
         // Storms without visitors have other reasons for a late removal, such as a hold or a failing provider.

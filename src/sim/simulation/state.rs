@@ -146,6 +146,7 @@ impl Simulation {
     /// Judges the invariants that hold when all faults have ended and the cluster has had time to recover.
     pub fn judge_healed(&mut self) {
         self.judge_uptime();
+        self.judge_strangers();
         for violation in self.oracle.judge_healed(&self.truth(), &self.zone, &self.handlers) {
             self.note(None, What::Broken(violation));
         }

@@ -12,6 +12,8 @@ use super::Simulation;
 
 /// How long the daemon waits for a silent address.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// The digest of the site's home page.
+const SITE_DIGEST: u64 = 0;
 
 /// Faults that only test visits notice, and what nodes have asked.
 #[derive(Debug, Default)]
@@ -22,6 +24,10 @@ pub struct Visits {
     pub paths: BTreeMap<(usize, IpAddr), Reply>,
     /// Addresses whose home page redirects to this path, which has the status 200.
     pub pages: BTreeMap<IpAddr, &'static str>,
+    /// Addresses whose page has another digest than the site's usual one.
+    pub digests: BTreeMap<IpAddr, Option<u64>>,
+    /// The addresses that belong to strangers now.
+    pub(super) strangers: BTreeSet<IpAddr>,
     /// Machines that visit and are visited only over IPv6. They still reach the witness and the provider that way.
     pub without_ipv4: BTreeSet<usize>,
     /// Machines that do not have their published addresses themselves.
@@ -92,9 +98,10 @@ impl Simulation {
         let forced = self.visits.paths.get(&(visitor, address)).or_else(|| self.visits.replies.get(&address));
         let reply = forced.cloned().unwrap_or_else(usual);
 
+        let digest = self.visits.digests.get(&address).copied().unwrap_or(Some(SITE_DIGEST));
         let page = match (&reply, self.visits.pages.get(&address)) {
-            (Reply::Status(_), Some(path)) => Some(Page { port: 80, path: (*path).into(), status: 200 }),
-            (Reply::Status(status), None) => Some(Page { port: 80, path: "/".into(), status: *status }),
+            (Reply::Status(_), Some(path)) => Some(Page { port: 80, path: (*path).into(), status: 200, digest }),
+            (Reply::Status(status), None) => Some(Page { port: 80, path: "/".into(), status: *status, digest }),
             _ => None,
         };
         AddressResult { address, is_local, reply, page }

@@ -10,7 +10,7 @@ use picored_core::types::event::{EventKind, Origin};
 use picored_core::types::rollout::{Probation, Task};
 use picored_core::types::snapshot::Snapshot;
 use picored_core::types::status::Phase;
-use picored_sim::{Calls, Command, Invariant, Order, Simulation, System, Template, What};
+use picored_sim::{Calls, Command, Invariant, Order, Simulation, System, Template, What, published};
 
 use crate::mixed::{dns, keys_after, release, with_interface};
 use crate::pair::{Layout, pair, pair_of, with_chat};
@@ -43,7 +43,7 @@ fn site(invariant: Invariant) -> Simulation {
     if invariant == Invariant::PrimaryStays {
         return pair(1, Layout::Backup, false);
     }
-    if matches!(invariant, Invariant::NoFalseDeath | Invariant::AllClear) {
+    if matches!(invariant, Invariant::NoFalseDeath | Invariant::AllClear | Invariant::NoStranger) {
         return pair_of(with_chat(), 1, Layout::Equal, false);
     }
     if invariant == Invariant::VerifiedTokens {
@@ -520,6 +520,25 @@ fn without_asking_its_site_a_broken_link_replaces_the_primary() {
         let cuts = simulation.cut_off(0);
         simulation.run(secs(60));
         simulation.mend(&cuts);
+    });
+}
+
+#[test]
+fn without_comparing_pages_a_failing_server_publishes_a_stranger() {
+    control(Invariant::NoStranger, |simulation, has_bug| {
+        restart(simulation, 0..2, has_bug.then_some(Safeguards::without(Safeguard::SitePage)));
+        simulation.run(secs(30));
+        simulation.power_off(1);
+        simulation.run(secs(30));
+
+        simulation.give_to_stranger(published(1, 0)[0], Some(7));
+        simulation.set_apps(0, false);
+        simulation.run(secs(40));
+
+        simulation.set_apps(0, true);
+        simulation.remove_strangers();
+        simulation.start(1);
+        simulation.run(secs(60));
     });
 }
 

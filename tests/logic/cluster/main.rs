@@ -41,6 +41,7 @@ mod scale;
 mod seeds;
 mod setting;
 mod standby;
+mod strangers;
 mod takeover;
 mod troubles;
 mod turns;

@@ -100,6 +100,8 @@ pub(crate) struct Known {
     pub(crate) is_peer_back: bool,
     /// The applications whose site still answers on that server.
     pub(crate) answering: BTreeSet<AppName>,
+    /// The applications whose page there is still the site's, so that the server may be added to DNS.
+    pub(crate) recognised: BTreeSet<AppName>,
     /// Whether a site answers there only over IPv6, and this node does not reach its witness over IPv4 either.
     pub(crate) lacks_ipv4: bool,
     /// Whether members from before this node's start still have time to return, before their addresses are removed.
@@ -160,6 +162,7 @@ impl Known {
             stopped_peer: None,
             is_peer_back: false,
             answering: BTreeSet::new(),
+            recognised: BTreeSet::new(),
             lacks_ipv4: false,
             awaits_returns: true,
             settings,
