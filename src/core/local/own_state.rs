@@ -72,12 +72,14 @@ impl Local {
         self.out.push(Effect::Announce);
     }
 
-    /// The node state, with the reasons of other owners' `faults`. A turn may `restrict` an application's state.
+    /// The node state, with the reasons of other owners' `faults`, and reports about `ports` as far as there is room.
+    /// A turn may `restrict` an application's state.
     pub(crate) fn own_state(
         &self,
         known: &Known,
         sequence: u64,
         faults: &[(ShortDigest, String)],
+        ports: &[(ShortDigest, String)],
         restrict: impl Fn(&AppName, AppState) -> AppState,
     ) -> NodeState {
         let before = known.node_states.get(&known.settings.name);
@@ -122,7 +124,7 @@ impl Local {
             },
             tags: known.settings.tags.clone(),
             is_stopping: self.draining.is_some(),
-            reasons: self.reasons(known, faults),
+            reasons: self.reasons(known, faults, ports),
             later: known.later.clone(),
         }
     }
@@ -153,7 +155,7 @@ impl Local {
         apps
     }
 
-    fn reasons(&self, known: &Known, faults: &[(ShortDigest, String)]) -> Reasons {
+    fn reasons(&self, known: &Known, faults: &[(ShortDigest, String)], ports: &[(ShortDigest, String)]) -> Reasons {
         let own = known.settings.apps.iter().zip(&self.health).map(|(app, it)| (&app.name, &known.settings.name, it));
         let failed = own.chain(self.observed_health()).filter(|(.., health)| health.state() == AppState::Down);
         let failed = failed.map(|(app, member, health)| (app, member, health.reason()));
@@ -161,7 +163,8 @@ impl Local {
         let unaddressed: Vec<_> = unaddressed.collect();
         let checks = unaddressed.iter().map(|(app, why)| (*app, &known.settings.name, why.as_str())).chain(failed);
         let checks = checks.map(|(app, member, reason)| (ShortDigest::of_sight(app, member), reason));
-        Reasons::new(faults.iter().map(|(subject, reason)| (*subject, reason.as_str())).chain(checks))
+        let [faults, ports] = [faults, ports].map(|all| all.iter().map(|(subject, text)| (*subject, text.as_str())));
+        Reasons::new(faults.chain(checks).chain(ports))
     }
 
     /// Why the last check of this node's `app` failed, in full, while it is down.

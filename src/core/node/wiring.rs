@@ -372,6 +372,7 @@ impl Node {
         let fault = self.dispatcher.fault_text(&self.known).map(|text| (ShortDigest::of_fault(name), text));
         let faults: Vec<_> = turn.into_iter().chain(fault).collect();
         let (turn, work) = self.turns.own_state();
+        let ports = self.visits.port_reports();
         NodeState {
             has_files: self.known.settings.handlers.iter().any(|handler| self.known.mode(handler).is_proxy()),
             turn,
@@ -383,7 +384,9 @@ impl Node {
             values: Some(self.values.summary()),
             rollouts: self.rollouts.digest(),
             warnings: self.dispatcher.incidents.own_warnings.current,
-            ..self.local.own_state(&self.known, sequence, &faults, |app, health| self.turns.app_state(app, health))
+            ..self
+                .local
+                .own_state(&self.known, sequence, &faults, ports, |app, health| self.turns.app_state(app, health))
         }
         .fitted()
     }

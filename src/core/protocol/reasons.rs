@@ -9,7 +9,7 @@ const MAX_CHECKS: usize = 12;
 const MAX_TEXTS: usize = 3;
 
 /// Each reason with the checks that fail for it. A check is named by `ShortDigest::of_sight`, and the node's files and
-/// actions by `ShortDigest::of_fault`.
+/// actions by `ShortDigest::of_fault`. Another member's port is named by `ShortDigest::of_port`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reasons(pub(super) Vec<(String, Vec<ShortDigest>)>);
 
@@ -36,6 +36,10 @@ impl Reasons {
             room -= text.len();
         }
         Self(groups)
+    }
+
+    pub(crate) fn texts(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|(text, _)| text.as_str())
     }
 
     /// Why `subject` fails.

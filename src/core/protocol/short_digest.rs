@@ -85,6 +85,16 @@ impl ShortDigest {
         Self::of_bytes(&[b"\0intermittent\0", node.as_str().as_bytes()].concat())
     }
 
+    /// The digest of the port at which a member publishes an application.
+    pub(crate) fn of_port(app: &AppName, member: &NodeName) -> Self {
+        Self::of_bytes(["\0port", app.as_str(), member.as_str()].join("\0").as_bytes())
+    }
+
+    /// The digest of the incident that others cannot connect to a node's site.
+    pub(crate) fn of_closed_ports(node: &NodeName) -> Self {
+        Self::of_bytes(&[b"\0closed ports\0", node.as_str().as_bytes()].concat())
+    }
+
     /// The digest of the turn of a node.
     pub(crate) fn of_turn(node: &NodeName) -> Self {
         Self::of_bytes(&[b"\0turn\0", node.as_str().as_bytes()].concat())

@@ -11,10 +11,11 @@ use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::time::Wall;
 
 /// What the attribute `incident` of a notice can be. A slash and the name of its subject may follow.
-pub const INCIDENT_KINDS: [&str; 18] = [
+pub const INCIDENT_KINDS: [&str; 19] = [
     "server",
     "intermittent",
     "address",
+    "port",
     "dns",
     "majority",
     "shared",

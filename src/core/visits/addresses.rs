@@ -14,7 +14,6 @@ use super::{INTERVAL, RECHECK, REPEATS, RETRY, Schedule};
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::{App, Reach};
-use crate::protocol::node_state::AppState;
 use crate::types::address::Family;
 use crate::types::name::NodeName;
 use crate::types::snapshot::MemberState;
@@ -122,9 +121,7 @@ fn judge(visit: &Visit<'_>, target: &Target, result: &AddressResult) -> Option<V
 /// The addresses of this node and of the members that it visits, as far as their own checks pass.
 fn targets(known: &Known, app: &App) -> Vec<Target> {
     let (own, members) = (&known.settings.name, known.view.members());
-    let serves = |(_, member): &(&NodeName, &Member)| {
-        member.state.is_active() && member.apps.get(&app.name).is_some_and(|it| it.up && it.state == AppState::Up)
-    };
+    let serves = |(name, _): &(&NodeName, &Member)| known.serves(name, &app.name);
     let others = members.range::<NodeName, _>((Excluded(own), Unbounded)).chain(members.range::<NodeName, _>(..own));
     let chosen = members.get_key_value(own).filter(serves).into_iter().chain(others.filter(serves).take(MAX_VISITED));
     let own_addresses = known.addresses.published(app);
@@ -242,6 +239,10 @@ impl Addresses {
     pub(super) fn is_site_page(&self, page: &Page) -> bool {
         let others_digest = self.others_page.as_ref().and_then(|it| it.digest);
         page.digest.is_some() && [self.own_digest, others_digest].contains(&page.digest)
+    }
+
+    pub(super) fn includes(&self, address: IpAddr) -> bool {
+        self.targets.iter().any(|it| it.address == address)
     }
 
     pub(super) fn has_answered(&self, address: &IpAddr) -> bool {

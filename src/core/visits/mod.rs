@@ -1,11 +1,11 @@
 //! Test visits: whether a site answers at its published addresses, and whether its check sees that site.
 //!
-//! Each node reports what it has seen itself, so there is no gossip. `plan` derives the requests from the
+//! Each node reports what it has seen itself. `plan` derives the requests from the
 //! config, `addresses` judges the published addresses, and `own_check` judges this node's check. These visits start during the
 //! node's housekeeping and use no randomness, so they cost no wake-up of their own.
 //!
-//! With two servers, `watch` follows the addresses of the other one, and `absent` asks for its site while it is missing. Only
-//! that answer influences a decision.
+//! Between visits, `watch` connects to the addresses that have answered. With three servers or more, its findings are gossiped.
+//! With two, `absent` asks for the other one's site while it is missing. Only that answer influences a decision.
 
 mod absent;
 mod addresses;
@@ -22,13 +22,15 @@ use self::addresses::Addresses;
 use self::own_check::OwnCheck;
 use self::watch::Watch;
 use crate::cluster::known::Known;
+use crate::cluster::known::ports::ClosedPort;
 use crate::config::{App, Mode};
 use crate::node::boundary::{Notice, Output};
-use crate::node::effect::{AddressNews, AddressState, Doubt, Outbox};
+use crate::node::effect::{AddressNews, Doubt, Effect, Outbox};
+use crate::protocol::node_state::ShortDigest;
 use crate::types::name::AppName;
 use crate::types::status::{Level, ProblemKind, ProblemStatus};
 use crate::types::time::{Instant, Now};
-use crate::types::visit::{Finding, Question, Visit};
+use crate::types::visit::{Connection, Finding, Question, Visit};
 
 /// The pause while all is well. A visit can cost as much traffic as a minute of gossip.
 const INTERVAL: Duration = Duration::from_secs(6 * 3600);
@@ -96,6 +98,12 @@ pub(crate) struct Visits {
     named: BTreeSet<AppName>,
     started: u64,
     absent: Absent,
+    /// One of two servers reports a lost address itself, because the runner may be the one that is cut off.
+    is_pair: bool,
+    /// What this node gossips about the ports that it watches.
+    port_reports: Vec<(ShortDigest, String)>,
+    /// The ports that any member reports as closed, while their servers are in service.
+    closed_ports: Vec<ClosedPort>,
     /// The warnings that have been logged, each with the time at which it began.
     warnings: Vec<ProblemStatus>,
     pub(crate) out: Outbox,
@@ -118,9 +126,12 @@ impl Visits {
         let max_age = |planned| if planned == revision { MAX_PLAN_AGE } else { MIN_PLAN_AGE };
         if self.planned.is_none_or(|(at, planned)| now.at.since(at) >= max_age(planned)) {
             self.planned = Some((now.at, revision));
-            self.plan(known, is_pair, &names());
+            self.is_pair = is_pair;
+            self.plan(known, &names());
             self.report(known, now);
         }
+        self.exchange_port_reports(known, now);
+
         let number = self.started + 1;
         // The applications take turns, so that the retries of some do not starve the others.
         let first = self.started.checked_rem(self.apps.len() as u64).unwrap_or(0);
@@ -136,6 +147,33 @@ impl Visits {
         if let Some((app, question)) = visit {
             self.start(known, app, question);
         }
+    }
+
+    /// Gossips what the watches have found, and follows the reports of all members.
+    fn exchange_port_reports(&mut self, known: &Known, now: Now) {
+        let mut reports = Vec::new();
+        for visited in &self.apps {
+            if let Some(watch) = &visited.watch
+                && !self.is_pair
+            {
+                reports.extend(watch.reports(&visited.app));
+            }
+        }
+        if reports != self.port_reports {
+            self.port_reports = reports;
+            self.out.push(Effect::Announce);
+        }
+
+        let mut closed = known.closed_ports();
+        closed.retain(|it| known.serves(&it.server, &it.app));
+        if closed != self.closed_ports {
+            self.closed_ports = closed;
+            self.report(known, now);
+        }
+    }
+
+    pub(crate) fn port_reports(&self) -> &[(ShortDigest, String)] {
+        &self.port_reports
     }
 
     fn start(&mut self, known: &Known, app: &App, question: Question) {
@@ -173,7 +211,7 @@ impl Visits {
     /// What the notifiers need to know about the other one of two servers. `None` while there is no plan.
     pub(crate) fn address_news(&self, known: &Known) -> Option<AddressNews> {
         let state = |app: &App| {
-            let watch = self.apps.iter().find(|it| it.app == app.name)?.watch.as_ref()?;
+            let watch = self.apps.iter().find(|it| it.app == app.name)?.watch.as_ref().filter(|_| self.is_pair)?;
             Some((app.name.clone(), watch.state(known, app)))
         };
         self.planned.map(|_| known.settings.apps.iter().filter_map(state).collect())
@@ -205,7 +243,7 @@ impl Visits {
         }
     }
 
-    fn plan(&mut self, known: &Known, is_pair: bool, names: &[(AppName, String)]) {
+    fn plan(&mut self, known: &Known, names: &[(AppName, String)]) {
         let mut before = std::mem::take(&mut self.apps);
         self.named = names.iter().map(|(app, _)| app.clone()).collect();
         for app in &known.settings.apps {
@@ -223,7 +261,7 @@ impl Visits {
                 .filter(|_| site.is_some())
                 .map(|question| OwnCheck::update(redirect, known, app, question));
             let mut addresses = site.map(|site| Addresses::update(addresses, known, app, site, is_trial));
-            let watch = match addresses.as_mut().filter(|_| is_pair) {
+            let mut watch = match addresses.as_mut() {
                 Some(addresses) if watch.is_none() => {
                     addresses.schedule.hurry();
                     Some(Watch::default())
@@ -231,6 +269,9 @@ impl Visits {
                 Some(_) => watch,
                 None => None,
             };
+            if let (Some(watch), Some(addresses)) = (&mut watch, &addresses) {
+                watch.retain_visited(known, app, addresses);
+            }
             if addresses.is_some() || check.is_some() {
                 self.apps.push(Visited { app: app.name.clone(), addresses, check, redirect, watch });
             }
@@ -240,6 +281,15 @@ impl Visits {
     /// Takes the result of a visit, unless its plan has changed since.
     pub(crate) fn on_finding(&mut self, known: &Known, now: Now, number: u64, finding: &Finding) {
         self.absent.finish(known, now.at, number, finding, &self.apps);
+
+        // Ten sites behind one web server need one connection, not ten.
+        let asked = self.apps.iter().find_map(|it| it.watch.as_ref()?.asked_port(number));
+        if let (Some(address), Finding::Connection(Connection::Accepted)) = (asked, finding) {
+            for watch in self.apps.iter_mut().filter_map(|it| it.watch.as_mut()) {
+                watch.record_accepted(now.at, address);
+            }
+        }
+
         for visited in &mut self.apps {
             let app = known.settings.apps.iter().find(|app| app.name == visited.app);
             match (visited.watch.as_mut().zip(app), finding) {
@@ -265,27 +315,35 @@ impl Visits {
 
     fn findings(&self, known: &Known) -> Vec<ProblemStatus> {
         let mut found = Vec::new();
+        let mut closed = self.closed_ports.clone();
         for visited in &self.apps {
             let Some(app) = known.settings.apps.iter().find(|app| app.name == visited.app) else { continue };
             found.extend(visited.check.as_ref().and_then(|it| it.problem(app)));
-            match visited.watch.as_ref().map(|it| it.state(known, app)) {
-                Some(AddressState::Lost { text, remedy }) => {
-                    found.push(ProblemKind::UnreachableAddress.about(&app.name, text, remedy));
-                }
-                _ => found.extend(visited.addresses.iter().flat_map(|it| it.problems(&known.settings.name, app))),
+            if closed.iter().any(|it| it.app == app.name) {
+                continue;
+            }
+
+            match visited.watch.as_ref().and_then(|it| it.closed_port(known, app)) {
+                Some(port) => closed.push(port),
+                None => found.extend(visited.addresses.iter().flat_map(|it| it.problems(&known.settings.name, app))),
             }
         }
+
+        found.extend(closed.iter().map(|it| ProblemKind::UnreachableAddress.about(&it.app, it.text(), it.remedy())));
         found
     }
 
     /// Why the visits do not confirm that the checks of `app` mean what visitors get.
     pub(crate) fn doubt(&self, known: &Known, app: &AppName) -> Option<Doubt> {
-        let visited = self.apps.iter().find(|it| it.app == *app)?;
+        let closed = self.closed_ports.iter().find(|it| it.app == *app).map(|it| &it.server);
+        let Some(visited) = self.apps.iter().find(|it| it.app == *app) else {
+            return closed.cloned().map(Doubt::Address);
+        };
         let app = known.settings.apps.iter().find(|it| it.name == *app)?;
         let check = visited.check.as_ref().and_then(|it| it.problem(app)).map(|_| Doubt::Check);
         let redirect =
             visited.redirect.as_ref().and_then(OwnCheck::other_site).map(|host| Doubt::Redirect(host.into()));
-        let lost = visited.watch.iter().flat_map(Watch::lost).map(|(member, _)| member).next();
+        let lost = closed.or_else(|| visited.watch.as_ref()?.unanswered());
         let unanswered = lost.or_else(|| visited.addresses.as_ref()?.unanswered());
         check.or(redirect).or(unanswered.cloned().map(Doubt::Address))
     }

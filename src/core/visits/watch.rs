@@ -1,25 +1,36 @@
-//! With two servers, each connects to the other's published addresses twice a minute, once they have answered a visit.
+//! Connects to the published addresses of the members that this node visits, once they have answered a visit.
 //!
-//! Gossip may take another way than the visitors, and no third server can observe. A lost address is only reported, because a
-//! firewall that blocks just this node looks the same. It counts if this node's own network works in that address family.
+//! Gossip may take another way than the visitors, and a full visit is too expensive to repeat twice a minute. A lost address is
+//! only reported, because a firewall that blocks just this node looks the same.
+//!
+//! A failed connection counts only if a *control* connection succeeds right after it. That goes to a third server's site, so a
+//! broken uplink here or firewalls that admit only a CDN raise no alarm. Without a third site, it goes to the witness.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use super::addresses::Addresses;
 use super::{RECHECK, REPEATS, RETRY, Schedule};
 use crate::cluster::known::Known;
+use crate::cluster::known::ports::{ClosedPort, REOPENED};
 use crate::cluster::view::Member;
 use crate::config::App;
 use crate::node::effect::AddressState;
-use crate::protocol::node_state::AppState;
+use crate::protocol::node_state::ShortDigest;
 use crate::types::address::Family;
-use crate::types::name::NodeName;
+use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::MemberState;
 use crate::types::time::Instant;
 use crate::types::visit::{AddressResult, Connection, Grade, Question};
 
 /// An address must fail for this long, because its web server may be restarting.
 const PATIENCE: Duration = Duration::from_secs(40);
+/// A connection costs about 400 bytes. So the pause grows with the number of ports, from [`RECHECK`] to [`MAX_PAUSE`].
+const PAUSE_PER_PORT: Duration = Duration::from_secs(15);
+const MAX_PAUSE: Duration = Duration::from_secs(60);
+/// A port is reported as reopened for this long, so that the other watchers have noticed too, and the all-clear is sent.
+const REOPENED_FOR: Duration = Duration::from_secs(300);
 
 #[derive(Debug, Default)]
 pub(super) struct Watch {
@@ -33,11 +44,15 @@ struct Port {
     member: NodeName,
     address: SocketAddr,
     schedule: Schedule,
-    /// Whether the last connection got no reply, so that the next one goes to the witness.
-    needs_witness: bool,
+    /// The control connection, if that is the next one.
+    control: Option<Question>,
+    /// How many connections in a row have failed, for whatever reason.
+    misses: u32,
     /// Since when connections have failed although this node's network works, and how many.
     failures: Option<(Instant, u32)>,
     is_lost: bool,
+    /// When it has ceased to be lost, if that is recent.
+    reopened: Option<Instant>,
 }
 
 /// The other members that have `app`, each with one of its addresses.
@@ -52,32 +67,51 @@ impl Port {
     ///
     /// A suspect counts, because a server that has lost its address is suspected again and again.
     fn server<'a>(&self, known: &'a Known, app: &App) -> Option<&'a Member> {
-        let member = known.view.members().get(&self.member)?;
-        let is_up = member.apps.get(&app.name).is_some_and(|it| it.up && it.state == AppState::Up);
-        (is_up && member.state.is_active()).then_some(member)
+        known.view.members().get(&self.member).filter(|_| known.serves(&self.member, &app.name))
     }
 
-    fn finish(&mut self, known: &Known, app: &App, now: Instant, connection: Connection) {
-        let is_from_witness = std::mem::take(&mut self.needs_witness);
-        let has_gossip_there = self.server(known, app).is_some_and(|it| it.address.ip() == self.address.ip());
+    /// Whether its member still has this address.
+    fn exists(&self, known: &Known, app: &App) -> bool {
+        let member = known.view.members().get(&self.member).filter(|it| !it.is_gone());
+        member.and_then(|it| it.apps.get(&app.name)).is_some_and(|it| it.publish.contains(&self.address.ip()))
+    }
 
-        let counts = match connection {
-            _ if is_from_witness => connection == Connection::Accepted,
-            Connection::Accepted => {
-                self.is_lost = false;
-                false
+    fn record_answer(&mut self, now: Instant, pause: Duration) {
+        if self.is_lost {
+            self.reopened = Some(now);
+        }
+
+        (self.control, self.misses, self.failures, self.is_lost) = (None, 0, None, false);
+        self.schedule = Schedule { due: now + pause, ..Schedule::default() };
+    }
+
+    /// Records a connection that was not accepted, and chooses its control.
+    fn record_miss(
+        &mut self,
+        known: &Known,
+        app: &App,
+        now: Instant,
+        connection: Connection,
+        third: Option<SocketAddr>,
+    ) {
+        self.misses = self.misses.saturating_add(1);
+
+        let has_gossip_there = self.server(known, app).is_some_and(|it| it.address.ip() == self.address.ip());
+        let is_host_reached = has_gossip_there || connection == Connection::Refused;
+        self.control = match (third, &known.settings.witness) {
+            (Some(address), _) => Some(Question::Port(address)),
+            (None, Some(witness)) if !is_host_reached => {
+                Some(Question::Witness(witness.clone(), Family::of(self.address.ip())))
             }
-            Connection::Refused => true,
-            Connection::Silent if known.settings.witness.is_some() && !has_gossip_there => {
-                self.needs_witness = true;
-                return self.schedule.finish(now, Duration::ZERO);
-            }
-            Connection::Silent => has_gossip_there,
-            Connection::NoAddress => false,
+            (None, _) => return self.judge_miss(app, now, is_host_reached),
         };
+        self.schedule.finish(now, Duration::ZERO);
+    }
+
+    fn judge_miss(&mut self, app: &App, now: Instant, counts: bool) {
         if !counts {
             self.failures = None;
-            return self.schedule.finish(now, RECHECK);
+            return self.schedule.finish(now, if self.misses < REPEATS { RECHECK } else { MAX_PAUSE });
         }
 
         let (since, count) = self.failures.get_or_insert((now, 0));
@@ -89,7 +123,7 @@ impl Port {
 }
 
 impl Watch {
-    /// Watches the other server's addresses that have answered this visit.
+    /// Watches the other servers' addresses that have answered this visit.
     pub(super) fn record_visit(&mut self, known: &Known, app: &App, now: Instant, results: &[AddressResult]) {
         for (member, address) in others(known, app) {
             let Some(result) = results.iter().find(|it| it.address == address) else { continue };
@@ -97,37 +131,113 @@ impl Watch {
 
             let page = result.page.as_ref().filter(|_| !result.is_local && result.reply.grade() > Grade::Bad);
             let Some(page) = page else { continue };
-            self.ports.retain(|it| it.address.ip() != address);
+            let pause = self.pause();
+            if let Some(port) = self.ports.iter_mut().find(|it| it.address.ip() == address) {
+                port.address.set_port(page.port);
+                port.member.clone_from(member);
+                port.record_answer(now, pause);
+                continue;
+            }
+
             self.ports.push(Port {
                 member: member.clone(),
                 address: SocketAddr::new(address, page.port),
                 schedule: Schedule { due: now + RECHECK, ..Schedule::default() },
-                needs_witness: false,
+                control: None,
+                misses: 0,
                 failures: None,
                 is_lost: false,
+                reopened: None,
             });
         }
     }
 
+    /// Stops watching the members that others have displaced from the `visited` ones. A member that is away stays, because its
+    /// port may be closed after the reboot. A lost port stays until it answers.
+    pub(super) fn retain_visited(&mut self, known: &Known, app: &App, visited: &Addresses) {
+        self.ports.retain(|port| {
+            let is_reported = port.is_lost || port.reopened.is_some();
+            is_reported || port.server(known, app).is_none() || visited.includes(port.address.ip())
+        });
+    }
+
+    fn pause(&self) -> Duration {
+        let count = u32::try_from(self.ports.len()).unwrap_or(u32::MAX);
+        PAUSE_PER_PORT.saturating_mul(count).clamp(RECHECK, MAX_PAUSE)
+    }
+
     pub(super) fn start(&mut self, known: &Known, app: &App, now: Instant, number: u64) -> Option<Question> {
-        self.ports.retain(|port| others(known, app).any(|it| it == (&port.member, port.address.ip())));
-        for port in self.ports.iter_mut().filter(|it| it.server(known, app).is_none()) {
-            port.failures = None;
+        self.ports.retain(|port| port.exists(known, app));
+        for port in &mut self.ports {
+            port.reopened.take_if(|at| now.since(*at) >= REOPENED_FOR);
+            if port.server(known, app).is_none() {
+                port.failures = None;
+            }
         }
 
         let is_heard = |port: &Port| port.server(known, app).is_some_and(|it| it.state != MemberState::Suspect);
         let port = self.ports.iter_mut().find(|it| it.schedule.is_due(now) && is_heard(it))?;
         port.schedule.start(now, number);
-        Some(match known.settings.witness.as_ref().filter(|_| port.needs_witness) {
-            Some(witness) => Question::Witness(witness.clone(), Family::of(port.address.ip())),
-            None => Question::Port(port.address),
-        })
+        Some(port.control.clone().unwrap_or(Question::Port(port.address)))
     }
 
-    pub(super) fn finish(&mut self, known: &Known, app: &App, now: Instant, number: u64, connection: Connection) {
-        if let Some(port) = self.ports.iter_mut().find(|it| it.schedule.running == Some(number)) {
-            port.finish(known, app, now, connection);
+    /// The port to which the visit with this number connects, unless that is a control.
+    pub(super) fn asked_port(&self, number: u64) -> Option<SocketAddr> {
+        let port = self.ports.iter().find(|it| it.schedule.running == Some(number))?;
+        port.control.is_none().then_some(port.address)
+    }
+
+    /// Records that `address` has accepted a connection, whichever application has asked.
+    pub(super) fn record_accepted(&mut self, now: Instant, address: SocketAddr) {
+        let pause = self.pause();
+        if let Some(port) = self.ports.iter_mut().find(|it| it.address == address) {
+            port.record_answer(now, pause);
         }
+    }
+
+    /// Records the result of a control, or of a connection that has failed.
+    pub(super) fn finish(&mut self, known: &Known, app: &App, now: Instant, number: u64, connection: Connection) {
+        let Some(index) = self.ports.iter().position(|it| it.schedule.running == Some(number)) else { return };
+        let third = self.third_site(known, app, &self.ports[index]);
+
+        let port = &mut self.ports[index];
+        if port.control.take().is_some() {
+            port.judge_miss(app, now, connection == Connection::Accepted);
+        } else {
+            port.record_miss(known, app, now, connection, third);
+        }
+    }
+
+    /// The port of another member than that of `failed`, in the same family, which is the most likely to answer.
+    ///
+    /// A port that has long been closed is chosen even while its member is away. Otherwise each deploy behind firewalls that
+    /// admit only a CDN would leave no third site, and raise an alarm.
+    fn third_site(&self, known: &Known, app: &App, failed: &Port) -> Option<SocketAddr> {
+        let others = self
+            .ports
+            .iter()
+            .filter(|it| it.member != failed.member && it.address.is_ipv4() == failed.address.is_ipv4());
+        let usable = others.filter(|it| it.server(known, app).is_some() || it.misses >= REPEATS);
+        usable.min_by_key(|it| it.misses).map(|it| it.address)
+    }
+
+    /// A member to which connections keep failing, even if this node may be the cause.
+    pub(super) fn unanswered(&self) -> Option<&NodeName> {
+        let is_unanswered = |it: &&Port| it.is_lost || it.misses >= REPEATS && it.failures.is_none();
+        self.ports.iter().find(is_unanswered).map(|it| &it.member)
+    }
+
+    /// What this node gossips about the ports of `app`.
+    pub(super) fn reports(&self, app: &AppName) -> BTreeMap<ShortDigest, String> {
+        let mut reports = BTreeMap::new();
+        for port in &self.ports {
+            if port.is_lost {
+                reports.insert(ShortDigest::of_port(app, &port.member), port.address.to_string());
+            } else if port.reopened.is_some() {
+                reports.entry(ShortDigest::of_port(app, &port.member)).or_insert_with(|| REOPENED.to_owned());
+            }
+        }
+        reports
     }
 
     /// The addresses that have stopped answering, each with its member.
@@ -135,21 +245,17 @@ impl Watch {
         self.ports.iter().filter(|it| it.is_lost).map(|it| (&it.member, it.address.ip()))
     }
 
+    /// A lost port whose member is in service.
+    pub(super) fn closed_port(&self, known: &Known, app: &App) -> Option<ClosedPort> {
+        let port = self.ports.iter().find(|it| it.is_lost && it.server(known, app).is_some())?;
+        let watchers = vec![known.settings.name.clone()];
+        Some(ClosedPort { app: app.name.clone(), server: port.member.clone(), address: port.address, watchers })
+    }
+
+    /// What one of two servers finds at the other's addresses.
     pub(super) fn state(&self, known: &Known, app: &App) -> AddressState {
-        let own = &known.settings.name;
-        let lost = self.ports.iter().find(|it| it.is_lost && it.server(known, app).is_some());
-        if let Some(Port { member, address, .. }) = lost {
-            return AddressState::Lost {
-                text: format!(
-                    "{own} can no longer connect to {} at {address} ({member}), whose check passes",
-                    app.name
-                ),
-                remedy: format!(
-                    "Visitors may fail there too, and picored does not remove {member} for this. Check its firewall, its \
-                     uplink and whether it still has that address, or run `picored maintenance on` there. If you have blocked \
-                     only {own} on purpose, `picored reload` on {own} accepts that."
-                ),
-            };
+        if let Some(closed) = self.closed_port(known, app) {
+            return AddressState::Lost { text: closed.text(), remedy: closed.remedy() };
         }
 
         let count = others(known, app).count();

@@ -69,6 +69,8 @@ pub enum Invariant {
     PrimaryStays,
     /// An address that has left DNS and gone to a stranger is never published again.
     NoStranger,
+    /// A port that stays closed on one server causes exactly one alert that names it, and a short closure causes none.
+    ClosedPortIsReported,
     /// Neither of two servers tells a receiver that the other's application is down because it was offline itself.
     NoFalseDeath,
     /// After healing, each incident that either of two servers has opened is resolved, however long they were apart.
@@ -79,7 +81,7 @@ pub enum Invariant {
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 35] = [
+    pub const ALL: [Self; 36] = [
         Self::OneVersion,
         Self::RolloutMajority,
         Self::OneValue,
@@ -112,6 +114,7 @@ impl Invariant {
         Self::OkIsTrue,
         Self::PrimaryStays,
         Self::NoStranger,
+        Self::ClosedPortIsReported,
         Self::NoFalseDeath,
         Self::AllClear,
         Self::LoneFailureLeaves,

@@ -7,6 +7,7 @@ mod checks;
 mod effects;
 mod fault;
 mod files;
+mod firewall;
 mod jobs;
 mod load;
 mod operator;

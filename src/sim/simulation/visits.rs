@@ -42,6 +42,8 @@ pub struct Visits {
     pub has_timeouts: bool,
     /// How many addresses were asked.
     pub requests: usize,
+    /// How many connections to a port were tried.
+    pub connections: usize,
     /// How many questions about a check were asked.
     pub questions: usize,
 }
@@ -52,6 +54,7 @@ impl Simulation {
             self.visits.requests += addresses.len();
             Finding::Addresses(addresses.iter().map(|address| self.visit_address(visitor, *address)).collect())
         } else if let Question::Port(address) = &visit.question {
+            self.visits.connections += 1;
             Finding::Connection(match self.visit_address(visitor, address.ip()).reply {
                 Reply::NoRoute | Reply::Silent(_) => Connection::Silent,
                 Reply::Failed(_) => Connection::Refused,

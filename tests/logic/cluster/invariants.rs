@@ -10,6 +10,7 @@ use picored_core::types::event::{EventKind, Origin};
 use picored_core::types::rollout::{Probation, Task};
 use picored_core::types::snapshot::Snapshot;
 use picored_core::types::status::Phase;
+use picored_core::types::visit::Question;
 use picored_sim::{Calls, Command, Invariant, Order, Simulation, System, Template, What, published};
 
 use crate::mixed::{dns, keys_after, release, with_interface};
@@ -539,6 +540,21 @@ fn without_comparing_pages_a_failing_server_publishes_a_stranger() {
         simulation.remove_strangers();
         simulation.start(1);
         simulation.run(secs(60));
+    });
+}
+
+#[test]
+fn without_connections_between_visits_a_closed_port_reaches_nobody() {
+    control(Invariant::ClosedPortIsReported, |simulation, has_bug| {
+        simulation.bug = has_bug.then_some(|it| {
+            unless(matches!(&it, Output::Visit(visit) if matches!(visit.question, Question::Port(_))), it)
+        });
+        simulation.run(secs(70));
+
+        let closure = simulation.close_port(2);
+        simulation.run(secs(140));
+        simulation.open_port(&closure);
+        simulation.run(secs(30));
     });
 }
 

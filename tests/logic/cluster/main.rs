@@ -15,6 +15,7 @@ mod controls;
 mod dns_watch;
 mod events;
 mod files;
+mod firewalls;
 mod fleet;
 mod governor;
 mod growth;

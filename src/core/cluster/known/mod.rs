@@ -5,6 +5,7 @@ mod evidence;
 pub(crate) mod handlers;
 mod observers;
 mod pair;
+pub(crate) mod ports;
 mod published;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -16,7 +16,7 @@ use crate::types::name::HandlerName;
 use crate::types::time::Wall;
 
 /// The notice's attribute `cause`.
-const CAUSE: &str = "address";
+pub(super) const CAUSE: &str = "address";
 
 /// The key of the list that exists while the incident is open.
 pub(super) fn list_key(handler: &Handler) -> ShortDigest {

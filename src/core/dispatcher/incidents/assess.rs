@@ -86,6 +86,7 @@ pub(super) enum Subject {
         server: NodeName,
         is_open: bool,
     },
+    Port(NodeName),
     Primary(AppName),
     /// The servers whose failures a shared one covers.
     Covered,

@@ -18,6 +18,7 @@ mod local;
 mod majority;
 mod next;
 mod outages;
+mod ports;
 mod primary;
 mod protection;
 mod reminder;
@@ -396,6 +397,7 @@ fn subjects(known: &Known, records: &RecordStore) -> BTreeSet<ShortDigest> {
             .chain([None])
             .map(move |app| assess::subject(server, app))
             .chain([ShortDigest::of_fault(server), ShortDigest::of_turn(server), ShortDigest::of_intermittent(server)])
+            .chain([ShortDigest::of_closed_ports(server)])
             .chain(member.apps.keys().map(move |app| ShortDigest::of_certificate(app, server)))
     });
     let fallbacks = known.view.apps().map(ShortDigest::of_choice);

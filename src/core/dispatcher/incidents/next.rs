@@ -74,8 +74,9 @@ impl Incidents {
         let reminder = notified.and_then(|list| assessment.reminder(list.epoch, servers()));
         // Everything is assessed, so that each wait continues.
         let notices = reported_incidents().into_iter().map(|incident| match incident {
-            // Their sender need not be the runner: see `majority` and `address`.
-            Incident::Majority | Incident::Address => None,
+            // Its sender need not be the runner: see `majority`, and `address` for two servers.
+            Incident::Majority => None,
+            Incident::Address => assessment.closed_ports(concerns),
             Incident::Updates | Incident::Fallback | Incident::Primary | Incident::Shared | Incident::Served
                 if is_subject =>
             {

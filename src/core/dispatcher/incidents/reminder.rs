@@ -99,6 +99,7 @@ impl<'a> Assessment<'a> {
             items.push((ShortDigest::of_certificate(app, server), format!("a certificate on {server} needs renewal")));
         }
         items.push((ShortDigest::of_intermittent(server), format!("the checks on {server} fail now and then")));
+        items.push((ShortDigest::of_closed_ports(server), format!("a port of the site on {server} is closed")));
         items.push((ShortDigest::of_fault(server), format!("a file or action on {server} needs attention")));
         items.push((ShortDigest::of_turn(server), format!("the turn of {server} has failed or is stuck")));
         self.only_open(items)

@@ -46,6 +46,8 @@ pub(super) struct WarningTimes {
     ended: BTreeMap<(Warning, NodeName), Instant>,
     /// When this node last missed a server that it had not seen since its start.
     last_unseen: Instant,
+    /// Whether a port was closed at the last look, which may be long ago.
+    had_closed_port: bool,
 }
 
 impl WarningTimes {
@@ -56,6 +58,14 @@ impl WarningTimes {
         }
 
         let mut before = std::mem::take(&mut self.since);
+        // A closed port has its own incident, and must not be reported again ten minutes later. Its watchers still gossip the
+        // warning, because a runner of 0.8.0 knows nothing else.
+        let has_closed_port = known.closed_ports().iter().any(|it| known.serves(&it.server, &it.app));
+        if has_closed_port || self.had_closed_port {
+            before.retain(|(warning, _), _| *warning != Warning::UNREACHABLE_ADDRESS);
+        }
+        self.had_closed_port = has_closed_port;
+
         for state in known.node_states.iter().filter(|state| !state.warnings.is_empty()) {
             if known.view.members().get(&state.node).is_none_or(|member| member.is_gone()) {
                 continue;
