@@ -1,4 +1,4 @@
-//! `picored forget`: removes members that are gone for good from the cluster.
+//! `picored forget`: removes members that are switched off or gone for good from the cluster.
 
 use std::process::ExitCode;
 
@@ -9,17 +9,18 @@ use super::common::output;
 use crate::admin::Forget;
 use crate::admin::client::{self, ClientError};
 
-/// Remove servers that are gone for good
+/// Remove servers that are switched off or gone for good
 ///
 /// A server that is down or stopped still counts when picored works out whether a majority is alive. Without a
 /// majority, picored removes nothing from DNS. As long as there is a majority, picored forgets such a server by itself
 /// after 72 hours, or within seconds if it had `leave_on_stop`. One of two servers never forgets the other by itself.
 ///
-/// This command forgets the servers now, and their addresses leave DNS at once. Use it only for servers that are really
-/// off. If a forgotten server comes back, it joins the cluster again.
+/// This command forgets the servers now, and their addresses leave DNS at once. That is safe if you know that they
+/// are switched off, as in a power cut. They join again by themselves when they start. Do not use it for servers that may
+/// only be out of reach, because they could elect a second leader.
 ///
-/// Afterwards, remove the server from `seeds` and lower `expect` in the other servers' configs. Otherwise it counts
-/// again after a power cut.
+/// If a server will never return, also remove it from `seeds` and lower `expect` in the other servers' configs.
+/// Otherwise it counts again after a power cut.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:

@@ -79,6 +79,16 @@ pub(super) fn certificates(answers: &Answers, has_local_data: bool) -> String {
     )
 }
 
+/// Where the servers of a cluster of three belong.
+pub(super) const fn locations(answers: &Answers) -> &'static str {
+    if !matches!(answers.expect, Some(3)) {
+        return "";
+    }
+
+    "\nput the three servers in three places. If two share a place and it fails, the third has no majority, and both \
+     stay in DNS. With only two places, two servers with a witness are better:\n  picored help setups.three-servers\n"
+}
+
 /// The next step for a cluster that has a job to do. It is shown once, on the first server.
 pub(super) fn heartbeat(answers: &Answers) -> &'static str {
     if !answers.seeds.is_empty() || (answers.dns.is_none() && answers.chat.is_none()) {

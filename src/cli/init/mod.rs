@@ -243,6 +243,7 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
         said += &next::firewall();
         if answers.seeds.is_empty() {
             said += &next::others(&args, &answers, &program, &here);
+            said += advice::locations(&answers);
         }
     }
     said += &advice::certificates(&answers, has_local_data);

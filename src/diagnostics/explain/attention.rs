@@ -132,7 +132,8 @@ fn not_returned(status @ Status { node, state, unseen, .. }: &Status) -> Option<
     let effect =
         if status.quorum { "still count for the majority".into() } else { format!("may still be {}", place(status)) };
     let text = format!("{node} has not seen {} since it started: such servers {effect}", all(unseen));
-    let remedy = format!("Start them. If they are gone for good, run `picored forget {}`.", unseen.join(" "));
+    let remedy =
+        format!("Start them. If you know that they are switched off, run `picored forget {}`.", unseen.join(" "));
     (*state == state::Node::Joined).then_some(ProblemKind::Unseen.about(unseen.first()?, text, remedy))
 }
 

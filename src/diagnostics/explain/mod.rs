@@ -326,6 +326,9 @@ fn absent(status: &Status) -> impl Iterator<Item = &MemberStatus> {
     })
 }
 
+/// Without this assurance, people do not dare to run `picored forget` during a power cut.
+const REJOIN: &str = "A forgotten server joins again by itself when it starts.";
+
 fn no_majority(status: &Status) -> Option<String> {
     let Status { node, known_size: size, members, unseen, .. } = status;
     let seen = seen(status);
@@ -346,7 +349,8 @@ fn no_majority(status: &Status) -> Option<String> {
             Some(format!("{counts}; changes nothing until one of its seeds answers."))
         }
         state::Node::Joining => Some(format!(
-            "{counts}; changes nothing until it finds another one. If the others are gone for good, run {}.",
+            "{counts}; changes nothing until it finds another one. If you know that the others are switched off, run {}. \
+             {REJOIN}",
             forget(status)
         )),
         _ if members.len() == 1 && unseen.is_empty() => Some(format!(
@@ -356,31 +360,31 @@ fn no_majority(status: &Status) -> Option<String> {
         _ if seen * 2 > *size => {
             let wait = format!("{counts}; changes nothing until they have elected a leader.");
             let is_down = absent(status).next().is_some() || !unseen.is_empty();
-            let remedy = || format!(" If the dead ones are gone for good, run {}.", forget(status));
+            let remedy = || format!(" If the dead ones are switched off, run {}. {REJOIN}", forget(status));
             let is_mixed = is_upgrading_from_0_1(members.iter().filter_map(|member| member.release.as_ref()));
             let upgrade = if is_mixed { " Go on with the upgrade of the other servers." } else { "" };
             Some(wait + upgrade + &is_down.then(remedy).unwrap_or_default())
         }
         _ if absent(status).next().is_some() && absent(status).all(|member| member.state == state::Member::Left) => {
             Some(format!(
-                "{counts}; changes nothing. Start the stopped servers. If they are gone for good, run {}.",
+                "{counts}; changes nothing. Start the stopped servers. If they stay off for now, run {}. {REJOIN}",
                 forget(status)
             ))
         }
         _ if *size == 2 && status.witness.is_some() => Some(format!(
             "{counts}; changes nothing while its witness does not answer. Check the network of this server. If the other \
-             server is gone for good, run {}.",
+             server is switched off, run {}. {REJOIN}",
             forget(status)
         )),
         _ if *size == 2 => Some(format!(
-            "{counts}; changes nothing. If the other server is gone for good, run {}. To let one of two act alone, set \
-             `witness` in [cluster].",
+            "{counts}; changes nothing. If the other server is switched off, run {}. {REJOIN} To let one of two \
+             act alone, set `witness` in [cluster].",
             forget(status)
         )),
         _ => Some(format!(
-            "{counts}; changes nothing, and may not know the latest changes. Check the network of this server. If the \
-             others are gone for good, run {}. That is safe only if they are really off: servers that run behind \
-             a broken link would write DNS too.",
+            "{counts}; changes nothing, and may not know the latest changes. Check the network of this server. If you \
+             know that the others are switched off, it is safe to run {}. {REJOIN} Do not run it otherwise: servers that \
+             run behind a broken link would write DNS too.",
             forget(status)
         )),
     }

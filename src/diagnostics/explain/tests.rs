@@ -188,8 +188,8 @@ fn a_node_without_a_majority_says_how_many_members_it_sees() {
     let told = |status: &Status| cut_off(status).unwrap();
     assert_eq!(
         told(&status),
-        "web1 sees 3 of 4 servers; changes nothing until they have elected a leader. If the dead ones are gone for \
-             good, run `picored forget web3`."
+        "web1 sees 3 of 4 servers; changes nothing until they have elected a leader. If the dead ones are switched \
+             off, run `picored forget web3`. A forgotten server joins again by itself when it starts."
     );
     status.members.iter_mut().skip(1).for_each(|member| member.state = "down".into());
     assert!(
@@ -217,8 +217,8 @@ fn a_node_without_a_majority_says_how_many_members_it_sees() {
     status.unseen = vec!["web7".into()];
     assert_eq!(
         told(&status),
-        "web1 sees 1 of 2 servers; changes nothing until it finds another one. If the others are gone for good, run \
-             `picored forget web7`."
+        "web1 sees 1 of 2 servers; changes nothing until it finds another one. If you know that the others are \
+             switched off, run `picored forget web7`. A forgotten server joins again by itself when it starts."
     );
 }
 
@@ -241,8 +241,9 @@ fn stopped_servers_that_block_the_majority_are_named() {
     let status = Status { members, missing_votes, quorum: false, known_size: 3, ..site() };
     assert_eq!(
         cut_off(&status).unwrap(),
-        "web1 sees 1 of 3 servers; changes nothing. Start the stopped servers. If they are gone for good, run \
-             `picored forget web2 web3`. Missing votes: web2 (stopped), web3 (stopped)."
+        "web1 sees 1 of 3 servers; changes nothing. Start the stopped servers. If they stay off for now, run \
+             `picored forget web2 web3`. A forgotten server joins again by itself when it starts. \
+             Missing votes: web2 (stopped), web3 (stopped)."
     );
     assert_eq!(text(&status, "www", false, noon()).matches("picored was stopped there; it keeps its vote").count(), 2);
 }

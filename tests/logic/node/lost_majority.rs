@@ -1,14 +1,14 @@
-//! A server without a majority says so in the chat, once.
+//! A server without a majority says so in the chat, once, and its advice works.
 
 use picored_core::types::event::RunEnd;
 
-use crate::net::{Net, chat, seeds};
+use crate::net::{Net, chat, names, seeds, seeds_with_variants};
 
 const LOST: &str = "web3 has no majority: it reaches 1 of 3 servers, but not web1 and web2. Unless the missing servers have a \
                     majority of their own, failover has stopped. At the last known update, www.example.org had web1, web2 \
-                    and web3. Start them, or repair the network. Only if they are gone for good, and not just out of \
-                    reach, run `picored forget web1 \
-                    web2` on web3.";
+                    and web3. Start them, or repair the network. If you know that they are switched off, as in a power \
+                    cut, it is safe to run `picored forget web1 web2` on web3: they leave DNS, and join again by \
+                    themselves when they start. Do not run it if they may only be out of reach.";
 
 fn site(seed: u64, count: usize) -> Net {
     let mut net = Net::new(seed);
@@ -108,5 +108,36 @@ fn slow_first_setup_sends_nothing_even_if_a_server_fails() {
         if machine == 1 {
             net.kill(machine);
         }
+    }
+}
+
+#[test]
+fn servers_that_were_forgotten_in_a_power_cut_leave_dns_and_join_again_by_themselves() {
+    for seed in seeds_with_variants(6, 6) {
+        let (survivor, gap) = (seed as usize % 3, seed % 2 * 60_000);
+        let off = [(survivor + 1) % 3, (survivor + 2) % 3];
+        let mut net = Net::new(seed);
+        net.configure(|template| template.handlers.push(chat()));
+        net.settle_with(3, |_, settings| settings.expect = 3);
+
+        off.into_iter().for_each(|machine| net.power_off(machine));
+        net.run(60_000);
+        assert_eq!(net.record(), names(0..3));
+
+        off.into_iter().for_each(|machine| net.forget(survivor, machine).unwrap());
+        net.run_until("they have left DNS", 20_000, |net| net.record() == names([survivor]));
+        net.run(120_000);
+
+        net.start_with(off[0], |settings| settings.expect = 3);
+        net.run(gap);
+        net.start_with(off[1], |settings| settings.expect = 3);
+        for _ in 0..900 {
+            net.run(100);
+            assert!(net.record().contains(&names([survivor])[0]), "{}", net.trace());
+        }
+        assert_eq!(net.record(), names(0..3));
+
+        net.power_off(survivor);
+        net.run_until("they have their votes back", 30_000, |net| net.record().len() == 2);
     }
 }

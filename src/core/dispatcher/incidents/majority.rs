@@ -185,8 +185,9 @@ impl Incidents {
         };
         Some(format!(
             "{own} has no majority: it reaches {} of {} servers, but not {}. Unless the missing servers have a majority of \
-             their own, failover has stopped.{} Start them, or repair the network. Only if they are gone for good, and not \
-             just out of reach, run `picored forget {names}` on {own}.",
+             their own, failover has stopped.{} Start them, or repair the network. If you know that they are switched off, \
+             as in a power cut, it is safe to run `picored forget {names}` on {own}: they leave DNS, and join again by \
+             themselves when they start. Do not run it if they may only be out of reach.",
             reached.len(),
             reached.len() + missing.len(),
             wording::servers(&missing),
