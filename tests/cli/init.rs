@@ -283,7 +283,7 @@ fn a_terminal_is_asked_again_after_a_wrong_answer() {
     }
     let config = written(dir.path());
     assert_eq!((config.node.name.as_str(), config.cluster.expect, config.handlers.len()), ("web1", 3, 0));
-    let next = [" init --seed 203.0.113.5 ", "--expect 3 --check http://127.0.0.1:"];
+    let next = [" init --seed 203.0.113.5 ", "--expect 3 --check http://127.0.0.1:", "three servers in three places"];
     assert!(next.iter().all(|part| ended.result.contains(part)), "{}", ended.result);
 }
 

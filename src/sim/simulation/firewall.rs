@@ -25,7 +25,7 @@ pub struct Closure {
 }
 
 impl Simulation {
-    /// Closes the port at the first address of a machine that is in service.
+    /// Closes the port at the first fixed address of a machine that is in service.
     pub fn close_port(&mut self, machine: usize) -> Closure {
         self.fault(Some(machine), "its firewall closes the site's port");
         self.checks.broken.insert(published(machine, 0)[0]);

@@ -47,6 +47,9 @@ fn site(invariant: Invariant) -> Simulation {
     if matches!(invariant, Invariant::NoFalseDeath | Invariant::AllClear | Invariant::NoStranger) {
         return pair_of(with_chat(), 1, Layout::Equal, false);
     }
+    if invariant == Invariant::ClosedPortIsReported {
+        template = with_chat();
+    }
     if invariant == Invariant::VerifiedTokens {
         // Its incident would stay open.
         template.handlers.retain(|handler| handler.name.as_str() != "chat");

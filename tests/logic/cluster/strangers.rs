@@ -41,6 +41,6 @@ fn no_trouble_of_the_remaining_server_publishes_a_stranger() {
 
         let violations = simulation.violations().iter().filter(|it| it.invariant == Invariant::NoStranger);
         assert_none(&Vec::from_iter(violations.map(ToString::to_string)), || simulation.trace());
-        assert_eq!(record(&simulation), [survivor]);
+        assert_eq!(record(&simulation), [survivor].into());
     });
 }

@@ -119,7 +119,7 @@ fn port_that_one_firewall_closes_is_a_warning_on_the_others_while_its_server_ser
 #[test]
 fn address_that_has_answered_gets_a_minute_and_a_reload_visits_at_once() {
     let mut net = run(site(1, |_| {}), 3, 60);
-    net.checks.broken.insert(v4(2));
+    net.visits.replies.insert(v4(2), Reply::Status(502));
     let config = net.running_config(0);
     net.reconfigure(0, config).unwrap();
     net.run(55_000);

@@ -54,12 +54,15 @@ fn one_of_two_is_reported_once_within_two_minutes_and_cleared_after_the_repair()
 }
 
 #[test]
-fn one_of_three_is_reported_as_a_lasting_warning() {
+fn one_of_three_is_reported_once_by_name() {
     for seed in seeds_with_variants(4, 4) {
         let mut net = site(seed, 3, &[], Mode::All, false);
-        change_address(&mut net, seed % 2 == 1, seed % 4 > 1);
+        let machine = change_address(&mut net, seed % 2 == 1, seed % 4 > 1);
         run_with_problems(&mut net, 900, &[]);
-        assert_eq!(said(&net, "a test visit fails at a published address"), 1, "{seed}: {:?}", net.handlers.chat);
+
+        let alert = format!("(web{}), whose check passes", machine + 1);
+        let heard = [&alert, "can no longer connect", "a test visit fails"].map(|words| said(&net, words));
+        assert_eq!(heard, [1, 1, 0], "{seed}: {:?}", net.handlers.chat);
     }
 }
 

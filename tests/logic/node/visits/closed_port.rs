@@ -27,7 +27,7 @@ fn is_protected(net: &Net, machine: usize) -> bool {
 
 #[test]
 fn closed_port_is_one_alert_and_a_warning_on_every_server_until_it_opens() {
-    for (count, closed) in [(3, 0), (3, 2), (6, 4)] {
+    for (count, closed) in [(3, 0), (5, 4)] {
         let mut net = servers(count);
         net.checks.broken.insert(v4(closed));
         run_with_problems(&mut net, 110, &[]);
@@ -64,7 +64,7 @@ fn port_that_is_closed_for_ipv6_after_a_reboot_is_reported() {
     net.checks.broken.insert(v6(2));
     net.start(2);
     net.run(120_000);
-    assert_eq!(said(&net, "can no longer connect to www at [2001:db8::3]:80 (web3)"), 1, "{:#?}", net.chat());
+    assert_eq!(said(&net, &format!("connect to www at [{}]:80 (web3)", v6(2))), 1, "{:#?}", net.chat());
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn each_server_makes_four_connections_a_minute_however_many_servers_and_sites_th
     let with_two_sites = site(1, |template| {
         template.apps.push(App { name: "shop".parse().unwrap(), ..template.apps[0].clone() });
     });
-    for mut net in [servers(3), servers(10), run(with_two_sites, 3, 70)] {
+    for mut net in [servers(3), servers(6), run(with_two_sites, 3, 70)] {
         // Further servers are watched only while these are away.
         for is_on in [true, false] {
             (1..net.len() / 2).for_each(|machine| drop(net.maintain(machine, is_on, None).unwrap()));

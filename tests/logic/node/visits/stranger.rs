@@ -56,7 +56,8 @@ fn missing_server_is_added_as_soon_as_its_page_is_the_sites_again() {
     assert_eq!(record_while_first_fails(&mut net), names([0]));
 
     net.visits.digests.clear();
-    net.run_until("it is added", 10_000, |net| net.record() == names([1]));
+    net.run_until("it is added", 10_000, |net| net.record().contains(&"web2".into()));
+    net.run_until("the failing one leaves", 30_000, |net| net.record() == names([1]));
 }
 
 #[test]
