@@ -5,7 +5,7 @@ use std::time::Duration;
 use picored_core::types::visit::Reply;
 
 use super::{dual_stack, v4, v6};
-use crate::net::{Net, names};
+use crate::net::{Net, names, www};
 use crate::survivor::{assert_no_writes, equal};
 
 /// Lets web2 leave DNS. Afterwards its address answers with a page of this digest.
@@ -67,6 +67,7 @@ fn changed_page_still_keeps_a_server() {
     net.visits.digests = [(v4(0), Some(1)), (v4(1), None)].into();
     net.run(60_000);
     assert_no_writes(&net);
+    assert_eq!(net.node(0).decided(&www()).len(), 2);
     assert_eq!(record_while_first_fails(&mut net), names([1]));
 }
 
