@@ -47,6 +47,8 @@ pub enum Safeguard {
     SharedFeed,
     /// The survivor of two servers keeps the other one while its site answers.
     SiteAnswers,
+    /// It adds the other one only if the page there is still the site's.
+    SitePage,
     /// The survivor of two servers repeats its write.
     SurvivorRetries,
     /// The survivor of two servers checks that its change has left no name empty.
@@ -61,7 +63,7 @@ pub enum Safeguard {
 
 impl Safeguard {
     /// All defences.
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 26] = [
         Self::DownNoticeFilter,
         Self::BuddyNotice,
         Self::Confirmations,
@@ -82,6 +84,7 @@ impl Safeguard {
         Self::Stay,
         Self::SharedFeed,
         Self::SiteAnswers,
+        Self::SitePage,
         Self::SurvivorRetries,
         Self::EmptyNames,
         Self::SecondProbe,

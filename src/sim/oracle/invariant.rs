@@ -69,6 +69,10 @@ pub enum Invariant {
     OkIsTrue,
     /// Of two healthy servers, the backup does not replace the primary while it can ask for it.
     PrimaryStays,
+    /// An address that has left DNS and gone to a stranger is never published again.
+    NoStranger,
+    /// A port that stays closed on one server causes exactly one alert that names it, and a short closure causes none.
+    ClosedPortIsReported,
     /// Neither of two servers tells a receiver that the other's application is down because it was offline itself.
     NoFalseDeath,
     /// After healing, each incident that either of two servers has opened is resolved, however long they were apart.
@@ -79,7 +83,7 @@ pub enum Invariant {
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 35] = [
+    pub const ALL: [Self; 37] = [
         Self::NeverEmpty,
         Self::OneVersion,
         Self::RolloutMajority,
@@ -112,6 +116,8 @@ impl Invariant {
         Self::Fence,
         Self::OkIsTrue,
         Self::PrimaryStays,
+        Self::NoStranger,
+        Self::ClosedPortIsReported,
         Self::NoFalseDeath,
         Self::AllClear,
         Self::LoneFailureLeaves,

@@ -7,6 +7,7 @@ mod checks;
 mod effects;
 mod fault;
 mod files;
+mod firewall;
 mod jobs;
 mod load;
 mod operator;
@@ -15,6 +16,7 @@ mod resolver;
 mod rollouts;
 mod runs;
 mod state;
+mod strangers;
 mod stream;
 mod turns;
 mod uptime;
@@ -240,6 +242,7 @@ impl Simulation {
 
     /// Lets the oracle judge the DNS records before they or the faults change.
     fn judge_records(&mut self) {
+        self.judge_strangers();
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
         let mut violations = self.oracle.judge_standbys(&truth, self.measures.records());
         // Storms without visitors have other reasons for a late removal, such as a hold or a failing provider.

@@ -10,7 +10,8 @@ use picored_core::types::event::{EventKind, Origin};
 use picored_core::types::rollout::{Probation, Task};
 use picored_core::types::snapshot::Snapshot;
 use picored_core::types::status::Phase;
-use picored_sim::{Api, Calls, Command, Invariant, Order, Simulation, System, Template, What};
+use picored_core::types::visit::Question;
+use picored_sim::{Api, Calls, Command, Invariant, Order, Simulation, System, Template, What, published};
 
 use crate::mixed::{dns, keys_after, release, with_interface};
 use crate::pair::{Layout, pair, pair_of, with_chat};
@@ -46,8 +47,11 @@ fn site(invariant: Invariant) -> Simulation {
     if invariant == Invariant::PrimaryStays {
         return pair(1, Layout::Backup, false);
     }
-    if matches!(invariant, Invariant::NoFalseDeath | Invariant::AllClear) {
+    if matches!(invariant, Invariant::NoFalseDeath | Invariant::AllClear | Invariant::NoStranger) {
         return pair_of(with_chat(), 1, Layout::Equal, false);
+    }
+    if invariant == Invariant::ClosedPortIsReported {
+        template = with_chat();
     }
     if invariant == Invariant::VerifiedTokens {
         // Its incident would stay open.
@@ -537,6 +541,40 @@ fn without_asking_its_site_a_broken_link_replaces_the_primary() {
         let cuts = simulation.cut_off(0);
         simulation.run(secs(60));
         simulation.mend(&cuts);
+    });
+}
+
+#[test]
+fn without_comparing_pages_a_failing_server_publishes_a_stranger() {
+    control(Invariant::NoStranger, |simulation, has_bug| {
+        restart(simulation, 0..2, has_bug.then_some(Safeguards::without(Safeguard::SitePage)));
+        simulation.run(secs(30));
+        simulation.power_off(1);
+        simulation.run(secs(30));
+
+        simulation.give_to_stranger(published(1, 0)[0], Some(7));
+        simulation.set_apps(0, false);
+        simulation.run(secs(40));
+
+        simulation.set_apps(0, true);
+        simulation.remove_strangers();
+        simulation.start(1);
+        simulation.run(secs(60));
+    });
+}
+
+#[test]
+fn without_connections_between_visits_a_closed_port_reaches_nobody() {
+    control(Invariant::ClosedPortIsReported, |simulation, has_bug| {
+        simulation.bug = has_bug.then_some(|it| {
+            unless(matches!(&it, Output::Visit(visit) if matches!(visit.question, Question::Port(_))), it)
+        });
+        simulation.run(secs(70));
+
+        let closure = simulation.close_port(2);
+        simulation.run(secs(140));
+        simulation.open_port(&closure);
+        simulation.run(secs(30));
     });
 }
 
