@@ -261,7 +261,9 @@ impl Visits {
                 .filter(|_| site.is_some())
                 .map(|question| OwnCheck::update(redirect, known, app, question));
             let mut addresses = site.map(|site| Addresses::update(addresses, known, app, site, is_trial));
-            let mut watch = match addresses.as_mut() {
+            // Observers take a closed address out of DNS, so an alert would page somebody about an address without visitors.
+            let needs_watch = self.is_pair || app.observe.is_none();
+            let mut watch = match addresses.as_mut().filter(|_| needs_watch) {
                 Some(addresses) if watch.is_none() => {
                     addresses.schedule.hurry();
                     Some(Watch::default())
