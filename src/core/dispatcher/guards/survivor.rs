@@ -259,7 +259,11 @@ impl Guards {
         let problem = |app: &AppName| {
             let mut tries = self.survivor.tries.iter().filter(|(key, _)| key.app.as_ref() == Some(app));
             let (text, next) = if known.site_answers(app, other) {
-                let text = format!("{app} still answers there, so only the link or its daemon is broken");
+                let text = if known.recognised.contains(app) {
+                    format!("{app} still answers there, so only the link or its daemon is broken")
+                } else {
+                    format!("a site answers at its address, which may be {app} or a stranger's")
+                };
                 (text, "keeps asking and acts when the site stops answering".to_owned())
             } else {
                 let (_, undone) = tries.find(|(_, it)| it.differs)?;

@@ -54,6 +54,7 @@ fn missing_server_is_added_as_soon_as_its_page_is_the_sites_again() {
     let mut net = equal(2);
     replace_second(&mut net, false, None);
     assert_eq!(record_while_first_fails(&mut net), names([0]));
+    assert!(net.node(0).status().problems.iter().any(|it| it.text.ends_with("may be www or a stranger's")));
 
     net.visits.digests.clear();
     net.run_until("it is added", 10_000, |net| net.record().contains(&"web2".into()));
