@@ -141,6 +141,8 @@ function isDuplicateError(error) {
   return /duplicate|identical|already exists/i.test(String(retry(error).val).replaceAll(zone(), ""));
 }
 
+const MAX_EDIT_ATTEMPTS = 3;
+
 /**
  * The update of one name.
  *
@@ -163,12 +165,14 @@ class Update {
    * @param {string} name
    * @param {string} fullName
    * @param {number} ttl
+   * @param {number} attempt
    */
-  constructor(name, fullName, ttl) {
+  constructor(name, fullName, ttl, attempt) {
     this.name = name;
     this.fullName = fullName;
     this.ttl = ttl;
     this.longestTtl = ttl;
+    this.attempt = attempt;
   }
 
   async apply() {
@@ -242,6 +246,9 @@ class Update {
 
     // If another server's write has made the edit fail, that server may remove all records but the anchor.
     if (isDuplicateError(error) || !this.find(addressOf(anchor))) throw retry(error);
+    // One 503 during a split must not cost the anchor, but an edit that never works must not block the failover.
+    if (error.tag !== "permanent" && this.attempt < MAX_EDIT_ATTEMPTS) throw retry(error);
+
     console.warn(`cannot edit ${this.fullName}, so its addresses are added and removed: ${retry(error).val}`);
     this.anchoredTypes.delete(type);
     return undefined;
@@ -331,7 +338,7 @@ export default async function (event) {
   const errors = new Map();
   for (const [name, fullName] of names) {
     try {
-      outcomes.push(await new Update(name, fullName, ttl).apply());
+      outcomes.push(await new Update(name, fullName, ttl, event.attempt).apply());
       correct.push(fullName);
     } catch (error) {
       if (names.size === 1) throw error;

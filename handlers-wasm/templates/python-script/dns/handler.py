@@ -136,6 +136,9 @@ def try_edit(record: dict[str, Any], address: str) -> dict[str, Any] | None:
     return None
 
 
+MAX_EDIT_ATTEMPTS = 3
+
+
 class Outcome(NamedTuple):
     changes: list[str]
     attributes: list[tuple[str, str]]
@@ -228,6 +231,10 @@ class Update:
         # If another server's write has made the edit fail, that server may remove all records but the anchor.
         if is_duplicate_error(failure) or not self.find(address_of(anchor)):
             raise Failure({"text": failure["text"]})
+        # One 503 during a split must not cost the anchor, but an edit that never works must not block the failover.
+        if not failure.get("permanent") and run["event"]["attempt"] < MAX_EDIT_ATTEMPTS:
+            raise Failure({"text": failure["text"]})
+
         print(f"cannot edit {self.full_name}, so its addresses are added and removed: {failure['text']}")
         self.anchored_kinds.remove(kind)
         return None
