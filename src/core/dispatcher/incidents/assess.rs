@@ -311,13 +311,18 @@ impl<'a> Assessment<'a> {
             return None;
         }
         let changes = over.iter().map(|it| (key(it), None)).collect();
-        let is_clear = left.is_empty() && over.iter().all(|it| it.obstacle.is_none());
+        // An operator who has rebooted a server for its closed port would take an all-clear for the repair.
+        let has_closed_port = self.open.contains_key(&ShortDigest::of_closed_ports(server));
+        let is_clear = left.is_empty() && !has_closed_port && over.iter().all(|it| it.obstacle.is_none());
         let state = if left.is_empty() { "resolved" } else { "update" };
         let mut text = wording::conditions(self.cx.known, &[&over[..], &left].concat());
         if left.is_empty() {
             // The time as a replica would count as an outage.
             let timed = over.iter().filter(|it| it.app.is_some_and(|app| !self.cx.facts.governor.follows_primary(app)));
             text += &self.outages.sentence(timed.map(|it| key(it)));
+        }
+        if has_closed_port {
+            text += " Its port was closed when the other servers last tried it.";
         }
         Some(Self::notice(
             kind,

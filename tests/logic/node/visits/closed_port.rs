@@ -86,6 +86,34 @@ fn alert_outlasts_maintenance_and_the_death_of_its_sender() {
 }
 
 #[test]
+fn reboot_that_leaves_the_port_closed_gets_no_all_clear() {
+    let mut net = servers(3);
+    net.checks.broken.insert(v4(2));
+    net.run(110_000);
+
+    net.power_off(2);
+    net.run(60_000);
+    net.start(2);
+    net.run(120_000);
+    assert_eq!((said(&net, "All clear"), said(&net, "was closed when")), (0, 1), "{:#?}", net.chat());
+}
+
+#[test]
+fn port_that_is_still_closed_after_a_restart_of_its_watchers_becomes_a_warning() {
+    let mut net = servers(3);
+    net.checks.broken.insert(v4(2));
+    net.run(110_000);
+
+    for machine in 0..2 {
+        net.stop_for_restart(machine);
+        net.start(machine);
+        net.run(20_000);
+    }
+    run_with_problems(&mut net, 800, &[]);
+    assert_eq!(net.handlers.chat.last().unwrap().incident, "warning/unreachable-address", "{:#?}", net.chat());
+}
+
+#[test]
 fn reload_of_the_watchers_or_removal_of_the_server_ends_the_alert_without_an_all_clear() {
     for is_removed in [false, true] {
         let mut net = servers(3);
