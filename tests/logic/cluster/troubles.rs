@@ -242,6 +242,7 @@ pub(crate) fn mistakes(simulation: &Simulation) -> Vec<String> {
     let report = simulation.report();
     let counts = [
         ("wrong removal", report.wrong_removals()),
+        ("empty record", report.empty_records),
         ("illegal set", report.illegal_sets),
         ("stranded record", report.stranded_records),
         ("dead server restored", report.dead_restored),
