@@ -4,7 +4,8 @@
 //! untouched. A run that is cut off after any request is completed by the next one, and a further run changes nothing.
 //! A refused name or TTL holds up nothing else. Where each address is a record, duplicates are deleted,
 //! and a large zone takes few requests.
-//! Each name's `dns-ttl` includes the provider's lag. Two servers that write at once never leave a name empty.
+//! Each name's `dns-ttl` includes the provider's lag. Two servers that write at once never leave a name empty. For that, a
+//! healthy address may be missing for a moment where the API refuses duplicates (`anchor`).
 
 mod anchor;
 mod errors;
