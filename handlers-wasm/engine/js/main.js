@@ -26,10 +26,15 @@ function load() {
   // The SDK's `guest`, or an object like it as the default export.
   const holder = exports.guest ?? (typeof exports.default === "object" ? exports.default : null) ?? exports;
   const handler = holder.handle ?? holder.default;
-  if (typeof handler !== "function") {
-    throw misuse("it exports no handler: write `export default async function (event) { ... }`");
-  }
+  if (typeof handler !== "function") throw misuse(`it exports no handler: ${exportAdvice(holder)}`);
   return { holder, handler, description: holder.description ?? holder.describe ?? exports.description ?? {} };
+}
+
+/** @param {{ fetch?: unknown }} holder the exports of a script that has no handler */
+function exportAdvice(holder) {
+  const adapter = "needs the adapter in `picored help javascript.scripts-for-other-hosts`";
+  if (typeof holder.fetch === "function") return `a \`fetch\` method, as for Cloudflare Workers or Hono, ${adapter}`;
+  return `write \`export default async function (event) { ... }\`; a script for another host ${adapter}`;
 }
 
 /**

@@ -5,6 +5,8 @@ from contract import Contract, Interface, Json, TypeId, camel_case
 PRIMITIVES = {"bool": "boolean", "u8": "number", "u16": "number", "u32": "number", "u64": "bigint", "string": "string"}
 # `arguments` cannot name a parameter, and `Error` would hide the global.
 RENAMED = {"arguments": "args", "in": "items", "Error": "HostError"}
+# A script may import an interface with the version that it was written for, and must still compile with newer types.
+EARLIER_VERSIONS = ["0.1.2"]
 
 
 def identifier(name: str) -> str:
@@ -102,8 +104,10 @@ class Module:
             members = "; ".join(f"{it}: typeof {it}" for it in (camel_case(it["name"]) for it in functions))
             print(f"  const functions: {{ {members} }};\n  export default functions;")
         print("}")
-        print(f'declare module "{name}@{self.interface.version}" {{\n  export * from "{name}";')
-        print(f'  export {{ default }} from "{name}";\n}}' if functions else "}")
+        earlier = EARLIER_VERSIONS if name.startswith("picored:") else []
+        for version in [*earlier, self.interface.version]:
+            print(f'declare module "{name}@{version}" {{\n  export * from "{name}";')
+            print(f'  export {{ default }} from "{name}";\n}}' if functions else "}")
 
 
 def main() -> None:

@@ -21,6 +21,13 @@ import logging from "wasi:logging/logging";
 /** @typedef {import("picored:handler/cluster").Member} Member */
 /** @typedef {import("picored:handler/cluster").Endpoint} Endpoint */
 /**
+ * An application on one member. `health` is `healthy`, `failing`, `unreachable`, `maintenance`, `stopped` or `unknown`;
+ * expect other values too. `since` is when this node first saw that health. `reason` is the error of the failed check,
+ * if this node knows it; escape it, because it quotes the application.
+ * @typedef {import("picored:handler/cluster").Instance & { since: Date, reason: string | undefined,
+ *   tags: Record<string, string | undefined> }} Instance
+ */
+/**
  * A permission that a handler requests. wit/handler.wit has the formats of `value`.
  * @typedef {{ kind: string, value: string, reason?: string }} Want
  */
@@ -173,7 +180,7 @@ export function number(key, otherwise, least, most) {
   return found;
 }
 
-/** This node's view of the cluster: `node()`, `members()`, `apps()`, `endpoints(app)` and `revision()`. */
+/** This node's view of the cluster: `node()`, `members()`, `apps()`, `endpoints(app)`, `instances(app)` and `revision()`. */
 export const cluster = clusterInterface;
 
 /**
@@ -212,13 +219,36 @@ export function endpoints(name = app()) {
 export const addresses = (name) => [...new Set(endpoints(name).map(({ address }) => address))];
 
 /**
- * The attributes of an event, a member or an endpoint as an object. Of a repeated key it has the last value.
+ * The health of an application on each member that has it, sorted by member. If no member has it, the run is retried.
+ * The default is `app()`, except that the config may also name an application that has never been healthy.
+ * @param {string} name
+ * @returns {Instance[]}
+ */
+export function instances(name = optional("app") ?? app()) {
+  try {
+    return cluster.instances(name).map(toInstance);
+  } catch (error) {
+    throw typeof error.payload === "string" ? retry(error.payload) : error;
+  }
+}
+
+/**
+ * @param {import("picored:handler/cluster").Instance} record
+ * @returns {Instance}
+ */
+function toInstance(record) {
+  const { since, reason } = Object.fromEntries(record.attributes);
+  return { ...record, since: new Date(since), reason, tags: Object.fromEntries(tags(record)) };
+}
+
+/**
+ * The attributes of an event, a member, an endpoint or an instance as an object. A repeated key has its last value.
  * @type {(holder: { attributes: Pairs }) => Record<string, string | undefined>}
  */
 export const attributes = (holder) => Object.fromEntries(holder.attributes);
 
 /**
- * The granted tags of a member or an endpoint.
+ * The granted tags of a member, an endpoint or an instance.
  * @type {(holder: { attributes: Pairs }) => Map<string, string>}
  */
 export const tags = ({ attributes }) =>

@@ -2,7 +2,7 @@
 
 /**
  * This node's view of the cluster. All calls of one run see the same snapshot, taken when the run began. `endpoints`
- * lists what should be published now.
+ * lists what should be published now, and `instances` says what is healthy.
  *
  * Later 0.1.x versions may add functions to this interface, but may not change its records.
  */
@@ -49,6 +49,33 @@ declare module "picored:handler/cluster" {
      */
     attributes: [string, string][];
   }
+  /** An application on one member. Since 0.1.3. */
+  export interface Instance {
+    /** The member's name. */
+    member: string;
+    /**
+     * Expect other values than these:
+     *
+     * - `healthy`: its check passes.
+     * - `failing`: the member answers, but the application fails its check or its observers' checks.
+     * - `unreachable`: the member has failed, or is cut off from the cluster.
+     * - `maintenance`: it is out of service for planned work, whatever its check says.
+     * - `stopped`: the member's daemon was stopped cleanly, or is about to stop.
+     * - `unknown`: this node cannot tell, for example before the first check.
+     */
+    health: string;
+    /**
+     * Whether `endpoints` lists the member. A healthy backup is not published, and a failing server stays published if
+     * no other one works.
+     */
+    published: boolean;
+    /**
+     * `since`: when this node first saw that health, in RFC 3339 with milliseconds, UTC. `reason`: the error of the
+     * failed check, if this node knows it; escape it, because it quotes the application. `tag:KEY`: as for an
+     * endpoint. Ignore unknown attributes.
+     */
+    attributes: [string, string][];
+  }
   /** The node that runs the handler. */
   export function node(): Member;
   /** All known members, sorted by name. */
@@ -61,12 +88,23 @@ declare module "picored:handler/cluster" {
    * @throws An `Error` whose `payload` has the type `string`.
    */
   export function endpoints(app: string): EndpointSet;
-  /** An opaque identifier of the whole snapshot. */
+  /** An opaque identifier of the whole snapshot, except for `instances`. */
   export function revision(): string;
-  const functions: { node: typeof node; members: typeof members; apps: typeof apps; endpoints: typeof endpoints; revision: typeof revision };
+  /**
+   * The application on each member that has it, sorted by member. It need not have addresses, nor ever have been
+   * healthy. If no member has it or it is not granted, the result is an error with the reason, never an empty list.
+   * Since 0.1.3.
+   * @throws An `Error` whose `payload` has the type `string`.
+   */
+  export function instances(app: string): Instance[];
+  const functions: { node: typeof node; members: typeof members; apps: typeof apps; endpoints: typeof endpoints; revision: typeof revision; instances: typeof instances };
   export default functions;
 }
 declare module "picored:handler/cluster@0.1.2" {
+  export * from "picored:handler/cluster";
+  export { default } from "picored:handler/cluster";
+}
+declare module "picored:handler/cluster@0.1.3" {
   export * from "picored:handler/cluster";
   export { default } from "picored:handler/cluster";
 }
@@ -140,6 +178,10 @@ declare module "picored:handler/http@0.1.2" {
   export * from "picored:handler/http";
   export { default } from "picored:handler/http";
 }
+declare module "picored:handler/http@0.1.3" {
+  export * from "picored:handler/http";
+  export { default } from "picored:handler/http";
+}
 
 /**
  * Files and commands on the node that runs the handler. A handler knows only their names. The operator's config has
@@ -183,6 +225,10 @@ declare module "picored:handler/local@0.1.2" {
   export * from "picored:handler/local";
   export { default } from "picored:handler/local";
 }
+declare module "picored:handler/local@0.1.3" {
+  export * from "picored:handler/local";
+  export { default } from "picored:handler/local";
+}
 
 /** The cluster-wide values that operators set with `picored set`, from the run's snapshot. Since 0.1.1. */
 declare module "picored:handler/values" {
@@ -201,6 +247,10 @@ declare module "picored:handler/values" {
   export default functions;
 }
 declare module "picored:handler/values@0.1.2" {
+  export * from "picored:handler/values";
+  export { default } from "picored:handler/values";
+}
+declare module "picored:handler/values@0.1.3" {
   export * from "picored:handler/values";
   export { default } from "picored:handler/values";
 }
@@ -436,6 +486,8 @@ declare module "picored:handler/guest" {
      * `incidents` = `true` asks for incidents instead of events: one delivery for each failure and one for its end, with
      * the attributes as of each try. Those about DNS updates, rollouts and tests have the kind `reconcile`.
      * `warnings` = `true` adds lasting warnings and the weekly reminder to those incidents.
+     * `only-failures` = `true` omits the events of maintenance and clean stops. An application that is still broken when
+     * the work ends gives `app-down` then. It has no effect on a handler that gets incidents or only the newest event.
      * `default-timeout` is the time limit of a run if the section sets none, from `1s` to `2m`.
      * `writes` = `dns` or `address` says that the handler maintains DNS records or a floating address.
      * `need:KIND VALUE` says when that want applies: `required` (the default) or `optional`, followed by ` if KEY=a,b`
@@ -446,5 +498,8 @@ declare module "picored:handler/guest" {
   }
 }
 declare module "picored:handler/guest@0.1.2" {
+  export * from "picored:handler/guest";
+}
+declare module "picored:handler/guest@0.1.3" {
   export * from "picored:handler/guest";
 }
