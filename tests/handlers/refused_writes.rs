@@ -101,6 +101,8 @@ async fn test_case_ends_as_the_real_run_would() {
     for (answer, end) in [
         ("status = 429, headers.retry-after = '7'", "retry-after = '7s'"),
         ("status = 503", "retry = '*no write was accepted*'"),
+        ("error = 'connect'", "retry = '*the POST never reached example.org*'"),
+        ("error = 'timeout'", "done = 'changed'"),
         ("status = 500", "done = 'changed'"),
     ] {
         let text = format!(
@@ -109,4 +111,30 @@ async fn test_case_ends_as_the_real_run_would() {
         let differences = loaded.test(&Cases::parse(&text).unwrap().cases[0]).await;
         assert!(differences.is_empty(), "{answer}: {differences:?}");
     }
+}
+
+#[tokio::test]
+async fn success_is_retried_if_no_write_has_connected() {
+    // The socket reserves its port, but does not listen.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let origin = format!("http://{}", socket.local_addr().unwrap());
+
+    let write = run(&careless(&origin, &["POST /a"]).await).await;
+    assert!(matches!(&write, RunEnd::Retry(text) if text.contains("the POST never reached")), "{write:?}");
+
+    let read = run(&careless(&origin, &["GET /a"]).await).await;
+    assert_eq!(read.word(), "done");
+}
+
+#[tokio::test]
+async fn redirected_write_gets_no_advice_to_grant_the_redirect() {
+    for location in ["/login", "/welcome"] {
+        let RunEnd::Permanent(text) = post(location, &["POST"], false).await else { panic!("{location}") };
+        assert_eq!(text.matches("a redirect: correct the URL or the token").count(), 1, "{text}");
+        assert!(!text.contains("handler.http") && !text.contains("methods"), "{text}");
+    }
+
+    let granted = post("/login", &["GET", "POST"], false).await;
+    assert!(granted.attribute("warning").is_some(), "{granted:?}");
 }

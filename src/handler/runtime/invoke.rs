@@ -10,7 +10,7 @@ use picored_core::types::event::{Event, RunEnd, StopReason};
 use wasmtime::Store;
 use wasmtime::component::Instance;
 
-use crate::handler::capabilities::http::{RefusedWrite, Throttled};
+use crate::handler::capabilities::http::{Throttled, Write};
 use crate::handler::capabilities::{Capabilities, Report, Run};
 use crate::handler::egress::Egress;
 use crate::handler::egress::stub::Mode;
@@ -95,7 +95,8 @@ pub(super) async fn invoke(
     (end, report)
 }
 
-/// The retry that replaces a success if every write got 429 or 503. The run has changed nothing, so it repeats nothing.
+/// The retry that replaces a success if every write got 429 or 503, or never connected. The run has changed nothing, so
+/// it repeats nothing.
 fn retry_if_throttled(end: &RunEnd, Capabilities { http, dns, local, .. }: &Capabilities) -> Option<RunEnd> {
     if !matches!(end, RunEnd::Done { .. }) || local.is_used() || dns.has_updates() {
         return None;
@@ -110,7 +111,7 @@ fn retry_if_throttled(end: &RunEnd, Capabilities { http, dns, local, .. }: &Capa
 
 /// Corrects the end of a run whose HTTP writes were all refused. A publisher must not confirm its record then, and is
 /// safe to repeat. Any other handler may have meant to ignore the answer.
-fn report_refused(end: &mut RunEnd, write: &RefusedWrite, section: &Handler) {
+fn report_refused(end: &mut RunEnd, write: &Write, section: &Handler) {
     let has_other_writes = !section.dns.is_empty() || section.has_access(Access::Machine);
     let has_reported_it = ["dns-warning", "unusable-member"].iter().any(|key| end.attribute(key).is_some());
     let has_warning = end.attribute("warning").is_some();
@@ -120,7 +121,9 @@ fn report_refused(end: &mut RunEnd, write: &RefusedWrite, section: &Handler) {
         RunEnd::Done { .. } if section.is_publisher() => *end = RunEnd::Retry(reason),
         RunEnd::Done { attributes, .. } if !has_warning => attributes.push(("warning".into(), reason)),
         // Otherwise the advice would be to grant the request that follows the redirect, or to wait longer.
-        RunEnd::Retry(text) | RunEnd::Permanent(text) if write.is_redirect() => *text = format!("{write}; {text}"),
+        RunEnd::Retry(text) | RunEnd::Permanent(text) if write.is_redirect() && !text.contains(&write.to_string()) => {
+            *text = format!("{write}; {text}")
+        }
         RunEnd::Stopped(StopReason::Timeout, text) => *text = format!("{write}, and the run {text}"),
         _ => {}
     }

@@ -31,7 +31,7 @@ use super::select::{Selected, select};
 use super::stub::Stub;
 use super::trace::Tracer;
 use super::write_lock::WriteLocks;
-use super::writes::Writes;
+use super::writes::{WriteId, Writes};
 use crate::handler::capabilities::Run;
 use crate::handler::egress::secrets::{Known, auth, compressed};
 use crate::handler::egress::{Egress, EgressError, Kind};
@@ -69,8 +69,8 @@ pub(super) struct Route<'a> {
     pub(super) target: &'a Target,
     /// The name that the server's certificate must have.
     pub(super) tls_name: &'a Host,
-    /// Whether it waits for the writes of other handlers.
-    pub(super) is_write: bool,
+    /// Set for a write, which also waits for the writes of other handlers.
+    pub(super) write: Option<WriteId>,
 }
 
 /// A whole response.
@@ -226,44 +226,63 @@ impl Client {
         simulated_delay: &mut Option<Duration>,
     ) -> Outcome {
         let target = Target::canonical(&request.url)?;
-        let Selected { grant, site, is_write } =
-            select(&self.grants, &mut request, &target).await.inspect_err(|error| {
-                if error.kind == Kind::Denied {
-                    self.egress.record_denial(&error.reason);
-                }
-            })?;
+        let selected = select(&self.grants, &mut request, &target).await;
+        let Selected { grant, site, is_write } = selected.map_err(|error| self.refusal(&request, &target, error))?;
         let message = self.message(request, &target, site.as_ref(), grant)?;
         let tls_name = site.as_ref().map_or(target.host(), HostHeader::host);
-        let method = message.method().clone();
-        if is_write {
-            self.writes.begin();
-        }
-        let response = if self.egress.mode().stubs(is_write) {
-            let (delay, reply) = self.stub.reply(index, is_write);
-            *simulated_delay = Some(delay.min(self.limits.total));
-            if delay > self.limits.total {
-                return Err(late(&target, self.limits.total));
-            }
-            self.read_body(reply?.map(|body| body.map_err(|never| match never {}))).await?
+        let write = is_write.then(|| self.writes.begin(message.method().clone(), &target));
+        let route = Route { grant, target: &target, tls_name, write };
+
+        let outcome = if self.egress.mode().stubs(is_write) {
+            self.stubbed(index, route, simulated_delay).await
         } else {
             self.stub.record_sent(index);
-            let route = Route { grant, target: &target, tls_name, is_write };
             match grant.issuer() {
                 // Boxed, so that other requests do not pay for the size of this future.
-                Some(issuer) => Box::pin(self.transmit_with_token(route, issuer, message)).await?,
-                None => self.transmit(route, message).await?,
+                Some(issuer) => Box::pin(self.transmit_with_token(route, issuer, message)).await,
+                None => self.transmit(route, message).await,
             }
         };
-        if is_write {
-            self.writes.record(method, &target, &response);
+
+        match (write, &outcome) {
+            (Some(id), Ok(response)) => self.writes.record_answer(id, &target, response),
+            (Some(id), Err(error)) => self.writes.record_error(id, &self.egress.secrets().scrub(&error.reason)),
+            (None, _) => {}
         }
-        Ok(response)
+        outcome
+    }
+
+    /// The error for a request without a grant. A denial is also recorded for the run.
+    fn refusal(&self, request: &Request, target: &Target, mut error: EgressError) -> EgressError {
+        if error.kind != Kind::Denied {
+            return error;
+        }
+
+        if let Some(reason) = self.writes.redirect_denial(target).filter(|_| request.method == "GET") {
+            error.reason = reason;
+        }
+        self.egress.record_denial(&error.reason);
+        error
+    }
+
+    async fn stubbed(&self, index: usize, route: Route<'_>, simulated_delay: &mut Option<Duration>) -> Outcome {
+        let (delay, reply) = self.stub.reply(index, route.write.is_some());
+        let is_unsent = reply.as_ref().is_err_and(|it| matches!(it.kind, Kind::Resolve | Kind::Connect | Kind::Tls));
+        if let Some(id) = route.write.filter(|_| !is_unsent) {
+            self.writes.record_sent(id);
+        }
+
+        *simulated_delay = Some(delay.min(self.limits.total));
+        if delay > self.limits.total {
+            return Err(late(route.target, self.limits.total));
+        }
+        self.read_body(reply?.map(|body| body.map_err(|never| match never {}))).await
     }
 
     /// Connects, sends `message`, and reads the response, which is not redacted yet.
     pub(super) async fn transmit(
         &self,
-        Route { grant, target, tls_name, is_write }: Route<'_>,
+        Route { grant, target, tls_name, write }: Route<'_>,
         message: Message,
     ) -> Outcome {
         let host = target.authority();
@@ -273,7 +292,8 @@ impl Client {
             Kind::Timeout.because(format!("{host} {text}"))
         };
         let until = self.egress.fence().until();
-        let _lock = if is_write { Some(self.write_locks.acquire(Origin::of(target), until).await) } else { None };
+        let _lock =
+            if write.is_some() { Some(self.write_locks.acquire(Origin::of(target), until).await) } else { None };
         let (limit, allowed) = self.egress.silence().begin_request(self.limits.total);
         let deadline = until.min(limit);
         let mut dropped = None;
@@ -281,7 +301,7 @@ impl Client {
             let stream = self.connection(target, grant, &mut dropped).await?;
             dropped = None;
             match target.scheme() {
-                Scheme::Http => self.exchange(stream, message).await,
+                Scheme::Http => self.exchange(stream, message, write).await,
                 Scheme::Https => {
                     let handshake = self.tls.handshake_by(grant.ca_file.as_deref(), tls_name, stream);
                     let stream = timeout(self.limits.connect, handshake).await.map_err(|_| {
@@ -291,7 +311,7 @@ impl Client {
                     let (handler, server) = (self.metrics.handler().to_owned(), tls_name.to_string());
                     let end = self.tls.end_if_soon(grant.ca_file.as_deref(), tls_name, &stream, log::now());
                     self.tls.expiring.record(handler, server, end);
-                    self.exchange(stream, message).await
+                    self.exchange(stream, message, write).await
                 }
             }
         };
@@ -427,7 +447,7 @@ impl Client {
     }
 
     /// Sends one request, reads its response, and closes the connection.
-    async fn exchange<S>(&self, stream: S, message: Message) -> Result<Response, EgressError>
+    async fn exchange<S>(&self, stream: S, message: Message, write: Option<WriteId>) -> Result<Response, EgressError>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
@@ -437,6 +457,9 @@ impl Client {
             .await
             .map_err(|error| Kind::Protocol.because(error.to_string()))?;
         self.egress.pass_fence().await?;
+        if let Some(id) = write {
+            self.writes.record_sent(id);
+        }
         let exchange = async {
             let response = sender.send_request(message).await.map_err(|error| self.protocol_error(&error))?;
             self.egress.silence().record_answer();

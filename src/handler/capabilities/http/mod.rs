@@ -32,7 +32,7 @@ use self::client::{Client, Outcome, Request};
 use self::started::Started;
 use self::wasi_http::Hooks;
 pub(crate) use self::wasi_http::link_plain_denials;
-pub(crate) use self::writes::{RefusedWrite, Throttled};
+pub(crate) use self::writes::{Throttled, Write};
 use super::{Capability, Report, Run};
 use crate::handler::runtime::bindings::picored::handler::http;
 use crate::handler::runtime::store::State;
@@ -69,7 +69,7 @@ impl Capability for Http {
 
 impl Http {
     /// The run's last write, if no server has accepted any. A test case may expect success after any status.
-    pub(crate) fn refused_write(&self) -> Option<RefusedWrite> {
+    pub(crate) fn refused_write(&self) -> Option<Write> {
         self.client.writes.refused().filter(|_| !self.client.egress().mode().is_simulated())
     }
 

@@ -40,7 +40,7 @@ impl Client {
         rejected: Option<&Arc<Token>>,
     ) -> Result<Arc<Token>, EgressError> {
         let target = &issuer.1.target;
-        let route = Route { grant, target, tls_name: target.host(), is_write: false };
+        let route = Route { grant, target, tls_name: target.host(), write: None };
         let send = |mut message| async move {
             self.address_to_proxy(&mut message, target, grant)?;
             self.transmit(route, message).await.map(|response| (response.status, response.headers, response.body))

@@ -1,112 +1,179 @@
 //! Whether the servers have accepted any write of a run, or have asked for all of them to be repeated.
 //!
-//! Many HTTP libraries raise no error for a status, and follow a redirect with a `GET` that has lost the body. The handler
-//! then reports success, and only the daemon can tell that nothing was written.
+//! Many HTTP libraries raise no error for a status, and follow a redirect with a `GET` that has lost the body. Many authors
+//! catch a network error and only log it. The handler then reports success, and only the daemon can tell that nothing was
+//! written.
 
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hyper::header::{LOCATION, RETRY_AFTER};
-use hyper::{Method, StatusCode, Uri};
+use hyper::{Method, StatusCode};
 use picored_core::permissions::policy::Target;
+use url::Url;
 
 use super::client::Response;
+use crate::handler::runtime::text::{SHORT, clean};
 
-/// A write that was not carried out. Its path is left out, because it may contain a token.
+/// The path of a login page usually has one of these.
+const LOGIN_WORDS: [&str; 7] = ["login", "log-in", "signin", "sign-in", "sign_in", "/sso", "/authorize"];
+
+/// A granted write. Its path is left out, because it may contain a token.
 #[derive(Clone, Debug)]
-pub(crate) struct RefusedWrite {
+pub(crate) struct Write {
     method: Method,
     server: String,
-    status: StatusCode,
+    progress: Progress,
 }
 
-impl RefusedWrite {
-    fn new(method: Method, target: &Target, response: &Response) -> Self {
-        Self { method, server: target.authority(), status: response.status }
+#[derive(Clone, Debug)]
+enum Progress {
+    /// The server has got no byte of it. The error is missing if the guest has cancelled the request.
+    Unsent(Option<String>),
+    /// It may have been carried out.
+    Unanswered,
+    Answered(Answer),
+}
+
+#[derive(Clone, Debug)]
+struct Answer {
+    status: StatusCode,
+    is_refusal: bool,
+    retry_after: Option<Duration>,
+    /// The path to which it redirects.
+    location: Option<String>,
+}
+
+impl Write {
+    const fn answer(&self) -> Option<&Answer> {
+        if let Progress::Answered(answer) = &self.progress { Some(answer) } else { None }
     }
 
     pub(crate) fn is_redirect(&self) -> bool {
-        self.status.is_redirection()
+        self.answer().is_some_and(|answer| answer.status.is_redirection())
+    }
+
+    fn is_safe_to_repeat(&self) -> bool {
+        match &self.progress {
+            Progress::Unsent(_) => true,
+            Progress::Unanswered => false,
+            Progress::Answered(answer) => matches!(answer.status.as_u16(), 429 | 503),
+        }
     }
 }
 
-impl fmt::Display for RefusedWrite {
+impl fmt::Display for Write {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let remedy = if self.is_redirect() { ", a redirect: correct the URL" } else { "" };
-        write!(f, "{} answered {} with status {}{remedy}", self.server, self.method, self.status.as_u16())
+        let Self { method, server, progress } = self;
+        match progress {
+            Progress::Unsent(None) => write!(f, "the {method} never reached {server}"),
+            Progress::Unsent(Some(error)) => write!(f, "the {method} never reached {server} ({error})"),
+            Progress::Unanswered => write!(f, "{server} did not answer {method}"),
+            Progress::Answered(Answer { status, .. }) => {
+                let remedy = if self.is_redirect() { ", a redirect: correct the URL or the token" } else { "" };
+                write!(f, "{server} answered {method} with status {}{remedy}", status.as_u16())
+            }
+        }
     }
 }
 
-#[derive(Default)]
-enum Progress {
-    #[default]
-    None,
-    AllRefused(RefusedWrite),
-    Accepted,
-}
-
-/// The writes of a run, if each got 429 or 503. No server has carried one out, so the run is safe to repeat.
+/// The writes of a run, if each got 429 or 503 or never connected. No server has carried one out, so the run is safe to
+/// repeat.
 #[derive(Clone, Debug)]
 pub(crate) struct Throttled {
-    pub(crate) last: RefusedWrite,
+    pub(crate) last: Write,
     /// The longest `Retry-After`.
     pub(crate) wait: Option<Duration>,
 }
 
-#[derive(Default)]
-struct Answers {
-    progress: Progress,
-    throttled: Option<Throttled>,
-    /// The writes that got neither 429 nor 503. One without an answer may have been carried out.
-    unthrottled: usize,
-}
+/// The position of a write in its run.
+#[derive(Clone, Copy)]
+pub(super) struct WriteId(usize);
 
-/// The answers to the granted writes of a run.
+/// The granted writes of a run. The limit for its requests bounds the list.
 #[derive(Default)]
-pub(super) struct Writes(Mutex<Answers>);
+pub(super) struct Writes(Mutex<Vec<Write>>);
 
 impl Writes {
-    fn answers(&self) -> MutexGuard<'_, Answers> {
+    fn all(&self) -> MutexGuard<'_, Vec<Write>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts a write before it is sent or stubbed.
-    pub(super) fn begin(&self) {
-        self.answers().unthrottled += 1;
+    /// Records a write before it connects or is stubbed.
+    pub(super) fn begin(&self, method: Method, target: &Target) -> WriteId {
+        let mut all = self.all();
+        all.push(Write { method, server: target.authority(), progress: Progress::Unsent(None) });
+        WriteId(all.len() - 1)
     }
 
-    /// Records the answer to a write that has [begun](Self::begin).
-    pub(super) fn record(&self, method: Method, target: &Target, response: &Response) {
-        let mut answers = self.answers();
-        if !is_refusal(&method, target, response) {
-            answers.progress = Progress::Accepted;
-            return;
-        }
-        let last = RefusedWrite::new(method, target, response);
-        if matches!(response.status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE) {
-            let wait = retry_after(response).max(answers.throttled.as_ref().and_then(|earlier| earlier.wait));
-            answers.throttled = Some(Throttled { last: last.clone(), wait });
-            answers.unthrottled -= 1;
-        }
-        if !matches!(answers.progress, Progress::Accepted) {
-            answers.progress = Progress::AllRefused(last);
+    /// Records that the server may get the write from now on.
+    pub(super) fn record_sent(&self, id: WriteId) {
+        self.all()[id.0].progress = Progress::Unanswered;
+    }
+
+    /// Records why a write has failed. `error` is redacted already.
+    pub(super) fn record_error(&self, id: WriteId, error: &str) {
+        if let Progress::Unsent(reason) = &mut self.all()[id.0].progress {
+            *reason = Some(clean(error, SHORT / 2));
         }
     }
 
-    /// The last write, if all were refused.
-    pub(super) fn refused(&self) -> Option<RefusedWrite> {
-        match &self.answers().progress {
-            Progress::AllRefused(last) => Some(last.clone()),
-            Progress::None | Progress::Accepted => None,
-        }
+    pub(super) fn record_answer(&self, id: WriteId, target: &Target, response: &Response) {
+        let write = &mut self.all()[id.0];
+        write.progress = Progress::Answered(Answer {
+            status: response.status,
+            is_refusal: is_refusal(&write.method, target, response),
+            retry_after: retry_after(response),
+            location: location(target, response),
+        });
     }
 
-    /// `None` unless there was a write, and each got 429 or 503.
+    /// The last write that was not carried out, if none is known to have been.
+    pub(super) fn refused(&self) -> Option<Write> {
+        let all = self.all();
+        if all.iter().filter_map(Write::answer).any(|answer| !answer.is_refusal) {
+            return None;
+        }
+
+        all.iter().rfind(|write| !matches!(write.progress, Progress::Unanswered)).cloned()
+    }
+
+    /// `None` unless there was a write, and each is safe to repeat.
     pub(super) fn throttled(&self) -> Option<Throttled> {
-        let answers = self.answers();
-        answers.throttled.clone().filter(|_| answers.unthrottled == 0)
+        let all = self.all();
+        if !all.iter().all(Write::is_safe_to_repeat) {
+            return None;
+        }
+
+        let wait = all.iter().filter_map(|write| write.answer()?.retry_after).max();
+        Some(Throttled { last: all.last()?.clone(), wait })
     }
+
+    /// The reason to deny a read of `target`, if a write was redirected there. The usual reason names the missing grant. With
+    /// a grant for a login page, that page's status 200 would hide the lost write.
+    pub(super) fn redirect_denial(&self, target: &Target) -> Option<String> {
+        let all = self.all();
+        let leads_here = |answer: &Answer| answer.location.as_deref() == Some(target.path());
+        let write = all.iter().rfind(|write| write.answer().is_some_and(leads_here))?;
+
+        Some(format!(
+            "{write}. If this server redirects after it has accepted a write, let the handler accept that status instead of \
+             following the redirect"
+        ))
+    }
+}
+
+/// The path to which a response redirects.
+fn location(target: &Target, response: &Response) -> Option<String> {
+    let header = response.headers.get(LOCATION).filter(|_| response.status.is_redirection())?;
+    let base = Url::parse(&format!("{}://{}{}", target.scheme(), target.authority(), target.path())).ok()?;
+    Some(base.join(header.to_str().ok()?).ok()?.path().to_owned())
+}
+
+fn is_login_page(path: &str) -> bool {
+    let path = path.to_ascii_lowercase();
+    LOGIN_WORDS.iter().any(|word| path.contains(word))
 }
 
 /// A `Retry-After` in seconds, within the range of the contract. A date is ignored, as the SDKs do.
@@ -119,10 +186,10 @@ fn retry_after(response: &Response) -> Option<Duration> {
 fn is_refusal(method: &Method, target: &Target, response: &Response) -> bool {
     match response.status.as_u16() {
         // Some servers carry a write out, and then redirect to its result.
-        302 => {
-            let location = response.headers.get(LOCATION).and_then(|it| Uri::try_from(it.as_bytes()).ok());
-            location.is_some_and(|it| it.path().trim_end_matches('/') == target.path().trim_end_matches('/'))
-        }
+        status @ (302 | 303) => location(target, response).is_some_and(|path| {
+            let has_moved = status == 302 && path.trim_end_matches('/') == target.path().trim_end_matches('/');
+            has_moved || is_login_page(&path) && !is_login_page(target.path())
+        }),
         404 | 410 => matches!(*method, Method::POST | Method::PUT | Method::PATCH),
         400 | 409 | 412 | 422 => false,
         status => matches!(status, 301 | 307 | 308 | 401..),
@@ -141,24 +208,31 @@ mod tests {
             let headers = [(LOCATION, location.parse().unwrap())].into_iter().collect();
             let status = StatusCode::from_u16(*status).unwrap();
             let response = Response { status, headers, body: Bytes::new(), buffer: Default::default() };
-            writes.begin();
-            writes.record(method.clone(), &target, &response);
+            writes.record_answer(writes.begin(method.clone(), &target), &target, &response);
         }
         writes.refused().is_some()
     }
 
     #[test]
     fn errors_and_moved_urls_are_refusals() {
-        for answer in
-            [(301, "/b"), (302, "/a/"), (302, "https://api.example/a?b=1"), (401, ""), (404, ""), (429, ""), (503, "")]
-        {
+        for answer in [
+            (301, "/b"),
+            (302, "/a/"),
+            (302, "https://api.example/a?b=1"),
+            (302, "/user/login?next=/a"),
+            (303, "https://id.example/Sign-In"),
+            (401, ""),
+            (404, ""),
+            (429, ""),
+            (503, ""),
+        ] {
             assert!(are_refused(&Method::POST, &[answer]), "{answer:?}");
         }
     }
 
     #[test]
     fn an_answer_that_can_mean_success_is_no_refusal() {
-        for answer in [(204, ""), (302, "/result"), (303, "/a"), (409, ""), (422, "")] {
+        for answer in [(204, ""), (302, "/result"), (302, "/result?by=login"), (303, "/a"), (409, ""), (422, "")] {
             assert!(!are_refused(&Method::POST, &[(500, ""), answer, (500, "")]), "{answer:?}");
         }
         assert!(!are_refused(&Method::DELETE, &[(404, "")]) && !are_refused(&Method::POST, &[]));
