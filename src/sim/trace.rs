@@ -99,7 +99,11 @@ pub struct Trace {
 
 impl Trace {
     pub(crate) fn push(&mut self, line: Line) {
-        let is_wrong = matches!(line.what, What::Wrong(_));
+        let is_wrong = match &line.what {
+            What::Wrong(_) => true,
+            What::Broken(violation) => violation.invariant == crate::Invariant::NeverEmpty,
+            _ => false,
+        };
         if !self.is_complete && matches!(line.what, What::Persisted(_) | What::Notice(Notice::Ended { .. })) {
             return;
         }
