@@ -240,6 +240,7 @@ fn snapshot(apps: BTreeMap<AppName, EndpointSet>) -> Arc<Snapshot> {
         node,
         apps,
         app_tags: BTreeMap::new(),
+        instances: BTreeMap::new(),
         values: BTreeMap::new(),
         revision: "1".into(),
     })

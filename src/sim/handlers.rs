@@ -48,6 +48,11 @@ impl Role {
     }
 }
 
+/// Whether the runs of a handler call `instances`.
+pub(crate) fn reads_health(handler: &Handler) -> bool {
+    handler.config.get("reads").is_some_and(|function| function == "instances")
+}
+
 /// What a machine finds when it loads a handler of its config.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Component {

@@ -10,6 +10,7 @@ mod certificates;
 mod chosen;
 mod compilation;
 mod connections;
+mod descriptions;
 mod dns_scripts;
 mod drill;
 mod drop_ins;

@@ -12,6 +12,7 @@ mod fit;
 mod frozen;
 mod hostile;
 mod http;
+mod instances;
 mod load;
 mod local;
 pub(crate) mod oauth;

@@ -9,6 +9,7 @@ use picored_core::permissions::lock::Pin;
 
 use super::{inspect, running};
 use crate::cli::common::host::with_host;
+use crate::handler::Description;
 use crate::telemetry::log::add_line;
 
 /// One line for each note.
@@ -21,6 +22,7 @@ pub(in crate::cli) fn notes(config: &Config) -> String {
             hidden_token(handler, config),
             secret_in_args(handler, config),
             implied_role(handler, pin.as_ref()),
+            unwanted_events(handler, config),
         ];
         for note in found.into_iter().flatten() {
             add_line(&mut text, &format!("note: handler {} {note}", handler.name));
@@ -56,15 +58,31 @@ fn hidden_token(handler: &Handler, config: &Config) -> Option<String> {
     ))
 }
 
-/// `None` if the component is not here, or does not load.
+fn unwanted_events(handler: &Handler, config: &Config) -> Option<String> {
+    if !handler.may_get_unwanted_events() {
+        return None;
+    }
+
+    let said = description(handler, config)?;
+    handler.described(&said.wants, said.defaults).ok()?.events_advice(said.event_wants())
+}
+
 fn with_derived_grants(handler: &Handler, config: &Config) -> Option<Handler> {
+    if matches!(handler.source, Source::Builtin(_)) {
+        return Some(handler.clone());
+    }
+
+    let said = description(handler, config)?;
+    handler.described(&said.wants, said.defaults).ok()
+}
+
+/// `None` if the component is not here, or does not load.
+fn description(handler: &Handler, config: &Config) -> Option<Description> {
     let source = match &handler.source {
-        Source::Builtin(_) => return Some(handler.clone()),
-        Source::File(_) => handler.source.clone(),
+        Source::Builtin(_) | Source::File(_) => handler.source.clone(),
         Source::Oci(_) => running::find(config, &handler.name)?.0.source,
     };
-    let said = inspect::describe(&Handler { source, ..handler.clone() }, &handler.source).ok()?.ok()?;
-    handler.described(&said.wants, said.defaults).ok()
+    inspect::describe(&Handler { source, ..handler.clone() }, &handler.source).ok()?.ok()
 }
 
 fn secret_in_args(handler: &Handler, config: &Config) -> Option<String> {

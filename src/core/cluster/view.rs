@@ -5,6 +5,7 @@
 //! that has just restarted and does not know the state yet leaves it as it was.
 
 mod claims;
+mod health;
 mod tags;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +17,7 @@ use crate::cluster::app_health::AppHealth;
 use crate::cluster::dirty::Dirty;
 use crate::protocol::node_state::{AppState, HandlerTag, NodeState, ShortDigest, Symptom, Version};
 use crate::types::event::{Event, EventKind};
+use crate::types::instance::Health;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::{Departure, MemberState};
 use crate::types::time::Wall;
@@ -115,6 +117,9 @@ pub struct MemberApp {
     pub up: bool,
     /// When `up` last changed; unknown if that was before this node first saw the application.
     pub since: Option<Wall>,
+    /// Its health for handlers, and when this node first saw that.
+    pub(crate) health: Health,
+    pub(crate) health_since: Wall,
     /// The port of its endpoints.
     pub port: u16,
     /// The addresses to publish while it is up.
@@ -332,6 +337,8 @@ fn apps_after(wall: Wall, before: Option<&Member>, fact: &Fact<'_>) -> BTreeMap<
             symptom: if has_symptoms { app.symptom } else { Symptom::Unreported },
             up: said == AppState::Up && is_there && observed.is_none(),
             since: None,
+            health: Health::Unknown,
+            health_since: wall,
             port: app.port,
             publish: app.publish.clone(),
             observers: app.observers,
@@ -346,7 +353,9 @@ fn apps_after(wall: Wall, before: Option<&Member>, fact: &Fact<'_>) -> BTreeMap<
         };
         let before = before.and_then(|member| member.apps.get(&app.name));
         let since = before.and_then(|before| if before.up == after.up { before.since } else { Some(wall) });
-        (app.name.clone(), MemberApp { since, ..after })
+        let health = health::health(fact, &after);
+        let health_since = before.filter(|before| before.health == health).map_or(wall, |before| before.health_since);
+        (app.name.clone(), MemberApp { since, health, health_since, ..after })
     })
     .collect()
 }

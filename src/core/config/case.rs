@@ -14,6 +14,7 @@ use super::{Action, ConfigErrors, ManagedFile, validate};
 use crate::permissions::policy::{DnsGrant, Grant, Method, Target};
 use crate::types::digest::Digest;
 use crate::types::event::{Event, EventKind, RunEnd};
+use crate::types::instance::{Health, Instance};
 use crate::types::name::{ActionName, AppName, FileName, NodeName, ValueKey};
 use crate::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot, Value};
 use crate::types::tag::Tags;
@@ -112,6 +113,19 @@ pub struct Server {
     pub tags: Tags,
     /// The tags of the application on it.
     pub app_tags: Tags,
+    /// The health of that application.
+    pub health: ServerHealth,
+}
+
+/// What a case says about the health of an application on a server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServerHealth {
+    /// `None` leaves it to the event and the addresses.
+    pub health: Option<Health>,
+    /// Since when it has that health.
+    pub since: Wall,
+    /// The error of its check.
+    pub reason: Option<String>,
 }
 
 /// An expected write of a file, and its result.
@@ -316,13 +330,44 @@ impl Case {
         let app = self.event.app.clone().unwrap_or_else(default_app);
         let app_tags = self.servers.iter().map(|(name, server)| ((app.clone(), name.clone()), server.app_tags.clone()));
         let others = self.apps.iter().map(|app| (app.clone(), EndpointSet::default()));
+        let instances = members.iter().map(|member| self.instance_on(&member.name, &own)).collect();
         Snapshot {
             node,
             members,
+            instances: BTreeMap::from([(app.clone(), instances)]),
             app_tags: app_tags.collect(),
             apps: others.chain([(app, own)]).collect(),
             values: BTreeMap::new(),
             revision: FIRST_REVISION.into(),
+        }
+    }
+
+    fn instance_on(&self, name: &NodeName, set: &EndpointSet) -> Instance {
+        let is_published = set.publishes(name);
+        let usual = if is_published || set.claimed.is_empty() { Health::Healthy } else { Health::Failing };
+        let mut instance = Instance::new(name.clone(), self.health_in_event(name).unwrap_or(usual), is_published, NOON);
+
+        if let Some(Server { health: given, app_tags, .. }) = self.servers.get(name) {
+            instance.health = given.health.unwrap_or(instance.health);
+            (instance.since, instance.reason, instance.tags) = (given.since, given.reason.clone(), app_tags.clone());
+        }
+        instance
+    }
+
+    /// The health that the event implies, if it is about this server.
+    fn health_in_event(&self, name: &NodeName) -> Option<Health> {
+        if self.event.member.as_ref() != Some(name) {
+            return None;
+        }
+
+        let cause = self.event.attributes.iter().find(|(key, _)| key == "cause").map(|(_, cause)| cause.as_str());
+        match (self.event.kind, cause) {
+            (EventKind::Reconcile, _) => None,
+            (EventKind::AppUp | EventKind::MemberUp, _) => Some(Health::Healthy),
+            (EventKind::MemberDown, _) | (_, Some("unreachable")) => Some(Health::Unreachable),
+            (EventKind::MemberLeft, _) | (_, Some("stop")) => Some(Health::Stopped),
+            (_, Some("maintenance")) => Some(Health::Maintenance),
+            (EventKind::AppDown, _) => Some(Health::Failing),
         }
     }
 

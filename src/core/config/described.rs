@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::error::Findings;
-use super::{ConfigErrors, ConfigFile, Handler, Reviewed, Source, parse_duration, stock, validate};
+use super::{ConfigErrors, ConfigFile, EventsFrom, Handler, Reviewed, Source, parse_duration, stock, validate};
 use crate::permissions::policy::{Grant, quoted};
 use crate::permissions::token;
 use crate::permissions::wants::Want;
@@ -32,10 +32,12 @@ pub struct Defaults {
     pub is_failover: bool,
     /// Whether it asks for warnings and reminders beside its incidents.
     pub wants_warnings: bool,
+    /// Whether it declines the events of maintenance and clean stops.
+    pub only_failures: bool,
 }
 
 impl Defaults {
-    /// Reads the attributes `default-timeout`, `writes` and `warnings`.
+    /// Reads the attributes `default-timeout`, `writes`, `warnings` and `only-failures`.
     ///
     /// # Errors
     /// If the timeout is invalid, with a remedy.
@@ -50,6 +52,7 @@ impl Defaults {
             timeout: timeout.transpose()?,
             is_failover: matches!(get("writes"), Some("dns" | "address")),
             wants_warnings: get("warnings") == Some("true"),
+            only_failures: get("only-failures") == Some("true"),
         })
     }
 
@@ -69,6 +72,12 @@ pub struct Derived {
     pub is_failover: bool,
     /// Whether the component asks for warnings and reminders.
     pub wants_warnings: bool,
+    /// Whether it declines the events of maintenance and clean stops.
+    pub only_failures: bool,
+    /// Whether it says that it reads `instances`.
+    pub wants_instances: bool,
+    /// Where the section's `on` comes from.
+    pub events_from: EventsFrom,
     /// What a signed section says in place of the description.
     pub reviewed: Option<Reviewed>,
     /// Whether the section has `provider`.
@@ -81,11 +90,19 @@ pub struct Derived {
     pub template_file: Option<PathBuf>,
 }
 
+impl Derived {
+    /// Whether it is a short section without `on`, for a file or an artifact.
+    pub(crate) fn leaves_events_to_description(&self) -> bool {
+        self.deferred.is_some() && self.events_from != EventsFrom::Section
+    }
+}
+
 /// Compares what can change a run. So a short section of a stock handler equals its long form.
 impl PartialEq for Derived {
     fn eq(&self, other: &Self) -> bool {
         (self.has_default_timeout, &self.deferred, self.reviewed)
             == (other.has_default_timeout, &other.deferred, other.reviewed)
+            && self.leaves_events_to_description() == other.leaves_events_to_description()
     }
 }
 
@@ -120,6 +137,8 @@ impl Handler {
         let mut handler = Self { timeout: self.timeout_with(defaults), ..self.clone() };
         handler.derived.is_failover |= defaults.is_failover;
         handler.derived.wants_warnings = defaults.wants_warnings;
+        handler.derived.only_failures = defaults.only_failures;
+        handler.derived.wants_instances = wants.iter().any(|want| want.kind == "cluster" && want.value == "instances");
         if let Some(deferred) = &self.derived.deferred {
             let mut findings = Findings::default();
             let token_origins = token::origins(self, wants);

@@ -449,7 +449,7 @@ fn handler_keys(old: &Handler, new: &Handler, has_other_bytes: bool) -> Vec<Stri
         ("memory_limit", *memory_limit != new.memory_limit),
         ("notify_after", *notify_after != new.notify_after),
         ("notify_ignore", *notify_ignore != new.notify_ignore),
-        ("on", *on != new.on),
+        ("on", *on != new.on || derived.deferred.is_some() && derived.events_from != new.derived.events_from),
         ("publishes", *publishes != new.publishes),
         ("reconcile_every", *reconcile_every != new.reconcile_every),
         ("run_on", *run_on != new.run_on),

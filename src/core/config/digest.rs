@@ -26,9 +26,10 @@ impl Handler {
             context.update(text.as_bytes());
         };
         text(&mut context, self.run_on.as_str());
-        for list in
-            [sorted(self.on.iter().map(|kind| EventKind::as_str(*kind))), sorted(self.apps.iter().map(Pattern::as_str))]
-        {
+        for list in [
+            sorted(self.configured_events().iter().map(|kind| EventKind::as_str(*kind))),
+            sorted(self.apps.iter().map(Pattern::as_str)),
+        ] {
             number(&mut context, list.len());
             list.into_iter().for_each(|entry| text(&mut context, entry));
         }
@@ -63,7 +64,7 @@ impl Handler {
             ("run_on", vec![self.run_on.as_str()]),
             ("publishes", self.publishes.iter().map(|it| if *it { "true" } else { "false" }).collect()),
             ("dry_run", self.dry_run.then_some("true").into_iter().collect()),
-            ("on", self.on.iter().map(|kind| kind.as_str()).collect()),
+            ("on", self.configured_events().iter().map(|kind| kind.as_str()).collect()),
             ("apps", self.apps.iter().map(Pattern::as_str).collect()),
         ];
         let lists = lists.into_iter().chain(self.shared_grants()).filter(|(_, entries)| !entries.is_empty());

@@ -15,6 +15,7 @@ pub mod diff;
 mod digest;
 pub mod doubts;
 mod error;
+mod events;
 mod files;
 mod grants;
 mod managed;
@@ -55,6 +56,7 @@ pub use check::{
 };
 pub use described::{Defaults, Deferred, Derived};
 pub use error::{ConfigError, ConfigErrors};
+pub use events::EventsFrom;
 pub use files::ConfigFile;
 pub use grants::{Access, Writes};
 pub use managed::{Action, Command, Content, MAX_ACTIONS, MAX_FILES, ManagedFile};

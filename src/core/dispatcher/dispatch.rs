@@ -9,15 +9,24 @@ use super::incidents::{self, Sources};
 use super::scope::backoff_of;
 use super::{Context, Dispatcher, snapshot};
 use crate::cluster::known::Known;
+use crate::config::EventsFrom;
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
 use crate::lifecycle::Run;
 use crate::node::boundary::{Invocation, Output};
 use crate::node::effect::Effect;
 use crate::protocol::receipt::Receipt;
 use crate::types::digest::Digest;
-use crate::types::event::{DeliveryId, Outcome, RunEnd};
+use crate::types::event::{DeliveryId, EventKind, Origin, Outcome, RunEnd};
 use crate::types::role::Contact;
 use crate::types::time::{Instant, Now};
+
+/// Whether this is a `reconcile` from before the component was loaded, whose description does not ask for one.
+fn is_unwanted_reconcile(known: &Known, Delivery { key, event, .. }: &Delivery) -> bool {
+    let Some(handler) = known.handler(key) else { return false };
+    let is_automatic = event.kind == EventKind::Reconcile && event.origin != Origin::Manual;
+
+    is_automatic && handler.derived.events_from == EventsFrom::Description && !handler.on.contains(&event.kind)
+}
 
 impl Dispatcher {
     /// The scopes whose runs need not wait. A handler that follows the state waits for the leader's decisions. Every
@@ -34,8 +43,9 @@ impl Dispatcher {
             mode if mode.has_single_scope() => !self.single.may_start(cx, it),
             _ if !facts.may_start => true,
             mode if mode.follows_state() => !facts.is_decided,
-            // No later run would show it the set without the server that its `app-down` is about.
-            mode => facts.is_comparing && mode.has_one_runner(),
+            // No later run would show it the set without the server that its `app-down` is about. It does not wait until
+            // a majority has that set, because the event would then be stuck if the majority is lost meanwhile.
+            _ => !facts.is_stable || facts.is_comparing,
         });
         let waiting: BTreeSet<_> = waiting.map(|it| &it.name).chain(&versions.rollouts().paused).cloned().collect();
         let publishes = |key: &ScopeKey| known.scope_mode(key).is_some_and(|it| it.publishes && it.has_one_runner());
@@ -94,6 +104,9 @@ impl Dispatcher {
         if must_be_own && !self.scheduler.runs(cx, key, delivery.event.member.as_ref()) {
             return Err(Outcome::HandedOver);
         }
+        if is_unwanted_reconcile(cx.known, delivery) {
+            return Err(Outcome::Cancelled);
+        }
         if incidents::is_notice(cx.known, delivery) {
             delivery.event =
                 self.incidents.draft_notice(sources, &mut self.scheduler, key).ok_or(Outcome::Superseded)?;
@@ -113,6 +126,7 @@ impl Dispatcher {
         let Some(handler) = known.handler(&delivery.key) else { return };
         let (mode, scheduler) = (known.mode(handler), &mut self.scheduler);
         scheduler.ledger.update_event(&delivery);
+        scheduler.record_health(cx, handler, &delivery.key);
         if delivery.attempt > 1 && !mode.publishes {
             scheduler.ledger.space_retries(now.at, &delivery.key.handler);
         }

@@ -25,6 +25,7 @@ mod facts;
 mod feeds;
 mod guards;
 mod incidents;
+mod instances;
 pub mod ledger;
 mod manual;
 pub(crate) mod mode;

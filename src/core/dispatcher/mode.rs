@@ -41,6 +41,8 @@ pub(crate) struct Mode {
     pub(crate) publishes: bool,
     /// Whether each of its events must be delivered, because it is not known to write the whole state. It has feeds.
     pub(crate) queues_events: bool,
+    /// Whether its feeds omit planned work. A publisher must hear of it, or a drained server would stay published.
+    pub(crate) only_failures: bool,
     /// Whether it has files or actions. Its runs can then cause events, as when a script restarts an application. So
     /// its failures are counted for the scope, and a new event resets neither their count nor their pause.
     pub(crate) changes_machine: bool,
@@ -60,6 +62,7 @@ impl Mode {
         let reconciles = handler.on.contains(&EventKind::Reconcile);
         let maintains_files = handler.maintains_files();
         let has_role = has_role && !is_notifier;
+        let queues_events = !(is_notifier || reconciles && (is_single || has_role));
         Self {
             runners: match handler.run_on {
                 RunOn::One => RunsOn::One,
@@ -72,7 +75,8 @@ impl Mode {
             is_notifier,
             has_role,
             publishes: has_role && !handler.dry_run,
-            queues_events: !(is_notifier || reconciles && (is_single || has_role)),
+            queues_events,
+            only_failures: handler.derived.only_failures && queues_events && !has_role,
             changes_machine,
             maintains_files,
             has_recovery: maintains_files && handler.actions.is_empty() && !handler.has_access(Access::Network),

@@ -7,7 +7,8 @@ use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::Handler;
 use crate::dispatcher::facts::{Context, Facts};
-use crate::dispatcher::rendezvous;
+use crate::dispatcher::{instances, rendezvous};
+use crate::types::instance::Instance;
 use crate::types::name::{AppName, NodeName, ValueKey};
 use crate::types::snapshot::{Departure, Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot, Unpublished, Value};
 use crate::types::tag::Tags;
@@ -43,7 +44,24 @@ pub(crate) fn snapshot(cx: Context<'_>, handler: &Handler, about: Option<&AppNam
     let node = MemberInfo { tags: tags(&name), name, state: MemberState::Alive, departure: None, address };
     let app_tags = app_tags(known, handler, &apps);
     let values = granted_values(facts, handler);
-    with_revision(Snapshot { node, members, apps, app_tags, values, revision: String::new() })
+    let instances = granted_instances(cx, handler);
+    with_revision(Snapshot { node, members, apps, app_tags, instances, values, revision: String::new() })
+}
+
+fn granted_instances(cx: Context<'_>, handler: &Handler) -> BTreeMap<AppName, Vec<Instance>> {
+    let mut by_app = BTreeMap::new();
+    for app in instances::apps(cx.known).into_iter().filter(|app| handler.sees(app)) {
+        let mut instances = instances::instances(cx, app);
+        for instance in &mut instances {
+            let report = cx.known.node_states.get(&instance.member).and_then(|state| state.app(app));
+            instance.tags = granted(handler, report.map(|report| &report.tags));
+        }
+
+        if !instances.is_empty() {
+            by_app.insert(app.clone(), instances);
+        }
+    }
+    by_app
 }
 
 /// The values that `handler` may read and that are set.

@@ -45,6 +45,8 @@ pub enum Safeguard {
     Stay,
     /// Members keep copies of feeds. Without it, a node stands in for one of 0.5.0.
     SharedFeed,
+    /// A handler that reads the health runs when it changes, even without an event.
+    HealthRuns,
     /// The survivor of two servers keeps the other one while its site answers.
     SiteAnswers,
     /// It adds the other one only if the page there is still the site's.
@@ -63,7 +65,7 @@ pub enum Safeguard {
 
 impl Safeguard {
     /// All defences.
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::DownNoticeFilter,
         Self::BuddyNotice,
         Self::Confirmations,
@@ -83,6 +85,7 @@ impl Safeguard {
         Self::JobLease,
         Self::Stay,
         Self::SharedFeed,
+        Self::HealthRuns,
         Self::SiteAnswers,
         Self::SitePage,
         Self::SurvivorRetries,

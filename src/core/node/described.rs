@@ -1,4 +1,4 @@
-//! Applies the timeout and the grants that are derived from the description of a handler's running version.
+//! Applies the timeout, the events and the grants that are derived from the description of a handler's running version.
 //!
 //! They are written into the handler's section, so the owners treat them like configured values. They survive a reload
 //! that does not change the section.
@@ -30,6 +30,9 @@ impl Originals {
         let Some(own) = handlers.iter_mut().find(|own| own.name == described.name) else { return };
         let mut new = own.clone();
         new.derived.is_failover = described.derived.is_failover;
+        (new.derived.only_failures, new.derived.wants_instances) =
+            (described.derived.only_failures, described.derived.wants_instances);
+        copy_events(&mut new, described);
         if own.derived.has_default_timeout {
             new.timeout = described.timeout;
         }
@@ -45,12 +48,29 @@ impl Originals {
     /// Returns the handlers to use after a reload: the `current` section if its config is unchanged, else the `new` one.
     pub(super) fn carry_over(&mut self, current: &[Handler], mut new: Vec<Handler>) -> Vec<Handler> {
         self.0.retain(|original| new.contains(original));
-        for handler in new.iter_mut().filter(|handler| self.0.contains(handler)) {
-            if let Some(own) = current.iter().find(|own| own.name == handler.name) {
+        for handler in &mut new {
+            let Some(own) = current.iter().find(|own| own.name == handler.name) else { continue };
+            if self.0.contains(handler) {
                 handler.clone_from(own);
+                continue;
+            }
+
+            // Until the next description, the running version must not get the events that it has declined.
+            let configured = handler.clone();
+            handler.derived.only_failures |= own.derived.only_failures;
+            handler.derived.wants_instances |= own.derived.wants_instances;
+            copy_events(handler, own);
+            if *handler != configured {
+                self.0.push(configured);
             }
         }
         new
+    }
+}
+
+fn copy_events(section: &mut Handler, described: &Handler) {
+    if section.derived.leaves_events_to_description() && described.derived.leaves_events_to_description() {
+        (section.on, section.derived.events_from) = (described.on.clone(), described.derived.events_from);
     }
 }
 
@@ -65,6 +85,19 @@ mod tests {
     fn handlers(more: &str) -> Vec<Handler> {
         let head = "node = { name = \"a\", bind = \"127.0.0.1:0\" }\ncluster = { name = \"a\" }\n";
         Config::parse(&format!("{head}[[handler]]\nprovider = \"file:/dns.wasm\"\n{more}")).unwrap().handlers
+    }
+
+    #[test]
+    fn declined_events_stay_declined_across_a_reload() {
+        let (mut current, mut originals) = (handlers(""), Originals::default());
+        let mut described = current[0].described(&[], Defaults { only_failures: true, ..Defaults::default() }).unwrap();
+        described.adopt_events(&[Want::new("event", "member-down", "")]);
+        originals.apply(&mut current, &described);
+
+        for (lines, events) in [("", 1), ("apps = ['www']", 1), ("apps = ['www']", 1), ("on = ['app-*']", 2)] {
+            current = originals.carry_over(&current, handlers(lines));
+            assert_eq!((current[0].on.len(), current[0].derived.only_failures), (events, true), "{lines}");
+        }
     }
 
     #[test]

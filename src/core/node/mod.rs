@@ -247,10 +247,13 @@ impl Node {
             }
             Input::Visited(number, finding) => self.on_visited(now, number, &finding),
             Input::Certificate(app, seen) => self.local(now, |it, known| it.on_certificate(known, &app, seen)),
-            Input::RunDone { id, end, took, version, is_crash, contact } => {
+            Input::RunDone { id, end, took, version, is_crash, contact, has_read_health } => {
                 let version = version.map(|version| (version, is_crash));
                 self.dispatcher(now, |it, cx| {
                     it.on_run_done(cx, &id, end, took, contact, version);
+                    if has_read_health {
+                        it.scheduler.record_health_read(cx, &id.handler);
+                    }
                 });
                 self.turns.on_run_done(&self.known, &id.handler);
             }

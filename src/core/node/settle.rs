@@ -71,6 +71,9 @@ impl Node {
         if self.dispatcher.feeds.take_due(&self.known, &self.dispatcher.scheduler) {
             self.advance_feeds(now);
         }
+        if has_changed {
+            self.dispatcher(now, |it, cx| it.scheduler.offer_health(cx));
+        }
         if self.dispatcher.incidents.has_news(&self.known) {
             self.dispatcher(now, |it, cx| it.queue_notices(cx));
         }

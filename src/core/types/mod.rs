@@ -8,6 +8,7 @@ pub mod drill;
 pub mod dry_run;
 pub mod event;
 pub mod failure;
+pub mod instance;
 pub mod lookup;
 pub mod maintenance;
 pub mod name;

@@ -104,6 +104,7 @@ impl Proven {
 
     /// `snapshot` without new servers, and with the proven tags and values. The caller renews its revisions.
     pub(crate) fn restrict(&self, mut snapshot: Snapshot) -> Snapshot {
+        let whole = snapshot.apps.clone();
         let Snapshot { node, members, apps, app_tags, values, .. } = &mut snapshot;
         values.clone_from(&self.values);
         apps.retain(|app, _| self.apps.contains_key(app));
@@ -124,6 +125,7 @@ impl Proven {
                 member.state = MemberState::Down;
             }
         }
+        restrict_instances(&mut snapshot, &whole);
         snapshot
     }
 
@@ -174,4 +176,20 @@ fn restrict_set(entries: &[Entry<Endpoint>], set: &mut EndpointSet) {
         set.unpublished.extend(wanted.into_iter().map(|endpoint| (endpoint, Unpublished::Failing)));
     }
     set.unpublished.retain(|endpoint, _| find(entries, endpoint).is_some() && !set.endpoints.contains(endpoint));
+}
+
+/// Applies the restriction of the sets to the instances. `whole` has the sets from before it.
+fn restrict_instances(snapshot: &mut Snapshot, whole: &BTreeMap<AppName, EndpointSet>) {
+    for (app, instances) in &mut snapshot.instances {
+        instances.retain_mut(|instance| {
+            let lists = |set: &&EndpointSet| set.all().any(|endpoint| endpoint.member == instance.member);
+            let Some(set) = snapshot.apps.get(app).filter(lists) else {
+                return whole.get(app).filter(lists).is_none();
+            };
+
+            instance.is_published &= set.publishes(&instance.member);
+            instance.tags = snapshot.app_tags.get(&(app.clone(), instance.member.clone())).cloned().unwrap_or_default();
+            true
+        });
+    }
 }

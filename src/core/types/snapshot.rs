@@ -6,8 +6,10 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::types::instance::{Health, Instance};
 use crate::types::name::{AppName, NodeName, ValueKey};
 use crate::types::tag::{Tags, Text};
+use crate::types::time::Wall;
 
 /// A member's state, as this node sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
@@ -144,6 +146,11 @@ impl EndpointSet {
     pub fn all(&self) -> impl Iterator<Item = &Endpoint> {
         self.endpoints.iter().chain(self.unpublished.keys())
     }
+
+    /// Whether any endpoint of `member` is published.
+    pub fn publishes(&self, member: &NodeName) -> bool {
+        self.endpoints.iter().any(|endpoint| endpoint.member == *member)
+    }
 }
 
 /// A cluster-wide value, as handlers see it.
@@ -166,8 +173,36 @@ pub struct Snapshot {
     pub apps: BTreeMap<AppName, EndpointSet>,
     /// The granted tags of those applications on their members, without the members' own tags.
     pub app_tags: BTreeMap<(AppName, NodeName), Tags>,
+    /// The instances of each application that the handler may see, sorted by member. Unlike `apps`, it also has those
+    /// with nothing to publish.
+    pub instances: BTreeMap<AppName, Vec<Instance>>,
     /// The granted values that are set.
     pub values: BTreeMap<ValueKey, Value>,
-    /// The revision of the whole snapshot.
+    /// The revision of the whole snapshot, except for its instances.
     pub revision: String,
+}
+
+impl Snapshot {
+    /// Gives a made-up snapshot the instances that its members and endpoints suggest.
+    pub fn derive_instances(&mut self, since: Wall) {
+        for (app, set) in &self.apps {
+            let mut instances = BTreeMap::new();
+            for endpoint in set.all() {
+                let name = &endpoint.member;
+                let state = self.members.iter().find(|member| member.name == *name).map(|member| member.state);
+                let health = match (state, set.unpublished.get(endpoint)) {
+                    (Some(MemberState::Left), _) | (_, Some(Unpublished::Stopped)) => Health::Stopped,
+                    (_, Some(Unpublished::Maintenance)) => Health::Maintenance,
+                    (Some(MemberState::Down), _) => Health::Unreachable,
+                    (_, Some(Unpublished::Failing)) => Health::Failing,
+                    (_, Some(Unpublished::Standby) | None) => Health::Healthy,
+                };
+
+                let mut instance = Instance::new(name.clone(), health, set.publishes(name), since);
+                instance.tags = self.app_tags.get(&(app.clone(), name.clone())).cloned().unwrap_or_default();
+                instances.entry(name).or_insert(instance);
+            }
+            self.instances.insert(app.clone(), instances.into_values().collect());
+        }
+    }
 }

@@ -139,6 +139,7 @@ impl Handlers {
                 version: None,
                 is_crash: false,
                 contact: Default::default(),
+                has_read_health: false,
             };
             report(&self.reports, async { Report::Node(input) });
         }

@@ -410,6 +410,9 @@ async fn prepare(
 async fn lint(loaded: &Arc<Loaded>, config: &Config, apps: &BTreeSet<AppName>) -> Vec<String> {
     let mut warnings = config_lint::of_handler(loaded, config, Some(apps)).await;
     warnings.extend(config_lint::template::warning(loaded, config).await);
+    if let Some(advice) = loaded.handler().events_advice(loaded.description().event_wants()) {
+        warnings.push(format!("handler {} {advice}", loaded.handler().name));
+    }
     warnings
 }
 

@@ -38,7 +38,7 @@ impl Runs {
         let failures = self.failures.clone();
         report(&self.reports, async move {
             let begun = Instant::now();
-            let (end, Recorded { log, actions, contact, .. }, failure) = if is_read_only {
+            let (end, Recorded { log, actions, contact, has_read_health, .. }, failure) = if is_read_only {
                 let (end, recorded) = loaded.read_only(delivery.event, snapshot).await;
                 (end, recorded, None)
             } else if is_connect_only {
@@ -54,8 +54,15 @@ impl Runs {
                 failures.save(delivery.key.handler, recording);
             }
             let calls = if matches!(end, RunEnd::Done { .. }) { actions } else { Vec::new() };
-            let input =
-                Input::RunDone { id: delivery.id.clone(), end, took, version: Some(version), is_crash, contact };
+            let input = Input::RunDone {
+                id: delivery.id.clone(),
+                end,
+                took,
+                version: Some(version),
+                is_crash,
+                contact,
+                has_read_health,
+            };
             Report::Ran { id: delivery.id, input, log, calls }
         });
         event

@@ -1,6 +1,6 @@
-//! Warns about a publisher that may get no run for a change of a published set.
+//! Warns about a publisher that may get no run for a change of a published set, and about an ignored `only-failures`.
 
-use picored_core::config::Handler;
+use picored_core::config::{Access, Handler};
 use picored_core::types::event::EventKind;
 
 pub(super) fn warning(handler: &Handler) -> Option<String> {
@@ -26,9 +26,46 @@ pub(super) fn shared_queue(handler: &Handler, apps: usize) -> Option<String> {
     })
 }
 
+/// Warns about a handler that asks for failures only, but still runs for planned work.
+pub(super) fn ignored_only_failures(handler: &Handler, is_notifier: bool) -> Option<String> {
+    if !handler.derived.only_failures {
+        return None;
+    }
+
+    let has_one_queue = handler.has_access(Access::Machine) || handler.has_access(Access::ClusterState);
+    let reason = if is_notifier {
+        "it gets incidents instead of events. Let it read their attribute `cause`"
+    } else if has_one_queue && handler.on.contains(&EventKind::Reconcile) {
+        "with `reconcile` and files, actions or values, it runs for every change. Write on = [\"app-down\"] in its \
+         section, or let it read `instances`"
+    } else if handler.is_publisher() {
+        "a publisher must hear of planned work. If it sends no visitors to servers, write `publishes = false` in its section"
+    } else {
+        return None;
+    };
+    Some(format!("handler {} has the attribute `only-failures`, which has no effect: {reason}", handler.name))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_failures_is_reported_where_it_has_no_effect() {
+        for (keys, is_notifier, is_reported) in [
+            ("", false, false),
+            ("actions = ['restart']\non = ['app-down']", false, false),
+            ("actions = ['restart']", false, true),
+            ("publishes = true\non = ['app-*']", false, true),
+            ("", true, true),
+        ] {
+            let mut handler = section(keys);
+            assert_eq!(ignored_only_failures(&handler, is_notifier), None, "{keys}");
+
+            handler.derived.only_failures = true;
+            assert_eq!(ignored_only_failures(&handler, is_notifier).is_some(), is_reported, "{keys}");
+        }
+    }
 
     #[test]
     fn only_a_publisher_with_one_queue_for_several_applications_is_reported() {

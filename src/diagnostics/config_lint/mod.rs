@@ -203,6 +203,7 @@ pub(crate) async fn of_handler(
     }
     let seen: BTreeSet<&AppName> = own.into_iter().chain(&named).filter(|app| handler.sees(app)).collect();
     doubts.extend(events::shared_queue(handler, if named.is_empty() { seen.len() } else { named.len() }));
+    doubts.extend(events::ignored_only_failures(handler, loaded.description().is_notifier));
     if let Some(warning) = script::warning(loaded, config).await {
         doubts.push(warning);
     } else if let Some((event, snapshot)) = scene(config, handler, &seen)
@@ -297,7 +298,8 @@ pub(crate) fn scene(config: &Config, handler: &Handler, apps: &BTreeSet<&AppName
         EndpointSet { revision: "rehearsal".into(), endpoints, claimed, unpublished: BTreeMap::new() }
     };
     let own_apps = config.apps.iter().filter(|app| apps.contains(&app.name));
-    let snapshot = Snapshot {
+    let mut snapshot = Snapshot {
+        instances: BTreeMap::new(),
         members: vec![node.clone()],
         apps: apps.iter().map(|app| (AppName::clone(app), set(app))).collect(),
         app_tags: own_apps.map(|app| ((app.name.clone(), node.name.clone()), granted(&app.tags))).collect(),
@@ -305,6 +307,7 @@ pub(crate) fn scene(config: &Config, handler: &Handler, apps: &BTreeSet<&AppName
         revision: "rehearsal".into(),
         node,
     };
+    snapshot.derive_instances(Wall(0));
     let kind = if handler.on.contains(&EventKind::Reconcile) { EventKind::Reconcile } else { *handler.on.first()? };
     Some((Event::new("rehearsal".into(), kind, app, Some(config.node.name.clone()), Wall(0)), snapshot))
 }

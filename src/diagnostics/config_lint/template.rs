@@ -23,7 +23,7 @@ const OTHER: &str = "otherServer";
 /// The port of an application that this server does not have.
 const PORT: u16 = 8080;
 /// The starts of the calls that name an application.
-const APP_FUNCTIONS: [&str; 2] = ["endpoints(", "servers("];
+const APP_FUNCTIONS: [&str; 3] = ["endpoints(", "servers(", "instances("];
 /// The maximum number of lines that a warning lists.
 const MAX_LISTED: usize = 50;
 
@@ -115,7 +115,12 @@ fn clusters(config: &Config, handler: &Handler) -> Option<(Event, [Snapshot; 4])
     for member in with_tags.members.iter_mut().chain([&mut with_tags.node]) {
         member.tags = tags.clone().into_iter().chain(std::mem::take(&mut member.tags)).collect();
     }
-    Some((event, [plain, with_values, with_standby, with_tags]))
+
+    let mut clusters = [plain, with_values, with_standby, with_tags];
+    for cluster in &mut clusters {
+        cluster.derive_instances(event.time);
+    }
+    Some((event, clusters))
 }
 
 /// The texts in quotes that follow `start`, as in `endpoints("api")` and `tags["lb-pool"]`.

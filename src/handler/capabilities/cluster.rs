@@ -1,4 +1,4 @@
-//! `picored:handler/cluster`: the members and the endpoints to publish.
+//! `picored:handler/cluster`: the members, their health, and the endpoints to publish.
 //!
 //! All answers come from the snapshot that the run started with. Every handler may call every function. The
 //! snapshot has only the tags that the handler is granted.
@@ -8,20 +8,22 @@ use std::sync::Arc;
 use picored_core::config::Handler;
 use picored_core::permissions::incidents::INCIDENTS;
 use picored_core::permissions::wants::{self, WantStatus};
+use picored_core::types::instance::Instance;
 use picored_core::types::name::{AppName, NodeName};
 use picored_core::types::role::PUBLISHES;
 use picored_core::types::snapshot::{Endpoint, MemberInfo, Snapshot};
 use picored_core::types::tag::Tags;
 use wasmtime::component::{HasSelf, Linker};
 
-use super::{Capability, Run};
+use super::{Capability, Report, Run};
 use crate::handler::runtime::bindings::picored::handler::cluster;
 use crate::handler::runtime::store::State;
 
-const FUNCTIONS: [&str; 5] = ["node", "members", "apps", "endpoints", "revision"];
+const FUNCTIONS: [&str; 6] = ["node", "members", "apps", "endpoints", "revision", "instances"];
 
 pub(crate) struct Cluster {
     snapshot: Option<Arc<Snapshot>>,
+    has_read_health: bool,
 }
 
 impl Capability for Cluster {
@@ -37,7 +39,11 @@ impl Capability for Cluster {
     }
 
     fn start(run: &Run<'_>) -> Self {
-        Self { snapshot: run.authority.as_ref().map(|authority| authority.snapshot.clone()) }
+        Self { snapshot: run.authority.as_ref().map(|authority| authority.snapshot.clone()), has_read_health: false }
+    }
+
+    async fn finish(self, _: bool, report: &mut Report) {
+        report.has_read_health = self.has_read_health;
     }
 }
 
@@ -45,6 +51,42 @@ impl Cluster {
     fn snapshot(&self) -> wasmtime::Result<&Snapshot> {
         self.snapshot.as_deref().ok_or_else(|| wasmtime::Error::msg("`describe` must not ask for the cluster"))
     }
+
+    /// The instances of all applications, for the input of a plain program. That does not show that it reads them.
+    pub(crate) fn all_instances(&self) -> wasmtime::Result<Vec<(String, Vec<cluster::Instance>)>> {
+        let snapshot = self.snapshot()?;
+        Ok(snapshot
+            .instances
+            .keys()
+            .filter_map(|app| Some((app.to_string(), instances(snapshot, app.as_str())?)))
+            .collect())
+    }
+}
+
+fn instances(snapshot: &Snapshot, app: &str) -> Option<Vec<cluster::Instance>> {
+    let instances = snapshot.instances.get(app).filter(|instances| !instances.is_empty())?;
+    Some(instances.iter().map(|it| instance(snapshot, it)).collect())
+}
+
+fn instance(snapshot: &Snapshot, instance: &Instance) -> cluster::Instance {
+    let mut tags = member_tags(snapshot, &instance.member);
+    tags.extend(instance.tags.clone());
+
+    let mut pairs = vec![("since".to_owned(), instance.since.rfc3339())];
+    pairs.extend(instance.reason.clone().map(|reason| ("reason".to_owned(), reason)));
+    pairs.extend(attributes(&tags));
+
+    cluster::Instance {
+        member: instance.member.to_string(),
+        health: instance.health.as_str().to_owned(),
+        published: instance.is_published,
+        attributes: pairs,
+    }
+}
+
+fn member_tags(snapshot: &Snapshot, member: &NodeName) -> Tags {
+    let found = snapshot.members.binary_search_by(|info| info.name.cmp(member));
+    found.map(|index| snapshot.members[index].tags.clone()).unwrap_or_default()
 }
 
 fn member(info: &MemberInfo) -> cluster::Member {
@@ -59,8 +101,7 @@ fn member(info: &MemberInfo) -> cluster::Member {
 
 /// The tags of a member, overridden by those of the application on it.
 fn endpoint_tags(snapshot: &Snapshot, app: &AppName, member: &NodeName) -> Tags {
-    let found = snapshot.members.binary_search_by(|info| info.name.cmp(member));
-    let mut tags = found.map(|index| snapshot.members[index].tags.clone()).unwrap_or_default();
+    let mut tags = member_tags(snapshot, member);
     tags.extend(snapshot.app_tags.get(&(app.clone(), member.clone())).cloned().unwrap_or_default());
     tags
 }
@@ -111,5 +152,12 @@ impl cluster::Host for Cluster {
 
     fn revision(&mut self) -> wasmtime::Result<String> {
         Ok(self.snapshot()?.revision.clone())
+    }
+
+    fn instances(&mut self, app: String) -> wasmtime::Result<Result<Vec<cluster::Instance>, String>> {
+        self.has_read_health = true;
+
+        let found = instances(self.snapshot()?, &app);
+        Ok(found.ok_or_else(|| format!("{app:?} is not an application that this handler may see, or no server has it")))
     }
 }

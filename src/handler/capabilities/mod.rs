@@ -143,11 +143,13 @@ pub struct Recorded {
     pub log: Vec<String>,
     /// Whether it has reached another host.
     pub contact: Contact,
+    /// Whether it has called `instances`.
+    pub has_read_health: bool,
 }
 
 impl From<Report> for Recorded {
-    fn from(Report { requests, calls, actions, log, contact, .. }: Report) -> Self {
-        Self { requests, calls, actions, log, contact }
+    fn from(Report { requests, calls, actions, log, contact, has_read_health, .. }: Report) -> Self {
+        Self { requests, calls, actions, log, contact, has_read_health }
     }
 }
 
@@ -159,6 +161,7 @@ pub(crate) struct Report {
     /// The guest's log lines, and then the end of what it printed.
     pub(crate) log: Vec<String>,
     pub(crate) contact: Contact,
+    pub(crate) has_read_health: bool,
     /// The requests of a dry run, in order.
     pub(crate) requests: Vec<RecordedRequest>,
     /// The files and actions of a dry run, in order.

@@ -29,6 +29,11 @@ impl Description {
             .map(|(_, (kind, value), reason)| Want { applies: "required".into(), ..Want::new(kind, value, reason) })
     }
 
+    /// The wants that select its events. A notifier has none, because fewer events could cost it the end of an incident.
+    pub fn event_wants(&self) -> &[Want] {
+        if self.is_notifier { &[] } else { &self.wants }
+    }
+
     /// Its wants, followed by the implied ones.
     pub fn asks(&self) -> impl Iterator<Item = Want> {
         self.wants.iter().cloned().chain(self.implied_wants())

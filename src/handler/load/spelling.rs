@@ -9,7 +9,8 @@ use picored_core::types::text::shorten;
 const KINDS: [&str; 11] =
     ["event", "http", "dns", "config", "secret", "keyvalue", "cluster", "file", "action", "value", "tag"];
 /// A name that ends with a colon is a prefix.
-const ATTRIBUTES: [&str; 6] = ["default-timeout", "incidents", "warnings", "writes", "need:", "usual:"];
+const ATTRIBUTES: [&str; 7] =
+    ["default-timeout", "incidents", "only-failures", "warnings", "writes", "need:", "usual:"];
 
 /// The daemon keeps each description, so the warnings are bounded.
 const MAX_WARNINGS: usize = 8;
@@ -23,6 +24,7 @@ pub(super) fn warnings(wants: &[Want], attributes: &[(String, String)]) -> Vec<S
             "writes" => unknown("value of `writes`", value, &["dns", "address"]),
             "incidents" => unknown("value of `incidents`", value, &["true", "false"]),
             "warnings" => unknown("value of `warnings`", value, &["true", "false"]),
+            "only-failures" => unknown("value of `only-failures`", value, &["true", "false"]),
             name => unknown("attribute", name, &ATTRIBUTES),
         });
     }

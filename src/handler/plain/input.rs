@@ -6,7 +6,9 @@ use serde_json::{Map, Value, json};
 
 use crate::handler::capabilities::Capabilities;
 use crate::handler::runtime::bindings::exports::picored::handler::guest::Event;
-use crate::handler::runtime::bindings::picored::handler::cluster::{Endpoint, EndpointSet, Host as _, Member};
+use crate::handler::runtime::bindings::picored::handler::cluster::{
+    Endpoint, EndpointSet, Host as _, Instance, Member,
+};
 use crate::handler::runtime::bindings::picored::handler::values::Host as _;
 use crate::handler::runtime::bindings::wasi::config::store::Host as _;
 
@@ -31,6 +33,10 @@ impl Input {
             }
             apps.insert(app, published(&set));
         }
+        let mut instances = Map::new();
+        for (app, list) in cluster.all_instances()? {
+            instances.insert(app, list.iter().map(instance).collect());
+        }
         for key in values.keys()? {
             set_values.extend(values.get(key.clone())?.map(|value| (key, value.text.into())));
         }
@@ -44,6 +50,7 @@ impl Input {
             "node": node,
             "members": cluster.members()?.iter().map(member).collect::<Value>(),
             "apps": apps,
+            "instances": instances,
             "values": set_values,
         });
         Ok(Self { line: line.to_string(), environment: environment(event, &node, &addresses.join(" "), &config) })
@@ -66,6 +73,17 @@ fn environment(event: &Event, node: &str, addresses: &str, config: &Pairs) -> Ve
 
 fn member(Member { name, status, addresses, attributes }: &Member) -> Value {
     json!({ "name": name, "status": status, "addresses": addresses, "tags": object(attributes, "tag:") })
+}
+
+fn instance(Instance { member, health, published, attributes }: &Instance) -> Value {
+    json!({
+        "member": member,
+        "health": health,
+        "published": published,
+        "since": all(attributes, "since").first(),
+        "reason": all(attributes, "reason").first(),
+        "tags": object(attributes, "tag:"),
+    })
 }
 
 fn published(EndpointSet { revision, endpoints, attributes }: &EndpointSet) -> Value {

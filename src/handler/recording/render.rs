@@ -9,6 +9,7 @@ use std::time::Duration;
 use picored_core::config::{Content, Spoken};
 use picored_core::permissions::policy::{Grant, Method, Target};
 use picored_core::types::event::{RunEnd, StopReason};
+use picored_core::types::instance::Instance;
 use picored_core::types::name::{ActionName, FileName};
 use picored_core::types::tag::Tags;
 
@@ -252,7 +253,31 @@ impl Writer<'_> {
             });
             self.set("endpoints", list(endpoints));
             self.set("claimed", list(set.claimed.iter().map(|address| string(&address.to_string()))));
+            self.instances(snapshot.instances.get(app).map_or(&[], Vec::as_slice));
         }
+        for (app, instances) in snapshot.instances.iter().filter(|(app, _)| !snapshot.apps.contains_key(*app)) {
+            self.section("[[case.cluster.app]]");
+            self.set("name", self.string(app));
+            self.instances(instances);
+        }
+    }
+
+    fn instances(&mut self, instances: &[Instance]) {
+        let mut tables = Vec::new();
+        for Instance { member, health, is_published, since, reason, tags } in instances {
+            let mut entries = vec![
+                ("member", self.string(member)),
+                ("health", string(health.as_str())),
+                ("published", is_published.to_string()),
+                ("since", string(&since.rfc3339())),
+            ];
+            entries.extend(reason.as_ref().map(|reason| ("reason", self.string(reason))));
+            if !tags.is_empty() {
+                entries.push(("tags", self.tags(tags)));
+            }
+            tables.push(table(entries));
+        }
+        self.set("instances", list(tables));
     }
 
     fn exchange(&mut self, number: usize, request: &TracedRequest) {

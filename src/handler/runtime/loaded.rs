@@ -141,8 +141,9 @@ impl Loaded {
         drop((pre, compiled));
         code::trim(&host);
         let described = handler.described(&description.wants, description.defaults);
-        let handler =
+        let mut handler =
             described.map_err(|errors| LoadError::Section { source_text: handler.source.to_string(), errors })?;
+        handler.adopt_events(description.event_wants());
         let handler = Arc::new(handler);
         // Both belong to the handler, not to its version: runs of the previous version may still use them.
         let (keyvalue, lookups) = match before {

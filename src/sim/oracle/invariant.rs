@@ -31,6 +31,10 @@ pub enum Invariant {
     EventsAlternate,
     /// A receiver hears of each server that leaves DNS.
     RemovalIsReported,
+    /// Once a change has spread, a handler that reads `instances` has got the true health of each server.
+    HealthIsTrue,
+    /// While changes come one at a time, a handler with `only-failures` hears of no server that has not failed.
+    OnlyFailures,
     /// After healing, each node warns exactly if the provider refuses the token of a follower.
     VerifiedTokens,
     /// After healing, DNS has exactly the current addresses of the published servers, in both families.
@@ -83,7 +87,7 @@ pub enum Invariant {
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 37] = [
+    pub const ALL: [Self; 39] = [
         Self::NeverEmpty,
         Self::OneVersion,
         Self::RolloutMajority,
@@ -97,6 +101,8 @@ impl Invariant {
         Self::LastEventIsTrue,
         Self::EventsAlternate,
         Self::RemovalIsReported,
+        Self::HealthIsTrue,
+        Self::OnlyFailures,
         Self::VerifiedTokens,
         Self::CurrentAddresses,
         Self::NoReplica,

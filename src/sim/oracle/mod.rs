@@ -11,6 +11,7 @@ mod actions;
 mod checks;
 mod events;
 mod healed;
+mod health;
 mod history;
 mod incidents;
 mod invariant;
@@ -33,6 +34,7 @@ use picored_core::types::time::Instant;
 use self::actions::Actions;
 use self::checks::Checks;
 use self::events::Events;
+use self::health::Healths;
 use self::history::History;
 use self::incidents::Incidents;
 pub use self::invariant::{Invariant, Violation};
@@ -126,6 +128,7 @@ pub(crate) struct Oracle {
     stranded_records: u64,
     pub(crate) actions: Actions,
     pub(crate) events: Events,
+    pub(crate) healths: Healths,
     pub(crate) incidents: Incidents,
     pub(crate) pair: pair::Pair,
     lone: lone::LoneFailures,
@@ -149,6 +152,7 @@ impl Oracle {
             stranded_records: 0,
             actions: Actions::default(),
             events: Events::default(),
+            healths: Healths::default(),
             incidents: Incidents::default(),
             pair: pair::Pair::new(template),
             lone: lone::LoneFailures::default(),

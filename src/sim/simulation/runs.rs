@@ -15,7 +15,7 @@ use super::requests::Progress;
 use super::turns::WORK_TAKES;
 use super::{Simulation, files};
 use crate::disk::{DiskState, NO_SPACE};
-use crate::handlers::{ChatMessage, Role, SLOW_RUN, attribute};
+use crate::handlers::{ChatMessage, Role, SLOW_RUN, attribute, reads_health};
 use crate::machine::Arrival;
 use crate::measure::Truth;
 use crate::provider::{self, Answer, Api, Asked, RUN_TIMEOUT, Sets};
@@ -144,6 +144,11 @@ impl Simulation {
             Role::Webhook => self.oracle.events.on_run(self.now, (machine, &run.handler), delivery, &end),
             Role::Notifier | Role::File => {}
         }
+        let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
+        if is_done && let Some(violation) = self.oracle.healths.on_run(&truth, (machine, &run.handler), &run.invocation)
+        {
+            self.note(Some(machine), What::Broken(violation));
+        }
         self.runs.insert((machine, self.machines[machine].life, delivery.key.clone()), (delivery.id.clone(), false));
         self.tell(
             machine,
@@ -154,6 +159,7 @@ impl Simulation {
                 version: run.version,
                 is_crash: false,
                 contact: if is_unconnected { Contact::Failed } else { Contact::Connected },
+                has_read_health: reads_health(&run.handler),
             },
         );
     }

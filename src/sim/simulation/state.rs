@@ -159,6 +159,13 @@ impl Simulation {
         }
     }
 
+    /// Judges what status pages and handlers with `only-failures` were last told. Faults and maintenance may go on.
+    pub fn judge_health(&mut self) {
+        for violation in self.oracle.healths.judge(&self.truth()) {
+            self.note(None, What::Broken(violation));
+        }
+    }
+
     /// Whether the last event of each receiver about each server and application is true.
     pub fn are_last_events_true(&self) -> bool {
         self.oracle.false_last_events(&self.truth()).is_empty()

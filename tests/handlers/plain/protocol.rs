@@ -36,6 +36,10 @@ async fn input_has_the_event_the_config_and_the_published_sets() {
             "revision": "r1", "claimed": ["192.0.2.1", "2001:db8::2"],
             "endpoints": [{ "member": "a", "address": "192.0.2.1", "port": 80, "tags": {} }],
         }},
+        "instances": { "web": [
+            { "member": "a", "health": "healthy", "published": true, "since": "2023-11-14T22:13:20.123Z", "reason": null, "tags": {} },
+            { "member": "b", "health": "unreachable", "published": false, "since": "2023-11-14T22:13:20.123Z", "reason": null, "tags": {} },
+        ]},
         "values": {},
     });
     assert_eq!(line(&run(&program.load(section).await).await), expected);

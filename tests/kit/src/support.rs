@@ -10,6 +10,7 @@ use picored::handler::{Host, HostConfig, Limits, Loaded, Secrets};
 use picored_core::config::{Handler, RunOn, SecretSource, Source};
 use picored_core::permissions::policy::{Auth, AuthScheme, Grant};
 use picored_core::types::event::{Event, EventKind, RunEnd};
+use picored_core::types::instance::{Health, Instance};
 use picored_core::types::name::{AppName, HandlerName, NodeName, SecretName};
 use picored_core::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot};
 use picored_core::types::time::Wall;
@@ -161,7 +162,10 @@ pub fn snapshot() -> Arc<Snapshot> {
         claimed: vec![first, second],
     };
     let apps = [("web", web), ("none", EndpointSet::default())];
+    let instances = [("a", Health::Healthy, true), ("b", Health::Unreachable, false)]
+        .map(|(name, health, is_published)| Instance::new(name.parse().unwrap(), health, is_published, event().time));
     Arc::new(Snapshot {
+        instances: BTreeMap::from([(AppName::new("web").unwrap(), instances.to_vec())]),
         node: member("a", MemberState::Alive, "127.0.0.1"),
         members: vec![member("a", MemberState::Alive, "127.0.0.1"), member("b", MemberState::Down, "127.0.0.2")],
         apps: apps.into_iter().map(|(name, set)| (AppName::new(name).unwrap(), set)).collect(),

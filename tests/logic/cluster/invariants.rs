@@ -1,10 +1,11 @@
 //! An invariant that cannot fail proves nothing. Each holds in a short history here, and fails when a bug is added.
 
+mod health;
 mod two_servers;
 
 use std::sync::Arc;
 
-use picored_core::config::Mode;
+use picored_core::config::{Mode, RunOn};
 use picored_core::membership::ablation::{Safeguard, Safeguards};
 use picored_core::node::{Input, Invocation, Notice, Output};
 use picored_core::protocol::message::MaintenanceOrder;
@@ -21,7 +22,11 @@ use crate::setting::{secs, settled};
 use crate::turns::with_turns;
 
 /// The text of all controls, in which tests look for missing ones.
-pub(crate) const SOURCE: &str = concat!(include_str!("invariants.rs"), include_str!("invariants/two_servers.rs"));
+pub(crate) const SOURCE: &str = concat!(
+    include_str!("invariants.rs"),
+    include_str!("invariants/health.rs"),
+    include_str!("invariants/two_servers.rs")
+);
 
 /// The site on which `invariant` is tried.
 fn site(invariant: Invariant) -> Simulation {
@@ -41,6 +46,9 @@ fn site(invariant: Invariant) -> Simulation {
     }
     if matches!(invariant, NoLostEvent | LastEventIsTrue | EventsAlternate | RemovalIsReported) {
         template = template.with_hook(&EventKind::ALL);
+    }
+    if matches!(invariant, Invariant::HealthIsTrue | Invariant::OnlyFailures) {
+        template = crate::health::site(RunOn::One, false);
     }
     if invariant == Invariant::Fence {
         template = template.with_hook(&[EventKind::Reconcile]);

@@ -20,6 +20,7 @@ mod fleet;
 mod governor;
 mod growth;
 mod healing;
+mod health;
 mod hearsay;
 mod invariants;
 mod jobs;

@@ -43,6 +43,7 @@ const CORE: &[Layer] = &[
 const DISPATCHER: &[Layer] = &[
     separate("values", "agreement facts mode rendezvous stored_delivery replicas"),
     separate("ledger", "ledger"),
+    separate("health", "instances"),
     separate("rules without state", "candidates scope snapshot"),
     separate("versions", "versions"),
     separate("runners", "runners"),

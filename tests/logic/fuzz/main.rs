@@ -229,6 +229,7 @@ impl Fuzz {
                             version,
                             is_crash: false,
                             contact: Default::default(),
+                            has_read_health: false,
                         },
                     );
                 }

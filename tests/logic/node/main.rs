@@ -23,6 +23,7 @@ mod govern;
 mod hold;
 mod hostile;
 mod incidents;
+mod instances;
 mod intermittent;
 mod keys;
 mod local_faults;

@@ -85,6 +85,7 @@ pub(crate) struct Known {
     /// The time of the last call.
     pub(crate) seen: Now,
     pub(crate) started: Instant,
+    pub(crate) started_wall: Wall,
     pub(crate) joined_at: Option<Instant>,
     /// Whether this node has known enough to run handlers.
     pub(crate) has_settled_in: bool,
@@ -154,6 +155,7 @@ impl Known {
             held: BTreeMap::new(),
             seen: now,
             started: now.at,
+            started_wall: now.wall,
             joined_at: None,
             has_settled_in: false,
             is_leaving: false,

@@ -13,8 +13,8 @@ use super::super::described::DEFAULT_TIMEOUT;
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, as_scalar, wrong_type};
 use super::super::{
-    Access, Arguments, Defaults, Derived, Handler, MAX_CONFIG_KEYS, MAX_CONFIG_VALUE_LEN, MemoryLimit, Pattern,
-    ReferenceError, RunOn, Source, TEMPLATE_KEY,
+    Access, Arguments, Defaults, Derived, EventsFrom, Handler, MAX_CONFIG_KEYS, MAX_CONFIG_VALUE_LEN, MemoryLimit,
+    Pattern, ReferenceError, RunOn, Source, TEMPLATE_KEY,
 };
 use super::secret::Secrets;
 use super::value::{duration, name, parse_path, path};
@@ -122,6 +122,7 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
         notify_ignore: notify_ignore?,
         derived: Derived {
             has_default_timeout: table.get("timeout").is_none(),
+            events_from: if table.get("on").is_some() { EventsFrom::Section } else { EventsFrom::Default },
             template_file: template_file?,
             ..Derived::default()
         },

@@ -13,6 +13,7 @@
 mod compare;
 mod doubt;
 mod earlier;
+mod planned;
 mod queue;
 mod replicate;
 mod site;
@@ -29,6 +30,7 @@ use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::Handler;
 use crate::dispatcher::facts::{Context, Quorum};
+use crate::dispatcher::instances::{apps, is_planned_absence};
 use crate::dispatcher::ledger::{Delivery, MAX_ATTEMPTS, ScopeKey};
 use crate::dispatcher::mode::Mode;
 use crate::dispatcher::scheduler::Scheduler;
@@ -86,6 +88,10 @@ struct Scope {
     deaths: Vec<(Death, Instant)>,
     /// Whether this node has reported itself since it last heard any member.
     has_reported_itself: bool,
+    /// Whether the handler had `only-failures` at the last pass.
+    only_failures: bool,
+    /// This node's applications that the handler believed to be up before this start, until the first comparison.
+    up_before_start: Vec<ShortDigest>,
 }
 
 #[derive(Debug, Default)]
@@ -129,13 +135,6 @@ fn tag(known: &Known, key: &ScopeKey) -> ShortDigest {
             ShortDigest::of_scope(&key.handler, &format!("\0own\0{}", key.app.as_ref().map_or("", AppName::as_str)))
         }
     }
-}
-
-/// All applications that any member has had, also before this node's start.
-fn apps(known: &Known) -> BTreeSet<&AppName> {
-    let mut apps = BTreeSet::new();
-    apps.extend(known.view.all_apps().chain(known.claims.keys()));
-    apps
 }
 
 /// This node's handlers that have feeds.
@@ -185,7 +184,11 @@ impl Scope {
         let is_own =
             |subject| settings.apps.iter().any(|app| ShortDigest::of_sight(&app.name, &settings.name) == subject);
         let own = self.feed.iter_mut().flat_map(|feed| &mut feed.delivered).filter(|it| is_own(it.subject));
-        own.for_each(|told| told.belief = belief);
+        for told in own {
+            if std::mem::replace(&mut told.belief, belief) == Belief::Up {
+                self.up_before_start.push(told.subject);
+            }
+        }
     }
 
     /// Starts a mixed feed if this node was a member before its start but has none: an earlier release may have sent events.
@@ -232,6 +235,10 @@ impl Scope {
         let Pass { cx: Context { known, now, .. }, quorum, key, .. } = *pass;
         let (Some(feed), Some(lead)) = (&mut self.feed, &mut self.lead) else { return };
         debug_assert!(feed.stamp.term == lead.term && lead.term == self.promised, "only the runner changes a feed");
+        // A restart is planned work too. `start_own` cannot know the attribute, because no component is loaded by then.
+        for subject in self.up_before_start.drain(..).filter(|_| pass.mode.only_failures) {
+            feed.told_mut(subject).belief = Belief::Up;
+        }
         if let Some(fork) = lead.fork.take() {
             feed.join_fork(&fork);
             queue::hand_over(scheduler, now.at, key, |it| !it.is_redelivery());
@@ -357,7 +364,11 @@ impl Feeds {
                 continue;
             };
             let death = Death { member: name.clone(), generation: member.generation, time: event.time };
-            for Scope { feed, deaths, is_dirty, .. } in self.scopes.values_mut() {
+            let is_planned = is_planned_absence(known, name);
+            for Scope { feed, deaths, is_dirty, only_failures, .. } in self.scopes.values_mut() {
+                if is_planned && *only_failures {
+                    continue;
+                }
                 let is_up =
                     feed.as_ref().is_some_and(|it| it.expected(ShortDigest::of_node(name)).belief == Belief::Up);
                 if is_up && deaths.iter().all(|(it, _)| it.member != *name) {
@@ -397,6 +408,7 @@ impl Feeds {
                 let pass = Pass { cx, quorum, is_probing, describe, handler, mode, key: &key };
                 let tag = tag(known, &key);
                 let scope = self.scopes.entry(tag).or_insert_with(|| Scope::new(tag));
+                scope.only_failures = mode.only_failures;
                 used.insert(tag);
                 if !has_joined && !is_shared(known, mode) {
                     scope.start_own(&pass, &mut self.site, scheduler);

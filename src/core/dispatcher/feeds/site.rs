@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use super::Pass;
 use super::state::subject;
+use super::{Pass, planned};
 use crate::cluster::known::Known;
 use crate::cluster::view::{self, Member};
 use crate::dispatcher::facts::Context;
@@ -27,7 +27,7 @@ pub(super) struct Finding<'a> {
     pub(super) member: &'a NodeName,
     /// `None` for the member itself.
     pub(super) app: Option<&'a AppName>,
-    /// The event that describes it. `None` while it is not certain.
+    /// The event that describes it. `None` while it is not certain, or is hidden from the handler.
     pub(super) kind: Option<EventKind>,
     /// Whether the subject belongs to the scope. Otherwise it only did so when it was last told.
     pub(super) belongs: bool,
@@ -113,6 +113,12 @@ impl Site {
                 findings.push(Finding { subject, member, app: Some(app), kind, belongs: has(app) });
             }
         }
+
+        for finding in findings.iter_mut().filter(|it| mode.only_failures && planned::is_hidden(pass, it)) {
+            // The maintenance of a dead server runs out without any message.
+            self.is_waiting |= members.get(finding.member).is_some_and(|it| it.state == MemberState::Down);
+            finding.kind = None;
+        }
         findings
     }
 
@@ -174,7 +180,9 @@ impl Site {
             };
             Event::new(id, kind, None, Some(member.clone()), pass.cx.now.wall)
         });
-        Event { app: app.or(pass.key.app.as_ref()).cloned(), ..event }
+        let failed_at = if pass.mode.only_failures { planned::failed_at(pass, finding) } else { None };
+        let time = event.time.max(failed_at.unwrap_or(event.time));
+        Event { app: app.or(pass.key.app.as_ref()).cloned(), time, ..event }
     }
 }
 

@@ -28,6 +28,11 @@ impl Compared {
             return None;
         }
 
+        // What counts as a failure also depends on the published sets, and on the handler's version.
+        if pass.mode.only_failures {
+            return None;
+        }
+
         let known = pass.cx.known;
         let apps = apps(known).into_iter().map(|app| (app.clone(), pass.has_set(app))).collect();
         Some(Self { stamp: feed.stamp, revision: known.view.revision(), apps })

@@ -4,6 +4,7 @@
 //! Each delivery has exactly one outcome, because [`Scheduler::end`] is the only place that reports one, and takes the delivery
 //! that has left the ledger. `persist` writes it to the disk first.
 
+mod health;
 mod persist;
 mod reconcile;
 
@@ -32,6 +33,7 @@ use crate::types::time::{Instant, Now, Wall};
 pub(super) struct Activity {
     /// When the handler reconciles next.
     reconcile_at: Instant,
+    health: health::HealthWatch,
     pub(super) outcomes: BTreeMap<&'static str, u64>,
     /// How many dead letters were dropped because there were too many or they were too old.
     pub(super) dead_dropped: u64,

@@ -22,9 +22,10 @@ impl Scheduler {
         if !mode.reconciles || mode.is_notifier {
             return;
         }
-        // An application that was never up has nothing to write. The handler's own queue is reconciled only if the
-        // handler sees no application.
+        // An application that was never up has a health, but nothing to write. The handler's own queue is reconciled
+        // only if the handler sees no application.
         let wanted = match &key.app {
+            Some(_) if self.reads_health(handler) && !mode.has_role => true,
             Some(app) => facts.governor.wanted(app).is_some() || needs_first_read(cx, key),
             None => mode.has_single_scope() || !known.view.apps().any(|app| handler.sees(app)),
         };

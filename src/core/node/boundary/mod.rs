@@ -123,6 +123,8 @@ pub enum Input {
         is_crash: bool,
         /// Whether the run has reached another host.
         contact: Contact,
+        /// Whether it has called `instances`.
+        has_read_health: bool,
     },
     /// The rolling actions that a successful run has made in its turn. This comes before its [`Self::RunDone`].
     RollingCallsDone {

@@ -378,6 +378,7 @@ impl Locked {
             reason,
             is_older: own.is_some_and(|own| held.is_older_than(own)),
             gains,
+            advice: None,
         })
     }
 }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use super::super::tags::TagReader;
 use super::super::{one_of, unique, value};
-use super::{addresses, local};
+use super::{addresses, instances, local};
 use crate::config::case::{DEFAULT_PORT, FIRST_REVISION};
 use crate::config::error::{Findings, Reported, all};
 use crate::config::raw::{Table, Text};
@@ -16,7 +16,7 @@ use crate::types::tag::Tags;
 
 pub(super) const CLUSTER_KEYS: [&str; 4] = ["node", "revision", "members", "app"];
 pub(super) const MEMBER_KEYS: [&str; 5] = ["name", "status", "departure", "address", "tags"];
-pub(super) const APP_KEYS: [&str; 4] = ["name", "revision", "endpoints", "claimed"];
+pub(super) const APP_KEYS: [&str; 5] = ["name", "revision", "endpoints", "claimed", "instances"];
 pub(super) const ENDPOINT_KEYS: [&str; 5] = ["member", "address", "port", "tags", "state"];
 
 /// The keys of a case that describe the cluster in short.
@@ -36,10 +36,9 @@ pub(super) fn cluster(case: &Table<'_>, findings: &mut Findings) -> Result<Optio
         all(tables.iter().map(|table| member(table, findings)))
     });
     let mut app_tags = BTreeMap::new();
-    let apps = table.tables("app", "[[case.cluster.app]]", &APP_KEYS, findings).and_then(|tables| {
-        unique("applications", &tables, findings);
-        all(tables.iter().map(|table| app(table, &mut app_tags, findings)))
-    });
+    let app_tables = table.tables("app", "[[case.cluster.app]]", &APP_KEYS, findings)?;
+    unique("applications", &app_tables, findings);
+    let apps = all(app_tables.iter().map(|table| app(table, &mut app_tags, findings)));
     let (node, mut members) = (node?, members?);
     members.sort_by(|one, other| one.name.cmp(&other.name));
     let Some(node) = members.iter().find(|member| member.name == node).cloned() else {
@@ -47,7 +46,10 @@ pub(super) fn cluster(case: &Table<'_>, findings: &mut Findings) -> Result<Optio
         return Err(findings.report(table.place_of("node"), format!("`{node}` is not a member"), help));
     };
     let apps = apps?.into_iter().collect();
-    Ok(Some(Snapshot { node, members, apps, app_tags, values: BTreeMap::new(), revision: revision? }))
+    let (instances, values) = Default::default();
+    let mut snapshot = Snapshot { node, members, apps, app_tags, instances, values, revision: revision? };
+    instances::add(&mut snapshot, &app_tables, findings)?;
+    Ok(Some(snapshot))
 }
 
 fn member(table: &Table<'_>, findings: &mut Findings) -> Result<MemberInfo, Reported> {

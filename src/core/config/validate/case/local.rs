@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::super::managed::{argument_shapes, shapes};
 use super::super::tags::TagReader;
 use super::super::{one_of, value};
+use super::instances::server_health;
 use crate::config::advice::did_you_mean;
 use crate::config::case::{ExpectedAction, ExpectedFile, FIRST_REVISION, Server, StubError};
 use crate::config::error::{Findings, Reported, all};
@@ -17,7 +18,7 @@ use crate::types::name::{NameError, NodeName, ValueKey};
 use crate::types::snapshot::Value;
 use crate::types::tag::{self, MAX_TEXT_LEN, Tags};
 
-pub(super) const SERVER_KEYS: [&str; 3] = ["port", "tags", "app"];
+pub(super) const SERVER_KEYS: [&str; 6] = ["port", "tags", "app", "health", "since", "reason"];
 pub(super) const FILE_KEYS: [&str; 7] = ["name", "text", "lines", "allow_empty", "changed", "error", "reason"];
 pub(super) const ACTION_KEYS: [&str; 5] = ["name", "arguments", "shapes", "error", "reason"];
 pub(super) const VALUE_KEYS: [&str; 2] = ["text", "revision"];
@@ -51,7 +52,8 @@ pub(super) fn servers(
         let tags = reader.read(&table, findings);
         let app = table.table("app", "`app`", Some(&["tags"]), findings);
         let app_tags = app.and_then(|app| app.map_or(Ok(Tags::new()), |app| reader.read(&app, findings)));
-        Ok((name, Server { port: port?, tags: tags?, app_tags: app_tags? }))
+        let health = server_health(&table, findings);
+        Ok((name, Server { port: port?, tags: tags?, app_tags: app_tags?, health: health? }))
     });
     all(servers).map(BTreeMap::from_iter)
 }

@@ -4,6 +4,7 @@
 mod cluster;
 mod data;
 mod dns;
+mod instances;
 mod local;
 
 use std::collections::BTreeMap;
@@ -28,7 +29,7 @@ use crate::types::name::NodeName;
 use crate::types::time::Wall;
 
 /// Every section of a file of cases with its keys; the first is the file itself.
-pub const CASE_SECTIONS: [(&str, &[&str]); 16] = [
+pub const CASE_SECTIONS: [(&str, &[&str]); 17] = [
     ("", &ROOT_KEYS),
     ("case", &CASE_KEYS),
     ("case.event", &EVENT_KEYS),
@@ -45,6 +46,7 @@ pub const CASE_SECTIONS: [(&str, &[&str]); 16] = [
     ("case.cluster.members", &cluster::MEMBER_KEYS),
     ("case.cluster.app", &cluster::APP_KEYS),
     ("case.cluster.app.endpoints", &cluster::ENDPOINT_KEYS),
+    ("case.cluster.app.instances", &instances::KEYS),
 ];
 
 const ROOT_KEYS: [&str; 4] = ["args", "config", "unread", "case"];
@@ -245,15 +247,17 @@ fn event(case: &Table<'_>, findings: &mut Findings) -> Result<(Event, u32), Repo
     let attributes = data::pair_list(&table, "attributes", findings)
         .unwrap_or_else(|| pairs(&table, "attributes", "`attributes`", Lists::Refused, findings).map(Vec::from_iter));
     let id = table.text("id", findings).map(|id| id.map_or(default.id, |id| id.into_inner().to_owned()));
-    let time = table.text("time", findings).and_then(|text| match text {
-        Some(text) => Wall::from_rfc3339(text.get_ref()).ok_or_else(|| {
-            let help = format!("write it in UTC with milliseconds: \"{}\"", NOON.rfc3339());
-            findings.report(text.span(), "`time` is not a time", help)
-        }),
-        None => Ok(NOON),
-    });
+    let time = time(&table, "time", findings);
     let attempt = value::count(&table, "attempt", 1, 1..=u32::MAX, findings);
     Ok((Event { attributes: attributes?, ..Event::new(id?, kind?, app?, member?, time?) }, attempt?))
+}
+
+fn time(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Wall, Reported> {
+    let Some(text) = table.text(key, findings)? else { return Ok(NOON) };
+    Wall::from_rfc3339(text.get_ref()).ok_or_else(|| {
+        let help = format!("write it in UTC with milliseconds: \"{}\"", NOON.rfc3339());
+        findings.report(text.span(), format!("`{key}` is not a time"), help)
+    })
 }
 
 fn optional_name<T: std::str::FromStr<Err = crate::types::name::NameError>>(

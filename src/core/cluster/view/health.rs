@@ -1,0 +1,28 @@
+//! The health of an application on a member, as far as it follows from gossip.
+//!
+//! The view stores it with the time of its last change. `dispatcher::instances` adds what depends on the clock and on the
+//! published sets.
+
+use super::{Fact, MemberApp};
+use crate::protocol::node_state::{AppState, NodeState};
+use crate::types::instance::Health;
+use crate::types::snapshot::MemberState;
+
+pub(super) fn health(fact: &Fact<'_>, app: &MemberApp) -> Health {
+    let is_stopping = fact.node_state.is_some_and(|state| state.is_stopping);
+    let has_turn = fact.node_state.and_then(|state| state.turn).is_some_and(|turn| turn.phase.is_open());
+    let is_lost = fact.state == MemberState::Left && fact.node_state.is_some_and(NodeState::is_lost);
+
+    match (fact.state, app.state) {
+        _ if app.up => Health::Healthy,
+        _ if is_lost => Health::Unreachable,
+        (MemberState::Left, _) => Health::Stopped,
+        (_, AppState::Maintenance) if is_stopping => Health::Stopped,
+        // An operator who has booted a rescue system must not have the server reset. A turn has no such operator.
+        (MemberState::Down, AppState::Maintenance) if !has_turn => Health::Maintenance,
+        (MemberState::Down, _) => Health::Unreachable,
+        (_, AppState::Maintenance) => Health::Maintenance,
+        (_, AppState::Unknown) => Health::Unknown,
+        (_, AppState::Up | AppState::Down) => Health::Failing,
+    }
+}

@@ -1,0 +1,125 @@
+//! The events of a section without `on`, if its component's description names some.
+//!
+//! A short section gets those events, because its approval has shown only them. A long section says everything itself, so
+//! it keeps all events, and the operator gets advice.
+
+use super::{Handler, Source};
+use crate::permissions::wants::{Need, Want};
+use crate::types::event::EventKind;
+
+/// Where a handler's `on` comes from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum EventsFrom {
+    /// The section has the key.
+    #[default]
+    Section,
+    /// The section lacks it, so the handler gets all events.
+    Default,
+    /// The section lacks it, and the description names the events.
+    Description,
+}
+
+impl Handler {
+    /// Gives a [described](Self::described) short section without `on` the events that its component `wants`.
+    pub fn adopt_events(&mut self, wants: &[Want]) {
+        if !self.derived.leaves_events_to_description() {
+            return;
+        }
+
+        (self.on, self.derived.events_from) = match self.wanted_events(wants) {
+            Some(events) => (events, EventsFrom::Description),
+            None => (EventKind::ALL.to_vec(), EventsFrom::Default),
+        };
+    }
+
+    /// Advice for a long section without `on`, whose component `wants` fewer events. It follows the handler's name.
+    pub fn events_advice(&self, wants: &[Want]) -> Option<String> {
+        if !self.may_get_unwanted_events() {
+            return None;
+        }
+
+        let names: Vec<_> = self.wanted_events(wants)?.iter().map(|kind| format!("\"{kind}\"")).collect();
+        Some(format!(
+            "gets all events, also those that it does not ask for, because its section has no `on`. Add: on = [{}]",
+            names.join(", ")
+        ))
+    }
+
+    /// Whether it has a long section without `on`. The stock handlers expect every event.
+    pub fn may_get_unwanted_events(&self) -> bool {
+        let is_stock = matches!(self.source, Source::Builtin(_));
+        self.derived.events_from == EventsFrom::Default && !self.derived.is_short && !is_stock
+    }
+
+    /// The events as the config has them. Nodes compare these, because a node of 0.8.0 adopts none from a description.
+    pub(super) fn configured_events(&self) -> &[EventKind] {
+        if self.derived.events_from == EventsFrom::Description { &EventKind::ALL } else { &self.on }
+    }
+
+    /// `None` if the description names no event, or all of them.
+    fn wanted_events(&self, wants: &[Want]) -> Option<Vec<EventKind>> {
+        let wants: Vec<_> = wants.iter().filter(|it| it.kind == "event" && it.need(self) != Need::Unused).collect();
+        let mut events = EventKind::ALL.to_vec();
+        events.retain(|kind| wants.iter().any(|want| kind.fits(&want.value)));
+        if events.is_empty() {
+            return None;
+        }
+
+        // A delayed removal comes without an event, and would never reach the record.
+        if self.is_publisher() && !events.contains(&EventKind::Reconcile) {
+            events.push(EventKind::Reconcile);
+        }
+        (events.len() < EventKind::ALL.len()).then_some(events)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+    use crate::types::event::EventKind::{AppDown, AppUp, MemberDown, Reconcile};
+
+    fn section(lines: &str) -> Handler {
+        let head = "node = { name = 'a', bind = '127.0.0.1:0' }\ncluster = { name = 'a' }\n[[handler]]\nname = 'a'";
+        Config::parse(&format!("{head}\n{lines}")).unwrap().handlers.remove(0)
+    }
+
+    fn wants(events: &str) -> Vec<Want> {
+        events.split_whitespace().map(|event| Want::new("event", event, "")).collect()
+    }
+
+    #[test]
+    fn only_a_short_section_without_on_adopts_events_and_its_digest_stays() {
+        for (lines, wanted, expected) in [
+            ("provider = 'file:/a.js'", "member-down", &[MemberDown][..]),
+            ("provider = 'file:/a.js'\npublishes = true", "app-*", &[AppUp, AppDown, Reconcile]),
+            ("provider = 'file:/a.js'\non = ['app-up']", "member-down", &[AppUp]),
+            ("provider = 'file:/a.js'", "", &EventKind::ALL),
+            ("provider = 'file:/a.js'", "later-kind", &EventKind::ALL),
+            ("source = 'file:/a.js'", "member-down", &EventKind::ALL),
+        ] {
+            let mut handler = section(lines);
+            handler.adopt_events(&wants("reconcile"));
+            handler.adopt_events(&wants(wanted));
+
+            assert_eq!(handler.on, expected, "{lines}, {wanted}");
+            assert_eq!(handler.digest(), section(lines).digest(), "{lines}, {wanted}");
+        }
+    }
+
+    #[test]
+    fn only_a_long_section_with_unwanted_events_gets_advice() {
+        let advice = section("source = 'file:/a.js'").events_advice(&wants("app-*")).unwrap();
+        assert!(advice.ends_with(r#"on = ["app-up", "app-down"]"#), "{advice}");
+
+        for (lines, wanted) in [
+            ("source = 'file:/a.js'", ""),
+            ("source = 'file:/a.js'", "app-* member-* reconcile"),
+            ("source = 'file:/a.js'\non = ['app-*', 'member-*', 'reconcile']", "app-up"),
+            ("source = 'builtin:webhook'", "app-up"),
+            ("provider = 'file:/a.js'", "app-up"),
+        ] {
+            assert_eq!(section(lines).events_advice(&wants(wanted)), None, "{lines}, {wanted}");
+        }
+    }
+}

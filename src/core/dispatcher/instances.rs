@@ -1,0 +1,94 @@
+//! The health of each application on each member, as handlers get it.
+//!
+//! `snapshot` passes it to a run. `feeds` reads the same health for a handler with `only-failures`, so its events and its
+//! instances cannot contradict each other.
+
+use std::collections::BTreeSet;
+
+use crate::cluster::known::Known;
+use crate::cluster::view::Member;
+use crate::dispatcher::facts::Context;
+use crate::types::instance::{Health, Instance};
+use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::MemberState;
+use crate::types::time::Wall;
+
+/// All applications that any member has had, also before this node's start.
+pub(super) fn apps(known: &Known) -> BTreeSet<&AppName> {
+    let mut apps = BTreeSet::new();
+    apps.extend(known.view.all_apps().chain(known.claims.keys()));
+    apps
+}
+
+/// The instances of `app` without their tags, sorted by member.
+pub(super) fn instances(cx: Context<'_>, app: &AppName) -> Vec<Instance> {
+    let mut names = BTreeSet::new();
+    names.extend(cx.known.view.members().iter().filter(|(_, member)| !member.is_gone()).map(|(name, _)| name));
+    names.extend(cx.facts.unseen.iter().map(|(name, _)| name).filter(|name| !cx.known.is_forgotten(name)));
+
+    names.into_iter().filter_map(|name| instance(cx, app, name)).collect()
+}
+
+/// `None` if the member does not have the application.
+pub(super) fn instance(cx: Context<'_>, app: &AppName, name: &NodeName) -> Option<Instance> {
+    let Context { known, facts, .. } = cx;
+    let (health, since) = match known.view.members().get(name) {
+        Some(member) if member.handlers.is_some() => reported_health(known, app, name, member)?,
+        _ => remembered_health(known, app, name)?,
+    };
+
+    let endpoints = facts.governor.wanted(app).unwrap_or_default();
+    let is_listed = endpoints.binary_search_by(|endpoint| endpoint.member.cmp(name)).is_ok();
+    let is_published = is_listed && facts.governor.fallback(app).is_none();
+
+    let health = match health {
+        // Only the link between two servers may be broken.
+        Health::Unreachable if known.site_answers(app, name) => Health::Unknown,
+        // A replica fails its check by design. A handler that "repairs" it would start a second primary.
+        Health::Failing if facts.governor.follows_primary(app) && !is_published => Health::Unknown,
+        health => health,
+    };
+
+    let mut instance = Instance::new(name.clone(), health, is_published, since);
+    if health == Health::Failing {
+        instance.reason = known.check_failure(app, name).map(str::to_owned);
+    }
+    Some(instance)
+}
+
+/// Whether the member has applications, and all of them are out of service on purpose.
+pub(super) fn is_planned_absence(known: &Known, name: &NodeName) -> bool {
+    let Some(member) = known.view.members().get(name) else { return false };
+    let mut healths = member.apps.keys().filter_map(|app| reported_health(known, app, name, member));
+
+    !member.apps.is_empty() && healths.all(|(health, _)| health.is_planned())
+}
+
+fn reported_health(known: &Known, app: &AppName, name: &NodeName, member: &Member) -> Option<(Health, Wall)> {
+    let reported = member.apps.get(app)?;
+
+    // A dead server cannot announce that its maintenance has run out.
+    if (member.state, reported.health) == (MemberState::Down, Health::Maintenance)
+        && let Some(end) = maintenance_end(known, app, name)
+        && end <= known.seen.wall
+    {
+        return Some((Health::Unreachable, end));
+    }
+
+    Some((reported.health, reported.health_since))
+}
+
+fn maintenance_end(known: &Known, app: &AppName, name: &NodeName) -> Option<Wall> {
+    known.node_states.get(name)?.app(app)?.maintenance.as_ref()?.until
+}
+
+/// The health on a member that has not reported since this node's start. Without it, a server that stays dead after a
+/// power cut would vanish from a status page.
+fn remembered_health(known: &Known, app: &AppName, name: &NodeName) -> Option<(Health, Wall)> {
+    if !known.has_claimed(name, app) {
+        return None;
+    }
+
+    let may_report = known.awaits_returns || known.is_active(name);
+    Some((if may_report { Health::Unknown } else { Health::Unreachable }, known.started_wall))
+}

@@ -1,0 +1,74 @@
+//! A script's description and its calls decide which events a real daemon gives it.
+
+use std::fs;
+
+use picored_testkit::components::version;
+use picored_testkit::node::Node;
+use picored_testkit::site::Site;
+
+use super::scripts::setup;
+use super::upgrade::said;
+
+/// Asks for failures only. Its outcome lists all events so far.
+const PAGER: &str = "
+    import { attributes, storage } from 'picored';
+    export const description = { wants: [{ kind: 'event', value: 'app-down' }], attributes: { 'only-failures': 'true' } };
+    export default (event) => {
+      storage.set('all', `${storage.get('all') ?? ''}${event.kind} ${attributes(event).cause};`);
+      return storage.get('all');
+    };";
+
+const PAGE: &str = "import { instances } from 'picored'; export default () => instances('www')[0].health;";
+
+async fn order(node: &Node<'_>, arguments: &[&str]) -> String {
+    let (code, output, error) = node.told(arguments).await;
+    assert_eq!(code, Some(0), "{error}");
+    output + &error
+}
+
+#[tokio::test]
+async fn failure_during_maintenance_reaches_a_pager_afterwards_and_a_page_follows_each_step() {
+    let site = Site::cold();
+    fs::write(site.path("pager.js"), PAGER).unwrap();
+    let pager = format!("name = 'pager'\nprovider = 'file:{}'", site.path("pager.js").display());
+    let setup = setup(&site, PAGE.as_bytes(), "").short_handler(&pager).app_checked("{ ttl = '1h' }", "rise = 1");
+    let node = site.start(&setup);
+    node.shows_handler("pager", "its version", |shown| shown.version.is_some()).await;
+    order(&node, &["beat", "www"]).await;
+    said(&node, "healthy").await;
+
+    order(&node, &["maintenance", "on"]).await;
+    said(&node, "maintenance").await;
+    order(&node, &["beat", "www", "--fail"]).await;
+
+    // This gives `told` no event.
+    node.told(&["maintenance", "off"]).await;
+    said(&node, "failing").await;
+    node.shows_handler("pager", "one event", |shown| {
+        shown.last.as_ref().is_some_and(|it| it.text == "app-down check;")
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn check_reload_and_approval_print_the_missing_on_line() {
+    const LINE: &str = r#"on = ["app-down"]"#;
+    let site = Site::cold();
+    let first = setup(&site, PAGE.as_bytes(), "");
+    let node = site.start(&first);
+    node.shows_handler("told", "its version", |shown| shown.version == Some(version(PAGE.as_bytes()))).await;
+
+    fs::write(site.path("pager.js"), PAGER).unwrap();
+    let path = site.path("pager.js").display().to_string();
+    let (_, approval, _) = node.told(&["handler", "upgrade", "told", &path]).await;
+    assert!(approval.contains("waits for approval") && approval.contains(LINE), "{approval}");
+
+    let config = site.write(&first.handler("pager", &site.path("pager.js"), ""));
+    let reloaded = order(&node, &["reload"]).await;
+    assert!(reloaded.contains("handler pager gets all events"), "{reloaded}");
+
+    let mut check = tokio::process::Command::new(picored_testkit::node::program());
+    let checked = check.args(["check", "--config"]).arg(config).output().await.unwrap();
+    let text = String::from_utf8([checked.stdout, checked.stderr].concat()).unwrap();
+    assert!(text.contains("note: handler pager gets all events") && text.contains(LINE), "{text}");
+}

@@ -1,0 +1,51 @@
+//! The controls for what handlers are told about the health.
+
+use picored_core::membership::ablation::{Safeguard, Safeguards};
+use picored_core::node::Output;
+use picored_core::protocol::message::MaintenanceOrder;
+use picored_core::types::event::EventKind;
+use picored_sim::Invariant;
+
+use super::control;
+use crate::setting::secs;
+
+#[test]
+fn page_that_runs_only_for_events_misses_the_maintenance_of_a_failing_server() {
+    control(Invariant::HealthIsTrue, |simulation, has_bug| {
+        if has_bug {
+            simulation.safeguards = Safeguards::without(Safeguard::HealthRuns);
+        }
+        for machine in 0..3 {
+            simulation.stop_for_restart(machine);
+            simulation.start(machine);
+            simulation.run(secs(10));
+        }
+
+        simulation.set_apps(2, false);
+        simulation.run(secs(120));
+        simulation.maintain(2, &MaintenanceOrder { on: true, ..Default::default() }).unwrap();
+        simulation.run(secs(5));
+        simulation.judge_health();
+
+        simulation.set_apps(2, true);
+        simulation.maintain(2, &MaintenanceOrder { on: false, ..Default::default() }).unwrap();
+    });
+}
+
+#[test]
+fn alarm_about_a_healthy_server_is_found() {
+    control(Invariant::OnlyFailures, |simulation, has_bug| {
+        simulation.bug = has_bug.then_some(|mut output| {
+            if let Output::Invoke(run) = &mut output
+                && run.delivery.event.kind == EventKind::AppDown
+            {
+                run.delivery.event.member = Some(picored_sim::node_name(1));
+            }
+            vec![output]
+        });
+
+        simulation.set_apps(2, false);
+        simulation.run(secs(30));
+        simulation.set_apps(2, true);
+    });
+}
