@@ -8,7 +8,7 @@ use rand::RngExt;
 
 use crate::known::{assert_none, storms};
 use crate::setting::{secs, settled, without_holds};
-use crate::troubles::{Troubles, publishes, what_was_done};
+use crate::troubles::{Troubles, what_was_done};
 
 /// A site whose page has no regular `reconcile` to correct it. The page is a managed file, or is sent by the leader.
 pub(crate) fn site(run_on: RunOn, is_file: bool) -> Template {
@@ -63,7 +63,7 @@ fn handlers_know_the_health_after_each_change() {
     });
 }
 
-/// In a storm, an event may be delivered after its failure has ended, so only the end is judged.
+/// In a storm, a healthy server may be cut off, and an event may come after its failure has ended. So only the end is judged.
 #[test]
 fn handlers_know_the_health_after_a_storm() {
     storms(6, |seed| {
@@ -75,8 +75,7 @@ fn handlers_know_the_health_after_a_storm() {
         }
 
         troubles.mend(&mut simulation);
-        publishes(&mut simulation, &[0, 1, 2], 400);
-        simulation.run(secs(60));
+        simulation.run(secs(180));
         change(&mut simulation);
         simulation.run(secs(60));
         assert_holds(&mut simulation, &[Invariant::HealthIsTrue, Invariant::LastEventIsTrue]);

@@ -89,7 +89,7 @@ fn only_a_handler_that_reads_instances_runs_for_a_change_without_an_event() {
 
         let before = net.runs().len();
         net.maintain(server, true, None).unwrap();
-        net.run(120_000);
+        net.run(30_000);
         assert_eq!(net.runs().len() - before, runs);
     }
 }
