@@ -8,6 +8,7 @@ use crate::config::Handler;
 use crate::protocol::rollout::Record;
 use crate::types::digest::Digest;
 use crate::types::event::Event;
+use crate::types::name::NodeName;
 use crate::types::rollout::{Store, Terms, Trust};
 use crate::types::snapshot::Snapshot;
 use crate::types::time::Now;
@@ -54,6 +55,12 @@ impl Node {
     /// The event and the snapshot for a dry run of `handler`, which need not be one of this node's handlers.
     pub fn trial(&mut self, now: Now, handler: &Handler, is_notifier: bool) -> (Event, Arc<Snapshot>) {
         self.dispatcher(now, |_, cx| crate::dispatcher::Dispatcher::trial(cx, handler, is_notifier))
+    }
+
+    /// The members whose release has neither `instances` nor `only-failures`, even if they are down.
+    pub fn members_without_instances(&self) -> Vec<NodeName> {
+        let members = self.known.node_states.iter().filter(|state| !state.is_gone());
+        members.filter(|state| !state.release.has_instances()).map(|state| state.node.clone()).collect()
     }
 
     pub(super) fn advance_rollouts(&mut self, now: Now) {

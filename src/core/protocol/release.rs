@@ -36,6 +36,11 @@ impl Release {
         (self.major, self.minor) >= (0, 7)
     }
 
+    /// Whether nodes of this release give handlers `instances`, and respect `only-failures`.
+    pub fn has_instances(self) -> bool {
+        (self.major, self.minor) >= (0, 9)
+    }
+
     /// Whether nodes of this release keep copies of feeds. Earlier ones each make events from their own view.
     pub fn has_feeds(self) -> bool {
         (self.major, self.minor) >= (0, 6)
