@@ -48,6 +48,13 @@ export function app(key?: string): string;
  */
 export function endpoints(name?: string): Endpoint[];
 /**
+ * The health of an application on each member that has it, sorted by member. If no member has it, the run is retried.
+ * The default is `app()`, except that the config may also name an application that has never been healthy.
+ * @param {string} name
+ * @returns {Instance[]}
+ */
+export function instances(name?: string): Instance[];
+/**
  * Sends a request with `json` as its body, and returns the text of a 2xx response. Anything else throws the matching
  * failure, which has the `kind` of the host's error if there was no response. It blocks, and does not follow redirects.
  * @param {string} method
@@ -115,13 +122,14 @@ export const warn: (text: string) => void;
  * @type {Readonly<Record<string, string | undefined>>}
  */
 export const config: Readonly<Record<string, string | undefined>>;
-/** This node's view of the cluster: `node()`, `members()`, `apps()`, `endpoints(app)` and `revision()`. */
+/** This node's view of the cluster: `node()`, `members()`, `apps()`, `endpoints(app)`, `instances(app)` and `revision()`. */
 export const cluster: {
     node: typeof import("picored:handler/cluster").node;
     members: typeof import("picored:handler/cluster").members;
     apps: typeof import("picored:handler/cluster").apps;
     endpoints: typeof import("picored:handler/cluster").endpoints;
     revision: typeof import("picored:handler/cluster").revision;
+    instances: typeof import("picored:handler/cluster").instances;
 };
 /**
  * The IP addresses of `endpoints(name)`, each once.
@@ -129,14 +137,14 @@ export const cluster: {
  */
 export const addresses: (name?: string) => string[];
 /**
- * The attributes of an event, a member or an endpoint as an object. Of a repeated key it has the last value.
+ * The attributes of an event, a member, an endpoint or an instance as an object. A repeated key has its last value.
  * @type {(holder: { attributes: Pairs }) => Record<string, string | undefined>}
  */
 export const attributes: (holder: {
     attributes: Pairs;
 }) => Record<string, string | undefined>;
 /**
- * The granted tags of a member or an endpoint.
+ * The granted tags of a member, an endpoint or an instance.
  * @type {(holder: { attributes: Pairs }) => Map<string, string>}
  */
 export const tags: (holder: {
@@ -213,6 +221,16 @@ export type Outcome = import("picored:handler/guest").Outcome;
 export type Failure = import("picored:handler/guest").Failure;
 export type Member = import("picored:handler/cluster").Member;
 export type Endpoint = import("picored:handler/cluster").Endpoint;
+/**
+ * An application on one member. `health` is `healthy`, `failing`, `unreachable`, `maintenance`, `stopped` or `unknown`;
+ * expect other values too. `since` is when this node first saw that health. `reason` is the error of the failed check,
+ * if this node knows it; escape it, because it quotes the application.
+ */
+export type Instance = import("picored:handler/cluster").Instance & {
+    since: Date;
+    reason: string | undefined;
+    tags: Record<string, string | undefined>;
+};
 /**
  * A permission that a handler requests. wit/handler.wit has the formats of `value`.
  */
