@@ -70,6 +70,20 @@ static bool cluster(void) {
     return true;
 }
 
+static bool instances(void) {
+    const char *app = picored_required("app");
+    picored_handler_cluster_list_instance_t list;
+    if (app == NULL || !picored_instances(app, &list)) return false;
+    for (size_t i = 0; i < list.len; i++) {
+        picored_handler_cluster_instance_t it = list.ptr[i];
+        REPORT("instance", "%s %s %s %s %s %s %s", picored_text(it.member), picored_text(it.health),
+               truth(it.published), picored_lookup(it.attributes, "since"),
+               or_dash(picored_lookup(it.attributes, "reason")), or_dash(picored_tag(it.attributes, "weight")),
+               pairs(it.attributes));
+    }
+    return true;
+}
+
 static void report_http(unsigned index, const picored_handler_http_result_response_error_t *outcome) {
     const picored_handler_http_error_t *error = &outcome->val.err;
     const picored_handler_http_response_t *response = &outcome->val.ok;
@@ -223,9 +237,9 @@ static bool run(const char *probe, const struct picored_event *event) {
         const char *name;
         bool (*run)(void);
     } PROBES[] = {
-        {"cluster", cluster},   {"fetch", fetch},         {"parallel", parallel}, {"cancel", cancel},
-        {"send", send},         {"local", local},         {"values", values},     {"config", config},
-        {"keyvalue", keyvalue}, {"system", system_calls}, {"dns", dns},
+        {"cluster", cluster}, {"instances", instances}, {"fetch", fetch},         {"parallel", parallel},
+        {"cancel", cancel},   {"send", send},           {"local", local},         {"values", values},
+        {"config", config},   {"keyvalue", keyvalue},   {"system", system_calls}, {"dns", dns},
     };
     for (size_t i = 0; i < sizeof PROBES / sizeof *PROBES; i++)
         if (strcmp(probe, PROBES[i].name) == 0) return PROBES[i].run();

@@ -99,6 +99,10 @@ Outcome picored::handle(const Event &event) {
                event.member.value_or("-"), event.time, event.attempt, event.payload.size(), join(event.attributes));
     } else if (probe == "cluster") {
         probe_cluster();
+    } else if (probe == "instances") {
+        for (const auto &it : cluster::instances(config::required("app")))
+            report("instance", "{} {} {} {} {} {} {}", it.member, it.health, it.published, it.since(),
+                   it.reason().value_or("-"), it.tag("weight").value_or("-"), join(it.attributes));
     } else if (probe == "fetch") {
         std::string body = text;
         for (std::uint32_t index = 0; index < count; index++) {

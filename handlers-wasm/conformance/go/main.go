@@ -31,6 +31,8 @@ func handle(ctx context.Context, event picored.Event) (picored.Outcome, error) {
 			event.Time.Format("2006-01-02T15:04:05.000Z07:00"), event.Attempt, len(event.Payload), pairs(event.Attributes))
 	case "cluster":
 		probeCluster()
+	case "instances":
+		err = probeInstances()
 	case "fetch":
 		body := []byte(text)
 		for index := range count {
@@ -123,6 +125,15 @@ func probeCluster() {
 			report("endpoint", endpoint.Member, endpoint.Address, endpoint.Port, pairs(endpoint.Attributes))
 		}
 	}
+}
+
+func probeInstances() error {
+	instances, err := picored.Instances(picored.Config("app"))
+	for _, it := range instances {
+		report("instance", it.Member, it.Health, it.Published, it.Since.Format("2006-01-02T15:04:05.000Z07:00"),
+			cmp.Or(it.Reason, "-"), cmp.Or(it.Tag("weight"), "-"), pairs(it.Attributes))
+	}
+	return err
 }
 
 // fetch sends and reports one request, and returns the body for the next.

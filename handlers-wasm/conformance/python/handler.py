@@ -26,6 +26,8 @@ async def handle(event: Event) -> Outcome:
         report("event", *fields, len(event.payload), pairs(event.attributes))
     elif probe == "cluster":
         probe_cluster()
+    elif probe == "instances":
+        probe_instances()
     elif probe == "fetch":
         body = text.encode()
         for index in range(count):
@@ -95,6 +97,12 @@ def probe_cluster() -> None:
         report("app", app, wanted.revision, pairs(wanted.attributes))
         for endpoint in wanted.endpoints:
             report("endpoint", endpoint.member, endpoint.address, endpoint.port, pairs(endpoint.attributes))
+
+
+def probe_instances() -> None:
+    for it in picored.instances(picored.required("app")):
+        since = it.since.isoformat(timespec="milliseconds").replace("+00:00", "Z")
+        report("instance", it.member, it.health, it.published, since, it.reason, it.tags.get("weight"), pairs(it.attributes))
 
 
 def request(index: int) -> tuple[str, str, list[tuple[str, str]]]:

@@ -76,6 +76,12 @@ const PROBES = {
     }
   },
 
+  instances() {
+    for (const { member, health, published, since, reason, tags, attributes } of picored.instances()) {
+      report("instance", member, health, published, since.toISOString(), reason, tags.weight, pairs(attributes));
+    }
+  },
+
   async fetch(text) {
     /** @type {string | Uint8Array} */
     let body = text;

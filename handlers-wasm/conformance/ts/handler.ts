@@ -71,6 +71,15 @@ const PROBES: Record<string, (text: string, event: Event) => unknown> = {
     }
   },
 
+  instances() {
+    const { tag, val } = attempt<cluster.Instance[], string>(() => cluster.instances(required("app")));
+    if (tag === "err") throw retry(val);
+    for (const it of val) {
+      const { since, reason, "tag:weight": weight } = Object.fromEntries(it.attributes);
+      report("instance", it.member, it.health, it.published, since, reason, weight, pairs(it.attributes));
+    }
+  },
+
   fetch(text) {
     let body: Uint8Array = encode(text);
     for (let id = 0; id < count(); id++) {

@@ -15,7 +15,7 @@ pub const description: picored.Description = .{
     .attributes = &.{.{ "usual:ttl", "1-60" }},
 };
 
-const Probe = enum { event, cluster, fetch, parallel, cancel, send, local, dns, values, config, keyvalue, system, retry, @"retry-after", permanent };
+const Probe = enum { event, cluster, instances, fetch, parallel, cancel, send, local, dns, values, config, keyvalue, system, retry, @"retry-after", permanent };
 
 var reports: std.ArrayList(picored.Pair) = .empty;
 
@@ -29,6 +29,12 @@ pub fn handle(event: picored.Event) !picored.Outcome {
             event.time, event.attempt, event.payload.len,    try pairs(event.attributes),
         }),
         .cluster => try probeCluster(),
+        .instances => for (try cluster.instances(try config.required("app"))) |it| {
+            const reason = it.reason() orelse "-";
+            const weight = it.tag("weight") orelse "-";
+            const words = .{ it.member, it.health, it.published, it.since(), reason, weight, try pairs(it.attributes) };
+            try report("instance", "{s} {s} {} {s} {s} {s} {s}", words);
+        },
         .fetch => {
             var body = text;
             for (0..count) |index| {

@@ -73,6 +73,28 @@ typedef struct picored_handler_cluster_endpoint_set_t {
   contract_list_tuple2_string_string_t   attributes;
 } picored_handler_cluster_endpoint_set_t;
 
+// An application on one member. Since 0.1.3.
+typedef struct picored_handler_cluster_instance_t {
+  // The member's name.
+  contract_string_t   member;
+  // Expect other values than these:
+  // 
+  // - `healthy`: its check passes.
+  // - `failing`: the member answers, but the application fails its check or its observers' checks.
+  // - `unreachable`: the member has failed, or is cut off from the cluster.
+  // - `maintenance`: it is out of service for planned work, whatever its check says.
+  // - `stopped`: the member's daemon was stopped cleanly, or is about to stop.
+  // - `unknown`: this node cannot tell, for example before the first check.
+  contract_string_t   health;
+  // Whether `endpoints` lists the member. A healthy backup is not published, and a failing server stays published if
+  // no other one works.
+  bool   published;
+  // `since`: when this node first saw that health, in RFC 3339 with milliseconds, UTC. `reason`: the error of the
+  // failed check, if this node knows it; escape it, because it quotes the application. `tag:KEY`: as for an
+  // endpoint. Ignore unknown attributes.
+  contract_list_tuple2_string_string_t   attributes;
+} picored_handler_cluster_instance_t;
+
 typedef struct {
   picored_handler_cluster_member_t *ptr;
   size_t len;
@@ -85,6 +107,19 @@ typedef struct {
     contract_string_t err;
   } val;
 } picored_handler_cluster_result_endpoint_set_string_t;
+
+typedef struct {
+  picored_handler_cluster_instance_t *ptr;
+  size_t len;
+} picored_handler_cluster_list_instance_t;
+
+typedef struct {
+  bool is_err;
+  union {
+    picored_handler_cluster_list_instance_t ok;
+    contract_string_t err;
+  } val;
+} picored_handler_cluster_result_list_instance_string_t;
 
 typedef struct {
   uint8_t *ptr;
@@ -484,6 +519,8 @@ typedef struct exports_picored_handler_guest_description_t {
   // `incidents` = `true` asks for incidents instead of events: one delivery for each failure and one for its end, with
   // the attributes as of each try. Those about DNS updates, rollouts and tests have the kind `reconcile`.
   // `warnings` = `true` adds lasting warnings and the weekly reminder to those incidents.
+  // `only-failures` = `true` omits the events of maintenance and clean stops. An application that is still broken when
+  // the work ends gives `app-down` then. It has no effect on a handler that gets incidents or only the newest event.
   // `default-timeout` is the time limit of a run if the section sets none, from `1s` to `2m`.
   // `writes` = `dns` or `address` says that the handler maintains DNS records or a floating address.
   // `need:KIND VALUE` says when that want applies: `required` (the default) or `optional`, followed by ` if KEY=a,b`
@@ -500,7 +537,7 @@ typedef struct {
   } val;
 } exports_picored_handler_guest_result_outcome_failure_t;
 
-// Imported Functions from `picored:handler/cluster@0.1.2`
+// Imported Functions from `picored:handler/cluster@0.1.3`
 // The node that runs the handler.
 extern void picored_handler_cluster_node(picored_handler_cluster_member_t *ret);
 // All known members, sorted by name.
@@ -510,10 +547,14 @@ extern void picored_handler_cluster_apps(contract_list_string_t *ret);
 // The endpoints to publish for an application. If it is unknown, not granted or has nothing to publish, the result
 // is an error with the reason, never an empty list.
 extern bool picored_handler_cluster_endpoints(contract_string_t *app, picored_handler_cluster_endpoint_set_t *ret, contract_string_t *err);
-// An opaque identifier of the whole snapshot.
+// An opaque identifier of the whole snapshot, except for `instances`.
 extern void picored_handler_cluster_revision(contract_string_t *ret);
+// The application on each member that has it, sorted by member. It need not have addresses, nor ever have been
+// healthy. If no member has it or it is not granted, the result is an error with the reason, never an empty list.
+// Since 0.1.3.
+extern bool picored_handler_cluster_instances(contract_string_t *app, picored_handler_cluster_list_instance_t *ret, contract_string_t *err);
 
-// Imported Functions from `picored:handler/http@0.1.2`
+// Imported Functions from `picored:handler/http@0.1.3`
 // Sends the request and waits for the whole response, whatever its status. Redirects are not followed.
 extern bool picored_handler_http_fetch(picored_handler_http_request_t *request, picored_handler_http_response_t *ret, picored_handler_http_error_t *err);
 // Begins a request without waiting for it, and returns its number, which counts from 0 in each run. Four requests
@@ -528,7 +569,7 @@ extern bool picored_handler_http_wait(uint32_t milliseconds, picored_handler_htt
 // A number that is unknown, or that `wait` has returned, is ignored. Since 0.1.2.
 extern void picored_handler_http_cancel(uint32_t id);
 
-// Imported Functions from `picored:handler/local@0.1.2`
+// Imported Functions from `picored:handler/local@0.1.3`
 // The sorted names of the files that this handler may write.
 extern void picored_handler_local_files(contract_list_string_t *ret);
 // The sorted names of the actions that this handler may run.
@@ -539,7 +580,7 @@ extern bool picored_handler_local_put(contract_string_t *file, contract_string_t
 // Runs an action with these arguments and waits until it ends. Its output goes to the event log.
 extern bool picored_handler_local_run(contract_string_t *action, contract_list_string_t *arguments, picored_handler_local_error_t *err);
 
-// Imported Functions from `picored:handler/values@0.1.2`
+// Imported Functions from `picored:handler/values@0.1.3`
 // The sorted keys that this handler may read, whether they are set or not.
 extern void picored_handler_values_keys(contract_list_string_t *ret);
 // The value of a key; none if it is not set or not granted.
@@ -706,7 +747,7 @@ extern void wasi_random_random_get_random_bytes(uint64_t len, contract_list_u8_t
 // represented as a `u64`.
 extern uint64_t wasi_random_random_get_random_u64(void);
 
-// Exported Functions from `picored:handler/guest@0.1.2`
+// Exported Functions from `picored:handler/guest@0.1.3`
 void exports_picored_handler_guest_describe(exports_picored_handler_guest_description_t *ret);
 bool exports_picored_handler_guest_handle(exports_picored_handler_guest_event_t *event, exports_picored_handler_guest_outcome_t *ret, exports_picored_handler_guest_failure_t *err);
 
@@ -726,9 +767,15 @@ void picored_handler_cluster_list_endpoint_free(picored_handler_cluster_list_end
 
 void picored_handler_cluster_endpoint_set_free(picored_handler_cluster_endpoint_set_t *ptr);
 
+void picored_handler_cluster_instance_free(picored_handler_cluster_instance_t *ptr);
+
 void picored_handler_cluster_list_member_free(picored_handler_cluster_list_member_t *ptr);
 
 void picored_handler_cluster_result_endpoint_set_string_free(picored_handler_cluster_result_endpoint_set_string_t *ptr);
+
+void picored_handler_cluster_list_instance_free(picored_handler_cluster_list_instance_t *ptr);
+
+void picored_handler_cluster_result_list_instance_string_free(picored_handler_cluster_result_list_instance_string_t *ptr);
 
 void contract_list_u8_free(contract_list_u8_t *ptr);
 

@@ -252,6 +252,12 @@ bool picored_endpoints(const char *app, picored_handler_cluster_endpoint_set_t *
     return set->endpoints.len > 0 || picored_retry("there is no endpoint to publish: the record stays as it is");
 }
 
+bool picored_instances(const char *app, picored_handler_cluster_list_instance_t *instances) {
+    contract_string_t name = string(app), reason;
+    if (picored_handler_cluster_instances(&name, instances, &reason)) return true;
+    return picored_retry("application `%s`: %s", app, picored_text(reason));
+}
+
 const char *picored_lookup(contract_list_tuple2_string_string_t pairs, const char *key) {
     for (size_t i = 0; i < pairs.len; i++)
         if (strcmp(picored_text(pairs.ptr[i].f0), key) == 0) return picored_text(pairs.ptr[i].f1);

@@ -78,10 +78,12 @@ bool picored_number(const char *key, uint32_t otherwise, uint32_t least, uint32_
 const char *picored_app(const char *key);
 /** The endpoints to publish. Fails if there are none. */
 bool picored_endpoints(const char *app, picored_handler_cluster_endpoint_set_t *set);
+/** The health of an application on each member that has it, sorted by member. Fails if no member has it. */
+bool picored_instances(const char *app, picored_handler_cluster_list_instance_t *instances);
 
-/** The first value of `key` in the attributes of an event, a member or an endpoint, or NULL. */
+/** The first value of `key` in the attributes of an event, a member, an endpoint or an instance, or NULL. */
 const char *picored_lookup(contract_list_tuple2_string_string_t pairs, const char *key);
-/** The text of a granted tag in the attributes of a member or an endpoint, or NULL. */
+/** The text of a granted tag in the attributes of a member, an endpoint or an instance, or NULL. */
 const char *picored_tag(contract_list_tuple2_string_string_t pairs, const char *key);
 /** An endpoint as `192.0.2.1:80` or `[2001:db8::1]:80`, which is the form that the shape `{endpoint}` matches. */
 const char *picored_socket(const picored_handler_cluster_endpoint_t *endpoint);

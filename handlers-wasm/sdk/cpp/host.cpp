@@ -113,6 +113,16 @@ cluster::EndpointSet cluster::endpoints(std::string_view app) {
     return {take(set.revision), take(set.endpoints, endpoint), take(set.attributes)};
 }
 
+std::vector<cluster::Instance> cluster::instances(std::string_view app) {
+    contract_string_t name = lend(app), reason;
+    picored_handler_cluster_list_instance_t list;
+    if (!picored_handler_cluster_instances(&name, &list, &reason)) throw Retry(take(reason));
+    const auto instance = [](auto it) {
+        return Instance{take(it.member), take(it.health), it.published, take(it.attributes)};
+    };
+    return take(list, instance);
+}
+
 std::string cluster::revision() { return take(result_of(picored_handler_cluster_revision)); }
 
 Strings local::files() { return take(result_of(picored_handler_local_files)); }

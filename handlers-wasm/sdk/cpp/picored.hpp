@@ -133,6 +133,21 @@ struct EndpointSet {
     Pairs attributes;
 };
 
+/// An application on one member.
+struct Instance {
+    std::string member;
+    /// `healthy`, `failing`, `unreachable`, `maintenance`, `stopped` or `unknown`. Expect other values.
+    std::string health;
+    /// Whether `endpoints` lists the member.
+    bool published;
+    Pairs attributes;
+    /// When this node first saw that health, in RFC 3339 with milliseconds, UTC.
+    std::string since() const { return lookup(attributes, "since").value_or(""); }
+    /// The error of the failed check, if this node knows it. Escape it, because it quotes the application.
+    std::optional<std::string> reason() const { return lookup(attributes, "reason"); }
+    std::optional<std::string> tag(const std::string &key) const { return lookup(attributes, "tag:" + key); }
+};
+
 Member node();
 std::vector<Member> members();
 Strings apps();
@@ -140,6 +155,8 @@ Strings apps();
 std::string app(std::string_view key);
 /// The endpoints to publish. Throws Retry if there are none.
 EndpointSet endpoints(std::string_view app);
+/// The health of an application on each member that has it, sorted by member. Throws Retry if no member has it.
+std::vector<Instance> instances(std::string_view app);
 std::string revision();
 } // namespace cluster
 

@@ -55,6 +55,21 @@ func (s EndpointSet) Claimed(address netip.Addr) bool {
 	return slices.Contains(s.Attributes, Pair{"claimed", address.String()})
 }
 
+// Instance is an application on one member.
+type Instance struct {
+	Member     string
+	Health     string    // "healthy", "failing", "unreachable", "maintenance", "stopped" or "unknown". Expect other values.
+	Published  bool      // Whether Endpoints lists the member. A failing server stays published if no other one works.
+	Since      time.Time // When this node first saw that health.
+	Reason     string    // The error of the failed check, or "". Escape it, because it quotes the application.
+	Attributes Pairs
+}
+
+// Tag returns the value of a granted tag of the application on the member, or else of the member, or "".
+func (i Instance) Tag(key string) string {
+	return i.Attributes.Get("tag:" + key)
+}
+
 // ReportDNSRecord notes that the run wrote or read the DNS record name, and left the foreign addresses in it.
 func (o *Outcome) ReportDNSRecord(name string, foreign ...netip.Addr) {
 	o.Attributes.Add("dns-record", strings.TrimSuffix(name, "."))
@@ -129,7 +144,19 @@ func Endpoints(app string) (EndpointSet, error) {
 	return EndpointSet{c.string(), list(c, readEndpoint), c.pairs()}, nil
 }
 
-// Revision returns an opaque identifier of the whole snapshot.
+// Instances returns the health of an application on each member that has it, sorted by member. It fails if the
+// application is not granted or no member has it.
+func Instances(app string) ([]Instance, error) {
+	c := begin()
+	defer c.end()
+	clusterInstances(valid(app), c.address())
+	if c.failed() {
+		return nil, errors.New(c.string())
+	}
+	return list(c, readInstance), nil
+}
+
+// Revision returns an opaque identifier of the whole snapshot, except for Instances.
 func Revision() string {
 	c := begin()
 	defer c.end()
@@ -165,6 +192,13 @@ func readMember(c *cursor) Member {
 
 func readEndpoint(c *cursor) Endpoint {
 	return Endpoint{c.string(), readAddress(c), c.uint16(), c.pairs()}
+}
+
+func readInstance(c *cursor) Instance {
+	instance := Instance{Member: c.string(), Health: c.string(), Published: c.bool(), Attributes: c.pairs()}
+	instance.Since, _ = time.Parse(time.RFC3339, instance.Attributes.Get("since")) // The contract guarantees the format.
+	instance.Reason = instance.Attributes.Get("reason")
+	return instance
 }
 
 func readAddress(c *cursor) netip.Addr {

@@ -12,6 +12,7 @@ func clusterNode(result uint32)                  { panic(noHost) }
 func clusterMembers(result uint32)               { panic(noHost) }
 func clusterApps(result uint32)                  { panic(noHost) }
 func clusterEndpoints(app string, result uint32) { panic(noHost) }
+func clusterInstances(app string, result uint32) { panic(noHost) }
 func clusterRevision(result uint32)              { panic(noHost) }
 func httpStart(method, url string, headers, count uint32, body *byte, length uint32) uint32 {
 	panic(noHost)

@@ -11,6 +11,8 @@ import re
 import sys
 import traceback
 from collections.abc import Callable, Coroutine, Iterable, Mapping
+from dataclasses import dataclass
+from datetime import datetime
 from json import JSONEncoder
 from urllib.parse import quote
 
@@ -185,6 +187,8 @@ def rehearse(
     """Warms up `handle` against a stub of the host. Call it at the end of the module: it then runs during the build, and
     the component keeps the bytecode that CPython has specialised. Each of `answers` answers all requests of one run."""
     body = b""
+    since = ("since", "2026-01-31T12:00:00.000Z")
+    healthy = [cluster.Instance(it.member, "healthy", True, [since, *it.attributes]) for it in endpoints.endpoints]
 
     async def exchange(request: http.Request) -> Ok[http.Response]:
         return Ok(http.Response(200, [], body))
@@ -195,6 +199,7 @@ def rehearse(
         (store, "get", config.get),
         (cluster, "apps", lambda: ["www"]),
         (cluster, "endpoints", lambda app: endpoints),
+        (cluster, "instances", lambda app: healthy),
         (http, "fetch", lambda request: http.Response(200, [], body)),
         (local, "files", lambda: [config.get("file", "file")]),
         (local, "actions", lambda: [config.get("action", "action")]),
@@ -262,8 +267,32 @@ def app(key: str) -> str:
     return seen[0]
 
 
-def tags(holder: cluster.Member | cluster.Endpoint) -> dict[str, str]:
-    """The granted tags of a member or an endpoint."""
+@dataclass
+class Instance(cluster.Instance):
+    """An application on one member: the contract's `member`, `health` and `published`, and its parsed `attributes`."""
+
+    since: datetime  # when this node first saw that health
+    reason: str | None  # the error of the failed check; escape it, because it quotes the application
+    tags: dict[str, str]
+
+
+def instances(name: str) -> list[Instance]:
+    """The health of an application on each member that has it, sorted by member. Raises `Retry` if no member has it."""
+    try:
+        records = cluster.instances(name)
+    except Err as error:
+        raise Retry(error.value) from None
+    return [_instance(record) for record in records]
+
+
+def _instance(record: cluster.Instance) -> Instance:
+    attributes = dict(record.attributes)
+    since, reason = datetime.fromisoformat(attributes["since"]), attributes.get("reason")
+    return Instance(record.member, record.health, record.published, record.attributes, since, reason, tags(record))
+
+
+def tags(holder: cluster.Member | cluster.Endpoint | cluster.Instance) -> dict[str, str]:
+    """The granted tags of a member, an endpoint or an instance."""
     return {key.removeprefix("tag:"): text for key, text in holder.attributes if key.startswith("tag:")}
 
 

@@ -4,8 +4,8 @@ const std = @import("std");
 const abi = @import("abi.zig");
 const picored = @import("picored.zig");
 
-const cluster = "picored:handler/cluster@0.1.2";
-const values = "picored:handler/values@0.1.2";
+const cluster = "picored:handler/cluster@0.1.3";
+const values = "picored:handler/values@0.1.3";
 
 pub const Member = struct {
     name: []const u8,
@@ -40,6 +40,31 @@ pub const Endpoint = struct {
 
 pub const EndpointSet = struct { revision: []const u8, endpoints: []const Endpoint, attributes: []const picored.Pair };
 
+/// An application on one member.
+pub const Instance = struct {
+    member: []const u8,
+    /// `healthy`, `failing`, `unreachable`, `maintenance`, `stopped` or `unknown`. Expect other values.
+    health: []const u8,
+    /// Whether `endpoints` lists the member.
+    published: bool,
+    attributes: []const picored.Pair,
+
+    /// When this node first saw that health, in RFC 3339 with milliseconds, UTC.
+    pub fn since(instance: Instance) []const u8 {
+        return picored.lookup(instance.attributes, "since") orelse "";
+    }
+
+    /// The error of the failed check, if this node knows it. Escape it, because it quotes the application.
+    pub fn reason(instance: Instance) ?[]const u8 {
+        return picored.lookup(instance.attributes, "reason");
+    }
+
+    /// The text of a granted tag.
+    pub fn tag(instance: Instance, key: []const u8) ?[]const u8 {
+        return picored.lookup(instance.attributes, picored.print("tag:{s}", .{key}));
+    }
+};
+
 pub const Value = struct { text: []const u8, revision: []const u8 };
 
 /// The node that runs the handler.
@@ -70,7 +95,16 @@ pub fn endpoints(name: []const u8) picored.Error!EndpointSet {
     };
 }
 
-/// An opaque identifier of the whole snapshot.
+/// The health of an application on each member that has it, sorted by member. Fails with a retry if none has it.
+pub fn instances(name: []const u8) picored.Error![]const Instance {
+    const Result = abi.Result([]const Instance, []const u8);
+    return switch (abi.call(Result, .{ .library_name = cluster, .name = "instances" }, .{name})) {
+        .ok => |list| list,
+        .err => |reason| picored.fail(.{ .retry = reason }),
+    };
+}
+
+/// An opaque identifier of the whole snapshot, except for `instances`.
 pub fn revision() []const u8 {
     return abi.call([]const u8, .{ .library_name = cluster, .name = "revision" }, .{});
 }

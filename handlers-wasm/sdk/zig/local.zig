@@ -3,7 +3,7 @@
 const abi = @import("abi.zig");
 const picored = @import("picored.zig");
 
-const local = "picored:handler/local@0.1.2";
+const local = "picored:handler/local@0.1.3";
 
 /// The names of the files that this handler may write.
 pub fn files() []const []const u8 {

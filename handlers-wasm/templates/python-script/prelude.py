@@ -17,7 +17,7 @@ SCRIPT = "handler.py"
 # picored sets these headers itself.
 OWN_HEADERS = ("connection", "content-length", "transfer-encoding")
 
-# The input of this run: `event`, `config`, `node`, `members`, `apps` and `values`.
+# The input of this run: `event`, `config`, `node`, `members`, `apps`, `instances` and `values`.
 run: dict[str, Any] = json.loads(input())
 
 _source = ""
@@ -58,6 +58,23 @@ def addresses() -> list[str]:
     if app() not in run["apps"]:
         sys.exit(f"this handler sees no address to publish for `{app()}`")
     return list(dict.fromkeys(endpoint["address"] for endpoint in run["apps"][app()]["endpoints"]))
+
+
+def instances(name: str | None = None) -> list[dict[str, Any]]:
+    """An application on each server that has it: `member`, `health`, `published`, `since`, `reason` and `tags`.
+
+    The default is the setting `app`, or else the only application. If no server has it, the run is retried."""
+    if "instances" not in run:
+        raise Permanent("this picored does not report the health of each server: upgrade it")
+    known = run["instances"]
+    if not known:
+        sys.exit("this handler sees no application")
+
+    if name is None:
+        name = required("app") if run["config"].get("app") or len(known) > 1 else next(iter(known))
+    if name not in known:
+        sys.exit(f"this handler sees no server with `{name}`")
+    return list(known[name])
 
 
 def report(text: str, attributes: list[tuple[str, str]] | None = None, changed: bool | None = None) -> None:

@@ -45,6 +45,13 @@ impl Handler for Component {
                     }
                 }
             }
+            "instances" => {
+                for it in cluster::instances(&config::required("app")?).map_err(Failure::Retry)? {
+                    let state = format!("{} {} {} {}", it.member, it.health, it.published, it.since());
+                    let (reason, weight) = (it.reason().unwrap_or("-"), it.tag("weight").unwrap_or("-"));
+                    report("instance", format!("{state} {reason} {weight} {}", pairs(&it.attributes)));
+                }
+            }
             "fetch" => {
                 let mut body = text.clone().into_bytes();
                 for index in 0..config::number("count", 1, 1..=8)? {

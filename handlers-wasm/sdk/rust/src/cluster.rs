@@ -4,7 +4,7 @@
 //! addresses.
 
 pub use crate::bindings::picored::handler::cluster::{
-    Endpoint, EndpointSet, Member, apps, endpoints, members, node, revision,
+    Endpoint, EndpointSet, Instance, Member, apps, endpoints, instances, members, node, revision,
 };
 use crate::{Event, Failure, Outcome, config, record::Wanted};
 
@@ -35,6 +35,32 @@ impl Endpoint {
     pub fn socket(&self) -> String {
         let Self { address, port, .. } = self;
         if address.contains(':') { format!("[{address}]:{port}") } else { format!("{address}:{port}") }
+    }
+}
+
+impl Instance {
+    /// When this node first saw that health, in RFC 3339 with milliseconds, UTC.
+    pub fn since(&self) -> &str {
+        self.attribute("since").unwrap_or_default()
+    }
+
+    /// The error of the failed check, if this node knows it. Escape it, because it quotes the application.
+    pub fn reason(&self) -> Option<&str> {
+        self.attribute("reason")
+    }
+
+    /// The granted tags as keys and values: those of the member, overridden by those of the application on it.
+    pub fn tags(&self) -> impl Iterator<Item = (&str, &str)> {
+        tags(&self.attributes)
+    }
+
+    /// The value of one of the [tags](Self::tags).
+    pub fn tag(&self, key: &str) -> Option<&str> {
+        tag(&self.attributes, key)
+    }
+
+    fn attribute(&self, key: &str) -> Option<&str> {
+        self.attributes.iter().find(|(found, _)| found == key).map(|(_, value)| value.as_str())
     }
 }
 
