@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use minijinja::value::Object;
 use minijinja::{Error, ErrorKind, Value};
 
+use crate::instances::{self, Details};
 use crate::objects::Record;
 use crate::snapshot::{Entry, MEMBERS, PUBLISHED, Snapshot};
 
@@ -19,6 +20,7 @@ pub(crate) const SAMPLE: &str = "42";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Awaited {
     App(String),
+    Instances(String),
     AnyApp,
     Value(String),
 }
@@ -27,6 +29,7 @@ impl fmt::Display for Awaited {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::App(app) => write!(f, "application `{app}` has nothing to publish"),
+            Self::Instances(app) => write!(f, "this handler sees no server with application `{app}`"),
             Self::AnyApp => f.write_str("no application has anything to publish"),
             Self::Value(key) => write!(f, "value `{key}` is not set"),
         }
@@ -51,7 +54,7 @@ pub(crate) struct Lookups {
     /// The entry whose tags were read last.
     pub(crate) tagged: Option<Arc<Entry>>,
     pub(crate) serial: bool,
-    /// The applications that were read, and [`MEMBERS`].
+    /// The lists of entries that were read.
     pub(crate) lists: BTreeSet<String>,
     /// The keys of the values that were read.
     pub(crate) values: BTreeSet<String>,
@@ -88,8 +91,21 @@ impl Context {
             port: 80,
             tags: BTreeMap::new(),
             state: PUBLISHED.to_string(),
+            instance: None,
         };
         self.wait(Awaited::App(app.to_string()), Value::from(vec![Record::endpoint(self, &sample)]))
+    }
+
+    /// The template's `instances(app)`.
+    pub(crate) fn instances(self: &Arc<Self>, app: &str) -> Value {
+        let list = instances::list(app);
+        if let Some(entries) = self.snapshot.instances(app) {
+            self.lookups().lists.insert(list);
+            return entries.iter().map(|entry| Record::instance(self, entry)).collect();
+        }
+        let instance = Some(Details { is_published: true, since: self.snapshot.time.clone() });
+        let sample = Entry { list, state: "healthy".to_string(), instance, ..self.snapshot.node.clone() };
+        self.wait(Awaited::Instances(app.to_string()), Value::from(vec![Record::instance(self, &sample)]))
     }
 
     /// The template's `value(key)`.

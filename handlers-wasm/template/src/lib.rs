@@ -5,6 +5,7 @@
 
 mod context;
 mod history;
+mod instances;
 mod lint;
 mod objects;
 mod render;
@@ -45,12 +46,13 @@ impl Handler for Template {
         .with_optional("config", &["file"])
     }
 
-    fn handle(_event: Event) -> Result<Outcome, Failure> {
+    fn handle(event: Event) -> Result<Outcome, Failure> {
         let file = local::file("file")?;
         let source = config::required("template")?;
+        let snapshot = Snapshot::read(event.time);
         let stored = State { serial: Serial::load()?, history: History::load()? };
         let (mut state, mut put) = (stored.clone(), |text: &str| local::put(&file, text));
-        let outcome = update::update((&file, &source), &Snapshot::read(), &mut state, serial::now(), &mut put)?;
+        let outcome = update::update((&file, &source), &snapshot, &mut state, serial::now(), &mut put)?;
         if state.serial != stored.serial {
             state.serial.store()?;
         }

@@ -143,7 +143,7 @@ impl<'a> Lint<'a> {
         let span = expression.span();
         match expression {
             Expr::Var(variable) => {
-                let names = "node, members, apps, serial, endpoints(APP), servers(APP) and value(KEY)";
+                let names = "node, members, apps, serial, endpoints(APP), servers(APP), instances(APP) and value(KEY)";
                 let unknown = || mistake(span, format!("`{}` is undefined; templates have {names}", variable.id));
                 return self.lookup(variable.id).map_or_else(unknown, Ok);
             }
@@ -201,6 +201,7 @@ impl<'a> Lint<'a> {
         let span = call.expr.span();
         match &call.expr {
             Expr::Var(function) if ["endpoints", "servers"].contains(&function.id) => Ok(Type::List(Kind::Endpoint)),
+            Expr::Var(function) if function.id == "instances" => Ok(Type::List(Kind::Instance)),
             Expr::Var(variable) if VARIABLES.contains(&variable.id) => {
                 mistake(span, format!("`{}` is not a function: write it without parentheses", variable.id))
             }

@@ -1,4 +1,4 @@
-//! Servers, endpoints and their tags, as templates see them.
+//! Servers, endpoints, instances and their tags, as templates see them.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -8,6 +8,7 @@ use minijinja::value::{DynObject, Enumerator, Object, ObjectRepr};
 use minijinja::{Error, ErrorKind, Value};
 
 use crate::context::{Context, Missing, SAMPLE};
+use crate::instances::Details;
 use crate::snapshot::Entry;
 
 /// What a record describes.
@@ -15,27 +16,29 @@ use crate::snapshot::Entry;
 pub(crate) enum Kind {
     Member,
     Endpoint,
+    Instance,
 }
 
 impl Kind {
     /// The position of a field in a record of this kind, or a message that lists the fields.
     pub(crate) fn field(self, name: &str) -> Result<usize, String> {
-        let (what, fields) = match self {
-            Self::Member => ("a server", ["name", "status", "address", "family", "tags", "stopped"]),
-            Self::Endpoint => ("an endpoint", ["member", "port", "address", "family", "tags", "state"]),
+        let (what, fields): (&str, &[&str]) = match self {
+            Self::Member => ("a server", &["name", "status", "address", "family", "tags", "stopped"]),
+            Self::Endpoint => ("an endpoint", &["member", "port", "address", "family", "tags", "state"]),
+            Self::Instance => ("an instance", &["member", "health", "published", "since", "tags"]),
         };
         let position = fields.iter().position(|field| *field == name);
         position.ok_or_else(|| format!("{what} has no `{name}`; it has {}", fields.join(", ")))
     }
 }
 
-/// A server or an endpoint. It prints and compares as its `text`.
+/// A server, an endpoint or an instance. It prints and compares as its `text`.
 #[derive(Debug)]
 pub(crate) struct Record {
     kind: Kind,
     text: String,
     /// In the order of [`Kind::field`].
-    fields: [Value; 6],
+    fields: Vec<Value>,
 }
 
 impl Record {
@@ -45,16 +48,23 @@ impl Record {
         let is_stopped = state == "stopped";
         let status = if is_stopped { "down" } else { state };
         let tags = Tags::of(context, entry);
-        let fields = [server.into(), status.into(), address.into(), family(address), tags, is_stopped.into()];
+        let fields = vec![server.into(), status.into(), address.into(), family(address), tags, is_stopped.into()];
         Value::from_object(Self { kind: Kind::Member, text: server.clone(), fields })
     }
 
     pub(crate) fn endpoint(context: &Arc<Context>, entry: &Entry) -> Value {
         let Entry { server, address, port, state, .. } = entry;
         let tags = Tags::of(context, entry);
-        let fields = [server.into(), Value::from(*port), address.into(), family(address), tags, state.into()];
+        let fields = vec![server.into(), Value::from(*port), address.into(), family(address), tags, state.into()];
         let text = if address.contains(':') { format!("[{address}]:{port}") } else { format!("{address}:{port}") };
         Value::from_object(Self { kind: Kind::Endpoint, text, fields })
+    }
+
+    pub(crate) fn instance(context: &Arc<Context>, entry: &Entry) -> Value {
+        let Entry { server, state, .. } = entry;
+        let Details { is_published, since } = entry.instance.clone().unwrap_or_default();
+        let fields = vec![server.into(), state.into(), is_published.into(), since.into(), Tags::of(context, entry)];
+        Value::from_object(Self { kind: Kind::Instance, text: server.clone(), fields })
     }
 }
 

@@ -9,8 +9,8 @@ use minijinja::value::{Rest, ValueOrKwargs};
 use minijinja::{Environment, Error, ErrorKind, State, UndefinedBehavior, Value, filters};
 
 use crate::context::{Awaited, Context, Missing};
-use crate::lint;
 use crate::snapshot::{Entry, Snapshot};
+use crate::{instances, lint};
 
 /// The text of a file.
 #[derive(Debug)]
@@ -59,7 +59,7 @@ pub(crate) fn render(source: &str, snapshot: &Arc<Snapshot>, serial: u32) -> Res
         Stopped { stop, suspect: lookups.tagged.map(|entry| Box::new((*entry).clone())), lists: lookups.lists }
     };
     let context = Context::new(snapshot, serial, Missing::Undefined);
-    lint::check(&source, &environment(&context)).map_err(|reason| stopped(Stop::Mistake(reason), &context))?;
+    lint::check(&source, &environment(&source, &context)).map_err(|reason| stopped(Stop::Mistake(reason), &context))?;
     let first = match evaluate(&source, &context) {
         Ok(text) => {
             let lookups = mem::take(&mut *context.lookups());
@@ -77,7 +77,7 @@ pub(crate) fn render(source: &str, snapshot: &Arc<Snapshot>, serial: u32) -> Res
 }
 
 fn evaluate(source: &str, context: &Arc<Context>) -> Result<String, Stop> {
-    let result = environment(context).render_str(source, Value::from_dyn_object(context.clone()));
+    let result = environment(source, context).render_str(source, Value::from_dyn_object(context.clone()));
     let mut lookups = context.lookups();
     // Also after a success, because some filters turn an undefined value into an empty text.
     if let Some(awaited) = lookups.awaited.pop() {
@@ -97,7 +97,7 @@ pub(crate) fn describe(error: &Error) -> String {
     format!("line {}: {reason}", error.line().unwrap_or(1))
 }
 
-fn environment(context: &Arc<Context>) -> Environment<'static> {
+fn environment(source: &str, context: &Arc<Context>) -> Environment<'static> {
     let mut environment = Environment::new();
     let syntax = SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).keep_trailing_newline(true).build();
     environment.set_syntax(syntax.expect("the delimiters are the default ones"));
@@ -109,6 +109,10 @@ fn environment(context: &Arc<Context>) -> Environment<'static> {
     environment.add_function("servers", move |app: &str| it.endpoints(app, |_| true));
     let it = context.clone();
     environment.add_function("value", move |key: &str| it.value(key));
+    if instances::is_called(source) {
+        let it = context.clone();
+        environment.add_function("instances", move |app: &str| it.instances(app));
+    }
     for name in ["default", "d"] {
         let it = context.clone();
         environment.add_filter(name, move |state: &State<'_, '_>, value: &Value, arguments: Rest<Value>| {

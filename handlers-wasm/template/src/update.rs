@@ -1,12 +1,14 @@
 //! One run: brings the file up to date as far as possible, and reports what is not.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use picored_handler::{Failure, Outcome};
 
 use crate::context::Awaited;
 use crate::history::History;
-use crate::render::{Stop, Stopped};
+use crate::instances;
+use crate::render::{self, Stop, Stopped};
 use crate::serial::Serial;
 use crate::snapshot::{MEMBERS, Snapshot};
 use crate::write::{Cause, Omitted, Put, Unwritten, Writer, Written};
@@ -31,6 +33,7 @@ pub(crate) fn update(
     now: u32,
     put: &mut Put<'_>,
 ) -> Result<Outcome, Failure> {
+    let cluster = &with_instances(cluster, source, &state.history);
     let mut snapshot = cluster.clone();
     loop {
         let State { serial, history } = state;
@@ -48,11 +51,39 @@ pub(crate) fn update(
                 snapshot.entries.extend(history.written.iter().filter(|entry| entry.list == *app).cloned());
                 snapshot.retained.push(app.clone());
             }
+            Stop::Waiting(Awaited::Instances(app))
+                if history.written.iter().any(|it| it.list == instances::list(app)) =>
+            {
+                let list = instances::list(app);
+                let written = history.written.iter().filter(|entry| entry.list == list);
+                snapshot.entries.extend(written.map(|entry| instances::vanished(entry, &cluster.time)));
+                snapshot.loaded.insert(list);
+                snapshot.vanished.push(app.clone());
+            }
             Stop::Waiting(awaited) => return Ok(wait(file, awaited, &stopped, cluster, history, now)),
             Stop::Undefined(_) => return Err(Failure::Retry(stopped.stop.to_string())),
             Stop::Mistake(_) => return Err(Failure::Permanent(stopped.stop.to_string())),
         }
     }
+}
+
+/// The cluster with the instances that the template reads. It may compute the names of their applications, so only a
+/// trial rendering can find them. That rendering may stop early, so the lists of the last write are loaded too.
+fn with_instances(cluster: &Snapshot, source: &str, history: &History) -> Snapshot {
+    let mut snapshot = cluster.clone();
+    if !instances::is_called(source) {
+        return snapshot;
+    }
+
+    let mut lists = match render::render(source, &Arc::new(cluster.clone()), 0) {
+        Ok(rendered) => rendered.lists,
+        Err(stopped) => stopped.lists,
+    };
+    lists.extend(history.written.iter().map(|entry| entry.list.clone()));
+    for list in &lists {
+        snapshot.load_instances(list);
+    }
+    snapshot
 }
 
 fn history_of(snapshot: &Snapshot, Written { rendered, omitted, .. }: &Written) -> History {
@@ -78,7 +109,10 @@ fn outcome(file: &str, snapshot: &Snapshot, Written { is_changed, omitted, .. }:
     let retained = snapshot.retained.first().map(|app| {
         format!("application `{app}` has nothing to publish, so the file keeps its last servers: {APP_REMEDY}")
     });
-    let attributes = omission_warning(omitted).or(retained).map(warning).into_iter().collect();
+    let vanished = snapshot.vanished.first().map(|app| {
+        format!("this handler sees no server with application `{app}`, so its health is unknown: {APP_REMEDY}")
+    });
+    let attributes = omission_warning(omitted).or(retained).or(vanished).map(warning).into_iter().collect();
     Outcome { changed: *is_changed, text, attributes }
 }
 
@@ -108,13 +142,16 @@ fn wait(
     now: u32,
 ) -> Outcome {
     let mut outcome = Outcome::unchanged(format!("kept file `{file}`: {awaited}"));
-    let blocks_others = matches!(awaited, Awaited::App(_))
-        && stopped.lists.iter().any(|list| list == MEMBERS || cluster.apps.contains(list));
+    let blocks_others = matches!(awaited, Awaited::App(_) | Awaited::Instances(_))
+        && stopped
+            .lists
+            .iter()
+            .any(|list| list == MEMBERS || cluster.apps.contains(list) || cluster.loaded.contains(list));
     history.waiting_since = blocks_others.then(|| history.waiting_since.unwrap_or(now));
     let is_overdue = history.waiting_since.is_some_and(|since| now.saturating_sub(since) >= START_GRACE);
     if is_overdue || history.is_out_of_date(cluster) {
         let remedy = match awaited {
-            Awaited::App(_) => APP_REMEDY,
+            Awaited::App(_) | Awaited::Instances(_) => APP_REMEDY,
             Awaited::AnyApp => "start one, or write `apps | default([])`",
             Awaited::Value(_) => "set it, or use `| default(...)`",
         };

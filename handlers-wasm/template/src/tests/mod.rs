@@ -17,5 +17,9 @@ fn cluster(entries: &[&str]) -> Snapshot {
         apps: apps.into_iter().collect(),
         retained: Vec::new(),
         values: BTreeMap::from([("release".into(), Some("v2".into())), ("unset".into(), None)]),
+        vanished: Vec::new(),
+        loaded: BTreeSet::new(),
+        read_instances: |_| Vec::new(),
+        time: "2026-01-31T12:00:00.000Z".into(),
     }
 }
