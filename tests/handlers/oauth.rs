@@ -159,7 +159,7 @@ async fn request_is_not_sent_without_a_token() {
         [("/refused", "denied"), ("/redirected", "denied"), ("/malformed", "protocol"), ("/down", "protocol")]
     {
         let servers = Servers::start().await;
-        let said = Scene::of(&servers, "/", token_path).await.ask().await;
+        let said = Scene::new("GET", &servers.api, &servers.grant("/", token_path, "")).await.ask().await;
         assert!(said.starts_with(&format!("error {kind}: no token from {}{token_path}: ", servers.issuer)), "{said}");
         assert_eq!(servers.counts(), (1, vec![]));
     }
@@ -195,12 +195,16 @@ async fn token_request_takes_the_route_of_the_grant() {
 async fn endpoint_that_refuses_is_not_asked_again_until_the_secret_changes() {
     let issuer = Recorder::start(|_| response(429, "retry-after: 300\r\n", ""));
     let scene = Scene::of(&Servers { issuer: issuer.origin(), ..Servers::start().await }, "/", "/token").await;
-    for said in [scene.ask().await, scene.ask().await] {
-        assert!(said.starts_with("error protocol: no token") && said.contains("429"), "{said}");
+    // The fixture swallows the error, so the host asks for the retry of its write.
+    for end in [run(&scene.loaded).await, run(&scene.loaded).await] {
+        assert!(
+            end.word() == "retry" && end.text().contains("no token") && end.text().contains("status 429"),
+            "{end:?}"
+        );
     }
     assert_eq!(issuer.seen().len(), 1);
     fs::write(&scene.secret, "another-client-secret").unwrap();
-    scene.ask().await;
+    run(&scene.loaded).await;
     assert_eq!(issuer.seen().len(), 2);
 }
 
