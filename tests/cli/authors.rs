@@ -70,6 +70,38 @@ fn examples_pass_their_cases_and_end_like_the_template(folder: &Path) {
 }
 
 #[test]
+fn examples_pass_their_cases_and_their_pages_grant_what_they_ask_for() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    for name in ["restart", "reboot", "status-page", "ticket"] {
+        output(folder, &format!("new --example {name}"));
+        let readme = fs::read_to_string(folder.join(name).join("README.md")).unwrap();
+        let topic = readme.lines().find_map(|line| line.strip_prefix("picored help ")).unwrap();
+        assert!(said(&["help", topic]).contains(&format!("--example {name}")), "{topic}");
+
+        let page = fs::read_to_string(format!("{}/docs/recipes/{topic}.md", env!("CARGO_MANIFEST_DIR"))).unwrap();
+        let result = output(folder, &format!("test {name}"));
+        assert!(result.ends_with(", 0 failed\n") && page.contains(&format!("test {name}\n{result}")), "{result}");
+
+        let section = page.split_once("```toml").unwrap().1.split_once("```").unwrap().0;
+        let config = format!("node = {{ name = 'a', bind = '127.0.0.1:1' }}\ncluster.name = 'c'{section}");
+        fs::write(folder.join("picored.toml"), config).unwrap();
+        let text = output(folder, &format!("inspect {name}/{name}.js --config picored.toml --handler {name}"));
+        assert!(text.contains("- granted: "), "{text}");
+        assert!(!["- missing: ", "- unknown: ", "warning: "].iter().any(|it| text.contains(it)), "{text}");
+    }
+}
+
+#[test]
+fn an_example_under_another_name_keeps_its_text() {
+    let folder = tempfile::tempdir().unwrap();
+    output(folder.path(), "new --example restart heal");
+    let script = fs::read_to_string(folder.path().join("heal/heal.js")).unwrap();
+    assert_eq!(script, include_str!("../../examples/restart/restart.js"));
+    assert!(output(folder.path(), "new --dns --example restart").contains("leave out --dns"));
+}
+
+#[test]
 fn ignored_parts_of_a_description_are_named() {
     let folder = tempfile::tempdir().unwrap();
     let mut wants = vec![json!({ "kind": "tag", "value": "a" }); 300];

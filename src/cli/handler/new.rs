@@ -19,12 +19,17 @@ use crate::cli::common::quoting::shell_word;
 /// needs nothing else. A project in another language also gets picored's handler contract and an SDK. The command never
 /// overwrites a file.
 ///
+/// With --example, you get a finished script instead. `restart` restarts a failed service, `reboot` resets a dead server at
+/// Hetzner Cloud, `status-page` writes a page for visitors, and `ticket` opens an issue in Gitea for each incident. The
+/// other examples are DNS handlers. Neither those nor `reboot` have run against the live service.
+///
 /// `picored help write-a-handler` shows the next steps.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   picored handler new alert
   picored handler test alert/alert.js alert/cases.toml
+  picored handler new --example restart
   picored handler new --lang python tell-us
   picored handler new --dns --lang python-script dns-acme
   picored handler new --dns --example ionos dns-ionos")]
@@ -35,14 +40,15 @@ pub(super) struct Args {
     /// Start a DNS handler, as `picored help write-a-dns-handler` describes
     #[arg(long)]
     dns: bool,
-    /// Start from the finished script for this DNS provider. None has run against the live service
-    #[arg(long, value_name = "PROVIDER", requires = "dns", ignore_case = true, value_parser = providers())]
+    /// Start from this finished script
+    #[arg(long, value_name = "NAME", ignore_case = true, value_parser = examples())]
     example: Option<String>,
-    /// The new folder
-    folder: PathBuf,
+    /// The new folder. With --example, the default is the example's name
+    #[arg(required_unless_present = "example")]
+    folder: Option<PathBuf>,
 }
 
-fn providers() -> PossibleValuesParser {
+fn examples() -> PossibleValuesParser {
     PossibleValuesParser::new(Language::ALL.iter().flat_map(|language| language.examples()))
 }
 
@@ -54,10 +60,16 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     }
 
     let example = example.as_deref().map(str::to_lowercase);
-    if example.as_deref().is_some_and(|provider| !lang.examples().contains(provider)) {
+    if example.as_deref().is_some_and(|example| !lang.examples().contains(example)) {
         bail!("there is no such example for {}: leave out --lang", lang.name);
     }
 
+    let is_dns_example = example.as_deref().is_some_and(|example| lang.is_dns_example(example));
+    if let Some(example) = example.as_deref().filter(|_| *dns && !is_dns_example) {
+        bail!("the example {example} is not a DNS handler: leave out --dns");
+    }
+
+    let folder = folder.as_deref().or(example.as_deref().map(Path::new)).context("name the new folder")?;
     let shown = folder.display();
     let name = name_of(folder).with_context(|| format!("{shown} cannot name a handler"))?;
     let is_empty = match fs::read_dir(folder) {
@@ -70,7 +82,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     }
 
     let files = match &example {
-        Some(provider) => lang.example_files(provider, name),
+        Some(example) => lang.example_files(example, name),
         None if *dns => lang.dns_files(name),
         None => lang.files(name),
     };
@@ -89,10 +101,12 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
          cd {}\n{steps}  picored handler test {handler} cases.toml\n",
         shell_word(folder)
     ))?;
-    if example.is_some() {
+    if is_dns_example {
         output::print(
             "The script has never run against the live service. README.md has its section for the config.\n",
         )?;
+    } else if example.is_some() {
+        output::print("README.md names the page of the manual that has its section and its limits.\n")?;
     }
     Ok(ExitCode::SUCCESS)
 }

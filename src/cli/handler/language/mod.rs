@@ -33,7 +33,7 @@ pub(super) struct Language {
     template: Archive,
     /// The files that replace those of the template in a DNS handler.
     dns: Archive,
-    /// Finished DNS handlers, each in a folder with the name of its provider.
+    /// Finished handlers, each in a folder with the name of its job or its DNS provider.
     examples: Archive,
     sdk: Archive,
 }
@@ -135,19 +135,31 @@ impl Language {
         files
     }
 
-    /// The providers for which the language has a finished DNS handler.
+    /// The names of the language's finished handlers.
     pub(super) fn examples(self) -> BTreeSet<&'static str> {
         self.examples.files().filter_map(|(path, _)| path.split('/').next()).collect()
     }
 
+    /// Whether one of the [examples](Self::examples) is a DNS handler.
+    pub(super) fn is_dns_example(self, example: &str) -> bool {
+        let source = format!("{example}/{}", self.source(&format!("dns-{example}")));
+        self.examples.files().any(|(path, _)| path == source)
+    }
+
     /// Like [`Self::files`], for one of the [examples](Self::examples).
-    pub(super) fn example_files(self, provider: &str, name: &str) -> BTreeMap<String, String> {
-        let (folder, own_name) = (format!("{provider}/"), format!("dns-{provider}"));
+    pub(super) fn example_files(self, example: &str, name: &str) -> BTreeMap<String, String> {
+        let folder = format!("{example}/");
+        // A name such as `restart` is also a word in the example's text, so only the file's name changes.
+        let (old, new) = if self.is_dns_example(example) {
+            (format!("dns-{example}"), name.to_owned())
+        } else {
+            (self.source(example), self.source(name))
+        };
 
         let mut files = self.files(name);
         for (path, text) in self.examples.files() {
             if let Some(path) = path.strip_prefix(&folder) {
-                files.insert(path.replace(&own_name, name), text.replace(&own_name, name));
+                files.insert(path.replace(&old, &new), text.replace(&old, &new));
             }
         }
         files
