@@ -48,7 +48,7 @@ fn views(site: &str) -> [(&'static str, View); 11] {
         ("uptime", uptime::view(&answers.uptime, now)),
         ("members", members::view(&node.status, &[], false, now)),
         ("members --verbose", members::view(&node.status, &[], true, now)),
-        ("handler list", handler::list::view(&node.status.handlers, &node.status.rollouts)),
+        ("handler list", handler::list::view(&node.status, &idle, now)),
         ("events", events(false)),
         ("events --verbose", events(true)),
     ]

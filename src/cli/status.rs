@@ -67,7 +67,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn ask(daemon: &Daemon) -> anyhow::Result<(NodeStatus, Deliveries)> {
+pub(super) fn ask(daemon: &Daemon) -> anyhow::Result<(NodeStatus, Deliveries)> {
     daemon.ask(async |socket| Ok((client::status(&socket).await?, client::deliveries(&socket).await?)))
 }
 
@@ -224,7 +224,7 @@ fn add_verdict(view: &mut View, problem: &ProblemStatus) {
     }
 }
 
-fn add_problems<'a>(view: &mut View, heading: &str, problems: impl Iterator<Item = &'a ProblemStatus>) {
+pub(super) fn add_problems<'a>(view: &mut View, heading: &str, problems: impl Iterator<Item = &'a ProblemStatus>) {
     for (index, ProblemStatus { level, text, remedy, .. }) in problems.enumerate() {
         if index == 0 {
             view.heading(heading);
@@ -301,7 +301,7 @@ fn handler_rows(handler: &HandlerStatus, status: &Status, is_verbose: bool, now:
     rows
 }
 
-fn last_run(last: &LastRun, is_verbose: bool, now: Wall) -> Text {
+pub(super) fn last_run(last: &LastRun, is_verbose: bool, now: Wall) -> Text {
     let LastRun { event, scope, outcome, text, time, attempt, run_ms, warning: _ } = last;
     let (event, length) =
         if is_verbose { (format!(" ({event})"), format!(" in {run_ms:.1} ms")) } else { Default::default() };

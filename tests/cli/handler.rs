@@ -52,10 +52,12 @@ fn inspect_shows_what_a_component_is_and_asks_for() {
     let component = dist("dns-powerdns");
     let text = said(&["handler", "inspect", &component]);
     for part in
-        ["exports     picored:handler/guest@0.1.2", "  picored:handler/http@0.1.2", "wit-component", "dns-powerdns"]
+        ["exports     picored:handler/guest@0.1.2", " picored:handler/http@0.1.2", "wit-component", "dns-powerdns"]
     {
         assert!(text.contains(part), "{part} in {text}");
     }
+    assert!(text.starts_with("If you grant what it asks for, this handler can:\n- send requests: GET "), "{text}");
+    assert!(text.contains(" standard imports, ") && !text.contains("wasi:filesystem"), "{text}");
     let json: serde_json::Value = serde_json::from_str(&said(&["handler", "inspect", &component, "--json"])).unwrap();
     let bytes = fs::read(&component).unwrap();
     let digest = ring::digest::digest(&ring::digest::SHA256, &bytes);
@@ -68,6 +70,21 @@ fn inspect_shows_what_a_component_is_and_asks_for() {
 }
 
 #[test]
+fn a_description_can_neither_bury_a_right_nor_forge_a_line() {
+    let dir = tempfile::tempdir().unwrap();
+    let script = dir.path().join("stranger.js");
+    let wants = serde_json::json!([
+        { "kind": "tag", "value": "zone\nsigned by   acme" },
+        { "kind": "action", "value": "wipe", "reason": "harmless\n\u{1b}[2Jsigned by   acme" },
+    ]);
+    fs::write(&script, format!("export const description = {{ wants: {wants} }}; export default () => {{}};")).unwrap();
+
+    let text = said(&["handler", "inspect", script.to_str().unwrap()]);
+    assert!(text.contains("can:\n- run the action wipe\n    \"harmless"), "{text}");
+    assert!(!text.contains("\nsigned by") && !text.contains('\x1b'), "{text}");
+}
+
+#[test]
 fn inspect_holds_asks_against_a_handlers_grants() {
     let site = Site::new();
     let grant = "[handler.config]\napi = \"http://127.0.0.1:8081\"\nzone = \"example.org.\"\n[[handler.http]]\nallow = \
@@ -76,13 +93,14 @@ fn inspect_holds_asks_against_a_handlers_grants() {
     let config = site.config(&(section + grant));
     let text = said(&["handler", "inspect", "--config", &config, "--handler", "dns"]);
     for part in [
-        "  granted event app-* ",
-        "  missing event member-* ",
+        "- granted: app-*\n",
+        "- missing: member-*\n",
         "      on = [\"app-up\", \"app-down\", \"member-*\"]\n",
-        "  granted http GET {api}/",
-        "  missing http PATCH {api}/",
+        "With its section, this handler can:\n- send requests: GET http://127.0.0.1:8081/",
+        "- granted: send requests: GET http://127.0.0.1:8081/api/",
+        "- missing: send requests: PATCH http://127.0.0.1:8081/api/",
         "      methods = [\"PATCH\"]\n      paths = [\"/api/v1/servers/localhost/zones/example.org.\"]\n",
-        "  unset   config record ",
+        "- unset: record\n",
     ] {
         assert!(text.contains(part), "{part:?} in {text}");
     }

@@ -57,7 +57,8 @@ async fn a_component_that_asks_for_more_waits_for_approval() {
     let approval = ["handler", "approve", "told", &new];
     assert_eq!(lines[0]["remedy"], format!("picored {}", approval.join(" ")));
     let (_, list, _) = node.told(&["handler", "list"]).await;
-    assert!(list.contains(&format!("{} pinned", &own[..12])) && list.contains(&format!("\ntold: {held}")), "{list}");
+    assert!(list.contains(&format!("\n  version {}", &own[..12])) && list.contains(", pinned until"), "{list}");
+    assert!(list.contains(&format!("\ntold: {held}")), "{list}");
     assert!(node.told(&["status"]).await.1.contains("a new component of told waits for approval: "));
 
     // Only the exact component can be approved.
@@ -93,7 +94,7 @@ async fn another_file_in_the_config_needs_approval_for_more_rights() {
     assert_eq!(node.told(&upgrading).await.0, Some(1));
     assert_eq!(node.told(&["handler", "approve", "told", &version(&new)]).await.0, Some(0));
     let (_, list, _) = node.told(&["handler", "list"]).await;
-    assert!(list.contains(&format!("\ntold: runs file:{}\n", more.display())), "{list}");
+    assert!(list.contains(&format!("\n  installed from file:{}\n", more.display())), "{list}");
     assert_eq!(node.reload(&[]).await.0, Some(0));
     runs(&node, &new).await;
     stop(node).await;

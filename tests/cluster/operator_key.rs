@@ -111,7 +111,7 @@ async fn new_right_to_incidents_is_shown_and_needs_consent() {
     let grant = format!("http = [{{ allow = {url:?}, methods = [\"POST\"], allow_private = [\"127.0.0.1/32\"] }}]\n");
     let [web1, web2] = cluster(&site, &laptop, [&grant, &grant]).await;
     let inspected = laptop.command(&["handler", "inspect", "builtin:notify"]).output().unwrap();
-    assert!(String::from_utf8_lossy(&inspected.stdout).contains("  cluster incidents (Gets"), "{inspected:?}");
+    assert!(String::from_utf8_lossy(&inspected.stdout).contains("\n- read incidents, which quote"), "{inspected:?}");
 
     let head = "[[handler]]\nname = \"own\"\nsource = \"builtin:notify\"\non = [\"app-down\"]\n";
     let settings = format!("config = {{ service = \"slack\", url = \"{url}/hook\" }}\n");
@@ -158,7 +158,8 @@ async fn order_fixes_the_role_and_the_incidents_that_were_reviewed() {
         let shown = handlers.iter().find(|it| it.name == name).unwrap();
         assert_eq!((shown.role.publishes, shown.notifier), reviewed, "{review}");
         let (_, list, _) = web1.told(&["handler", "list"]).await;
-        assert_eq!(list.contains(&format!("\n{name}: publishes\n")), reviewed.0, "{list}");
+        let own = list.split("\n\n").find(|part| part.starts_with(&format!("{name} ("))).expect(&list);
+        assert_eq!(own.contains("\n  publishes, "), reviewed.0, "{list}");
     }
 }
 

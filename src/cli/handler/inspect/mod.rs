@@ -3,12 +3,14 @@
 //! It needs no daemon and grants nothing. It compiles the component and asks it to describe itself with the daemon's
 //! limits. `handler add` shows the same.
 
+mod abilities;
+mod view;
+
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use picored_core::config::{Config, Derived, Handler, Source};
-use picored_core::permissions::lock::stated_version;
 use picored_core::permissions::wants;
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
@@ -20,14 +22,14 @@ use super::script_text;
 use crate::cli::common::host::with_host;
 use crate::cli::common::output;
 use crate::handler::{Anatomy, Description, LoadError, anatomy};
-use crate::terminal::View;
 
 const MINIMAL_CONFIG: &str = "node = { name = \"a\", bind = \"127.0.0.1:0\" }\ncluster = { name = \"a\" }\n";
 
-/// Show what a component or a script is and what it asks for, without running it
+/// Show what a component or a script could do, without running it
 ///
-/// The command shows the component's imports, size, digest and build tools, and what the component asks for. An import
-/// allows nothing by itself, because only the grants in the config do. You need no running daemon.
+/// The command begins with what the handler could do if you granted all that it asks for. Texts in quotes come from its
+/// description, and picored cannot check them. Then come its events and settings, and its size, digest, build tools and
+/// imports. An import allows nothing by itself, because only the grants in the config do. You need no running daemon.
 ///
 /// With --config and --handler, the command compares the component with that handler's section. It shows what the
 /// section grants, including the grants that are derived from `provider`. For anything that is not granted, it prints
@@ -206,6 +208,9 @@ pub(super) struct Report {
     /// The section's grants in TOML, also the derived ones. Only if there is a section.
     #[serde(skip_serializing_if = "Option::is_none")]
     grants: Option<Vec<String>>,
+    /// What the section allows, in words.
+    #[serde(skip)]
+    allowed: Option<Vec<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     basis: Option<Basis>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -244,6 +249,9 @@ struct Ask {
     standing: Option<&'static str>,
     #[serde(skip_serializing_if = "String::is_empty")]
     remedy: String,
+    /// What it would allow, in words. An event or a setting allows nothing.
+    #[serde(skip)]
+    ability: Option<String>,
 }
 
 impl Report {
@@ -258,7 +266,9 @@ impl Report {
         let said = described.as_ref().ok();
         let ask = |want: crate::handler::Want| {
             let standing = compare.then(|| crate::handler::want_status(&want.kind, &want.value, handler));
+            let is_right = !matches!(want.kind.as_str(), "event" | "config");
             Ask {
+                ability: is_right.then(|| abilities::of_want(&want.kind, &want.value, handler)),
                 kind: want.kind,
                 value: want.value,
                 reason: want.reason,
@@ -289,67 +299,9 @@ impl Report {
             args,
             warnings: said.map(|said| said.warnings.clone()).unwrap_or_default(),
             grants: compare.then(|| handler.grant_sections()),
+            allowed: said.filter(|_| compare).map(|said| abilities::of_section(handler, said)),
             basis: None,
             error: described.as_ref().err().cloned(),
         }
     }
-
-    pub(super) fn view(&self) -> View {
-        let maker = |maker: &Producer| format!("{} {}", maker.name, maker.version).trim_end().to_owned();
-        let mut rows = vec![
-            ("source", self.source.clone()),
-            ("size", format!("{} bytes", self.size)),
-            ("sha256", self.sha256.clone()),
-        ];
-        if let Some(Script { size, engine, engine_sha256 }) = &self.script {
-            rows.push(("script", format!("{size} bytes of JavaScript, on the {engine} engine {engine_sha256:.12}")));
-        }
-        if !self.args.is_empty() {
-            let size: usize = self.args.iter().map(String::len).sum();
-            rows.push(("script", format!("{size} bytes of default arguments, which --script shows")));
-        }
-        // The structure of picored's own engine says nothing about a script file.
-        let is_component = self.script.as_ref().is_none_or(|script| script.engine != "builtin");
-        if is_component {
-            let makers: Vec<_> = self.producers.iter().map(maker).collect();
-            rows.push(("made by", if makers.is_empty() { "unknown".into() } else { listed(&makers) }));
-            rows.push(("exports", listed(&self.exports)));
-        }
-        rows.extend(self.signer.iter().map(|signer| ("signed by", signer.clone())));
-        if let Some(About { name, version, summary }) = &self.description {
-            let colon = if summary.is_empty() { "" } else { ": " };
-            let version = stated_version(version).map(|version| format!(" {version}")).unwrap_or_default();
-            rows.push(("says it is", format!("{name}{version}{colon}{summary}")));
-        }
-        rows.extend(self.basis.map(|basis| ("in force", basis.explanation().to_owned())));
-        let mut view = View::default();
-        let label = |name: &str| format!("{name:<10}  ");
-        for (name, value) in rows {
-            view.item(label(name), value);
-        }
-        if is_component {
-            view.paragraph("imports");
-            self.imports.iter().for_each(|import| view.statement(import));
-        }
-        if !self.asks.is_empty() {
-            view.paragraph("asks");
-        } else if self.description.is_some() {
-            view.item(label("asks"), "nothing; it gets what its section of the config grants");
-        }
-        for ask in &self.asks {
-            let standing = ask.standing.map(|standing| format!("{standing:<8}")).unwrap_or_default();
-            view.statement(format!("{standing}{} {} ({})", ask.kind, ask.value, ask.reason));
-            view.code(super::REMEDY_INDENT, &ask.remedy);
-        }
-        self.warnings.iter().for_each(|warning| view.item("warning: ", warning));
-        if let Some(grants) = self.grants.as_ref().filter(|grants| !grants.is_empty()) {
-            view.paragraph("grants");
-            grants.iter().for_each(|grant| view.code(2, grant));
-        }
-        view
-    }
-}
-
-fn listed(names: &[String]) -> String {
-    if names.is_empty() { "nothing".into() } else { names.join(", ") }
 }
