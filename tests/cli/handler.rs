@@ -14,13 +14,27 @@ use super::{command, complaint, names, said};
 fn handlers_are_listed_with_what_they_are_not_granted() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path().join("picored.sock"));
+    let text = said(&["handler", "list", "--socket", &node.socket]);
+    let age = text.split(['(', ')']).find(|part| part.ends_with(" ago")).expect(&text);
     assert_eq!(
-        said(&["handler", "list", "--socket", &node.socket]),
+        text.replace(age, "AGE"),
         "\
-HANDLER  SOURCE                VERSION                      STATE  MISSING  LAST RUN
-dns      builtin:dns-powerdns  1.2\\n 0123456789ab unpinned  ready  1        done: published 1 address\\nforged  line
+WARNING: 1 handler on web1, 4 problems
 
-dns: runs file:/a\\nb, signed by somebody
+dns (builtin:dns-powerdns): ready
+  runs on one server, once there is a leader
+  version 0123456789ab (1.2\\n), replaced whenever its file changes
+  installed from file:/a\\nb
+  signed by somebody
+  last run at 2026-01-31 12:00 UTC (AGE) for www: done, try 2: published 1 address\\nforged  line
+
+Needs attention:
+- a new component of dns waits for approval: it asks for more than the one that runs
+- dns asks for 1 right that it is not granted
+- web2 does not run dns: its config differs from that of most servers
+  Give web2 the same [[handler]] section and component as the others.
+- dns fails for www on web2, or runs there much too slowly
+  The log of web2 says why.
 
 dns: fedcba987654 (dns 0.9.0\\nforged, an older version) waits for approval: it asks for more than the one that runs
   new: event member-* (missing)

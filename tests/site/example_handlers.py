@@ -112,7 +112,7 @@ def reboot(site: Site) -> None:
     api = {"https://api.hetzner.cloud": "http://127.0.0.1:8090"}
     script = site.directory / "reboot.js"
     script.write_text(replaced(script.read_text(), api | {"5 * MINUTE": "5000"}))
-    changes = api | {"1m": "10s", "allow =": 'allow_private = ["127.0.0.1/32", "203.0.113.0/24"]\nallow ='}
+    changes = api | {"1m": "10s", "auth =": 'allow_private = ["127.0.0.1/32"]\nauth ='}
     leader, other, victim = site.start_all(section("reset-server", changes))
 
     site.wait_for_run(leader, "no server needs a reset")

@@ -59,8 +59,9 @@ fn phrase(kind: &str, value: &str) -> String {
         ("value" | "tag", _) => format!("read the {kind} {value}"),
         ("keyvalue", "default") => "store data between its runs".into(),
         ("cluster", "publishes") => "act as a publisher, which can delay a drain and pass a server over".into(),
-        ("cluster", "incidents") => "read incidents, which quote the errors of other handlers".into(),
-        ("cluster", "warnings") => "read the warnings of all servers".into(),
+        ("cluster", "incidents") => {
+            "read incidents, which quote other handlers' errors and can include warnings".into()
+        }
         ("cluster", "endpoints") => "read which addresses are published".into(),
         ("cluster", "instances") => "read the health of each server".into(),
         ("cluster", "members") => "read the list of servers".into(),

@@ -3,7 +3,9 @@
 //! The description is a stranger's text. Its summary and reasons are therefore quoted on lines of their own, and
 //! picored's verdict on an ask comes before the ask.
 
+use picored_core::permissions::incidents::INCIDENTS;
 use picored_core::permissions::lock::{significant_import, stated_version};
+use picored_core::types::role::PUBLISHES;
 
 use super::{About, Ask, Producer, Report, Script, abilities};
 use crate::cli::handler::REMEDY_INDENT;
@@ -54,6 +56,9 @@ impl Report {
             }
         }
         view.gap();
+        if asks.iter().any(|ask| ask.kind == "http") {
+            view.paragraph("Each URL includes all paths below it.");
+        }
         view.paragraph(abilities::OF_EVERY_HANDLER);
 
         if self.allowed.is_some() {
@@ -109,7 +114,7 @@ fn add_asks(view: &mut View, heading: &str, asks: &[&Ask]) {
     }
 
     view.heading(heading);
-    for Ask { value, reason, standing, remedy, ability, .. } in asks {
+    for Ask { kind, value, reason, standing, remedy, ability } in asks {
         let standing = match *standing {
             None => Text::default(),
             Some(word @ "granted") => Style::Green.of(word) + ": ",
@@ -117,7 +122,10 @@ fn add_asks(view: &mut View, heading: &str, asks: &[&Ask]) {
             Some(word) => Style::Yellow.of(word) + ": ",
         };
         view.item("- ", standing + ability.as_ref().unwrap_or(value));
-        if !reason.is_empty() {
+
+        // picored has written the reasons for these two, and the line above says the same.
+        let is_implied = [INCIDENTS, PUBLISHES].contains(&(kind.as_str(), value.as_str()));
+        if !reason.is_empty() && !is_implied {
             view.item("    ", Style::Dim.of(format!("\"{reason}\"")));
         }
         view.code(REMEDY_INDENT, remedy);
