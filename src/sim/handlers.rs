@@ -116,6 +116,8 @@ pub struct Handlers {
     pub bad_versions: BTreeMap<Digest, RunEnd>,
     /// If set, those versions fail only on this kind of event.
     pub fails_only_on: Option<EventKind>,
+    /// The handlers whose runs fail on all machines.
+    pub failing: BTreeSet<HandlerName>,
     /// The machines on which actions fail.
     pub failing_actions: BTreeSet<usize>,
     /// The machines on which the next reload of a managed file fails. Later ones succeed, as they may if the service is dead.

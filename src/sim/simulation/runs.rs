@@ -179,6 +179,9 @@ impl Simulation {
             return Some(RunEnd::Stopped(StopReason::Fenced, "it has only connected".into()));
         }
         let handlers = &self.handlers;
+        if handlers.failing.contains(&run.handler.name) {
+            return Some(RunEnd::Retry("status 500".into()));
+        }
         if role == Role::Notifier {
             return handlers.chat_end.clone();
         }

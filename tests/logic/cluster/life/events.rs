@@ -12,7 +12,7 @@ use rand::seq::IndexedRandom;
 use super::layout::Layout;
 use super::site::{CALM, Site};
 
-const MINUTE: u64 = 60;
+pub(super) const MINUTE: u64 = 60;
 pub(super) const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 const YEAR: u64 = 365 * DAY;
@@ -26,7 +26,7 @@ const JITTER: u64 = 6;
 pub(super) enum Event {
     /// picored restarts on each server in turn.
     Restart,
-    /// The application restarts on each server in turn, without a drain.
+    /// The application restarts on each server in turn, without a drain. The web server in front of it answers 502 meanwhile.
     Deploy,
     Reboot,
     UplinkBreak,
@@ -39,10 +39,13 @@ pub(super) enum Event {
     /// Nobody repairs these for days, so they outlast picored's longest timers.
     NeglectedDeath,
     NeglectedHang,
+    /// A second site is added. Its zone or its application fails, and the operator removes it from the config.
+    RetiredZone,
+    RetiredApp,
 }
 
 /// How often each event happens in a year.
-fn rates(layout: Layout) -> [(Event, usize); 11] {
+fn rates(layout: Layout) -> [(Event, usize); 13] {
     let servers = layout.size();
     [
         (Event::Restart, 12),
@@ -56,6 +59,8 @@ fn rates(layout: Layout) -> [(Event, usize); 11] {
         (Event::Failure, 4 * servers),
         (Event::NeglectedDeath, 1),
         (Event::NeglectedHang, 1),
+        (Event::RetiredZone, 1),
+        (Event::RetiredApp, 1),
     ]
 }
 
@@ -117,19 +122,24 @@ impl Life {
         self.site.run(10 * MINUTE);
         self.calm_down();
 
-        let [picored, fixed, _] = self.site.visits.each_ref().map(|it| it.lost);
+        let [picored, fixed, ..] = self.site.visits.each_ref().map(|it| it.lost);
         if picored >= fixed {
             self.site.fail(&format!("lost visits: {picored:.0} s, and {fixed:.0} s with a fixed record"));
         }
     }
 
-    fn calm_down(&mut self) {
+    /// Waits until the servers and the provider work.
+    pub(super) fn await_repairs(&mut self) {
+        self.run_until(self.broken.map_or(0, |(_, repair)| repair).max(self.site.provider_fails_until));
+    }
+
+    pub(super) fn calm_down(&mut self) {
         self.repair();
         self.run_until(self.site.provider_fails_until);
         self.site.run(CALM);
     }
 
-    fn draw(&mut self, range: Range<u64>) -> u64 {
+    pub(super) fn draw(&mut self, range: Range<u64>) -> u64 {
         self.site.simulation.rng().random_range(range)
     }
 
@@ -137,7 +147,7 @@ impl Life {
         *machines.choose(self.site.simulation.rng()).unwrap()
     }
 
-    fn wait(&mut self, range: Range<u64>) {
+    pub(super) fn wait(&mut self, range: Range<u64>) {
         let seconds = self.draw(range);
         self.site.run(seconds);
     }
@@ -174,11 +184,15 @@ impl Life {
             }
             Event::NeglectedDeath => self.fail(machine, true, self.neglect.clone()),
             Event::NeglectedHang => self.fail(machine, false, self.neglect.clone()),
+            Event::RetiredZone | Event::RetiredApp => {
+                let method = self.draw_method();
+                self.retire(event, method);
+            }
         }
         self.wait(20..40);
     }
 
-    fn restart(&mut self, machine: usize) {
+    pub(super) fn restart(&mut self, machine: usize) {
         self.site.simulation.stop_for_restart(machine);
         self.site.run(1);
         self.site.start(machine);
@@ -186,9 +200,12 @@ impl Life {
     }
 
     fn deploy(&mut self, machine: usize) {
-        self.site.simulation.set_refusing(machine, true);
+        self.site.simulation.set_errors(machine, 1.0);
+        self.site.deploying = Some(machine);
         self.wait(2..15);
-        self.site.simulation.set_refusing(machine, false);
+
+        self.site.simulation.set_errors(machine, 0.0);
+        self.site.deploying = None;
         self.wait(10..30);
     }
 

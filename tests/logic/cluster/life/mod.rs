@@ -1,7 +1,8 @@
 //! A storm of ordinary life: what happens to a site that is left alone for a year. It is judged from outside:
 //!
 //! - History leaves no trace: after a calm time the record is complete, and a failure leaves it as fast as in a fresh cluster.
-//! - Each lasting trouble pages, covered trouble within `notify_after` does not, and no alert stays open.
+//! - A dead site and each lasting trouble page, nothing else does, and no alert stays open.
+//! - The simulator's invariants hold.
 //! - Over the whole run, visitors are better off than with a fixed record.
 //!
 //! `PICORED_HOURS` sets the length. A run that is shorter than a year has the year's events closer together.
@@ -10,6 +11,7 @@
 mod events;
 mod layout;
 mod pager;
+mod retirement;
 mod site;
 mod visits;
 
@@ -35,10 +37,10 @@ fn storm(layout: Layout) {
 
         let Life { site, skipped, failovers, .. } = life;
         let length = (site.now() + skipped) as f64;
-        let [picored, fixed, instant] = site.visits.each_ref().map(|it| 100.0 - 100.0 * it.lost / length);
+        let [picored, fixed, corrected, instant] = site.visits.each_ref().map(|it| 100.0 - 100.0 * it.lost / length);
         println!(
-            "{layout:?}, seed {seed}, {} hours: served {picored:.3}%, fixed record {fixed:.3}%, instant record {instant:.3}%; \
-             {} pages in {} messages; failovers in {failovers:?} s",
+            "{layout:?}, seed {seed}, {} hours: served {picored:.3}%, fixed record {fixed:.3}%, corrected {corrected:.3}%, \
+             instant {instant:.3}%; {} pages in {} messages; failovers in {failovers:?} s",
             site.now() / HOUR,
             site.pager.pages,
             site.pager.messages

@@ -1,4 +1,6 @@
 //! Judges what a pager receives by what was done to the site. All times are in seconds.
+//!
+//! A person is needed if a trouble lasts, or if no visitor is served and no failover is about to end that.
 
 use std::collections::BTreeSet;
 
@@ -11,6 +13,8 @@ const WINDOW: u64 = 3600;
 const DETECTION: u64 = 25;
 /// A notice waits this long for DNS to follow.
 const NOTICE_WAIT: u64 = 30;
+/// Two good checks show this soon that a site is back. A page that is sent before them cannot know.
+const RECOVERY: u64 = 12;
 /// A lasting trouble must have paged by then. The provider's is noticed only by the next regular run.
 const PAGE_WITHIN: u64 = NOTIFY_AFTER + DETECTION + NOTICE_WAIT;
 const RECONCILE_EVERY: u64 = 330;
@@ -21,8 +25,10 @@ const FORGET_AFTER: u64 = 72 * 3600;
 pub(super) struct Facts {
     /// The incident for each thing that is wrong.
     pub(super) troubles: Vec<String>,
-    /// Whether failover takes care of all that, as `docs/notices.md` defines it.
-    pub(super) is_covered: bool,
+    /// Whether no server in the provider's record works.
+    pub(super) is_site_down: bool,
+    /// Whether some server works, and the provider would accept it.
+    pub(super) can_fail_over: bool,
 }
 
 struct Trouble {
@@ -40,7 +46,10 @@ pub(super) struct Pager {
     pub(super) may_forget: bool,
     troubles: Vec<Trouble>,
     now: u64,
-    last_uncovered: Option<u64>,
+    /// When the record last had a working server.
+    last_served: u64,
+    /// When the site was last down without a failover to end that.
+    last_outage: Option<u64>,
     /// The incidents that have paged, and are not resolved.
     alerts: BTreeSet<String>,
     /// The same for all incidents, also those that page nobody.
@@ -64,9 +73,15 @@ impl Pager {
         }
 
         self.now = now;
-        if !facts.is_covered {
-            self.last_uncovered = Some(now);
+        if !facts.is_site_down {
+            self.last_served = now;
+        } else if !facts.can_fail_over || now - self.last_served > NOTICE_WAIT {
+            self.last_outage = Some(now);
         }
+    }
+
+    pub(super) fn has_alert(&self, incident: &str) -> bool {
+        self.alerts.contains(incident)
     }
 
     /// Returns the mistake, if the message wakes somebody without need.
@@ -96,11 +111,15 @@ impl Pager {
         let own = self.troubles.iter().filter(|it| it.incident == incident);
         let at_most: u64 = own.map(|it| it.end - it.start).map(|length| length + length.min(DETECTION)).sum();
 
-        at_most >= NOTIFY_AFTER || self.last_uncovered.is_some_and(|at| self.now - at <= DETECTION + NOTICE_WAIT)
+        at_most >= NOTIFY_AFTER || self.last_outage.is_some_and(|at| self.now - at <= RECOVERY)
     }
 
-    /// A lasting trouble that has no alert now.
+    /// An outage or a lasting trouble that has no alert now.
     pub(super) fn unreported(&self) -> Option<&str> {
+        if self.alerts.is_empty() && self.now - self.last_served > DETECTION + NOTICE_WAIT {
+            return Some("the site is down");
+        }
+
         let current = self.troubles.iter().find(|it| it.end == self.now && !self.alerts.contains(&it.incident))?;
         let limit = if current.incident == "dns" { PAGE_WITHIN + RECONCILE_EVERY } else { PAGE_WITHIN };
         let is_forgotten = self.may_forget && self.now - current.start >= FORGET_AFTER;

@@ -1,12 +1,15 @@
 //! A site and its clock. While time passes, the judges see the machines, the provider's record and the pager, but no node.
 
+use std::collections::BTreeMap;
+
 use picored_core::config::Seed;
 use picored_core::node::{Settings, Stored};
 use picored_core::types::event::RunEnd;
-use picored_sim::{Simulation, System, Template, What, address, node_name};
+use picored_sim::{Simulation, System, Template, address, node_name};
 
 use super::layout::Layout;
 use super::pager::{Facts, Pager};
+use super::retirement::add_shop;
 use super::visits::{TTL, Visits};
 use crate::setting::{draw_api_in_storms, number, secs};
 
@@ -14,6 +17,8 @@ use crate::setting::{draw_api_in_storms, number, secs};
 pub(super) const CALM: u64 = 15 * 60;
 /// The seconds between two looks while nothing changes.
 const IDLE_STEP: u64 = 30;
+/// A person corrects a fixed record when a server has failed for this many seconds.
+const CORRECTION: u64 = 20 * 60;
 
 pub(super) struct Site {
     pub(super) simulation: Simulation,
@@ -24,10 +29,17 @@ pub(super) struct Site {
     pub(super) offline: Option<usize>,
     /// The ends of a broken link.
     pub(super) apart: Vec<usize>,
+    /// The machine whose site answers 502.
+    pub(super) deploying: Option<usize>,
+    /// The machines whose config has a second site, and the incident of that site's failure.
+    pub(super) with_shop: Vec<usize>,
+    pub(super) shop_trouble: Option<String>,
     pub(super) provider_fails_until: u64,
     pub(super) pager: Pager,
-    /// With picored's record, a fixed one, and one that follows each failure at once.
-    pub(super) visits: [Visits; 3],
+    /// With picored's record, a fixed one, one that a person corrects, and one that follows each failure at once.
+    pub(super) visits: [Visits; 4],
+    /// Since when the site has not worked on each machine.
+    failing_since: BTreeMap<usize, u64>,
     /// The first mistake of each kind.
     pub(super) mistakes: Vec<String>,
     /// What led to each of them.
@@ -51,9 +63,13 @@ impl Site {
             servers: (0..layout.size()).collect(),
             offline: None,
             apart: Vec::new(),
+            deploying: None,
+            with_shop: Vec::new(),
+            shop_trouble: None,
             provider_fails_until: 0,
             pager: Pager::default(),
             visits: Default::default(),
+            failing_since: BTreeMap::new(),
             mistakes: Vec::new(),
             traces: String::new(),
             last_trouble: 0,
@@ -78,6 +94,9 @@ impl Site {
             let older = self.servers.iter().filter(|it| **it < machine);
             settings.seeds = older.map(|it| Seed::Address(address(*it, 0))).collect();
         }
+        if self.with_shop.contains(&machine) {
+            add_shop(&mut settings);
+        }
         settings
     }
 
@@ -97,7 +116,9 @@ impl Site {
 
     /// The servers whose site a visitor can load. That needs no daemon, so whoever turns a machine off also stops its site.
     pub(super) fn working(&self) -> Vec<usize> {
-        let works = |machine: &usize| self.simulation.apps_answer(*machine) && self.offline != Some(*machine);
+        let works = |machine: &usize| {
+            self.simulation.apps_answer(*machine) && ![self.offline, self.deploying].contains(&Some(*machine))
+        };
         self.servers.iter().copied().filter(works).collect()
     }
 
@@ -107,13 +128,14 @@ impl Site {
         names.map(|name| name.as_str().trim_start_matches("web").parse::<usize>().unwrap() - 1).collect()
     }
 
-    /// Whether the record has had this machine in the last second. In a split, the other server may undo that at once.
-    fn was_published(&self, machine: usize) -> bool {
-        let lines = self.simulation.trace.lines.iter().rev();
-        let mut latest = lines.take_while(|line| line.at.since_origin().as_secs() + 1 >= self.now());
-        let adds_it = |what: &What| matches!(what, What::Written(text) if text.ends_with(node_name(machine).as_str()));
+    /// The servers that a person would have left in a fixed record.
+    fn kept_by_hand(&mut self, working: &[usize]) -> Vec<usize> {
+        let now = self.now();
+        self.failing_since.retain(|machine, _| !working.contains(machine));
 
-        self.record().contains(&machine) || latest.any(|line| adds_it(&line.what))
+        let mut kept = self.servers.clone();
+        kept.retain(|it| working.contains(it) || now - *self.failing_since.entry(*it).or_insert(now) < CORRECTION);
+        kept
     }
 
     /// Those of `machines` that belong in DNS.
@@ -160,7 +182,8 @@ impl Site {
 
     fn judge(&mut self, seconds: u64) {
         let (now, record, working) = (self.now(), self.record(), self.working());
-        let records = [&record, self.preferred(&self.servers), self.preferred(&working)];
+        let kept = self.kept_by_hand(&working);
+        let records = [&record, self.preferred(&self.servers), self.preferred(&kept), self.preferred(&working)];
         let is_right = record.len() == records[1].len() && record.iter().all(|it| records[1].contains(it));
         for (visits, record) in self.visits.iter_mut().zip(records) {
             visits.count(now, seconds, record, &working);
@@ -179,6 +202,9 @@ impl Site {
             }
         }
 
+        if let Some(violation) = self.simulation.violations().last() {
+            self.fail(&violation.to_string());
+        }
         if let Some(incident) = self.pager.unreported() {
             self.fail(&format!("missing page: {incident}"));
         }
@@ -196,16 +222,13 @@ impl Site {
         let troubled: Vec<_> = self.servers.iter().filter(|it| !is_in_touch(it) || !working.contains(it)).collect();
         let provider_fails = !self.simulation.run_ends.is_empty();
 
-        // One end of a broken link can still belong to a majority.
-        let together = self.servers.iter().filter(|it| is_in_touch(it)).count() + self.apart.len() / 2;
-        let lacks_majority = self.servers.len() > 2 && together * 2 <= self.servers.len();
-        let is_site_down = record.iter().all(|it| !working.contains(it));
-        // A silent backup may have written itself into the record, which nobody can read now.
-        let is_stuck = provider_fails && troubled.iter().any(|it| record.contains(it) || !is_in_touch(it));
-        let is_on_backup = self.layout == Layout::Backup && self.was_published(self.servers[1]);
-
         let mut troubles: Vec<_> = troubled.iter().map(|it| format!("server/{}", node_name(**it))).collect();
         troubles.extend(provider_fails.then(|| "dns".to_owned()));
-        Facts { troubles, is_covered: !(lacks_majority || is_site_down || is_stuck || is_on_backup) }
+        troubles.extend(self.shop_trouble.clone().filter(|it| !troubles.contains(it)));
+        Facts {
+            troubles,
+            is_site_down: record.iter().all(|it| !working.contains(it)),
+            can_fail_over: !working.is_empty() && !provider_fails,
+        }
     }
 }
