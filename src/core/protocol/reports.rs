@@ -172,3 +172,13 @@ pub struct Reported {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_tombstone: bool,
 }
+
+/// The names from which the digest of an incident's subject was made. They are never sent.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SubjectNames {
+    pub(crate) server: Option<NodeName>,
+    pub(crate) app: Option<AppName>,
+    pub(crate) handler: Option<HandlerName>,
+    /// The digest of the handler's name, which a node may know without the name.
+    pub(crate) handler_digest: Option<ShortDigest>,
+}

@@ -6,7 +6,8 @@ use std::time::Duration;
 use super::condition::{Cause, Condition, Health, Obstacle};
 use super::departures::Departures;
 use super::outages::Outages;
-use super::troubles::{Trouble, Troubles};
+use super::subject::Subject;
+use super::troubles::Troubles;
 use super::turns::is_part_of_turn;
 use super::warnings::WarningTimes;
 use super::wording::{self, Attributes};
@@ -54,6 +55,8 @@ pub(super) struct Assessment<'a> {
     /// What the publishers outside DNS maintain.
     pub(super) without_records: &'a [Records<'a>],
     pub(super) open: BTreeMap<ShortDigest, Reported>,
+    /// The subjects of those entries, as far as this node can name them.
+    pub(super) subjects: BTreeSet<Subject>,
     /// The removals of servers that were lately reported.
     pub(super) tombstones: BTreeSet<ShortDigest>,
     /// The servers that have lately stopped, or whose applications have lately gone down.
@@ -68,16 +71,16 @@ pub(super) struct Assessment<'a> {
     /// Whether the handler gets warnings and reminders.
     pub(super) wants_warnings: bool,
     /// Since when notices have waited: before and after this assessment.
-    pub(super) waited: BTreeMap<Subject, Instant>,
-    pub(super) waiting: BTreeMap<Subject, Instant>,
+    pub(super) waited: BTreeMap<Wait, Instant>,
+    pub(super) waiting: BTreeMap<Wait, Instant>,
 }
 
 /// What a waiting notice is about.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Subject {
+pub(super) enum Wait {
     Server(NodeName),
     /// Covered trouble, for `notify_after`.
-    Deferred(Trouble),
+    Deferred(Subject),
     /// A failed server that is still in a record.
     Removal(NodeName),
     /// The last notice about a lost member.
@@ -109,7 +112,7 @@ fn key(condition: &Condition<'_>) -> ShortDigest {
 
 impl<'a> Assessment<'a> {
     /// How long a notice about `subject` has waited. Each call continues that wait.
-    pub(super) fn waited(&mut self, subject: Subject) -> Duration {
+    pub(super) fn waited(&mut self, subject: Wait) -> Duration {
         let now = self.cx.known.seen.at;
         let since = self.waited.get(&subject).copied().unwrap_or(now);
         self.waiting.insert(subject, since);
@@ -118,7 +121,7 @@ impl<'a> Assessment<'a> {
 
     /// Whether a notice about a server, or else about DNS, may still wait.
     pub(super) fn may_wait(&mut self, server: Option<&NodeName>) -> bool {
-        self.waited(server.cloned().map_or(Subject::Dns, Subject::Server)) < MAX_WAIT
+        self.waited(server.cloned().map_or(Wait::Dns, Wait::Server)) < MAX_WAIT
     }
 
     /// Whether a change of `records` is under way, or its receipt has not arrived yet.

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::assess::{Assessment, Notice, Subject};
+use super::assess::{Assessment, Notice, Wait};
 use super::wording::{self, MAX_NAMES};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::Reported;
@@ -46,7 +46,7 @@ impl Assessment<'_> {
         for (server, _) in self.cx.facts.unseen {
             open.extend(known.view.apps().map(|app| (app, server)).filter(|place| is_open(*place)));
         }
-        if new.is_empty() && over.is_empty() || self.waited(Subject::Certificates) < GATHER {
+        if new.is_empty() && over.is_empty() || self.waited(Wait::Certificates) < GATHER {
             return None;
         }
         let (state, text, changes) = if let Some((until, server, host)) = first {

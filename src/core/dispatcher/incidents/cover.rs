@@ -3,16 +3,16 @@
 //! An application has cover while its confirmed records send visitors to its usual servers, and these work. Only the opening of
 //! an incident waits, so trouble that ends in time has no all-clear either.
 
-use super::assess::{Assessment, MAX_WAIT, Subject};
+use super::assess::{Assessment, MAX_WAIT, Wait};
 use super::condition::{Cause, Condition, Health, Obstacle};
-use super::troubles::Trouble;
+use super::subject::Subject;
 use crate::config::Mode;
 use crate::dispatcher::records::Records;
 use crate::types::name::AppName;
 use crate::types::uptime::length;
 
-fn trouble(condition: &Condition<'_>) -> Trouble {
-    Trouble::Down(condition.server.clone(), condition.app.cloned())
+fn trouble(condition: &Condition<'_>) -> Subject {
+    Subject::Server(condition.server.clone(), condition.app.cloned())
 }
 
 impl Assessment<'_> {
@@ -28,14 +28,14 @@ impl Assessment<'_> {
     }
 
     /// Whether the notice of `trouble` may still wait. Without `app`, all published applications need cover.
-    pub(super) fn may_defer(&mut self, trouble: Trouble, app: Option<&AppName>) -> bool {
+    pub(super) fn may_defer(&mut self, trouble: Subject, app: Option<&AppName>) -> bool {
         if self.handler.notify_after.is_zero() {
             return false;
         }
 
         // `troubles` does not know the servers that this node has not seen since it started.
         let total = self.troubles.total(&trouble, self.cx.now.at);
-        let lasted = total.max(self.waited(Subject::Deferred(trouble)));
+        let lasted = total.max(self.waited(Wait::Deferred(trouble)));
         lasted < self.handler.notify_after && self.has_cover(app)
     }
 
@@ -78,7 +78,7 @@ impl Assessment<'_> {
                 (Health::Up | Health::Unknown | Health::Down(Cause::Link(_)), _) => {
                     has_working |= !records.is_unconfirmed(server);
                 }
-                (_, Some(Obstacle::Pending)) => has_stuck |= self.waited(Subject::Removal(server.clone())) >= MAX_WAIT,
+                (_, Some(Obstacle::Pending)) => has_stuck |= self.waited(Wait::Removal(server.clone())) >= MAX_WAIT,
                 _ => has_stuck = true,
             }
         }

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::assess::{self, Assessment, Changes, Notice, Subject};
+use super::assess::{self, Assessment, Changes, Notice, Wait};
 use super::condition::Condition;
 use super::{RECENT, wording};
 use crate::cluster::known::Known;
@@ -82,7 +82,7 @@ impl<'a> Assessment<'a> {
         let is_lost = known.view.members().get(server).is_some_and(|member| member.is_lost);
         if is_lost && self.departures.age(server, self.cx.now.at) < LAST_NOTICE_DELAY {
             // A wait makes the notifier look again.
-            self.waited(Subject::Lost(server.clone()));
+            self.waited(Wait::Lost(server.clone()));
             return None;
         }
         Some(notice)

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use super::assess::{self, Assessment, Notice, Subject};
-use super::troubles::Trouble;
+use super::assess::{self, Assessment, Notice, Wait};
+use super::subject::Subject;
 use super::wording::{self, MAX_NAMES};
 use crate::cluster::view::Member;
 use crate::protocol::node_state::{ShortDigest, Symptom};
@@ -44,10 +44,10 @@ impl Assessment<'_> {
             (true, true) => ("resolved", self.steady_time(), self.steady_again(server, member)),
             _ => return None,
         };
-        let waited = self.waited(Subject::Intermittent { server: server.clone(), is_open });
+        let waited = self.waited(Wait::Intermittent { server: server.clone(), is_open });
         let mut is_deferred = !is_open;
         for app in apps {
-            is_deferred &= self.may_defer(Trouble::Intermittent(server.clone()), Some(app));
+            is_deferred &= self.may_defer(Subject::Intermittent(server.clone()), Some(app));
         }
         if waited < wait || is_deferred {
             return None;

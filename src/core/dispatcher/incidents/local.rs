@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::assess::{Assessment, Notice, Subject};
+use super::assess::{Assessment, Notice, Wait};
 use super::wording::{self, MAX_NAMES};
 use crate::protocol::node_state::{LocalHealth, ShortDigest};
 use crate::protocol::reports::Reported;
@@ -38,7 +38,7 @@ impl Assessment<'_> {
         // A server that has not been seen since this node started has not recovered either.
         let unseen = self.cx.facts.unseen.iter().map(|(server, _)| server);
         open.extend(unseen.filter(|it| !self.open.is_empty() && self.open.contains_key(&ShortDigest::of_fault(it))));
-        if new.is_empty() && over.is_empty() || self.waited(Subject::LocalWork) < GATHER {
+        if new.is_empty() && over.is_empty() || self.waited(Wait::LocalWork) < GATHER {
             return None;
         }
         let names = |servers: &[&NodeName]| list(&servers.iter().map(|it| it.as_str()).collect::<Vec<_>>(), MAX_NAMES);

@@ -16,6 +16,7 @@ mod departures;
 mod intermittent;
 mod local;
 mod majority;
+mod names;
 mod next;
 mod outages;
 mod ports;
@@ -25,6 +26,7 @@ mod reminder;
 mod replicate;
 mod served;
 mod shared;
+mod subject;
 mod switches;
 mod takeover;
 mod troubles;
@@ -36,7 +38,7 @@ mod wording;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use self::assess::{Changes, Notice, Subject};
+use self::assess::{Changes, Notice, Wait};
 use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::facts::Context;
@@ -46,10 +48,10 @@ use crate::dispatcher::scheduler::Scheduler;
 use crate::node::boundary::Output;
 use crate::node::effect::{AddressNews, Outbox, ProtectionNews, TurnNews};
 use crate::protocol::node_state::ShortDigest;
-use crate::protocol::reports::{MAX_OPEN_INCIDENTS, Notified};
+use crate::protocol::reports::{MAX_OPEN_INCIDENTS, Notified, SubjectNames};
 use crate::types::event::{Event, EventKind, INCIDENT_KINDS, Origin, Outcome};
 use crate::types::name::{AppName, HandlerName, NodeName};
-use crate::types::status::{ProblemKind, ProblemStatus, Warning};
+use crate::types::status::{ProblemKind, ProblemStatus};
 use crate::types::time::{Instant, Now, Wall};
 
 pub(crate) use self::attributes::test_notice;
@@ -79,6 +81,8 @@ pub(crate) struct Incidents {
     dead: BTreeSet<NodeName>,
     /// By handler, for all of this node's handlers that have reported anything.
     notified: BTreeMap<ShortDigest, Notified>,
+    /// What the entries of those lists are about.
+    names: BTreeMap<ShortDigest, SubjectNames>,
     notifiers: BTreeMap<HandlerName, Notifier>,
     majority: majority::Majority,
     outages: outages::Outages,
@@ -105,7 +109,7 @@ enum Draft {
 
 #[derive(Debug, Default)]
 struct Notifier {
-    waiting: BTreeMap<Subject, Instant>,
+    waiting: BTreeMap<Wait, Instant>,
     /// What the current run reports.
     draft: Option<Draft>,
     has_majority_notice: bool,
@@ -331,9 +335,10 @@ impl Incidents {
         notified.open.splice(..0, changes.into_iter().filter_map(|(subject, reported)| Some((subject, reported?))));
         notified.open.sort_by_key(|(_, reported)| reported.is_tombstone);
         debug_assert!(notified.epoch >= now.wall.0, "a list outranks all that were written before it");
-        if is_full(notified) {
-            let subjects = subjects(known, records);
-            notified.open.retain(|(subject, reported)| reported.is_tombstone || subjects.contains(subject));
+
+        self.name_subjects(known, records);
+        if let Some(full) = self.notified.get_mut(&tag).filter(|it| is_full(it)) {
+            full.open.retain(|(subject, reported)| reported.is_tombstone || self.names.contains_key(subject));
         }
         self.persist_notified(out);
         self.spread_list(known, handler, out);
@@ -385,32 +390,4 @@ pub(crate) fn sends_notices(cx: Context<'_>, scheduler: &Scheduler) -> bool {
 /// Whether the open incidents of `list` fill its message.
 fn is_full(list: &Notified) -> bool {
     list.open.iter().filter(|(_, reported)| !reported.is_tombstone).count() >= MAX_OPEN_INCIDENTS
-}
-
-/// Everything that can have an incident now.
-fn subjects(known: &Known, records: &RecordStore) -> BTreeSet<ShortDigest> {
-    let servers = known.view.members().iter().flat_map(|(server, member)| {
-        member
-            .apps
-            .keys()
-            .map(Some)
-            .chain([None])
-            .map(move |app| assess::subject(server, app))
-            .chain([ShortDigest::of_fault(server), ShortDigest::of_turn(server), ShortDigest::of_intermittent(server)])
-            .chain([ShortDigest::of_closed_ports(server)])
-            .chain(member.apps.keys().map(move |app| ShortDigest::of_certificate(app, server)))
-    });
-    let fallbacks = known.view.apps().map(ShortDigest::of_choice);
-    servers
-        .chain(fallbacks)
-        .chain([ShortDigest::of_protection()])
-        .chain(known.handlers.notifiers.iter().map(served::subject))
-        .chain(
-            known.handlers.notifiers.iter().flat_map(|name| Warning::all().map(move |it| warnings::subject(name, it))),
-        )
-        .chain(known.view.apps().map(ShortDigest::of_primary))
-        .chain(known.view.apps().map(ShortDigest::of_shared_failure))
-        .chain(known.settings.handlers.iter().map(|handler| ShortDigest::of_refusal(&handler.name)))
-        .chain(records.scopes().map(|(handler, app)| ShortDigest::of_records(*handler, app)))
-        .collect()
 }

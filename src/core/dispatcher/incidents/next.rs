@@ -36,6 +36,8 @@ impl Incidents {
             self.notifiers.entry(key.handler).or_default().waiting = waited;
             return None;
         }
+
+        self.name_subjects(known, store);
         let maintained = store.maintained(known).into_iter().flat_map(Records::by_state);
         let (records, others): (Vec<_>, Vec<_>) = maintained.partition(Records::is_dns);
         let notified = self.notified.get(&ShortDigest::of_name(&handler.name));
@@ -46,6 +48,7 @@ impl Incidents {
             handler,
             records: &records,
             without_records: &others,
+            subjects: self.subjects(&handler.name, &open),
             open,
             tombstones: tombstones.into_keys().collect(),
             recent: self.recent.keys().collect(),
@@ -71,7 +74,7 @@ impl Incidents {
         let all = known.view.members().iter().map(|(name, member)| (name, Some(member))).chain(unseen);
         let servers = || all.clone().filter(|(it, _)| !is_subject || **it == known.settings.name);
         // The reminder comes first, because any other notice moves the epoch into this week.
-        let reminder = notified.and_then(|list| assessment.reminder(list.epoch, servers()));
+        let reminder = notified.and_then(|list| assessment.reminder(list.epoch));
         // Everything is assessed, so that each wait continues.
         let notices = reported_incidents().into_iter().map(|incident| match incident {
             // Its sender need not be the runner: see `majority`, and `address` for two servers.

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::assess::{Assessment, Notice, Subject};
+use super::assess::{Assessment, Notice, Wait};
 use super::{address, wording};
 use crate::cluster::known::ports::ClosedPort;
 use crate::protocol::node_state::ShortDigest;
@@ -55,7 +55,7 @@ impl Assessment<'_> {
 
     fn report_port(&mut self, server: &NodeName, closed: &[ClosedPort]) -> Option<Notice> {
         let port = closed.iter().find(|it| it.server == *server && self.cx.known.serves(server, &it.app))?;
-        if self.waited(Subject::Port(server.clone())) < GATHER {
+        if self.waited(Wait::Port(server.clone())) < GATHER {
             return None;
         }
 
@@ -78,7 +78,7 @@ impl Assessment<'_> {
 
         // The watchers have been reloaded or are gone, so the port may still be closed.
         let is_gone = known.is_forgotten(server);
-        if !is_gone && self.waited(Subject::Port(server.clone())) < MAX_UNREPORTED {
+        if !is_gone && self.waited(Wait::Port(server.clone())) < MAX_UNREPORTED {
             return None;
         }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::assess::{Assessment, Notice, Subject};
+use super::assess::{Assessment, Notice, Wait};
 use super::condition::Cause;
 use super::turns::is_part_of_turn;
 use super::wording;
@@ -48,7 +48,7 @@ impl Assessment<'_> {
             // The only server of an application takes its turn without a successor.
             let is_in_turn = claims.keys().all(|server| is_part_of_turn(known, server, Cause::Stop));
             let is_reported = open.is_some_and(|open| open.is_in_dns == are_several);
-            if is_in_turn || is_reported || self.waited(Subject::Primary(app.clone())) < MAX_SWITCHOVER {
+            if is_in_turn || is_reported || self.waited(Wait::Primary(app.clone())) < MAX_SWITCHOVER {
                 return None;
             }
             let problem = match are_several {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::assess::{self, Assessment, Notice, Subject};
+use super::assess::{self, Assessment, Notice, Wait};
 use super::wording::{self, MAX_NAMES};
 use crate::node::effect::{ProtectionNews, Unprotected};
 use crate::protocol::node_state::ShortDigest;
@@ -23,7 +23,7 @@ impl Assessment<'_> {
         let is_open = self.open.contains_key(&key);
         let text = if is_open { self.all_clear(news)? } else { self.warning(news)? };
         let wait = if is_open { LASTING_REPAIR } else { LASTING_GAP };
-        (self.waited(Subject::Protection { is_open }) >= wait).then(|| Notice {
+        (self.waited(Wait::Protection { is_open }) >= wait).then(|| Notice {
             kind: EventKind::Reconcile,
             app: None,
             server: None,

@@ -1,7 +1,7 @@
 //! The incident of a failure that an application's servers share. While it is open, it stands for their failed checks,
 //! which come and go.
 
-use super::assess::{Assessment, Notice, Subject};
+use super::assess::{Assessment, Notice, Wait};
 use super::condition::{Cause, Condition, Health};
 use super::wording;
 use crate::protocol::node_state::{ShortDigest, Symptom};
@@ -18,7 +18,7 @@ impl Assessment<'_> {
     pub(super) fn is_covered(&mut self, condition: &Condition<'_>, reported: Option<Reported>) -> bool {
         let Some(app) = condition.app.filter(|app| self.is_shared_failure_open(app)) else { return false };
         // The answer changes with time alone.
-        self.waited(Subject::Covered);
+        self.waited(Wait::Covered);
         match condition.health {
             // A server that fails alone is named at once.
             Health::Down(Cause::Check(_) | Cause::Observers(_)) => {

@@ -1,6 +1,6 @@
 //! Notices about the switches of two servers that cannot reach each other. Each reports its own, as part of the other's incident.
 
-use super::assess::{self, Assessment, Notice, Subject};
+use super::assess::{self, Assessment, Notice, Wait};
 use super::wording;
 use crate::protocol::reports::Reported;
 use crate::types::event::EventKind;
@@ -21,7 +21,7 @@ impl Assessment<'_> {
         let key = assess::subject(other, Some(app));
         let before = self.open.get(&key).copied();
         // The notice that opens the incident is about to be sent.
-        if before.is_none() && self.waiting.contains_key(&Subject::Server(other.clone())) {
+        if before.is_none() && self.waiting.contains_key(&Wait::Server(other.clone())) {
             return None;
         }
 

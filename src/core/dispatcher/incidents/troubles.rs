@@ -8,22 +8,12 @@ use std::time::Duration;
 
 use super::Sources;
 use super::condition::{Condition, Health};
+use super::subject::Subject;
 use super::turns::is_part_of_turn;
 use crate::protocol::node_state::Symptom;
-use crate::protocol::receipt::Scope;
-use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
 
 const WINDOW: Duration = Duration::from_secs(3600);
-
-/// A failure whose incident may wait.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Trouble {
-    /// An application on a server, or the server itself.
-    Down(NodeName, Option<AppName>),
-    Intermittent(NodeName),
-    Updates(Scope),
-}
 
 #[derive(Debug, Default)]
 struct History {
@@ -36,7 +26,7 @@ struct History {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Troubles(BTreeMap<Trouble, History>);
+pub(super) struct Troubles(BTreeMap<Subject, History>);
 
 impl Troubles {
     /// Follows a change of the site.
@@ -66,19 +56,19 @@ impl Troubles {
     }
 
     /// For how long this node has seen `trouble` within the last hour.
-    pub(super) fn total(&self, trouble: &Trouble, now: Instant) -> Duration {
+    pub(super) fn total(&self, trouble: &Subject, now: Instant) -> Duration {
         let Some(history) = self.0.get(trouble) else { return Duration::ZERO };
         let periods = history.periods.iter().copied().chain(history.since.map(|since| (since, now)));
         periods.map(|(start, end)| now.since(start).min(WINDOW).saturating_sub(now.since(end))).sum()
     }
 
     /// Whether this node has seen that the server had no visitors when it failed.
-    pub(super) fn began_on_standby(&self, trouble: &Trouble) -> bool {
+    pub(super) fn began_on_standby(&self, trouble: &Subject) -> bool {
         self.0.get(trouble).is_some_and(|history| !history.was_published)
     }
 }
 
-fn current(Sources { cx, records, .. }: Sources<'_>) -> BTreeSet<Trouble> {
+fn current(Sources { cx, records, .. }: Sources<'_>) -> BTreeSet<Subject> {
     let mut found = BTreeSet::new();
     for (server, member) in cx.known.view.members().iter().filter(|(_, member)| !member.is_gone()) {
         for app in member.apps.keys().map(Some).chain([None]) {
@@ -87,23 +77,23 @@ fn current(Sources { cx, records, .. }: Sources<'_>) -> BTreeSet<Trouble> {
                 && !cause.is_planned()
                 && !is_part_of_turn(cx.known, server, cause)
             {
-                found.insert(Trouble::Down(server.clone(), app.cloned()));
+                found.insert(Subject::Server(server.clone(), app.cloned()));
             }
         }
 
         if member.apps.values().any(|app| app.up && app.symptom == Symptom::Intermittent) {
-            found.insert(Trouble::Intermittent(server.clone()));
+            found.insert(Subject::Intermittent(server.clone()));
         }
     }
 
     if records.failing(cx.known).next().is_some() {
         let failing = records.maintained(cx.known).into_iter().filter(|it| it.failure.is_some());
-        found.extend(failing.map(|it| Trouble::Updates(it.scope)));
+        found.extend(failing.map(|it| Subject::Updates(it.scope)));
     }
     found
 }
 
-fn is_published(Sources { cx, records, .. }: Sources<'_>, trouble: &Trouble) -> bool {
-    let Trouble::Down(server, Some(app)) = trouble else { return false };
+fn is_published(Sources { cx, records, .. }: Sources<'_>, trouble: &Subject) -> bool {
+    let Subject::Server(server, Some(app)) = trouble else { return false };
     records.maintained(cx.known).iter().any(|it| it.scope.1 == *app && it.has(cx.known, server) == Some(true))
 }

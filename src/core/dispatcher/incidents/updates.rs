@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::assess::{Assessment, Notice};
 use super::condition::lasting_failure;
-use super::troubles::Trouble;
+use super::subject::Subject;
 use super::wording;
 use crate::dispatcher::records::Records;
 use crate::protocol::node_state::ShortDigest;
@@ -30,7 +30,7 @@ impl Assessment<'_> {
         let is_unsettled = !left.is_empty() || working.iter().any(|records| self.is_changing(records));
         let mut is_due = false;
         for records in failing.iter().filter(|it| lasting_failure(known, it).is_some()) {
-            is_due |= !self.may_defer(Trouble::Updates(records.scope.clone()), Some(&records.scope.1));
+            is_due |= !self.may_defer(Subject::Updates(records.scope.clone()), Some(&records.scope.1));
         }
         let (state, text, records, reported) = if is_due {
             ("open", wording::update_failure(self.cx, &failing), failing, Some(Reported::default()))

@@ -25,8 +25,10 @@ pub(super) fn message(text: &str) -> (String, String) {
 }
 
 /// The attribute `cause` of a notice that must page nobody. Released handlers page for any cause that they do not know.
+pub(super) const RISK: &str = "unprotected";
+
 pub(super) fn risk() -> (String, String) {
-    ("cause".into(), "unprotected".into())
+    ("cause".into(), RISK.into())
 }
 
 /// The attributes `cause`, `reason`, `dns` and `dns-reason`, as far as they apply.
