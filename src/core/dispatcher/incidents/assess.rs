@@ -78,6 +78,10 @@ pub(super) struct Assessment<'a> {
 /// What a waiting notice is about.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Wait {
+    Finding {
+        subject: Subject,
+        is_failure: bool,
+    },
     Server(NodeName),
     /// Covered trouble, for `notify_after`.
     Deferred(Subject),

@@ -10,6 +10,7 @@ mod alone;
 mod assess;
 mod attributes;
 mod certificates;
+mod compare;
 mod condition;
 mod cover;
 mod departures;

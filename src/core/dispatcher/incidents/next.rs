@@ -80,7 +80,12 @@ impl Incidents {
             // Its sender need not be the runner: see `majority`, and `address` for two servers.
             Incident::Majority => None,
             Incident::Address => assessment.closed_ports(concerns),
-            Incident::Updates | Incident::Fallback | Incident::Primary | Incident::Shared | Incident::Served
+            Incident::Updates
+            | Incident::Fallback
+            | Incident::Primary
+            | Incident::Shared
+            | Incident::Served
+            | Incident::Takeover
                 if is_subject =>
             {
                 None
@@ -98,7 +103,9 @@ impl Incidents {
             Incident::Local => assessment.local_work(concerns),
             Incident::Turn => assessment.turn(turns, concerns),
             Incident::Certificate => assessment.certificates(concerns),
-            Incident::Takeover => assessment.takeover().filter(|_| !is_subject),
+            Incident::Takeover => {
+                known.settings.handlers.iter().map(|it| assessment.takeover(it)).fold(None, Option::or)
+            }
             Incident::Protection => assessment.protection(self.protection.as_ref().filter(|_| !is_subject)?),
         });
         let first = notices.fold(reminder, Option::or);
