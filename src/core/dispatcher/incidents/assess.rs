@@ -366,29 +366,4 @@ impl<'a> Assessment<'a> {
             changes: vec![(key(failed), Some(Reported::default()))],
         })
     }
-
-    /// The next notice about a fallback that has come into force or ended.
-    pub(super) fn fallback(&mut self) -> Option<Notice> {
-        let (known, governor, all) = (self.cx.known, self.cx.facts.governor, self.records);
-        let is_open = |app: &AppName| !self.open.is_empty() && self.open.contains_key(&ShortDigest::of_choice(app));
-        // A node that has just started does not know yet whether it has ended.
-        let has_changed =
-            |app: &AppName| governor.wanted(app).is_some() && governor.fallback(app).is_some() != is_open(app);
-        let app = known.view.apps().find(|app| self.handler.sees(app) && has_changed(app))?;
-        let records: Vec<_> = all.iter().filter(|it| it.scope.1 == *app && it.has_receipts).collect();
-        if records.iter().any(|it| self.is_changing(it)) && self.may_wait(None) {
-            return None;
-        }
-        let active = governor.fallback(app);
-        let text = wording::fallback(known, app, active, &records);
-        Some(Notice {
-            kind: EventKind::Reconcile,
-            app: Some(app.clone()),
-            server: None,
-            incident: format!("fallback/{app}"),
-            state: if active.is_some() { "open" } else { "resolved" },
-            attributes: vec![("cause".into(), "fallback".into()), wording::message(&text)],
-            changes: vec![(ShortDigest::of_choice(app), active.map(|_| Reported::default()))],
-        })
-    }
 }

@@ -14,6 +14,7 @@ mod compare;
 mod condition;
 mod cover;
 mod departures;
+mod fallback;
 mod intermittent;
 mod local;
 mod majority;

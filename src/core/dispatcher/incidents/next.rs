@@ -91,7 +91,10 @@ impl Incidents {
                 None
             }
             Incident::Updates => assessment.updates(),
-            Incident::Fallback => assessment.fallback(),
+            Incident::Fallback => apps()
+                .filter(|app| !known.view.claims(app).is_empty())
+                .map(|app| assessment.fallback(app))
+                .fold(None, Option::or),
             Incident::Primary => apps().map(|app| assessment.primary(app)).fold(None, Option::or),
             Incident::Shared => apps().find_map(|app| assessment.shared_failure(app)),
             Incident::Server => {
