@@ -2,46 +2,33 @@
 //! usually affects them all.
 
 use super::assess::{Assessment, Notice};
-use super::wording;
+use super::compare::Finding;
+use super::subject::Subject;
 use crate::dispatcher::records::{Served, Watched};
-use crate::protocol::node_state::ShortDigest;
-use crate::protocol::reports::Reported;
-use crate::types::event::EventKind;
-use crate::types::name::HandlerName;
-
-/// The subject of this incident in the list of `notifier`.
-pub(super) fn subject(notifier: &HandlerName) -> ShortDigest {
-    ShortDigest::of_scope(notifier, "still served")
-}
 
 impl Assessment<'_> {
     /// The next notice about what this node's resolver serves.
-    pub(super) fn still_served(&self, served: &Served) -> Option<Notice> {
-        let mut names = served.names.iter().filter(|watched| self.handler.sees(&watched.app));
-        let is_open = !self.open.is_empty() && self.open.contains_key(&subject(&self.handler.name));
-        let text = if is_open {
-            let sentences = names.map(Watched::all_clear).collect::<Option<Vec<_>>>()?;
-            let has_records = self.records.iter().any(|records| self.handler.sees(&records.scope.1));
-            match sentences.is_empty() {
-                false => sentences.join(" "),
-                true if has_records => return None,
-                true => "Update: picored no longer maintains the name that resolved to a removed address.".into(),
+    pub(super) fn still_served(&mut self, served: &Served) -> Option<Notice> {
+        let names = served.names.iter().filter(|watched| self.handler.sees(&watched.app));
+        let problem = names.clone().find_map(Watched::problem);
+        let all_clear = names.map(Watched::all_clear).collect::<Option<Vec<_>>>();
+        let has_records = self.records.iter().any(|records| self.handler.sees(&records.scope.1));
+
+        let (finding, text) = match (problem, all_clear) {
+            (Some(problem), _) => {
+                let own = &self.cx.known.settings.name;
+                (
+                    Finding::FAILING,
+                    format!("Failover may have no effect: on {own}, {}. {}", problem.text, problem.remedy),
+                )
             }
-        } else {
-            let problem = names.find_map(Watched::problem)?;
-            format!(
-                "Failover may have no effect: on {}, {}. {}",
-                self.cx.known.settings.name, problem.text, problem.remedy
-            )
+            (None, Some(sentences)) if !sentences.is_empty() => (Finding::WORKING, sentences.join(" ")),
+            (None, Some(_)) if !has_records => (
+                Finding::WORKING,
+                "Update: picored no longer maintains the name that resolved to a removed address.".into(),
+            ),
+            _ => (Finding::Unknown, String::new()),
         };
-        Some(Notice {
-            kind: EventKind::Reconcile,
-            app: None,
-            server: None,
-            incident: "served".into(),
-            state: if is_open { "resolved" } else { "open" },
-            attributes: vec![("cause".into(), "served".into()), wording::message(&text)],
-            changes: vec![(subject(&self.handler.name), (!is_open).then(Reported::default))],
-        })
+        Some(self.compare([(Subject::Served, finding)])?.notice(&text))
     }
 }
