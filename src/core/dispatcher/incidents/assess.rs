@@ -100,9 +100,6 @@ pub(super) enum Wait {
     Dns,
     LocalWork,
     Certificates,
-    Protection {
-        is_open: bool,
-    },
 }
 
 /// The subject of an incident on a server.

@@ -86,6 +86,7 @@ impl Incidents {
             | Incident::Shared
             | Incident::Served
             | Incident::Takeover
+            | Incident::Protection
                 if is_subject =>
             {
                 None
@@ -109,7 +110,7 @@ impl Incidents {
             Incident::Takeover => {
                 known.settings.handlers.iter().map(|it| assessment.takeover(it)).fold(None, Option::or)
             }
-            Incident::Protection => assessment.protection(self.protection.as_ref().filter(|_| !is_subject)?),
+            Incident::Protection => assessment.protection(self.protection.as_ref()),
         });
         let first = notices.fold(reminder, Option::or);
         // A rollback is over when it is reported, so it is no problem.

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use super::assess::{self, Assessment, Notice, Wait};
-use super::wording::{self, MAX_NAMES};
+use super::assess::{self, Assessment, Notice};
+use super::compare::{Finding, Grade};
+use super::subject::Subject;
+use super::wording::MAX_NAMES;
 use crate::node::effect::{ProtectionNews, Unprotected};
 use crate::protocol::node_state::ShortDigest;
-use crate::protocol::reports::Reported;
-use crate::types::event::EventKind;
 use crate::types::name::{AppName, NodeName};
 use crate::types::text::list;
 
@@ -18,20 +18,13 @@ const LASTING_REPAIR: Duration = Duration::from_secs(30);
 
 impl Assessment<'_> {
     /// The next notice about the protection of the applications that the handler sees.
-    pub(super) fn protection(&mut self, news: &ProtectionNews) -> Option<Notice> {
-        let key = ShortDigest::of_protection();
-        let is_open = self.open.contains_key(&key);
-        let text = if is_open { self.all_clear(news)? } else { self.warning(news)? };
-        let wait = if is_open { LASTING_REPAIR } else { LASTING_GAP };
-        (self.waited(Wait::Protection { is_open }) >= wait).then(|| Notice {
-            kind: EventKind::Reconcile,
-            app: None,
-            server: None,
-            incident: "unprotected".into(),
-            state: if is_open { "resolved" } else { "open" },
-            attributes: vec![wording::risk(), wording::message(&text)],
-            changes: vec![(key, (!is_open).then(Reported::default))],
-        })
+    pub(super) fn protection(&mut self, news: Option<&ProtectionNews>) -> Option<Notice> {
+        let (finding, text) = match news.map(|news| (self.warning(news), self.all_clear(news))) {
+            Some((Some(warning), _)) => (Finding::Failing(Grade::Usual, LASTING_GAP), warning),
+            Some((None, Some(all_clear))) => (Finding::Working(LASTING_REPAIR), all_clear),
+            _ => (Finding::Unknown, String::new()),
+        };
+        Some(self.compare([(Subject::Protection, finding)])?.notice(&text))
     }
 
     fn warning(&self, news: &ProtectionNews) -> Option<String> {
