@@ -98,7 +98,6 @@ pub(super) enum Wait {
     /// The servers whose failures a shared one covers.
     Covered,
     Dns,
-    LocalWork,
     Certificates,
 }
 
