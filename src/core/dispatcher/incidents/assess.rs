@@ -98,7 +98,6 @@ pub(super) enum Wait {
     /// The servers whose failures a shared one covers.
     Covered,
     Dns,
-    Certificates,
 }
 
 /// The subject of an incident on a server.

@@ -3,12 +3,11 @@
 
 use std::time::Duration;
 
-use super::assess::{Assessment, Notice, Wait};
-use super::wording::{self, MAX_NAMES};
-use crate::protocol::node_state::ShortDigest;
-use crate::protocol::reports::Reported;
+use super::assess::{Assessment, Notice};
+use super::compare::{Finding, Grade};
+use super::subject::Subject;
+use super::wording::MAX_NAMES;
 use crate::types::certificate::Certificate;
-use crate::types::event::EventKind;
 use crate::types::name::{AppName, NodeName};
 use crate::types::text::list;
 
@@ -23,64 +22,47 @@ impl Assessment<'_> {
     /// The next notice about the certificates of the servers that `concerns` accepts.
     pub(super) fn certificates(&mut self, concerns: impl Fn(&NodeName) -> bool) -> Option<Notice> {
         let known = self.cx.known;
-        let key = |(app, server): Place<'_>| ShortDigest::of_certificate(app, server);
-        let is_open = |place: Place<'_>| !self.open.is_empty() && self.open.contains_key(&key(place));
-        let (mut new, mut over, mut open, mut first) = (Vec::new(), Vec::new(), Vec::new(), None);
+        let (mut findings, mut expiring) = (Vec::new(), Vec::new());
         for (server, member) in known.view.members().iter().filter(|(server, _)| concerns(server)) {
             let state = known.node_states.get(server);
             for app in known.view.all_apps().filter(|app| state.is_some() && self.handler.sees(app)) {
-                let place = (app, server);
-                // An application that was removed has no certificate to renew.
-                match state.and_then(|state| state.app(app)).map_or(&Certificate::Fine, |app| &app.certificate) {
-                    seen if is_open(place) && (*seen == Certificate::Fine || member.is_gone()) => over.push(place),
-                    _ if is_open(place) => open.push(place),
+                let subject = Subject::Certificate(server.clone(), app.clone());
+                let finding = match state
+                    .and_then(|state| state.app(app))
+                    .map_or(&Certificate::Fine, |app| &app.certificate)
+                {
+                    seen if *seen == Certificate::Fine || member.is_gone() => Finding::Working(GATHER),
                     Certificate::Expiring { host, until } if member.state.is_active() && *until > known.seen.wall => {
-                        new.push(place);
-                        first = first.into_iter().chain([(*until, server, host)]).min();
+                        expiring.push((*until, server, host, subject.clone()));
+                        Finding::Failing(Grade::Usual, GATHER)
                     }
-                    _ => {}
-                }
+                    _ => Finding::Unknown,
+                };
+                findings.push((subject, finding));
             }
         }
-        // A server that has not been seen since this node started may still have its old certificate.
-        for (server, _) in self.cx.facts.unseen {
-            open.extend(known.view.apps().map(|app| (app, server)).filter(|place| is_open(*place)));
-        }
-        if new.is_empty() && over.is_empty() || self.waited(Wait::Certificates) < GATHER {
-            return None;
-        }
-        let (state, text, changes) = if let Some((until, server, host)) = first {
+        let change = self.compare(findings)?;
+
+        let (changed, remaining) = (places(&change.subjects), places(&change.remaining));
+        let first = expiring.into_iter().filter(|(.., subject)| change.subjects.contains(subject)).min();
+        let text = if let Some((until, server, host, _)) = first {
             let until = until.rfc3339()[.."2026-01-31T12:00".len()].replace('T', " ");
-            let text = format!(
-                "A certificate expires soon for {}. The certificate of {host} on {server} is valid until {until} UTC, and \
-                 its check fails after that. Renew it, and reload the server that uses it.",
-                places(&new)
-            );
-            let changes = new.iter().map(|place| (key(*place), Some(Reported::default()))).collect();
-            (if open.is_empty() && over.is_empty() { "open" } else { "update" }, text, changes)
+            format!(
+                "A certificate expires soon for {changed}. The certificate of {host} on {server} is valid until {until} UTC, \
+                 and its check fails after that. Renew it, and reload the server that uses it."
+            )
+        } else if remaining.is_empty() {
+            format!("All clear: no certificate expires soon for {changed}.")
         } else {
-            let fine = format!("no certificate expires soon for {}.", places(&over));
-            let changes = over.iter().map(|place| (key(*place), None)).collect();
-            match &open[..] {
-                [] => ("resolved", format!("All clear: {fine}"), changes),
-                _ => ("update", format!("Update: {fine} A renewal is still missing for {}.", places(&open)), changes),
-            }
+            format!("Update: no certificate expires soon for {changed}. A renewal is still missing for {remaining}.")
         };
-        Some(Notice {
-            kind: EventKind::Reconcile,
-            app: None,
-            server: None,
-            incident: "certificate".into(),
-            state,
-            attributes: vec![("cause".into(), "certificate".into()), wording::message(&text)],
-            changes,
-        })
+        Some(change.notice(&text))
     }
 }
 
 /// `api on web1; www on web1 and web2`
-fn places(places: &[Place<'_>]) -> String {
-    let mut sorted = places.to_vec();
+fn places(subjects: &[Subject]) -> String {
+    let mut sorted: Vec<_> = subjects.iter().filter_map(|it| it.app().zip(it.server())).collect();
     sorted.sort_unstable();
     let of_app = |group: &[Place<'_>]| {
         let servers: Vec<_> = group.iter().map(|(_, server)| server.as_str()).collect();
