@@ -89,10 +89,7 @@ pub(super) enum Wait {
     Removal(NodeName),
     /// The last notice about a lost member.
     Lost(NodeName),
-    Intermittent {
-        server: NodeName,
-        is_open: bool,
-    },
+
     Port(NodeName),
     Primary(AppName),
     /// The servers whose failures a shared one covers.

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use super::assess::{self, Assessment, Notice, Wait};
+use super::assess::{self, Assessment, Notice};
+use super::compare::{Finding, Grade};
 use super::subject::Subject;
-use super::wording::{self, MAX_NAMES};
+use super::wording::MAX_NAMES;
 use crate::cluster::view::Member;
-use crate::protocol::node_state::{ShortDigest, Symptom};
-use crate::protocol::reports::Reported;
+use crate::protocol::node_state::Symptom;
 use crate::types::event::EventKind;
 use crate::types::name::{AppName, NodeName};
 use crate::types::text::list;
@@ -29,39 +29,22 @@ impl Assessment<'_> {
                 apps.push(name);
             }
         }
-        if apps.is_empty() && self.open.is_empty() {
-            return None;
-        }
+        let has_symptom = !apps.is_empty();
+        apps.retain(|app| member.apps[*app].up && self.needs_own_notice(server, app));
 
-        let key = ShortDigest::of_intermittent(server);
-        let is_open = self.open.contains_key(&key);
-        if !is_open {
-            apps.retain(|app| member.apps[*app].up && self.needs_own_notice(server, app));
-        }
-
-        let (state, wait, text) = match (is_open, apps.is_empty()) {
-            (false, false) => ("open", LASTING_SYMPTOM, warning(server, &apps)),
-            (true, true) => ("resolved", self.steady_time(), self.steady_again(server, member)),
-            _ => return None,
+        let finding = match apps[..] {
+            [] if has_symptom => Finding::Unknown,
+            [] => Finding::Working(self.steady_time()),
+            _ => Finding::Failing(Grade::Usual, LASTING_SYMPTOM),
         };
-        let waited = self.waited(Wait::Intermittent { server: server.clone(), is_open });
-        let mut is_deferred = !is_open;
-        for app in apps {
-            is_deferred &= self.may_defer(Subject::Intermittent(server.clone()), Some(app));
-        }
-        if waited < wait || is_deferred {
+        let change = self.compare([(Subject::Intermittent(server.clone()), finding)])?;
+        if change.is_failure && apps.iter().all(|app| self.may_defer(Subject::Intermittent(server.clone()), Some(app)))
+        {
             return None;
         }
 
-        Some(Notice {
-            kind: EventKind::Reconcile,
-            app: None,
-            server: None,
-            incident: format!("intermittent/{server}"),
-            state,
-            attributes: vec![("cause".into(), "intermittent".into()), wording::message(&text)],
-            changes: vec![(key, (!is_open).then(Reported::default))],
-        })
+        let text = if change.is_failure { warning(server, &apps) } else { self.steady_again(server, member) };
+        Some(change.notice(&text))
     }
 
     /// Whether the handler wants to hear of failed checks, and no other incident covers those of `app` on `server`.
