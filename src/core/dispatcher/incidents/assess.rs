@@ -90,7 +90,6 @@ pub(super) enum Wait {
     /// The last notice about a lost member.
     Lost(NodeName),
 
-    Primary(AppName),
     /// The servers whose failures a shared one covers.
     Covered,
     Dns,
