@@ -97,7 +97,7 @@ impl Incidents {
                 .map(|app| assessment.fallback(app))
                 .fold(None, Option::or),
             Incident::Primary => apps().map(|app| assessment.primary(app)).fold(None, Option::or),
-            Incident::Shared => apps().find_map(|app| assessment.shared_failure(app)),
+            Incident::Shared => apps().map(|app| assessment.shared_failure(app)).fold(None, Option::or),
             Incident::Server => {
                 let down = servers().map(|(name, it)| assessment.server(name, it)).fold(None, Option::or);
                 let down = down.or_else(|| assessment.earlier_departure());

@@ -1,22 +1,21 @@
 //! The incident of a failure that an application's servers share. While it is open, it stands for their failed checks,
 //! which come and go.
 
+use std::time::Duration;
+
 use super::assess::{Assessment, Notice, Wait};
+use super::compare::{Finding, Grade};
 use super::condition::{Cause, Condition, Health};
+use super::subject::Subject;
 use super::wording;
-use crate::protocol::node_state::{ShortDigest, Symptom};
+use crate::protocol::node_state::Symptom;
 use crate::protocol::reports::Reported;
-use crate::types::event::EventKind;
 use crate::types::name::AppName;
 
 impl Assessment<'_> {
-    fn is_shared_failure_open(&self, app: &AppName) -> bool {
-        !self.open.is_empty() && self.open.contains_key(&ShortDigest::of_shared_failure(app))
-    }
-
     /// Whether the incident of a shared failure covers `condition`, so that the server gets no notice of its own.
     pub(super) fn is_covered(&mut self, condition: &Condition<'_>, reported: Option<Reported>) -> bool {
-        let Some(app) = condition.app.filter(|app| self.is_shared_failure_open(app)) else { return false };
+        let Some(app) = condition.app.filter(|&app| self.is_open(&Subject::Shared(app.clone()))) else { return false };
         // The answer changes with time alone.
         self.waited(Wait::Covered);
         match condition.health {
@@ -42,19 +41,22 @@ impl Assessment<'_> {
     }
 
     /// The next notice about a shared failure of `app`.
-    pub(super) fn shared_failure(&self, app: &AppName) -> Option<Notice> {
+    pub(super) fn shared_failure(&mut self, app: &AppName) -> Option<Notice> {
         let (known, governor) = (self.cx.known, self.cx.facts.governor);
         let is_shared = governor.has_shared_failure(app);
         // One failure that follows a removal may be chance. If the retest moves it again, it comes with the visitors.
         let is_overload = is_shared && governor.episode(app).is_some_and(|episode| episode.is_overload());
-        let open = (!self.open.is_empty()).then(|| self.open.get(&ShortDigest::of_shared_failure(app))).flatten();
-        if is_shared == open.is_some() && (!is_overload || open.is_some_and(|it| it.is_in_dns)) {
-            return None;
-        }
+        let finding = match (is_shared, is_overload) {
+            (true, true) => Finding::Failing(Grade::Severe, Duration::ZERO),
+            (true, false) => Finding::FAILING,
+            (false, _) => Finding::WORKING,
+        };
+        let change = self.compare([(Subject::Shared(app.clone()), finding)])?;
+
         let claims = known.view.claims(app);
         let failed: Vec<_> = claims.iter().filter(|(_, it)| it.standing.has_failed()).map(|(name, _)| name).collect();
         let overload = "The failure has moved with the visitors more than once, which points to an overload.";
-        let text = if is_shared && open.is_some() {
+        let text = if change.state == "update" {
             format!("Update: the servers of {app} still stay published. {overload}")
         } else if is_shared {
             let example = failed.iter().find_map(|it| Some(format!(" ({it}: {})", known.check_failure(app, it)?)));
@@ -73,21 +75,6 @@ impl Assessment<'_> {
                 wording::servers(&failed)
             )
         };
-        Some(Notice {
-            kind: EventKind::Reconcile,
-            app: Some(app.clone()),
-            server: None,
-            incident: format!("shared/{app}"),
-            state: match (is_shared, open) {
-                (true, None) => "open",
-                (true, Some(_)) => "update",
-                (false, _) => "resolved",
-            },
-            attributes: vec![("cause".into(), "shared".into()), wording::message(&text)],
-            changes: vec![(
-                ShortDigest::of_shared_failure(app),
-                is_shared.then_some(Reported { is_in_dns: is_overload, ..Reported::default() }),
-            )],
-        })
+        Some(change.notice(&text))
     }
 }
