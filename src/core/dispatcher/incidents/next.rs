@@ -105,7 +105,7 @@ impl Incidents {
             }
             Incident::Served => assessment.still_served(store.served()),
             Incident::Local => assessment.local_work(concerns),
-            Incident::Turn => assessment.turn(turns, concerns),
+            Incident::Turn => assessment.turns(turns, concerns),
             Incident::Certificate => assessment.certificates(concerns),
             Incident::Takeover => {
                 known.settings.handlers.iter().map(|it| assessment.takeover(it)).fold(None, Option::or)

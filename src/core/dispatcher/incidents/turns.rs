@@ -1,13 +1,14 @@
 //! Notices about turns. A successful turn has none, and a failed or stuck turn is its server's only incident.
 
+use std::time::Duration;
+
 use super::assess::{Assessment, Notice};
+use super::compare::{Finding, Grade};
 use super::condition::Cause;
-use super::wording::{self, MAX_NAMES};
+use super::subject::Subject;
+use super::wording::MAX_NAMES;
 use crate::cluster::known::Known;
 use crate::node::effect::TurnNews;
-use crate::protocol::node_state::ShortDigest;
-use crate::protocol::reports::Reported;
-use crate::types::event::EventKind;
 use crate::types::name::NodeName;
 use crate::types::status::{TurnPhase, TurnStatus, TurnWork};
 use crate::types::text::list;
@@ -27,38 +28,42 @@ pub(super) fn is_part_of_turn(known: &Known, server: &NodeName, cause: Cause<'_>
 
 impl Assessment<'_> {
     /// The next notice about the turns of the servers that `concerns` accepts.
-    pub(super) fn turn(&self, turns: &TurnNews, concerns: impl Fn(&NodeName) -> bool) -> Option<Notice> {
-        let reported = |server: &NodeName| self.open.get(&ShortDigest::of_turn(server));
-        let is_open = |server: &NodeName| !self.open.is_empty() && reported(server).is_some();
-        let concerned = || turns.holders.iter().filter(|(server, _)| concerns(server));
-        // A stuck turn is reported as planned work, so that its failure is news.
-        let failed = concerned()
-            .find(|(server, it)| it.phase == TurnPhase::Failed && reported(server).is_none_or(|it| it.is_planned));
+    pub(super) fn turns(&mut self, turns: &TurnNews, concerns: impl Fn(&NodeName) -> bool) -> Option<Notice> {
+        let mut holders: Vec<_> = turns.holders.iter().filter(|(server, _)| concerns(server)).collect();
+        holders.sort_by_key(|(_, status)| status.phase != TurnPhase::Failed);
         // Servers in one queue are stuck for the same reason.
-        let stuck = concerned().find_map(|(server, it)| Some((server, it, it.stuck.as_ref()?)));
-        let stuck = stuck.filter(|_| !turns.holders.keys().any(is_open));
-        let (server, state, text) = if let Some((server, status)) = failed {
-            (server, "open", self.failed_turn(server, status))
-        } else if let Some((server, TurnStatus { work, remedy, .. }, reason)) = stuck {
-            let remedy = remedy.as_deref().unwrap_or_default();
-            (server, "open", format!("The turn of {server} for {} is stuck: {server} {reason}. {remedy}", work.noun()))
-        } else {
-            let mut servers = self.cx.known.node_states.iter().map(|state| &state.node);
-            let server = servers.find(|server| is_open(server) && !turns.holders.contains_key(*server))?;
-            let end = if reported(server)?.is_planned { "is no longer stuck" } else { "has ended" };
-            (server, "resolved", format!("All clear: the turn of {server} {end}."))
+        let is_explained = turns.holders.keys().any(|server| self.is_open(&Subject::Turn(server.clone())));
+        let held =
+            holders.into_iter().map(|(server, it)| self.held_turn(server, it, is_explained)).fold(None, Option::or);
+
+        let others = self.cx.known.node_states.iter().filter(|state| !turns.holders.contains_key(&state.node));
+        others.map(|state| self.ended_turn(&state.node)).fold(held, Option::or)
+    }
+
+    fn held_turn(&mut self, server: &NodeName, status: &TurnStatus, is_explained: bool) -> Option<Notice> {
+        let finding = match status.phase {
+            TurnPhase::Failed => Finding::FAILING,
+            _ if status.stuck.is_some() && !is_explained => Finding::Failing(Grade::Minor, Duration::ZERO),
+            _ => Finding::Unknown,
         };
-        let cause = if failed.is_none() && stuck.is_some() { "turn-stuck" } else { "turn" };
-        let report = Reported { is_planned: failed.is_none(), ..Reported::default() };
-        Some(Notice {
-            kind: EventKind::Reconcile,
-            app: None,
-            server: None,
-            incident: format!("turn/{server}"),
-            state,
-            attributes: vec![("cause".into(), cause.into()), wording::message(&text)],
-            changes: vec![(ShortDigest::of_turn(server), (state == "open").then_some(report))],
-        })
+        let mut change = self.compare([(Subject::Turn(server.clone()), finding)])?;
+
+        if status.phase == TurnPhase::Failed {
+            // A receiver may have ignored that the turn was stuck.
+            change.state = "open";
+            return Some(change.notice(&self.failed_turn(server, status)));
+        }
+
+        change.cause = Some("turn-stuck");
+        let [reason, remedy] = [&status.stuck, &status.remedy].map(|text| text.as_deref().unwrap_or_default());
+        let work = status.work.noun();
+        Some(change.notice(&format!("The turn of {server} for {work} is stuck: {server} {reason}. {remedy}")))
+    }
+
+    fn ended_turn(&mut self, server: &NodeName) -> Option<Notice> {
+        let subject = Subject::Turn(server.clone());
+        let end = if self.reported_grade(&subject)? == Grade::Minor { "is no longer stuck" } else { "has ended" };
+        Some(self.compare([(subject, Finding::WORKING)])?.notice(&format!("All clear: the turn of {server} {end}.")))
     }
 
     fn failed_turn(&self, server: &NodeName, TurnStatus { work, failure, remedy, .. }: &TurnStatus) -> String {
