@@ -89,7 +89,6 @@ pub(super) enum Wait {
     Removal(NodeName),
     /// The last notice about a lost member.
     Lost(NodeName),
-
     /// The servers whose failures a shared one covers.
     Covered,
     Dns,

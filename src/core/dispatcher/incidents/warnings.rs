@@ -7,15 +7,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::assess::{Assessment, Notice};
+use super::compare::{Finding, Grade};
+use super::subject::Subject;
 use super::{Incidents, wording};
 use crate::cluster::known::Known;
 use crate::config::{Handler, Source};
 use crate::dispatcher::facts::Context;
 use crate::node::effect::AddressState;
-use crate::protocol::node_state::ShortDigest;
-use crate::protocol::reports::Reported;
-use crate::types::event::EventKind;
-use crate::types::name::{HandlerName, NodeName};
+use crate::types::name::NodeName;
 use crate::types::status::{Warning, Warnings};
 use crate::types::time::{Instant, Wall};
 
@@ -25,11 +24,6 @@ const LASTING: Duration = Duration::from_secs(600);
 const RECENT_LOSS: Duration = Duration::from_secs(24 * 3600);
 
 const NO_SEEDS: &str = "all seeds are gone, so a new server with this config cannot join";
-
-/// The subject of this incident in the list of `notifier`.
-pub(super) fn subject(notifier: &HandlerName, warning: Warning) -> ShortDigest {
-    ShortDigest::of_scope(notifier, &format!("warning {}", warning.name()))
-}
 
 /// What this node gossips, and when it looks at its problems again.
 #[derive(Debug, Default)]
@@ -129,17 +123,15 @@ impl Assessment<'_> {
     }
 
     /// The next notice about the warnings of the servers that `concerns` accepts.
-    pub(super) fn lasting_warnings(&self, concerns: impl Fn(&NodeName) -> bool) -> Option<Notice> {
+    pub(super) fn lasting_warnings(&mut self, concerns: impl Fn(&NodeName) -> bool) -> Option<Notice> {
         if self.open.is_empty() && self.warnings.since.is_empty() {
             return None;
         }
         Warning::all().find_map(|warning| self.lasting_warning(warning, &concerns))
     }
 
-    fn lasting_warning(&self, warning: Warning, concerns: &impl Fn(&NodeName) -> bool) -> Option<Notice> {
+    fn lasting_warning(&mut self, warning: Warning, concerns: &impl Fn(&NodeName) -> bool) -> Option<Notice> {
         let (known, now, name) = (self.cx.known, self.cx.now.at, warning.name());
-        let key = subject(&self.handler.name, warning);
-        let open = self.open.get(&key);
 
         let mut servers: Vec<_> = self.warnings.servers(warning).filter(|(server, _)| concerns(server)).collect();
         let is_over = servers.is_empty() && self.has_stayed_away(warning, concerns);
@@ -152,25 +144,18 @@ impl Assessment<'_> {
         let seedless: Vec<_> = servers.iter().copied().filter(has_no_seeds).collect();
         let is_urgent = warning == Warning::SEED && !seedless.is_empty();
 
-        let (state, text) = match open {
-            None if !self.wants(name) => return None,
-            None if is_urgent => ("open", self.warning_text(warning, NO_SEEDS, &seedless)),
-            None if has_lasted => ("open", self.warning_text(warning, warning.sentence(), &servers)),
-            Some(_) if !self.wants(name) => ("resolved", format!("Update: the warning `{name}` is now silenced.")),
-            Some(_) if is_over => ("resolved", format!("All clear: no server has the warning `{name}` any more.")),
-            Some(open) if is_urgent && !open.is_in_dns => ("update", self.warning_text(warning, NO_SEEDS, &seedless)),
-            _ => return None,
+        let (finding, text) = if !self.wants(name) {
+            (Finding::WORKING, format!("Update: the warning `{name}` is now silenced."))
+        } else if is_urgent {
+            (Finding::Failing(Grade::Severe, Duration::ZERO), self.warning_text(warning, NO_SEEDS, &seedless))
+        } else if has_lasted {
+            (Finding::FAILING, self.warning_text(warning, warning.sentence(), &servers))
+        } else if is_over {
+            (Finding::WORKING, format!("All clear: no server has the warning `{name}` any more."))
+        } else {
+            (Finding::Unknown, String::new())
         };
-        let reported = Reported { is_in_dns: is_urgent, ..Reported::default() };
-        Some(Notice {
-            kind: EventKind::Reconcile,
-            app: None,
-            server: None,
-            incident: format!("warning/{name}"),
-            state,
-            attributes: vec![wording::risk(), wording::message(&text)],
-            changes: vec![(key, (state != "resolved").then_some(reported))],
-        })
+        Some(self.compare([(Subject::Warning(warning), finding)])?.notice(&text))
     }
 
     /// Whether this node can tell that no server has had `warning` lately.
