@@ -356,6 +356,7 @@ impl Node {
         });
         self.review_protection(now);
         self.dispatcher(now, |it, cx| it.incidents.tick(cx, &mut it.scheduler));
+        self.dispatcher.records.forget_removed_failures(&self.known);
         self.dispatcher.feeds.tick();
         self.update_exposures(now);
         self.dispatcher(now, |it, cx| it.records.compare_served(cx, &mut it.scheduler.out));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use picored_core::config::Drain;
+use picored_core::config::{Drain, Handler};
 use picored_core::node::Notice;
 use picored_core::types::event::{EventKind, RunEnd};
 use picored_core::types::name::AppName;
@@ -137,4 +137,28 @@ fn drain_after_a_change_of_runner_waits_until_a_late_write_is_undone() {
         assert!(!net.has_left(slot), "clients may still remember the late write");
         net.run_until("it leaves", 15_000, |net| net.has_left(slot));
     }
+}
+
+#[test]
+fn removed_handler_delays_a_drain_only_until_its_last_write_has_arrived() {
+    let mut net = Net::new(1);
+    net.settle_with(3, |_, it| it.handlers.push(Handler { name: "extra".parse().unwrap(), ..it.handlers[0].clone() }));
+    let slot = (net.writer().unwrap() + 1) % 3;
+    net.set_apps(slot, false);
+    net.run(30_000);
+    net.handlers.failing.insert("extra".parse().unwrap());
+    net.set_apps(slot, true);
+    net.run_until("it is back", 200_000, |net| net.record().len() == 3);
+    net.run(1000);
+
+    for machine in 0..3 {
+        let mut config = net.running_config(machine);
+        config.handlers.pop();
+        net.reconfigure(machine, config).unwrap();
+    }
+    net.begin_drain(slot);
+    net.run(35_000);
+    assert!(!net.has_left(slot), "the failed write may have added it late");
+    net.run_until("it leaves", 15_000, |net| net.has_left(slot));
+    assert!(net.notices().any(|(_, it)| matches!(it, Notice::Drained { is_out: true, .. })));
 }

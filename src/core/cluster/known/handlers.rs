@@ -59,12 +59,23 @@ impl Known {
         handler.sees(app) && self.mode(handler).has_role && (!handler.dry_run || is_live_elsewhere())
     }
 
-    /// The same for the handler of `scope`, here or on other nodes. One that nobody has described may publish.
+    /// The same for the handler of `scope`, here or on other nodes. One that a member has and nobody has described may
+    /// publish.
     pub(crate) fn is_published_by(&self, (tag, app): &Scope) -> bool {
         match self.settings.handlers.iter().find(|it| ShortDigest::of_name(&it.name) == *tag) {
             Some(handler) => self.publishes(handler, app),
-            None => self.handlers.remote.get(tag).is_none_or(|it| it.publishes.unwrap_or(!it.is_notifier)),
+            None => match self.handlers.remote.get(tag) {
+                Some(info) => info.publishes.unwrap_or(!info.is_notifier),
+                None => !self.is_handler_removed(*tag),
+            },
         }
+    }
+
+    /// Whether no member has the handler with this name, not even a dead one.
+    pub(crate) fn is_handler_removed(&self, name: ShortDigest) -> bool {
+        let mut members = self.view.members().values().filter(|member| !member.is_gone());
+        self.settings.handlers.iter().all(|handler| ShortDigest::of_name(&handler.name) != name)
+            && members.all(|member| member.handlers.as_ref().is_some_and(|tags| tags.iter().all(|it| it.name != name)))
     }
 
     fn has_earned_role(&self, handler: &Handler) -> bool {

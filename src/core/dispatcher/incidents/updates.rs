@@ -44,6 +44,10 @@ impl Assessment<'_> {
             return if records.works { Finding::WORKING } else { Finding::Unknown };
         }
 
+        if !records.has_known_role() {
+            return Finding::Unknown;
+        }
+
         let is_partial = self.records.iter().any(|it| it.scope == records.scope && it.is_up_to_date());
         // A younger failure is only reported along with a lasting one.
         let is_due = lasting_failure(self.cx.known, records).is_some()

@@ -75,11 +75,20 @@ impl RecordStore {
         let now = known.seen.at;
         let mut removal = before.unwrap_or(Removal { since: now, late_until: None, final_at: now, expires: now });
         let (is_new, was_final_at) = (now.since(removal.since) <= REPORT_DELAY, removal.final_at);
-        for (scope, runs) in self.reports.iter().filter(|(scope, _)| scope.1 == *app && known.is_published_by(scope)) {
+        for (scope, runs) in self.reports.iter().filter(|(scope, _)| scope.1 == *app) {
+            // The last write of a removed handler may still arrive, but no further run is worth waiting for.
+            let is_removed = known.is_handler_removed(scope.0);
+            if !is_removed && !known.is_published_by(scope) {
+                continue;
+            }
+
             let deadline = self.late_writes.deadline(scope).filter(|at| is_new && *at > removal.since);
             removal.late_until = removal.late_until.max(deadline);
             // The run at the deadline undoes the write, unless it fails.
-            let is_failing = runs.failure(known, scope).is_some() && Some(runs.written_at) < removal.late_until;
+            let is_failing = !is_removed
+                && runs.failure(known, scope).is_some()
+                && Some(runs.written_at) < removal.late_until
+                && self.records_of(known, scope.clone()).is_none_or(|it| it.has_known_role());
             let undone_from = deadline.max(is_failing.then_some(now));
             removal.final_at =
                 undone_from.map_or(removal.final_at, |at| removal.final_at.max(at + timeout(known, scope)));

@@ -74,6 +74,12 @@ impl Records<'_> {
         !self.names.is_empty()
     }
 
+    /// Whether the handler is more than presumed to be a publisher. One that only other nodes have may be a webhook, until one of
+    /// them has described it.
+    pub(super) fn has_known_role(&self) -> bool {
+        self.handler.is_some() || self.is_dns()
+    }
+
     /// For how long resolvers may cache these records. Nothing caches the work of other publishers.
     fn cache_time(&self) -> Duration {
         self.ttl.unwrap_or(if self.is_dns() { Drain::DEFAULT_TTL } else { Duration::ZERO })

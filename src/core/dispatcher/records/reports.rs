@@ -30,6 +30,9 @@ const KEEP: Duration = Duration::from_secs(3600);
 /// While the runs of all nodes fail, each node tries again within this time.
 const ALL_RETRY_BY: Duration = Duration::from_secs(75);
 
+/// The report of a new handler may arrive this much earlier than the node state that lists the handler.
+const REMOVED_AFTER: Duration = Duration::from_secs(10);
+
 /// The warning of runs that only read, after a change was refused.
 pub(crate) const UNPROVEN: &str = "the provider refused the last change, and none was needed since. Check the token's \
                                    right to write, and test it with `picored maintenance run -- true`";
@@ -379,6 +382,17 @@ impl RecordStore {
             self.reports.remove(&oldest);
         }
         Some(self.reports.entry(scope).or_default())
+    }
+
+    /// Forgets the failures of removed handlers and applications. No run would ever end them, so they would be reported as soon as
+    /// an operator used the name again.
+    pub(crate) fn forget_removed_failures(&mut self, known: &Known) {
+        let now = known.seen.at;
+        self.reports.retain(|scope, runs| {
+            let is_over = runs.failure.as_ref().is_some_and(|it| now.since(it.last) > REMOVED_AFTER)
+                && self.late_writes.deadline(scope).is_none_or(|deadline| deadline < now);
+            !(is_over && (known.is_handler_removed(scope.0) || known.view.claims(&scope.1).is_empty()))
+        });
     }
 
     /// This node's reports that are still the newest, if other nodes use them.
