@@ -10,7 +10,7 @@ use picored_core::permissions::lock::Locked;
 use picored_core::protocol::feed::StoredFeed;
 use picored_core::protocol::identity::Place;
 use picored_core::protocol::receipt::Receipt;
-use picored_core::protocol::reports::Notified;
+use picored_core::protocol::reports::StoredNotified;
 use picored_core::protocol::restart::RestartNote;
 use picored_core::protocol::turn::StoredTurns;
 use picored_core::protocol::values;
@@ -55,7 +55,7 @@ pub struct Disk {
     /// What was published last.
     pub receipts: Vec<Receipt>,
     /// The incidents that notifiers have reported.
-    pub notified: Vec<Notified>,
+    pub notified: Vec<StoredNotified>,
     /// What handlers have been told, and are owed.
     pub feeds: Vec<StoredFeed>,
     /// The applications in maintenance.

@@ -45,7 +45,7 @@ mod versions;
 use rand::rngs::StdRng;
 
 use crate::protocol::feed::StoredFeed;
-use crate::protocol::reports::Notified;
+use crate::protocol::reports::StoredNotified;
 use crate::types::proven::ProvenByHandler;
 use crate::types::time::Instant;
 
@@ -71,7 +71,12 @@ pub(crate) struct Dispatcher {
 }
 
 impl Dispatcher {
-    pub(crate) fn new(feeds: Vec<StoredFeed>, proven: ProvenByHandler, notified: Vec<Notified>, rng: StdRng) -> Self {
+    pub(crate) fn new(
+        feeds: Vec<StoredFeed>,
+        proven: ProvenByHandler,
+        notified: Vec<StoredNotified>,
+        rng: StdRng,
+    ) -> Self {
         Self {
             scheduler: scheduler::Scheduler::new(rng),
             records: records::RecordStore::default(),

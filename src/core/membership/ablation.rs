@@ -59,11 +59,13 @@ pub enum Safeguard {
     LoneIncidents,
     /// A dead member that loses its vote is forgotten too, so that it does not count again after a restart.
     Forgetting,
+    /// Nothing counts as removed from the config while a server has not been seen since this node started.
+    UnseenConfigs,
 }
 
 impl Safeguard {
     /// All defences.
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::DownNoticeFilter,
         Self::BuddyNotice,
         Self::Confirmations,
@@ -90,6 +92,7 @@ impl Safeguard {
         Self::SecondProbe,
         Self::LoneIncidents,
         Self::Forgetting,
+        Self::UnseenConfigs,
     ];
 }
 

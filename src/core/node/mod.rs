@@ -355,7 +355,7 @@ impl Node {
             it.verifiers.verify_due(cx, &it.records, &mut it.scheduler);
         });
         self.review_protection(now);
-        self.dispatcher(now, |it, cx| it.incidents.tick(cx, &mut it.scheduler));
+        self.dispatcher(now, |it, cx| it.incidents.tick(cx, &it.records, &mut it.scheduler));
         self.dispatcher.records.forget_removed_failures(&self.known);
         self.dispatcher.feeds.tick();
         self.update_exposures(now);

@@ -182,3 +182,14 @@ pub(crate) struct SubjectNames {
     /// The digest of the handler's name, which a node may know without the name.
     pub(crate) handler_digest: Option<ShortDigest>,
 }
+
+/// A list in the state directory. Releases up to 0.8.0 read and write only `list`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredNotified {
+    /// The list as nodes exchange it.
+    #[serde(flatten)]
+    pub list: Notified,
+    /// What its entries are about, as far as this node knows.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) names: Vec<(ShortDigest, SubjectNames)>,
+}

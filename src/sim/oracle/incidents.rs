@@ -100,7 +100,7 @@ impl Oracle {
 
     /// The incidents that are still open after healing.
     pub(super) fn unresolved(&self, truth: &Truth<'_>) -> impl Iterator<Item = Violation> {
-        let epochs = truth.machines.iter().flat_map(|machine| &machine.disk.notified).map(|list| list.epoch);
+        let epochs = truth.machines.iter().flat_map(|machine| &machine.disk.notified).map(|it| it.list.epoch);
         let (epoch, machine) = (epochs.max().unwrap_or_default(), truth.machines.iter().position(|it| it.is_up()));
         let is_lost = move |key: &Key| {
             self.incidents.uncertain.contains(key)

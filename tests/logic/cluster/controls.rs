@@ -245,7 +245,7 @@ fn without_forgetting_servers_that_have_lost_their_votes_elect_a_second_leader()
 
 #[test]
 fn every_safeguard_has_its_test() {
-    let text = [include_str!("controls.rs"), crate::invariants::SOURCE].concat();
+    let text = [include_str!("controls.rs"), include_str!("life/mod.rs"), crate::invariants::SOURCE].concat();
     for safeguard in Safeguard::ALL {
         let uses = [format!("is_needed(Safeguard::{safeguard:?},"), format!("without(Safeguard::{safeguard:?})")];
         assert!(uses.iter().any(|it| text.contains(it)), "{safeguard:?}");

@@ -51,6 +51,7 @@ mod rejoin;
 mod reload;
 mod remote_maintenance;
 mod removed;
+mod removed_config;
 mod roles;
 mod rollouts;
 mod runner;

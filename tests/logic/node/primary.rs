@@ -147,7 +147,7 @@ fn removal_of_the_application_ends_the_incident() {
         net.with_node(machine, |node, now| node.reconfigure(now, config)).unwrap();
     }
     let messages = net.messages(60);
-    assert!(matches!(&messages[..], [it] if it.starts_with("All clear: no server has www any more.")), "{messages:?}");
+    assert!(matches!(&messages[..], [it] if it.starts_with("Update: no server has www any more")), "{messages:?}");
 }
 
 #[test]

@@ -81,7 +81,7 @@ fn server_that_is_forgotten_during_the_wait_is_one_message_whoever_leads() {
 
     net.maintain(1, true, None).unwrap();
     assert_eq!(net.messages(60).len(), 1);
-    assert_eq!(net.disk(0).notified.iter().flat_map(|list| &list.open).count(), 1, "the tombstone has expired");
+    assert_eq!(net.disk(0).notified.iter().flat_map(|it| &it.list.open).count(), 1, "the tombstone has expired");
 }
 
 #[test]

@@ -18,7 +18,7 @@ use crate::dispatcher::records::Records;
 use crate::dispatcher::rendezvous;
 use crate::node::effect::FailedRollout;
 use crate::protocol::node_state::ShortDigest;
-use crate::protocol::reports::Reported;
+use crate::protocol::reports::{Reported, SubjectNames};
 use crate::publisher::governor::Gate;
 use crate::types::event::EventKind;
 use crate::types::name::{AppName, NodeName};
@@ -57,6 +57,9 @@ pub(super) struct Assessment<'a> {
     pub(super) open: BTreeMap<ShortDigest, Reported>,
     /// The subjects of those entries, as far as this node can name them.
     pub(super) subjects: BTreeSet<Subject>,
+    pub(super) names: &'a BTreeMap<ShortDigest, SubjectNames>,
+    /// The open subjects for which a kind has had a finding so far.
+    pub(super) found: BTreeSet<Subject>,
     /// The removals of servers that were lately reported.
     pub(super) tombstones: BTreeSet<ShortDigest>,
     /// The servers that have lately stopped, or whose applications have lately gone down.
@@ -82,6 +85,7 @@ pub(super) enum Wait {
         subject: Subject,
         is_failure: bool,
     },
+    Vanished(Subject),
     Server(NodeName),
     /// Covered trouble, for `notify_after`.
     Deferred(Subject),
@@ -306,7 +310,9 @@ impl<'a> Assessment<'a> {
         if is_unsettled && self.may_wait(Some(server)) {
             return None;
         }
-        let changes = over.iter().map(|it| (key(it), None)).collect();
+        // An application that was removed meanwhile ends with the others.
+        let ended = if left.is_empty() { self.open_subjects(server) } else { over.iter().map(|it| key(it)).collect() };
+        let changes = ended.into_iter().map(|subject| (subject, None)).collect();
         // An operator who has rebooted a server for its closed port would take an all-clear for the repair.
         let has_closed_port = self.open.contains_key(&ShortDigest::of_closed_ports(server));
         let is_clear = left.is_empty() && !has_closed_port && over.iter().all(|it| it.obstacle.is_none());

@@ -1,6 +1,7 @@
 //! The one comparison of what is wrong now with what was reported.
 //!
-//! A kind of incident passes in a [`Finding`] for each subject that exists, and puts the resulting [`Change`] into words.
+//! A kind of incident passes in a [`Finding`] for each subject that exists, and puts the resulting [`Change`] into words. It need not
+//! think of subjects that no longer exist, because `vanished` ends each open one that has had no finding.
 
 use std::time::Duration;
 
@@ -100,6 +101,10 @@ impl Assessment<'_> {
         let (mut is_failure_due, mut is_recovery_due) = (false, false);
         for (subject, finding) in findings {
             let before = self.reported_grade(&subject);
+            if before.is_some() {
+                self.found.insert(subject.clone());
+            }
+
             match finding {
                 Finding::Failing(grade, wait) if is_news(&subject, before, grade) => {
                     is_failure_due |= self.has_lasted(&subject, true, wait);
@@ -124,7 +129,7 @@ impl Assessment<'_> {
     }
 
     /// The change that gives subjects of one incident these grades, or closes them.
-    fn change(&self, grades: Vec<(Subject, Option<Grade>)>) -> Change {
+    pub(super) fn change(&self, grades: Vec<(Subject, Option<Grade>)>) -> Change {
         let (incident, cause, is_failure) = (grades[0].0.incident(), grades[0].0.cause(), grades[0].1.is_some());
         let (mut subjects, mut entries) = (Vec::new(), Changes::new());
         for (subject, grade) in grades {

@@ -7,8 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::assess::{self, Assessment, Changes, Notice, Wait};
+use super::assess::{Assessment, Changes, Notice, Wait};
 use super::condition::Condition;
+use super::subject::Subject;
 use super::{RECENT, wording};
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
@@ -122,13 +123,9 @@ impl<'a> Assessment<'a> {
     }
 
     /// The entries that the incident of `server` has in the list.
-    fn open_subjects(&self, server: &NodeName) -> Vec<ShortDigest> {
-        if self.open.is_empty() {
-            return Vec::new();
-        }
-
-        let apps = self.cx.known.view.all_apps().map(Some).chain([None]);
-        apps.map(|app| assess::subject(server, app)).filter(|subject| self.open.contains_key(subject)).collect()
+    pub(super) fn open_subjects(&self, server: &NodeName) -> Vec<ShortDigest> {
+        let own = self.subjects.iter().filter(|it| matches!(it, Subject::Server(name, _) if name == server));
+        own.map(|subject| subject.digest(&self.handler.name)).collect()
     }
 
     /// The last notice about `server`. It also reports a death that `is_deferred` by `notify_after`.

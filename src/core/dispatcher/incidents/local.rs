@@ -18,13 +18,12 @@ impl Assessment<'_> {
     pub(super) fn local_work(&mut self, concerns: impl Fn(&NodeName) -> bool) -> Option<Notice> {
         let known = self.cx.known;
         let mut findings = Vec::new();
-        for (server, member) in known.view.members().iter().filter(|(server, _)| concerns(server)) {
+        for (server, member) in known.view.members().iter().filter(|(server, it)| concerns(server) && !it.is_gone()) {
             let state = known.node_states.get(server).filter(|_| member.state.is_active());
             let finding = match state.map(|state| state.local_health) {
                 Some(LocalHealth::Failing) => Finding::Failing(Grade::Usual, GATHER),
                 Some(LocalHealth::Warning) => Finding::Failing(Grade::Minor, GATHER),
                 Some(LocalHealth::Working) => Finding::Working(GATHER),
-                None if member.is_gone() => Finding::Working(GATHER),
                 _ => Finding::Unknown,
             };
             findings.push((Subject::Local(server.clone()), finding));

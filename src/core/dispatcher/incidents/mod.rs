@@ -4,6 +4,9 @@
 //! A notice is the difference between the site as it is and the incidents reported so far. It is worded when its run
 //! starts, also for a retry, so it is true when it is sent. All nodes persist the list of reported incidents, and a new
 //! runner continues it (`replicate`).
+//!
+//! Each kind of incident has a file that says what is wrong now, and has the words. `compare` finds the difference, and `vanished`
+//! ends whatever no kind has mentioned. Only `server` (in `assess`), `majority` and `address` have comparisons of their own.
 
 mod address;
 mod alone;
@@ -34,6 +37,7 @@ mod takeover;
 mod troubles;
 mod turns;
 mod updates;
+mod vanished;
 mod warnings;
 mod wording;
 
@@ -50,7 +54,7 @@ use crate::dispatcher::scheduler::Scheduler;
 use crate::node::boundary::Output;
 use crate::node::effect::{AddressNews, Outbox, ProtectionNews, TurnNews};
 use crate::protocol::node_state::ShortDigest;
-use crate::protocol::reports::{MAX_OPEN_INCIDENTS, Notified, SubjectNames};
+use crate::protocol::reports::{MAX_OPEN_INCIDENTS, Notified, StoredNotified, SubjectNames};
 use crate::types::event::{Event, EventKind, INCIDENT_KINDS, Origin, Outcome};
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::status::{ProblemKind, ProblemStatus};
@@ -85,6 +89,8 @@ pub(crate) struct Incidents {
     notified: BTreeMap<ShortDigest, Notified>,
     /// What the entries of those lists are about.
     names: BTreeMap<ShortDigest, SubjectNames>,
+    /// When this node next tries to name the other entries.
+    next_naming: Instant,
     notifiers: BTreeMap<HandlerName, Notifier>,
     majority: majority::Majority,
     outages: outages::Outages,
@@ -128,8 +134,13 @@ struct Notifier {
 }
 
 impl Incidents {
-    pub(crate) fn new(notified: Vec<Notified>) -> Self {
-        Self { notified: notified.into_iter().map(|it| (it.handler, it)).collect(), ..Self::default() }
+    pub(crate) fn new(stored: Vec<StoredNotified>) -> Self {
+        let mut incidents = Self::default();
+        for StoredNotified { list, names } in stored {
+            incidents.notified.insert(list.handler, list);
+            incidents.names.extend(names);
+        }
+        incidents
     }
 
     pub(crate) const fn mark_changed(&mut self) {
@@ -356,11 +367,19 @@ impl Incidents {
     }
 
     fn persist_notified(&self, out: &mut Outbox) {
-        out.output(Output::KeepNotified(self.notified.values().cloned().collect()));
+        let mut stored = Vec::new();
+        for list in self.notified.values() {
+            let names = list.open.iter().filter_map(|(digest, _)| Some((*digest, self.names.get(digest)?.clone())));
+            stored.push(StoredNotified { list: list.clone(), names: names.collect() });
+        }
+        out.output(Output::KeepNotified(stored));
     }
 
     /// Called about once a second.
-    pub(crate) fn tick(&mut self, cx: Context<'_>, scheduler: &mut Scheduler) {
+    pub(crate) fn tick(&mut self, cx: Context<'_>, records: &RecordStore, scheduler: &mut Scheduler) {
+        if self.next_naming <= cx.now.at {
+            self.update_names(cx, records, &mut scheduler.out);
+        }
         self.is_changed |= self.is_timed;
         self.track_majority(cx);
         // A reload or an upgrade may have ended a notifier.

@@ -1,20 +1,33 @@
 //! Finds out what the entries in the lists of incidents are about.
 //!
-//! A list has only digests, so a node tries all names that it knows. It keeps those that match, because it must still end an
+//! A list has only digests, so a node tries all names that it knows. It persists those that match, because it must still end an
 //! incident when its subject has left the config. An entry that it cannot name stays as it is: a later release may have made it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::Incidents;
 use super::subject::Subject;
 use crate::cluster::known::Known;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::records::RecordStore;
+use crate::node::effect::Outbox;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Receipt;
 use crate::protocol::reports::{Reported, SubjectNames};
 use crate::types::name::HandlerName;
 
+/// A node that sends no notices tries an unnamed entry again after this time.
+const RETRY: Duration = Duration::from_secs(15);
+
 impl Incidents {
+    pub(super) fn update_names(&mut self, cx: Context<'_>, records: &RecordStore, out: &mut Outbox) {
+        self.next_naming = cx.now.at + RETRY;
+        if self.name_subjects(cx.known, records) {
+            self.persist_notified(out);
+        }
+    }
+
     /// Names the entries that are new, and forgets those that are gone. Returns whether it has named any.
     pub(super) fn name_subjects(&mut self, known: &Known, records: &RecordStore) -> bool {
         let entries = self.notified.values().flat_map(|list| &list.open).filter(|(_, it)| !it.is_tombstone);

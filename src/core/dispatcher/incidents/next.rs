@@ -15,7 +15,12 @@ use crate::types::status::{Chat, Incident, ProblemKind};
 
 impl Incidents {
     /// The next notice of `handler`, if this node is its runner.
-    pub(super) fn assess(&mut self, sources: Sources<'_>, scheduler: &Scheduler, handler: &Handler) -> Option<Notice> {
+    pub(super) fn assess(
+        &mut self,
+        sources: Sources<'_>,
+        scheduler: &mut Scheduler,
+        handler: &Handler,
+    ) -> Option<Notice> {
         let Sources { cx, records: store, turns } = sources;
         let Context { known, facts, .. } = cx;
         let key = ScopeKey { handler: handler.name.clone(), app: None };
@@ -37,7 +42,7 @@ impl Incidents {
             return None;
         }
 
-        self.name_subjects(known, store);
+        self.update_names(cx, store, &mut scheduler.out);
         let maintained = store.maintained(known).into_iter().flat_map(Records::by_state);
         let (records, others): (Vec<_>, Vec<_>) = maintained.partition(Records::is_dns);
         let notified = self.notified.get(&ShortDigest::of_name(&handler.name));
@@ -49,6 +54,8 @@ impl Incidents {
             records: &records,
             without_records: &others,
             subjects: self.subjects(&handler.name, &open),
+            names: &self.names,
+            found: BTreeSet::new(),
             open,
             tombstones: tombstones.into_keys().collect(),
             recent: self.recent.keys().collect(),
@@ -68,7 +75,7 @@ impl Incidents {
         };
         let concerns =
             |it: &NodeName| (!is_subject || *it == known.settings.name) && (handler.apps.is_empty() || has_app(it));
-        let apps = || known.view.all_apps().filter(|app| handler.sees(app));
+        let apps = || known.view.apps().filter(|app| handler.sees(app));
         // After a restart of all nodes, a server that has not returned is known by its name alone.
         let unseen = facts.unseen.iter().map(|(name, _)| (name, None)).filter(|_| !known.awaits_returns);
         let all = known.view.members().iter().map(|(name, member)| (name, Some(member))).chain(unseen);
@@ -92,10 +99,7 @@ impl Incidents {
                 None
             }
             Incident::Updates => assessment.updates(),
-            Incident::Fallback => apps()
-                .filter(|app| !known.view.claims(app).is_empty())
-                .map(|app| assessment.fallback(app))
-                .fold(None, Option::or),
+            Incident::Fallback => apps().map(|app| assessment.fallback(app)).fold(None, Option::or),
             Incident::Primary => apps().map(|app| assessment.primary(app)).fold(None, Option::or),
             Incident::Shared => apps().map(|app| assessment.shared_failure(app)).fold(None, Option::or),
             Incident::Server => {
@@ -119,6 +123,7 @@ impl Incidents {
         let switches = self.notifiers.get(&handler.name).into_iter().flat_map(|it| &it.switches);
         let first = first.or_else(|| switches.filter(|_| !is_subject).find_map(|app| assessment.switch(app)));
         let first = first.or_else(|| assessment.lasting_warnings(concerns));
+        let first = first.or_else(|| assessment.vanished());
         let waiting = assessment.waiting;
         let has_failure = store.failing(known).next().is_some();
         self.is_timed |= has_failure || !waiting.is_empty();

@@ -23,8 +23,7 @@ impl Assessment<'_> {
         let passing = claims.iter().filter(|(_, claim)| follows_primary && claim.standing == AppCondition::Up);
         let passing: Vec<_> = passing.map(|(server, _)| server).collect();
         let finding = match passing.len() {
-            _ if claims.is_empty() && !self.cx.facts.unseen.is_empty() => Finding::Unknown,
-            count if claims.is_empty() || count == 1 || !follows_primary => Finding::WORKING,
+            count if count == 1 || !follows_primary => Finding::WORKING,
             // The only server of an application takes its turn without a successor.
             _ if claims.keys().all(|server| is_part_of_turn(known, server, Cause::Stop)) => Finding::Unknown,
             0 => Finding::Failing(Grade::Usual, MAX_SWITCHOVER),
@@ -43,7 +42,6 @@ impl Assessment<'_> {
 
         let (names, update) = (wording::servers(&passing), if change.state == "update" { "Update: " } else { "" });
         let text = match passing.len() {
-            _ if claims.is_empty() => format!("All clear: no server has {app} any more."),
             _ if !follows_primary => format!("All clear: {app} no longer has the primary mode."),
             0 => format!("{update}{app} has no primary: no server in service passes its check."),
             1 => format!("All clear: {names} is the only primary of {app}."),

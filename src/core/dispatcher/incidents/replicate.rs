@@ -164,6 +164,7 @@ impl Incidents {
         if known.settings.handlers.iter().any(is_shared) && (oldest..LAST_EPOCH).contains(&theirs.epoch) {
             self.notified.insert(theirs.handler, self.with_lone_incidents(known, theirs));
             self.is_changed = true;
+            self.next_naming = Instant::default();
             self.persist_notified(out);
         }
     }

@@ -23,10 +23,7 @@ impl Assessment<'_> {
                 )
             }
             (None, Some(sentences)) if !sentences.is_empty() => (Finding::WORKING, sentences.join(" ")),
-            (None, Some(_)) if !has_records => (
-                Finding::WORKING,
-                "Update: picored no longer maintains the name that resolved to a removed address.".into(),
-            ),
+            (None, Some(_)) if !has_records => return None,
             _ => (Finding::Unknown, String::new()),
         };
         Some(self.compare([(Subject::Served, finding)])?.notice(&text))

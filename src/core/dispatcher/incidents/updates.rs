@@ -16,7 +16,8 @@ impl Assessment<'_> {
         let all = self.records.iter().chain(self.without_records);
         let mut seen: Vec<_> = all.filter(|records| self.handler.sees(&records.scope.1)).collect();
         let mut findings: Vec<_> = seen.iter().map(|it| (subject(it), self.update_finding(it))).collect();
-        findings.sort_by_key(|(subject, it)| (subject.digest(&self.handler.name), matches!(it, Finding::Unknown)));
+        // The names of one handler come in parts, and a part that fails decides.
+        findings.sort_by_key(|(subject, it)| (subject.clone(), matches!(it, Finding::Unknown)));
         findings.dedup_by(|a, b| a.0 == b.0);
         let mut change = self.compare(findings)?;
 
@@ -25,12 +26,11 @@ impl Assessment<'_> {
             .map(|subjects| Vec::from_iter(seen.iter().copied().filter(|it| subjects.contains(&subject(it)))));
         let is_unsettled = !change.remaining.is_empty() || changed.iter().any(|records| self.is_changing(records));
         let text = if change.is_failure {
-            change.state = "open";
             wording::update_failure(self.cx, &changed)
         } else if is_unsettled && self.may_wait(None) {
             return None;
         } else {
-            wording::update_recovery(self.cx.known, &changed, &remaining)
+            wording::update_recovery(self.cx.known, &changed, (change.state != "resolved").then_some(&remaining[..]))
         };
 
         if !changed[0].is_dns() {

@@ -263,18 +263,19 @@ pub(super) fn fallback(known: &Known, app: &AppName, active: Option<&[Endpoint]>
     if records.is_empty() { state + "." } else { format!("{state}: {}.", contents(known, records)) }
 }
 
-/// Describes handlers that work again, while those of `left` do not yet.
-pub(super) fn update_recovery(known: &Known, records: &[&Records<'_>], left: &[&Records<'_>]) -> String {
+/// Describes handlers that work again, while those of `left` do not yet. That is `None` if the incident is over.
+pub(super) fn update_recovery(known: &Known, records: &[&Records<'_>], left: Option<&[&Records<'_>]>) -> String {
     let works = if records.iter().all(|it| it.is_dns()) {
         format!("DNS updates work again: {}", contents(known, records))
     } else {
         format!("updates work again for {}", names(records))
     };
     match left {
-        [] if records.iter().any(|it| it.is_unproven()) => {
+        None if records.iter().any(|it| it.is_unproven()) => {
             format!("Update: nothing is left to change for {}, but {UNPROVEN}.", names(records))
         }
-        [] => format!("All clear: {works}."),
-        _ => format!("Update: some {works}. None has succeeded yet for {}.", names(left)),
+        None => format!("All clear: {works}."),
+        Some([]) => format!("Update: some {works}. Others have not run since they failed."),
+        Some(left) => format!("Update: some {works}. None has succeeded yet for {}.", names(left)),
     }
 }

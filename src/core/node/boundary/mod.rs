@@ -22,7 +22,7 @@ use crate::protocol::feed::StoredFeed;
 use crate::protocol::identity::Place;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Receipt;
-use crate::protocol::reports::Notified;
+use crate::protocol::reports::StoredNotified;
 use crate::protocol::route::Connection;
 use crate::protocol::turn::StoredTurns;
 use crate::protocol::values::Store;
@@ -277,7 +277,7 @@ pub enum Output {
     /// Keep exactly these receipts of what was published last for the next start.
     KeepReceipts(Vec<Receipt>),
     /// Keep exactly these lists of reported incidents for the next start.
-    KeepNotified(Vec<Notified>),
+    KeepNotified(Vec<StoredNotified>),
     /// Persist all feeds of this node. Nothing waits for the disk.
     PersistFeeds(Vec<StoredFeed>),
     /// Persist exactly these inputs of managed files for the next start.

@@ -7,7 +7,7 @@ use crate::dispatcher::stored_delivery::StoredDelivery;
 use crate::protocol::feed::StoredFeed;
 use crate::protocol::identity::Place;
 use crate::protocol::receipt::Receipt;
-use crate::protocol::reports::Notified;
+use crate::protocol::reports::StoredNotified;
 use crate::protocol::restart::RestartNote;
 use crate::protocol::turn::StoredTurns;
 use crate::protocol::values::Store;
@@ -31,7 +31,7 @@ pub struct Stored {
     /// The receipts from when this node last ran, as [`Output::KeepReceipts`](super::Output::KeepReceipts) gave it.
     pub receipts: Vec<Receipt>,
     /// The incidents that notifiers have reported, as [`Output::KeepNotified`](super::Output::KeepNotified) gave them.
-    pub notified: Vec<Notified>,
+    pub notified: Vec<StoredNotified>,
     /// The feeds, as [`Output::PersistFeeds`](super::Output::PersistFeeds) gave them.
     pub feeds: Vec<StoredFeed>,
     /// The inputs of managed files, as [`Output::PersistProven`](super::Output::PersistProven) gave them.

@@ -17,11 +17,13 @@ mod visits;
 
 use std::time::Duration;
 
+use picored_core::membership::ablation::{Safeguard, Safeguards};
 use picored_core::types::event::EventKind;
 use picored_sim::Template;
 
 use self::events::{Event, HOUR, Life};
 use self::layout::Layout;
+use self::retirement::Method;
 use crate::known::{assert_none, storms};
 use crate::setting::{number, secs};
 
@@ -123,4 +125,12 @@ fn control_with_a_record_that_never_changes() {
     life.site.simulation.handlers.is_provider_down = true;
     life.finish();
     assert_noticed(&life, "lost visits");
+}
+
+#[test]
+fn control_with_servers_that_do_not_wait_for_the_config_of_a_straggler() {
+    let mut life = planted(Layout::Three, |_| {});
+    life.site.simulation.safeguards = Safeguards::without(Safeguard::UnseenConfigs);
+    life.retire(Event::RetiredZone, Method::Straggler);
+    assert_noticed(&life, "false all-clear");
 }
