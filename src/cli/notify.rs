@@ -72,7 +72,7 @@ pub(super) fn run(Args { verb: Verb::Test(args) }: &Args) -> anyhow::Result<Exit
 
             if let Some(wait) = run.notify_after_ms.map(Duration::from_millis) {
                 let line = format!(
-                    "{}: trouble that picored has covered waits {} (`notify_after`)",
+                    "{}: while a published server works, alerts wait {} (`notify_after`)",
                     run.handler,
                     Spoken(wait)
                 );

@@ -219,7 +219,7 @@ impl Chat {
             setting(if service.usual_url().is_some() { "api" } else { "url" }, self.own_url()),
             service.id().map(|(key, _)| setting(key, id.as_deref())).unwrap_or_default(),
             setting("token_file", secret_file.as_ref().map(|file| file.to_string_lossy()).as_deref()),
-            "# While the other servers cover a failure, report it only after it has lasted this long.\n".to_owned(),
+            "# While a published server works, report a failure only after it has lasted this long.\n".to_owned(),
             format!("{off}notify_after = \"5m\"\n"),
             self.access().lines(),
         ]

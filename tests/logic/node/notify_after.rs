@@ -1,4 +1,4 @@
-//! With `notify_after`, covered trouble pages only when it lasts. Trouble without cover pages as quickly as without the key.
+//! With `notify_after`, trouble pages only when it lasts, unless no published server works or the one active server fails.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -105,24 +105,82 @@ fn outages_are_summed_over_an_hour() {
     }
 }
 
+type Fault = fn(&mut Net);
+
+fn fail(net: &mut Net) {
+    net.set_apps(0, false);
+}
+
+fn stuck(net: &mut Net) {
+    break_provider(net);
+    fail(net);
+}
+
+fn held(net: &mut Net) {
+    net.with_node(0, |node, now| node.hold(now, &"web1".parse().unwrap(), None)).unwrap();
+    fail(net);
+}
+
+fn fail_both(net: &mut Net) {
+    (0..2).for_each(|slot| net.set_apps(slot, false));
+}
+
+#[test]
+fn trouble_waits_while_a_published_server_works() {
+    let cases: [(&str, &[u8], Fault); 5] = [
+        ("failed removal", &[], stuck),
+        ("hold", &[], held),
+        ("failed primary", &[1, 2], fail),
+        ("dead primary", &[1, 2], |net| net.kill(0)),
+        ("split", &[1, 2], split),
+    ];
+    for (name, priorities, fault) in cases {
+        let mut net = pair_with(1, WAIT, priorities, Mode::All);
+        fault(&mut net);
+        assert_eq!(pages(&mut net, 290), NONE, "{name}");
+        assert!(pages(&mut net, 50).contains(&"server/web1".into()), "{name}");
+    }
+}
+
+#[test]
+fn shared_failure_pages_only_when_it_lasts() {
+    let mut net = pair(1);
+    for (rounds, is_paged) in [(2, false), (12, true)] {
+        for slot in [0, 1].repeat(rounds) {
+            net.set_errors(slot, 1.0);
+            net.run(25_000);
+            net.set_errors(slot, 0.0);
+            net.run(3000);
+        }
+        assert_eq!(pages(&mut net, 600).contains(&"shared/www".into()), is_paged);
+    }
+}
+
+#[test]
+fn lost_majority_waits_only_while_a_published_server_works() {
+    for (works, quiet) in [(true, 290), (false, 25)] {
+        let mut net = Net::with_chat(1, WAITS);
+        (1..3).for_each(|slot| net.kill(slot));
+        net.set_apps(0, works);
+        assert_eq!(pages(&mut net, quiet), NONE);
+        assert_eq!(pages(&mut net, 50), ["majority/web1"]);
+    }
+}
+
 #[test]
 fn trouble_without_cover_pages_as_quickly_as_without_the_key() {
-    type Fault = fn(&mut Net);
-    let fail: Fault = |net| net.set_apps(0, false);
-    let stuck: Fault = |net| {
-        break_provider(net);
-        net.set_apps(0, false);
-    };
-    let held: Fault = |net| {
-        net.with_node(0, |node, now| node.hold(now, &"web1".parse().unwrap(), None)).unwrap();
-        net.set_apps(0, false);
-    };
     let cases: [(&str, &[u8], Mode, Fault); 7] = [
-        ("dead site", &[], Mode::All, |net| (0..2).for_each(|slot| net.set_apps(slot, false))),
-        ("failed removal", &[], Mode::All, stuck),
-        ("hold", &[], Mode::All, held),
-        ("failed primary", &[1, 2], Mode::All, fail),
-        ("dead primary", &[1, 2], Mode::All, |net| net.kill(0)),
+        ("dead site", &[], Mode::All, fail_both),
+        ("failed primary and backup", &[1, 2], Mode::All, fail_both),
+        ("failed takeover", &[1, 2], Mode::All, stuck),
+        ("failed takeover from a dead primary", &[1, 2], Mode::All, |net| {
+            break_provider(net);
+            net.kill(0);
+        }),
+        ("dead primary and failed backup", &[1, 2], Mode::All, |net| {
+            fail_both(net);
+            net.kill(0);
+        }),
         ("failed single", &[], Mode::Single, fail),
         ("dead single", &[], Mode::Single, |net| net.kill(0)),
     ];

@@ -18,6 +18,7 @@ use crate::dispatcher::records::Records;
 use crate::dispatcher::rendezvous;
 use crate::node::effect::FailedRollout;
 use crate::protocol::node_state::ShortDigest;
+use crate::protocol::receipt::Scope;
 use crate::protocol::reports::{Reported, SubjectNames};
 use crate::publisher::governor::Gate;
 use crate::types::event::EventKind;
@@ -89,8 +90,8 @@ pub(super) enum Wait {
     Server(NodeName),
     /// Covered trouble, for `notify_after`.
     Deferred(Subject),
-    /// A failed server that is still in a record.
-    Removal(NodeName),
+    /// A record that is getting a working server.
+    Successor(Scope),
     /// The last notice about a lost member.
     Lost(NodeName),
     /// The servers whose failures a shared one covers.

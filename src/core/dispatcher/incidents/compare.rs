@@ -107,7 +107,8 @@ impl Assessment<'_> {
 
             match finding {
                 Finding::Failing(grade, wait) if is_news(&subject, before, grade) => {
-                    is_failure_due |= self.has_lasted(&subject, true, wait);
+                    let is_deferred = before.is_none() && self.may_defer(&subject);
+                    is_failure_due |= self.has_lasted(&subject, true, wait) && !is_deferred;
                     failed.push((subject, Some(grade)));
                 }
                 Finding::Working(wait) if before.is_some() => {

@@ -1,11 +1,12 @@
-//! Whether an incident may wait for the handler's `notify_after`, because picored has the trouble covered.
+//! Whether an incident may wait for the handler's `notify_after`.
 //!
-//! An application has cover while its confirmed records send visitors to its usual servers, and these work. Only the opening of
-//! an incident waits, so trouble that ends in time has no all-clear either.
+//! It may, unless no published server works, or the one active server of the mode `single` or `primary` has failed. Only the
+//! opening of an incident waits, so trouble that ends in time has no all-clear either.
 
 use super::assess::{Assessment, MAX_WAIT, Wait};
 use super::condition::{Cause, Condition, Health, Obstacle};
 use super::subject::Subject;
+use super::wording;
 use crate::config::Mode;
 use crate::dispatcher::records::Records;
 use crate::types::name::AppName;
@@ -20,23 +21,28 @@ impl Assessment<'_> {
     pub(super) fn may_defer_failures(&mut self, conditions: &[&Condition<'_>]) -> bool {
         let mut may_defer = conditions.iter().any(|it| it.has_failed());
         for condition in conditions.iter().filter(|it| it.has_failed()) {
-            may_defer &= self.may_defer(trouble(condition), condition.app);
+            may_defer &= self.may_defer(&trouble(condition));
             // An overdue server has had its time already.
             may_defer &= !self.was_replaced(condition) && !self.cx.known.is_overdue(condition.server);
         }
         may_defer
     }
 
-    /// Whether the notice of `trouble` may still wait. Without `app`, all published applications need cover.
-    pub(super) fn may_defer(&mut self, trouble: Subject, app: Option<&AppName>) -> bool {
-        if self.handler.notify_after.is_zero() {
+    /// Whether the first notice about `subject` may still wait. One without an application needs cover for all of them.
+    pub(super) fn may_defer(&mut self, subject: &Subject) -> bool {
+        // A risk pages nobody, and has a longer wait of its own.
+        if self.handler.notify_after.is_zero() || subject.cause() == Some(wording::RISK) {
             return false;
         }
 
-        // `troubles` does not know the servers that this node has not seen since it started.
-        let total = self.troubles.total(&trouble, self.cx.now.at);
-        let lasted = total.max(self.waited(Wait::Deferred(trouble)));
-        lasted < self.handler.notify_after && self.has_cover(app)
+        let mut lasted = self.troubles.total(subject, self.cx.now.at);
+        // `troubles` knows neither all kinds, nor the servers that this node has not seen since it started.
+        let waited = self.waited(Wait::Deferred(subject.clone()));
+        // A shared failure outlasts its last failed check by minutes, and that time must not count.
+        if !matches!(subject, Subject::Shared(_)) {
+            lasted = lasted.max(waited);
+        }
+        lasted < self.handler.notify_after && self.has_cover(subject.app())
     }
 
     /// A sentence for a failure that has outlasted the wait, to be appended to another. Empty for any other.
@@ -49,54 +55,46 @@ impl Assessment<'_> {
     }
 
     fn has_cover(&mut self, app: Option<&AppName>) -> bool {
-        let all = self.records.iter().chain(self.without_records);
-        let concerned: Vec<_> = all.filter(|it| it.has_receipts && app.is_none_or(|app| it.scope.1 == *app)).collect();
+        let mut concerned: Vec<_> = self.records.iter().chain(self.without_records).collect();
+        concerned.retain(|it| {
+            it.published().is_some() && app.map_or(self.handler.sees(&it.scope.1), |app| it.scope.1 == *app)
+        });
 
         let mut has_cover = !concerned.is_empty();
         for records in concerned {
-            has_cover &= self.serves_visitors(records);
-            has_cover &= !self.uses_backup(&records.scope.1);
+            has_cover &= self.cx.facts.governor.fallback(&records.scope.1).is_none() && self.serves_visitors(records);
         }
         has_cover
     }
 
-    /// Whether `records` have a working server, and any other one in them is just being removed.
+    /// Whether `records` have a working server, or are just getting one, as when a backup takes over.
     fn serves_visitors(&mut self, records: &Records<'_>) -> bool {
-        let cx = self.cx;
-        let members = cx.known.view.members().iter().map(|(name, member)| (name, Some(member)));
+        let (cx, app) = (self.cx, &records.scope.1);
+        let members = cx.known.view.members().iter().filter(|(_, member)| member.apps.contains_key(app));
         let unseen = cx.facts.unseen.iter().map(|(name, _)| (name, None));
+        let closed = cx.known.closed_ports();
 
-        let (mut has_working, mut has_stuck) = (false, false);
-        for (server, member) in members.chain(unseen) {
-            if records.has(cx.known, server) != Some(true) && !records.is_unconfirmed(server) {
-                continue;
-            }
-
+        let (mut has_successor, mut is_switching) = (false, false);
+        for (server, member) in members.map(|(name, member)| (name, Some(member))).chain(unseen) {
             let only = std::slice::from_ref(records);
-            let condition = Condition::of(cx, (only, self.dead), (server, member), Some(&records.scope.1));
-            match (condition.health, condition.obstacle) {
-                (Health::Up | Health::Unknown | Health::Down(Cause::Link(_)), _) => {
-                    has_working |= !records.is_unconfirmed(server);
+            let condition = Condition::of(cx, (only, self.dead), (server, member), Some(app));
+            let works = match condition.health {
+                Health::Up | Health::Unknown => !closed.iter().any(|it| it.server == *server && it.app == *app),
+                Health::Down(Cause::Link(_)) => true,
+                // In a split, the primary undoes its removal by the backup, which a dead server could not do.
+                Health::Down(Cause::Unreachable) => {
+                    self.troubles.was_removed(&trouble(&condition)) && !cx.facts.governor.is_published(app, server)
                 }
-                (_, Some(Obstacle::Pending)) => has_stuck |= self.waited(Wait::Removal(server.clone())) >= MAX_WAIT,
-                _ => has_stuck = true,
+                Health::Down(_) | Health::Standby => false,
+            };
+            if works && records.has(cx.known, server) == Some(true) {
+                return true;
             }
-        }
-        has_working && !has_stuck
-    }
 
-    /// Whether the fallback of `app` is in force, or a server is published that would not be if all were healthy.
-    fn uses_backup(&self, app: &AppName) -> bool {
-        let governor = self.cx.facts.governor;
-        if governor.fallback(app).is_some() {
-            return true;
+            has_successor |= works && condition.health == Health::Up;
+            is_switching |= condition.obstacle == Some(Obstacle::Pending);
         }
-
-        let Some(policy) = governor.policy(app).filter(|policy| policy.mode == Mode::All) else { return false };
-        governor.published(app).any(|server| {
-            let preferred = policy.priorities.values().filter(|other| **other < policy.priority(server));
-            preferred.count() >= policy.min_up.max(1)
-        })
+        has_successor && is_switching && self.waited(Wait::Successor(records.scope.clone())) < MAX_WAIT
     }
 
     /// Whether only one server is published at a time, and this one may have been it.

@@ -38,10 +38,6 @@ impl Assessment<'_> {
             _ => Finding::Failing(Grade::Usual, LASTING_SYMPTOM),
         };
         let change = self.compare([(Subject::Intermittent(server.clone()), finding)])?;
-        if change.is_failure && apps.iter().all(|app| self.may_defer(Subject::Intermittent(server.clone()), Some(app)))
-        {
-            return None;
-        }
 
         let text = if change.is_failure { warning(server, &apps) } else { self.steady_again(server, member) };
         Some(change.notice(&text))

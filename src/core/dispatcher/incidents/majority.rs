@@ -66,6 +66,18 @@ fn reached_count(known: &Known) -> usize {
     known.view.members().values().filter(|member| answers(member)).count()
 }
 
+/// Whether each record, as it was last confirmed, has a server that this node knows to work.
+fn reaches_published_server(Sources { cx, records, .. }: Sources<'_>, handler: &Handler) -> bool {
+    let (known, reached) = (cx.known, Sides::of(cx).reached);
+    let mut all: Vec<_> = records.maintained(known).into_iter().flat_map(Records::by_state).collect();
+    all.retain(|it| it.published().is_some() && handler.sees(&it.scope.1));
+
+    let works = |it: &Records<'_>| {
+        reached.iter().any(|name| known.serves(name, &it.scope.1) && it.has(known, name) == Some(true))
+    };
+    !all.is_empty() && all.iter().all(works)
+}
+
 /// The servers that count for the majority, as this node sees them.
 struct Sides<'a> {
     reached: Vec<&'a NodeName>,
@@ -141,6 +153,10 @@ impl Incidents {
         if known.seen.at.since(since) < wait || known.is_leaving || scheduler.versions.is_loading(&handler.name) {
             return None;
         }
+        if !is_open && known.seen.at.since(since) < handler.notify_after && reaches_published_server(sources, handler) {
+            return None;
+        }
+
         let own = &known.settings.name;
         let (state, text) = match is_open {
             true => ("resolved", format!("All clear: {own} is part of a majority again, and {} leads.", facts.leader?)),

@@ -1,7 +1,9 @@
 //! Notices about the switches of two servers that cannot reach each other. Each reports its own, as part of the other's incident.
 
 use super::assess::{self, Assessment, Notice, Wait};
+use super::subject::Subject;
 use super::wording;
+use crate::config::Mode;
 use crate::protocol::reports::Reported;
 use crate::types::event::EventKind;
 use crate::types::name::AppName;
@@ -15,13 +17,19 @@ pub(super) fn is_switch(attributes: &[(String, String)]) -> bool {
 
 impl Assessment<'_> {
     /// The notice that this node has taken `app` back from the missing server.
-    pub(super) fn switch(&self, app: &AppName) -> Option<Notice> {
+    pub(super) fn switch(&mut self, app: &AppName) -> Option<Notice> {
         let (known, own) = (self.cx.known, &self.cx.known.settings.name);
         let other = known.absent.as_ref().filter(|_| self.handler.sees(app))?;
         let key = assess::subject(other, Some(app));
         let before = self.open.get(&key).copied();
         // The notice that opens the incident is about to be sent.
         if before.is_none() && self.waiting.contains_key(&Wait::Server(other.clone())) {
+            return None;
+        }
+
+        let has_one_active = self.cx.facts.governor.policy(app).is_some_and(|policy| policy.mode != Mode::All);
+        let has_paged = before.is_some_and(|it| !it.is_planned);
+        if !has_one_active && !has_paged && self.may_defer(&Subject::Server(other.clone(), Some(app.clone()))) {
             return None;
         }
 

@@ -23,6 +23,8 @@ struct History {
     since: Option<Instant>,
     /// Whether the server had visitors when one of the periods began.
     was_published: bool,
+    /// Whether the other one of two servers has been out of all records since it fell silent.
+    was_removed: bool,
 }
 
 #[derive(Debug, Default)]
@@ -51,7 +53,11 @@ impl Troubles {
             if history.since.is_none() {
                 history.since = Some(now);
                 history.was_published |= is_published(sources, &trouble);
+                history.was_removed = false;
             }
+
+            let is_lost = cx.known.lost_peer().is_some_and(|peer| trouble.server() == Some(peer));
+            history.was_removed = is_lost && (history.was_removed || !is_published(sources, &trouble));
         }
     }
 
@@ -60,6 +66,10 @@ impl Troubles {
         let Some(history) = self.0.get(trouble) else { return Duration::ZERO };
         let periods = history.periods.iter().copied().chain(history.since.map(|since| (since, now)));
         periods.map(|(start, end)| now.since(start).min(WINDOW).saturating_sub(now.since(end))).sum()
+    }
+
+    pub(super) fn was_removed(&self, trouble: &Subject) -> bool {
+        self.0.get(trouble).is_some_and(|history| history.was_removed)
     }
 
     /// Whether this node has seen that the server had no visitors when it failed.
@@ -83,6 +93,13 @@ fn current(Sources { cx, records, .. }: Sources<'_>) -> BTreeSet<Subject> {
 
         if member.apps.values().any(|app| app.up && app.symptom == Symptom::Intermittent) {
             found.insert(Subject::Intermittent(server.clone()));
+        }
+    }
+
+    for (app, _) in cx.facts.governor.shared_failures() {
+        if cx.known.view.claims(app).values().any(|it| it.standing.fails_check() || it.symptom == Symptom::Intermittent)
+        {
+            found.insert(Subject::Shared(app.clone()));
         }
     }
 

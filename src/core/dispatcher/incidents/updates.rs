@@ -39,7 +39,7 @@ impl Assessment<'_> {
         Some(Notice { app: Some(changed[0].scope.1.clone()), ..change.notice(&text) })
     }
 
-    fn update_finding(&mut self, records: &Records<'_>) -> Finding {
+    fn update_finding(&self, records: &Records<'_>) -> Finding {
         if records.failure.is_none() {
             return if records.works { Finding::WORKING } else { Finding::Unknown };
         }
@@ -50,8 +50,7 @@ impl Assessment<'_> {
 
         let is_partial = self.records.iter().any(|it| it.scope == records.scope && it.is_up_to_date());
         // A younger failure is only reported along with a lasting one.
-        let is_due = lasting_failure(self.cx.known, records).is_some()
-            && !self.may_defer(subject(records), Some(&records.scope.1));
+        let is_due = lasting_failure(self.cx.known, records).is_some();
         Finding::Failing(
             if is_partial { Grade::Minor } else { Grade::Usual },
             if is_due { Duration::ZERO } else { Duration::MAX },
