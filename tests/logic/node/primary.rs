@@ -11,7 +11,8 @@ use crate::net::{Net, names, node_name, seeds};
 use crate::turns::site;
 
 const SILENCE: [&str; 0] = [];
-const NO_PRIMARY: &str = "www has no primary: no server in service passes its check. www.example.org has web1.";
+const NO_PRIMARY: &str = "www has no primary: no server in service passes its check. www.example.org has web1. \
+                          Unless a standby is promoted automatically, somebody must take over: picored promotes none.";
 
 /// `count` servers with a notifier and a rolling deploy. The first one is the primary.
 fn database(seed: u64, count: usize) -> Net {
@@ -81,6 +82,7 @@ fn no_replica_replaces_a_dead_primary_until_it_is_promoted() {
         net.kill(0);
         let messages = net.messages(120);
         assert!(messages[0].starts_with("www is down on web1: the server is unreachable. web1 is still in DNS"));
+        assert!(messages[0].contains("somebody must take over"));
         assert_eq!(messages[1..], [NO_PRIMARY]);
         assert_eq!((net.record(), net.roles(1)), (names([0]), ["", "web1", "web2 web3"].map(String::from)));
 

@@ -47,7 +47,9 @@ fn a_bad_release_stops_at_one_server_and_a_new_one_repairs_that_first() {
         let [message] = net.chat()[..] else { panic!("{:?}", net.chat()) };
         let reason = "release v2: www is not healthy after 2m: timed out";
         assert!(
-            message.starts_with(&format!("The turn of {name} for a rolling action has failed: {reason}")),
+            message.starts_with(&format!(
+                "The deploy of release v2 has failed on {name}: www is not healthy after 2m: timed out."
+            )),
             "{message}"
         );
         for machine in 0..3 {

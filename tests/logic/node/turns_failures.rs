@@ -31,7 +31,7 @@ fn assert_blocked(net: &mut Net, machines: impl IntoIterator<Item = usize>) {
 }
 
 fn turn_messages(net: &Net) -> Vec<&str> {
-    net.chat().into_iter().filter(|text| text.contains("turn of")).collect()
+    net.chat().into_iter().filter(|text| text.contains("turn of") || text.contains("deploy of")).collect()
 }
 
 #[test]

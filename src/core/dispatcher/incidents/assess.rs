@@ -255,7 +255,7 @@ impl<'a> Assessment<'a> {
         // A notifier may ignore planned work, so a failure among it decides the attributes.
         let failed = new.iter().find(|it| it.has_failed());
         let duration = failed.map(|it| self.duration_sentence(it)).unwrap_or_default();
-        let text = wording::conditions(self.cx.known, &new) + &duration;
+        let text = wording::conditions(self.cx.known, &new) + &duration + self.takeover_sentence(&new);
         Some(Self::notice(kind, "open", &text, failed.unwrap_or(&new[0]), changes))
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::assess::{Assessment, Notice};
 use super::compare::{Finding, Grade};
-use super::condition::Cause;
+use super::condition::{Cause, Condition, Health};
 use super::subject::Subject;
 use super::turns::is_part_of_turn;
 use super::wording;
@@ -15,7 +15,22 @@ use crate::types::name::AppName;
 /// For how long a switchover may leave an application with no primary, or with two.
 const MAX_SWITCHOVER: Duration = Duration::from_secs(30);
 
+const TAKE_OVER: &str = " Unless a standby is promoted automatically, somebody must take over: picored promotes none.";
+
 impl Assessment<'_> {
+    /// A sentence for the death of the only primary, to be appended to another. Empty for any other condition.
+    pub(super) fn takeover_sentence(&self, conditions: &[&Condition<'_>]) -> &'static str {
+        let governor = self.cx.facts.governor;
+        let dead = conditions.iter().filter(|it| it.health == Health::Down(Cause::Unreachable));
+        for (server, app) in dead.filter_map(|it| Some((it.server, it.app?))) {
+            let has_primary = self.cx.known.view.claims(app).values().any(|claim| claim.standing == AppCondition::Up);
+            if governor.follows_primary(app) && governor.is_published(app, server) && !has_primary {
+                return TAKE_OVER;
+            }
+        }
+        ""
+    }
+
     /// The next notice about the primary of `app`.
     pub(super) fn primary(&mut self, app: &AppName) -> Option<Notice> {
         let (known, follows_primary) = (self.cx.known, self.cx.facts.governor.follows_primary(app));
@@ -48,6 +63,7 @@ impl Assessment<'_> {
             _ => format!("{update}{app} has more than one primary: its check passes on {names}."),
         };
         let text = if records.is_empty() { text } else { format!("{text} {}.", wording::contents(known, &records)) };
-        Some(change.notice(&text))
+        let advice = if change.is_failure && passing.is_empty() { TAKE_OVER } else { "" };
+        Some(change.notice(&(text + advice)))
     }
 }

@@ -9,7 +9,7 @@ use super::subject::Subject;
 use super::wording::MAX_NAMES;
 use crate::cluster::known::Known;
 use crate::node::effect::TurnNews;
-use crate::types::name::NodeName;
+use crate::types::name::{NodeName, ValueKey};
 use crate::types::status::{TurnPhase, TurnStatus, TurnWork};
 use crate::types::text::list;
 
@@ -73,9 +73,39 @@ impl Assessment<'_> {
         let waiting =
             if waiting.is_empty() { String::new() } else { format!(" Waiting: {}.", list(&waiting, MAX_NAMES)) };
         let [failure, remedy] = [failure, remedy].map(|text| text.as_deref().unwrap_or_default());
-        format!(
-            "The turn of {server} for {} has failed: {failure}. No other server gets a turn.{waiting} {remedy}",
-            work.noun()
-        )
+        let keys = self.cx.known.work(server).and_then(|it| it.deployed.as_ref()).into_iter().flat_map(|it| it.keys());
+        let keys: Vec<_> = keys.map(ValueKey::as_str).collect();
+        let problem = match failed_deploy(failure, &keys).filter(|_| *work == TurnWork::Action) {
+            Some((release, reason)) => format!("The deploy of {release} has failed on {server}: {reason}"),
+            None => format!("The turn of {server} for {} has failed: {failure}", work.noun()),
+        };
+        format!("{problem}. No other server gets a turn.{waiting} {remedy}")
+    }
+}
+
+/// The release and the reason in the failure that a server gossips, if it begins with one of the `keys` that it deploys.
+fn failed_deploy<'a>(failure: &'a str, keys: &[&str]) -> Option<(&'a str, String)> {
+    let (release, reason) = failure.split_once(": ")?;
+    release.split_once(' ').filter(|(key, _)| keys.contains(key))?;
+
+    let reason = match reason.splitn(4, ": ").collect::<Vec<_>>()[..] {
+        [_handler, action, "failed", error] if action.starts_with("action `") => {
+            format!("the {action} failed ({error})")
+        }
+        _ => reason.to_owned(),
+    };
+    Some((release, reason))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failure_of_a_deploy_is_split_into_release_and_reason() {
+        let failure = "release v9: deploy: action `deploy`: failed: sh exited with 1: disk full";
+        let reason = "the action `deploy` failed (sh exited with 1: disk full)";
+        assert_eq!(failed_deploy(failure, &["release"]), Some(("release v9", reason.into())));
+        assert_eq!(failed_deploy("www is not healthy after 2m: timed out", &["release"]), None);
     }
 }

@@ -96,10 +96,7 @@ async fn a_bad_release_stops_at_one_server_and_the_old_one_repairs_it() {
     // The good turns after the repair add no message.
     let messages = world.chat.until(&site, "All clear").await;
     let [failure, clear] = &messages[..] else { panic!("{messages:#?}") };
-    assert!(
-        failure.starts_with(&format!("The turn of {victim} for a rolling action has failed: release bad: www is")),
-        "{failure}"
-    );
+    assert!(failure.starts_with(&format!("The deploy of release bad has failed on {victim}: www is")), "{failure}");
     assert_eq!(*clear, format!("All clear: the turn of {victim} has ended."));
 }
 
