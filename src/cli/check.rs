@@ -16,7 +16,7 @@ use super::common::arguments::UsageError;
 use super::common::output;
 use crate::apply;
 use crate::checks::Prober;
-use crate::diagnostics::config_lint::named_files;
+use crate::diagnostics::config_lint::{named_files, pager};
 use crate::handler::{self, Secrets};
 use crate::net::tls::Tls;
 use crate::storage::config_file::{self, DropIns, Sources};
@@ -159,7 +159,11 @@ fn check(args: &Args, Report { errors, warnings, .. }: &mut Report) -> anyhow::R
         bail!("the config {} has warnings, which --strict does not accept", args.config.display());
     }
     Ok(Outcome::Usable(
-        summary(&config) + &drop_ins(&sources) + &apply::notes(&config) + &super::handler::notes(&config),
+        summary(&config)
+            + &drop_ins(&sources)
+            + &apply::notes(&config)
+            + &super::handler::notes(&config)
+            + pager::note(&config.handlers),
     ))
 }
 

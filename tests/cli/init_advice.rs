@@ -102,6 +102,7 @@ fn covered_trouble_waits_for_a_pager_and_a_chat_gets_the_comment() {
         let output = init(dir.path(), "", &Vec::from_iter(flags.split(' ')));
         assert!(output.status.success(), "{output:?}");
 
+        assert_eq!(String::from_utf8_lossy(&output.stdout).contains("need a chat too"), chat == "pagerduty");
         assert_eq!(written(dir.path()).handlers[0].notify_after.as_secs(), seconds);
         assert!(fs::read_to_string(dir.path().join("p.toml")).unwrap().contains("notify_after = \"5m\"\n"));
     }

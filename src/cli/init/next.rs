@@ -8,8 +8,10 @@ use picored_core::config::Config;
 use rustix::fs::{Access, access};
 
 use super::answers::{Answers, Check, NONE, PAGE, PORT, address_of, target};
+use super::chat::ChatService;
 use super::{Args, KEY, service};
 use crate::cli::common::quoting::shell_word;
+use crate::diagnostics::config_lint::pager;
 use crate::storage::config_file::USUAL;
 
 /// How this server is started.
@@ -72,6 +74,9 @@ pub(super) fn here(args: &Args, answers: &Answers, here: &Here) -> String {
     if answers.chat.is_some() {
         let config = if args.out == Path::new(USUAL) { String::new() } else { format!(" --config {config}") };
         text += &format!("then send a test message to the chat: {sudo}{picored} notify test{config}\n");
+    }
+    if answers.chat.as_ref().is_some_and(|chat| matches!(chat.service, ChatService::PagerDuty)) {
+        text += pager::NOTE;
     }
     text
 }

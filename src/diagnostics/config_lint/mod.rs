@@ -11,6 +11,7 @@ mod fallback;
 mod grants;
 mod managed;
 pub(crate) mod named_files;
+pub(crate) mod pager;
 mod quotas;
 mod records;
 mod script;

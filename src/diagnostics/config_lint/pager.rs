@@ -1,0 +1,30 @@
+//! Advises a chat beside PagerDuty. This is a note and no warning, because `check --strict` has accepted such configs.
+
+use picored_core::config::{Handler, Source};
+
+pub(crate) const NOTE: &str = "note: warnings and reminders need a chat too, because PagerDuty notifies nobody of them: see \
+                               `picored help notices.pagerduty`\n";
+
+/// The note if PagerDuty is the only service that gets notices, or else nothing.
+pub(crate) fn note(handlers: &[Handler]) -> &'static str {
+    let notifiers = handlers.iter().filter(|it| matches!(&it.source, Source::Builtin(name) if name == "notify"));
+    let services: Vec<_> = notifiers.filter_map(|handler| handler.config.get("service")).collect();
+    if !services.is_empty() && services.iter().all(|service| *service == "pagerduty") { NOTE } else { "" }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn section(service: &str) -> Handler {
+        let text = format!("[[handler]]\nname = 'a'\nsource = 'builtin:notify'\nconfig = {{ service = '{service}' }}");
+        Handler::parse_section(&text).unwrap()
+    }
+
+    #[test]
+    fn only_a_pager_without_a_chat_gets_the_note() {
+        assert_eq!(note(&[section("pagerduty")]), NOTE);
+        assert_eq!(note(&[section("pagerduty"), section("slack")]), "");
+        assert_eq!(note(&[]), "");
+    }
+}
