@@ -1,5 +1,8 @@
-//! The resolver that the nodes ask for the published names. All names have the addresses of all applications.
+//! The resolver that the nodes ask for the published names.
+//!
+//! A name that begins with that of an application has its addresses. Any other name has those of all applications.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -21,6 +24,8 @@ pub struct Resolver {
     pub forced: Option<LookupResult>,
     /// The cached addresses, and when they expire.
     pub cache: (Vec<IpAddr>, Instant),
+    /// The same for the names of further applications.
+    further: BTreeMap<String, (Vec<IpAddr>, Instant)>,
     /// How many lookups it has got.
     pub lookups: usize,
 }
@@ -37,10 +42,16 @@ impl Simulation {
     }
 
     pub(super) fn look_up_record(&mut self, machine: usize, name: String) {
-        let Resolver { forced, cache: (addresses, expires), lookups } = &mut self.resolver;
+        let apps = self.measures.records().keys();
+        let owner = apps.clone().find(|app| name.split('.').next() == Some(app.as_str()));
+        let is_further = owner.is_some() && owner != self.template.apps.first().map(|app| &app.name);
+
+        let Resolver { forced, cache, further, lookups } = &mut self.resolver;
+        let (addresses, expires) = if is_further { further.entry(name.clone()).or_default() } else { cache };
         *lookups += 1;
         if *expires <= self.now {
-            let entries = self.measures.records().keys().flat_map(|app| self.zone.entries(app));
+            let entries =
+                apps.filter(|app| owner.is_none_or(|owner| owner == *app)).flat_map(|app| self.zone.entries(app));
             *addresses = entries.map(|(address, _)| *address).collect();
             *expires = self.now + self.template.handlers.first().map(provider::ttl).unwrap_or_default();
         }
