@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use picored_core::config::{Handler, Mode};
-use picored_core::types::event::RunEnd;
+use picored_core::types::event::{EventKind, RunEnd};
 
 use crate::incidents::Change;
 use crate::net::{Net, chat, names, seeds};
@@ -169,16 +169,12 @@ fn lost_majority_waits_only_while_a_published_server_works() {
 
 #[test]
 fn trouble_without_cover_pages_as_quickly_as_without_the_key() {
-    let cases: [(&str, &[u8], Mode, Fault); 7] = [
+    let cases: [(&str, &[u8], Mode, Fault); 6] = [
         ("dead site", &[], Mode::All, fail_both),
         ("failed primary and backup", &[1, 2], Mode::All, fail_both),
         ("failed takeover", &[1, 2], Mode::All, stuck),
         ("failed takeover from a dead primary", &[1, 2], Mode::All, |net| {
             break_provider(net);
-            net.kill(0);
-        }),
-        ("dead primary and failed backup", &[1, 2], Mode::All, |net| {
-            fail_both(net);
             net.kill(0);
         }),
         ("failed single", &[], Mode::Single, fail),
@@ -203,6 +199,15 @@ fn loss_of_cover_ends_a_wait() {
     assert_eq!(pages(&mut net, 100), NONE);
     net.set_apps(0, false);
     assert_eq!(pages(&mut net, 20), ["server/web1", "server/web2"]);
+}
+
+#[test]
+fn takeover_by_a_failing_backup_pages_as_soon_as_its_check_fails() {
+    let mut net = pair_with(1, WAIT, &[1, 2], Mode::All);
+    fail_both(&mut net);
+    net.kill(0);
+    net.run_until("the check fails", 20_000, |net| net.events(EventKind::AppDown).contains(&(1, "web2".into())));
+    assert_ne!(pages(&mut net, 1), NONE);
 }
 
 #[test]
