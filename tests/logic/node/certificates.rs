@@ -120,8 +120,7 @@ fn removal_of_the_application_ends_the_incident() {
     let mut config = net.running_config(2);
     config.apps.clear();
     net.with_node(2, |node, now| node.reconfigure(now, config)).unwrap();
-    let messages = net.messages(60);
-    assert!(messages.contains(&"All clear: no certificate expires soon for www on web3.".into()), "{messages:?}");
+    assert_eq!(net.messages(60), ["Update: www is no longer configured on web3, so this incident is closed."]);
 }
 
 #[test]
