@@ -1,10 +1,10 @@
-//! With `notify_after`, covered trouble pages only when it lasts. Trouble without cover pages as quickly as without the key.
+//! With `notify_after`, trouble pages only when it lasts, unless no published server works or the one active server fails.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use picored_core::config::{Handler, Mode};
-use picored_core::types::event::RunEnd;
+use picored_core::types::event::{EventKind, RunEnd};
 
 use crate::incidents::Change;
 use crate::net::{Net, chat, names, seeds};
@@ -105,24 +105,78 @@ fn outages_are_summed_over_an_hour() {
     }
 }
 
+type Fault = fn(&mut Net);
+
+fn fail(net: &mut Net) {
+    net.set_apps(0, false);
+}
+
+fn stuck(net: &mut Net) {
+    break_provider(net);
+    fail(net);
+}
+
+fn held(net: &mut Net) {
+    net.with_node(0, |node, now| node.hold(now, &"web1".parse().unwrap(), None)).unwrap();
+    fail(net);
+}
+
+fn fail_both(net: &mut Net) {
+    (0..2).for_each(|slot| net.set_apps(slot, false));
+}
+
+#[test]
+fn trouble_waits_while_a_published_server_works() {
+    let cases: [(&str, &[u8], Fault); 5] = [
+        ("failed removal", &[], stuck),
+        ("hold", &[], held),
+        ("failed primary", &[1, 2], fail),
+        ("dead primary", &[1, 2], |net| net.kill(0)),
+        ("split", &[1, 2], split),
+    ];
+    for (name, priorities, fault) in cases {
+        let mut net = pair_with(1, WAIT, priorities, Mode::All);
+        fault(&mut net);
+        assert_eq!(pages(&mut net, 290), NONE, "{name}");
+        assert!(pages(&mut net, 50).contains(&"server/web1".into()), "{name}");
+    }
+}
+
+#[test]
+fn shared_failure_pages_only_when_it_lasts() {
+    let mut net = pair(1);
+    for (rounds, is_paged) in [(2, false), (12, true)] {
+        for slot in [0, 1].repeat(rounds) {
+            net.set_errors(slot, 1.0);
+            net.run(25_000);
+            net.set_errors(slot, 0.0);
+            net.run(3000);
+        }
+        assert_eq!(pages(&mut net, 600).contains(&"shared/www".into()), is_paged);
+    }
+}
+
+#[test]
+fn lost_majority_waits_only_while_a_published_server_works() {
+    for (works, quiet) in [(true, 290), (false, 25)] {
+        let mut net = Net::with_chat(1, WAITS);
+        (1..3).for_each(|slot| net.kill(slot));
+        net.set_apps(0, works);
+        assert_eq!(pages(&mut net, quiet), NONE);
+        assert_eq!(pages(&mut net, 50), ["majority/web1"]);
+    }
+}
+
 #[test]
 fn trouble_without_cover_pages_as_quickly_as_without_the_key() {
-    type Fault = fn(&mut Net);
-    let fail: Fault = |net| net.set_apps(0, false);
-    let stuck: Fault = |net| {
-        break_provider(net);
-        net.set_apps(0, false);
-    };
-    let held: Fault = |net| {
-        net.with_node(0, |node, now| node.hold(now, &"web1".parse().unwrap(), None)).unwrap();
-        net.set_apps(0, false);
-    };
-    let cases: [(&str, &[u8], Mode, Fault); 7] = [
-        ("dead site", &[], Mode::All, |net| (0..2).for_each(|slot| net.set_apps(slot, false))),
-        ("failed removal", &[], Mode::All, stuck),
-        ("hold", &[], Mode::All, held),
-        ("failed primary", &[1, 2], Mode::All, fail),
-        ("dead primary", &[1, 2], Mode::All, |net| net.kill(0)),
+    let cases: [(&str, &[u8], Mode, Fault); 6] = [
+        ("dead site", &[], Mode::All, fail_both),
+        ("failed primary and backup", &[1, 2], Mode::All, fail_both),
+        ("failed takeover", &[1, 2], Mode::All, stuck),
+        ("failed takeover from a dead primary", &[1, 2], Mode::All, |net| {
+            break_provider(net);
+            net.kill(0);
+        }),
         ("failed single", &[], Mode::Single, fail),
         ("dead single", &[], Mode::Single, |net| net.kill(0)),
     ];
@@ -145,6 +199,15 @@ fn loss_of_cover_ends_a_wait() {
     assert_eq!(pages(&mut net, 100), NONE);
     net.set_apps(0, false);
     assert_eq!(pages(&mut net, 20), ["server/web1", "server/web2"]);
+}
+
+#[test]
+fn takeover_by_a_failing_backup_pages_as_soon_as_its_check_fails() {
+    let mut net = pair_with(1, WAIT, &[1, 2], Mode::All);
+    fail_both(&mut net);
+    net.kill(0);
+    net.run_until("the check fails", 20_000, |net| net.events(EventKind::AppDown).contains(&(1, "web2".into())));
+    assert_ne!(pages(&mut net, 1), NONE);
 }
 
 #[test]

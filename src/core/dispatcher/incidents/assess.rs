@@ -6,7 +6,8 @@ use std::time::Duration;
 use super::condition::{Cause, Condition, Health, Obstacle};
 use super::departures::Departures;
 use super::outages::Outages;
-use super::troubles::{Trouble, Troubles};
+use super::subject::Subject;
+use super::troubles::Troubles;
 use super::turns::is_part_of_turn;
 use super::warnings::WarningTimes;
 use super::wording::{self, Attributes};
@@ -17,7 +18,8 @@ use crate::dispatcher::records::Records;
 use crate::dispatcher::rendezvous;
 use crate::node::effect::FailedRollout;
 use crate::protocol::node_state::ShortDigest;
-use crate::protocol::reports::Reported;
+use crate::protocol::receipt::Scope;
+use crate::protocol::reports::{Reported, SubjectNames};
 use crate::publisher::governor::Gate;
 use crate::types::event::EventKind;
 use crate::types::name::{AppName, NodeName};
@@ -54,6 +56,11 @@ pub(super) struct Assessment<'a> {
     /// What the publishers outside DNS maintain.
     pub(super) without_records: &'a [Records<'a>],
     pub(super) open: BTreeMap<ShortDigest, Reported>,
+    /// The subjects of those entries, as far as this node can name them.
+    pub(super) subjects: BTreeSet<Subject>,
+    pub(super) names: &'a BTreeMap<ShortDigest, SubjectNames>,
+    /// The open subjects for which a kind has had a finding so far.
+    pub(super) found: BTreeSet<Subject>,
     /// The removals of servers that were lately reported.
     pub(super) tombstones: BTreeSet<ShortDigest>,
     /// The servers that have lately stopped, or whose applications have lately gone down.
@@ -68,34 +75,28 @@ pub(super) struct Assessment<'a> {
     /// Whether the handler gets warnings and reminders.
     pub(super) wants_warnings: bool,
     /// Since when notices have waited: before and after this assessment.
-    pub(super) waited: BTreeMap<Subject, Instant>,
-    pub(super) waiting: BTreeMap<Subject, Instant>,
+    pub(super) waited: BTreeMap<Wait, Instant>,
+    pub(super) waiting: BTreeMap<Wait, Instant>,
 }
 
 /// What a waiting notice is about.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Subject {
+pub(super) enum Wait {
+    Finding {
+        subject: Subject,
+        is_failure: bool,
+    },
+    Vanished(Subject),
     Server(NodeName),
     /// Covered trouble, for `notify_after`.
-    Deferred(Trouble),
-    /// A failed server that is still in a record.
-    Removal(NodeName),
+    Deferred(Subject),
+    /// A record that is getting a working server.
+    Successor(Scope),
     /// The last notice about a lost member.
     Lost(NodeName),
-    Intermittent {
-        server: NodeName,
-        is_open: bool,
-    },
-    Port(NodeName),
-    Primary(AppName),
     /// The servers whose failures a shared one covers.
     Covered,
     Dns,
-    LocalWork,
-    Certificates,
-    Protection {
-        is_open: bool,
-    },
 }
 
 /// The subject of an incident on a server.
@@ -109,7 +110,7 @@ fn key(condition: &Condition<'_>) -> ShortDigest {
 
 impl<'a> Assessment<'a> {
     /// How long a notice about `subject` has waited. Each call continues that wait.
-    pub(super) fn waited(&mut self, subject: Subject) -> Duration {
+    pub(super) fn waited(&mut self, subject: Wait) -> Duration {
         let now = self.cx.known.seen.at;
         let since = self.waited.get(&subject).copied().unwrap_or(now);
         self.waiting.insert(subject, since);
@@ -118,7 +119,7 @@ impl<'a> Assessment<'a> {
 
     /// Whether a notice about a server, or else about DNS, may still wait.
     pub(super) fn may_wait(&mut self, server: Option<&NodeName>) -> bool {
-        self.waited(server.cloned().map_or(Subject::Dns, Subject::Server)) < MAX_WAIT
+        self.waited(server.cloned().map_or(Wait::Dns, Wait::Server)) < MAX_WAIT
     }
 
     /// Whether a change of `records` is under way, or its receipt has not arrived yet.
@@ -254,7 +255,7 @@ impl<'a> Assessment<'a> {
         // A notifier may ignore planned work, so a failure among it decides the attributes.
         let failed = new.iter().find(|it| it.has_failed());
         let duration = failed.map(|it| self.duration_sentence(it)).unwrap_or_default();
-        let text = wording::conditions(self.cx.known, &new) + &duration;
+        let text = wording::conditions(self.cx.known, &new) + &duration + self.takeover_sentence(&new);
         Some(Self::notice(kind, "open", &text, failed.unwrap_or(&new[0]), changes))
     }
 
@@ -310,7 +311,9 @@ impl<'a> Assessment<'a> {
         if is_unsettled && self.may_wait(Some(server)) {
             return None;
         }
-        let changes = over.iter().map(|it| (key(it), None)).collect();
+        // An application that was removed meanwhile ends with the others.
+        let ended = if left.is_empty() { self.open_subjects(server) } else { over.iter().map(|it| key(it)).collect() };
+        let changes = ended.into_iter().map(|subject| (subject, None)).collect();
         // An operator who has rebooted a server for its closed port would take an all-clear for the repair.
         let has_closed_port = self.open.contains_key(&ShortDigest::of_closed_ports(server));
         let is_clear = left.is_empty() && !has_closed_port && over.iter().all(|it| it.obstacle.is_none());
@@ -357,31 +360,6 @@ impl<'a> Assessment<'a> {
             state: "resolved",
             attributes: vec![("cause".into(), "rollout".into()), wording::message(&text)],
             changes: vec![(key(failed), Some(Reported::default()))],
-        })
-    }
-
-    /// The next notice about a fallback that has come into force or ended.
-    pub(super) fn fallback(&mut self) -> Option<Notice> {
-        let (known, governor, all) = (self.cx.known, self.cx.facts.governor, self.records);
-        let is_open = |app: &AppName| !self.open.is_empty() && self.open.contains_key(&ShortDigest::of_choice(app));
-        // A node that has just started does not know yet whether it has ended.
-        let has_changed =
-            |app: &AppName| governor.wanted(app).is_some() && governor.fallback(app).is_some() != is_open(app);
-        let app = known.view.apps().find(|app| self.handler.sees(app) && has_changed(app))?;
-        let records: Vec<_> = all.iter().filter(|it| it.scope.1 == *app && it.has_receipts).collect();
-        if records.iter().any(|it| self.is_changing(it)) && self.may_wait(None) {
-            return None;
-        }
-        let active = governor.fallback(app);
-        let text = wording::fallback(known, app, active, &records);
-        Some(Notice {
-            kind: EventKind::Reconcile,
-            app: Some(app.clone()),
-            server: None,
-            incident: format!("fallback/{app}"),
-            state: if active.is_some() { "open" } else { "resolved" },
-            attributes: vec![("cause".into(), "fallback".into()), wording::message(&text)],
-            changes: vec![(ShortDigest::of_choice(app), active.map(|_| Reported::default()))],
         })
     }
 }

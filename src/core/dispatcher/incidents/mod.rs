@@ -4,18 +4,24 @@
 //! A notice is the difference between the site as it is and the incidents reported so far. It is worded when its run
 //! starts, also for a retry, so it is true when it is sent. All nodes persist the list of reported incidents, and a new
 //! runner continues it (`replicate`).
+//!
+//! Each kind of incident has a file that says what is wrong now, and has the words. `compare` finds the difference, and `vanished`
+//! ends whatever no kind has mentioned. Only `server` (in `assess`), `majority` and `address` have comparisons of their own.
 
 mod address;
 mod alone;
 mod assess;
 mod attributes;
 mod certificates;
+mod compare;
 mod condition;
 mod cover;
 mod departures;
+mod fallback;
 mod intermittent;
 mod local;
 mod majority;
+mod names;
 mod next;
 mod outages;
 mod ports;
@@ -25,18 +31,20 @@ mod reminder;
 mod replicate;
 mod served;
 mod shared;
+mod subject;
 mod switches;
 mod takeover;
 mod troubles;
 mod turns;
 mod updates;
+mod vanished;
 mod warnings;
 mod wording;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use self::assess::{Changes, Notice, Subject};
+use self::assess::{Changes, Notice, Wait};
 use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::facts::Context;
@@ -46,10 +54,10 @@ use crate::dispatcher::scheduler::Scheduler;
 use crate::node::boundary::Output;
 use crate::node::effect::{AddressNews, Outbox, ProtectionNews, TurnNews};
 use crate::protocol::node_state::ShortDigest;
-use crate::protocol::reports::{MAX_OPEN_INCIDENTS, Notified};
+use crate::protocol::reports::{MAX_OPEN_INCIDENTS, Notified, StoredNotified, SubjectNames};
 use crate::types::event::{Event, EventKind, INCIDENT_KINDS, Origin, Outcome};
 use crate::types::name::{AppName, HandlerName, NodeName};
-use crate::types::status::{ProblemKind, ProblemStatus, Warning};
+use crate::types::status::{ProblemKind, ProblemStatus};
 use crate::types::time::{Instant, Now, Wall};
 
 pub(crate) use self::attributes::test_notice;
@@ -79,6 +87,10 @@ pub(crate) struct Incidents {
     dead: BTreeSet<NodeName>,
     /// By handler, for all of this node's handlers that have reported anything.
     notified: BTreeMap<ShortDigest, Notified>,
+    /// What the entries of those lists are about.
+    names: BTreeMap<ShortDigest, SubjectNames>,
+    /// When this node next tries to name the other entries.
+    next_naming: Instant,
     notifiers: BTreeMap<HandlerName, Notifier>,
     majority: majority::Majority,
     outages: outages::Outages,
@@ -105,7 +117,7 @@ enum Draft {
 
 #[derive(Debug, Default)]
 struct Notifier {
-    waiting: BTreeMap<Subject, Instant>,
+    waiting: BTreeMap<Wait, Instant>,
     /// What the current run reports.
     draft: Option<Draft>,
     has_majority_notice: bool,
@@ -122,8 +134,13 @@ struct Notifier {
 }
 
 impl Incidents {
-    pub(crate) fn new(notified: Vec<Notified>) -> Self {
-        Self { notified: notified.into_iter().map(|it| (it.handler, it)).collect(), ..Self::default() }
+    pub(crate) fn new(stored: Vec<StoredNotified>) -> Self {
+        let mut incidents = Self::default();
+        for StoredNotified { list, names } in stored {
+            incidents.notified.insert(list.handler, list);
+            incidents.names.extend(names);
+        }
+        incidents
     }
 
     pub(crate) const fn mark_changed(&mut self) {
@@ -331,9 +348,10 @@ impl Incidents {
         notified.open.splice(..0, changes.into_iter().filter_map(|(subject, reported)| Some((subject, reported?))));
         notified.open.sort_by_key(|(_, reported)| reported.is_tombstone);
         debug_assert!(notified.epoch >= now.wall.0, "a list outranks all that were written before it");
-        if is_full(notified) {
-            let subjects = subjects(known, records);
-            notified.open.retain(|(subject, reported)| reported.is_tombstone || subjects.contains(subject));
+
+        self.name_subjects(known, records);
+        if let Some(full) = self.notified.get_mut(&tag).filter(|it| is_full(it)) {
+            full.open.retain(|(subject, reported)| reported.is_tombstone || self.names.contains_key(subject));
         }
         self.persist_notified(out);
         self.spread_list(known, handler, out);
@@ -349,11 +367,19 @@ impl Incidents {
     }
 
     fn persist_notified(&self, out: &mut Outbox) {
-        out.output(Output::KeepNotified(self.notified.values().cloned().collect()));
+        let mut stored = Vec::new();
+        for list in self.notified.values() {
+            let names = list.open.iter().filter_map(|(digest, _)| Some((*digest, self.names.get(digest)?.clone())));
+            stored.push(StoredNotified { list: list.clone(), names: names.collect() });
+        }
+        out.output(Output::KeepNotified(stored));
     }
 
     /// Called about once a second.
-    pub(crate) fn tick(&mut self, cx: Context<'_>, scheduler: &mut Scheduler) {
+    pub(crate) fn tick(&mut self, cx: Context<'_>, records: &RecordStore, scheduler: &mut Scheduler) {
+        if self.next_naming <= cx.now.at {
+            self.update_names(cx, records, &mut scheduler.out);
+        }
         self.is_changed |= self.is_timed;
         self.track_majority(cx);
         // A reload or an upgrade may have ended a notifier.
@@ -385,32 +411,4 @@ pub(crate) fn sends_notices(cx: Context<'_>, scheduler: &Scheduler) -> bool {
 /// Whether the open incidents of `list` fill its message.
 fn is_full(list: &Notified) -> bool {
     list.open.iter().filter(|(_, reported)| !reported.is_tombstone).count() >= MAX_OPEN_INCIDENTS
-}
-
-/// Everything that can have an incident now.
-fn subjects(known: &Known, records: &RecordStore) -> BTreeSet<ShortDigest> {
-    let servers = known.view.members().iter().flat_map(|(server, member)| {
-        member
-            .apps
-            .keys()
-            .map(Some)
-            .chain([None])
-            .map(move |app| assess::subject(server, app))
-            .chain([ShortDigest::of_fault(server), ShortDigest::of_turn(server), ShortDigest::of_intermittent(server)])
-            .chain([ShortDigest::of_closed_ports(server)])
-            .chain(member.apps.keys().map(move |app| ShortDigest::of_certificate(app, server)))
-    });
-    let fallbacks = known.view.apps().map(ShortDigest::of_choice);
-    servers
-        .chain(fallbacks)
-        .chain([ShortDigest::of_protection()])
-        .chain(known.handlers.notifiers.iter().map(served::subject))
-        .chain(
-            known.handlers.notifiers.iter().flat_map(|name| Warning::all().map(move |it| warnings::subject(name, it))),
-        )
-        .chain(known.view.apps().map(ShortDigest::of_primary))
-        .chain(known.view.apps().map(ShortDigest::of_shared_failure))
-        .chain(known.settings.handlers.iter().map(|handler| ShortDigest::of_refusal(&handler.name)))
-        .chain(records.scopes().map(|(handler, app)| ShortDigest::of_records(*handler, app)))
-        .collect()
 }

@@ -15,7 +15,12 @@ use crate::types::status::{Chat, Incident, ProblemKind};
 
 impl Incidents {
     /// The next notice of `handler`, if this node is its runner.
-    pub(super) fn assess(&mut self, sources: Sources<'_>, scheduler: &Scheduler, handler: &Handler) -> Option<Notice> {
+    pub(super) fn assess(
+        &mut self,
+        sources: Sources<'_>,
+        scheduler: &mut Scheduler,
+        handler: &Handler,
+    ) -> Option<Notice> {
         let Sources { cx, records: store, turns } = sources;
         let Context { known, facts, .. } = cx;
         let key = ScopeKey { handler: handler.name.clone(), app: None };
@@ -36,6 +41,8 @@ impl Incidents {
             self.notifiers.entry(key.handler).or_default().waiting = waited;
             return None;
         }
+
+        self.update_names(cx, store, &mut scheduler.out);
         let maintained = store.maintained(known).into_iter().flat_map(Records::by_state);
         let (records, others): (Vec<_>, Vec<_>) = maintained.partition(Records::is_dns);
         let notified = self.notified.get(&ShortDigest::of_name(&handler.name));
@@ -46,6 +53,9 @@ impl Incidents {
             handler,
             records: &records,
             without_records: &others,
+            subjects: self.subjects(&handler.name, &open),
+            names: &self.names,
+            found: BTreeSet::new(),
             open,
             tombstones: tombstones.into_keys().collect(),
             recent: self.recent.keys().collect(),
@@ -65,27 +75,33 @@ impl Incidents {
         };
         let concerns =
             |it: &NodeName| (!is_subject || *it == known.settings.name) && (handler.apps.is_empty() || has_app(it));
-        let apps = || known.view.all_apps().filter(|app| handler.sees(app));
+        let apps = || known.view.apps().filter(|app| handler.sees(app));
         // After a restart of all nodes, a server that has not returned is known by its name alone.
         let unseen = facts.unseen.iter().map(|(name, _)| (name, None)).filter(|_| !known.awaits_returns);
         let all = known.view.members().iter().map(|(name, member)| (name, Some(member))).chain(unseen);
         let servers = || all.clone().filter(|(it, _)| !is_subject || **it == known.settings.name);
         // The reminder comes first, because any other notice moves the epoch into this week.
-        let reminder = notified.and_then(|list| assessment.reminder(list.epoch, servers()));
+        let reminder = notified.and_then(|list| assessment.reminder(list.epoch));
         // Everything is assessed, so that each wait continues.
         let notices = reported_incidents().into_iter().map(|incident| match incident {
             // Its sender need not be the runner: see `majority`, and `address` for two servers.
             Incident::Majority => None,
             Incident::Address => assessment.closed_ports(concerns),
-            Incident::Updates | Incident::Fallback | Incident::Primary | Incident::Shared | Incident::Served
+            Incident::Updates
+            | Incident::Fallback
+            | Incident::Primary
+            | Incident::Shared
+            | Incident::Served
+            | Incident::Takeover
+            | Incident::Protection
                 if is_subject =>
             {
                 None
             }
             Incident::Updates => assessment.updates(),
-            Incident::Fallback => assessment.fallback(),
+            Incident::Fallback => apps().map(|app| assessment.fallback(app)).fold(None, Option::or),
             Incident::Primary => apps().map(|app| assessment.primary(app)).fold(None, Option::or),
-            Incident::Shared => apps().find_map(|app| assessment.shared_failure(app)),
+            Incident::Shared => apps().map(|app| assessment.shared_failure(app)).fold(None, Option::or),
             Incident::Server => {
                 let down = servers().map(|(name, it)| assessment.server(name, it)).fold(None, Option::or);
                 let down = down.or_else(|| assessment.earlier_departure());
@@ -93,10 +109,12 @@ impl Incidents {
             }
             Incident::Served => assessment.still_served(store.served()),
             Incident::Local => assessment.local_work(concerns),
-            Incident::Turn => assessment.turn(turns, concerns),
+            Incident::Turn => assessment.turns(turns, concerns),
             Incident::Certificate => assessment.certificates(concerns),
-            Incident::Takeover => assessment.takeover().filter(|_| !is_subject),
-            Incident::Protection => assessment.protection(self.protection.as_ref().filter(|_| !is_subject)?),
+            Incident::Takeover => {
+                known.settings.handlers.iter().map(|it| assessment.takeover(it)).fold(None, Option::or)
+            }
+            Incident::Protection => assessment.protection(self.protection.as_ref()),
         });
         let first = notices.fold(reminder, Option::or);
         // A rollback is over when it is reported, so it is no problem.
@@ -105,6 +123,7 @@ impl Incidents {
         let switches = self.notifiers.get(&handler.name).into_iter().flat_map(|it| &it.switches);
         let first = first.or_else(|| switches.filter(|_| !is_subject).find_map(|app| assessment.switch(app)));
         let first = first.or_else(|| assessment.lasting_warnings(concerns));
+        let first = first.or_else(|| assessment.vanished());
         let waiting = assessment.waiting;
         let has_failure = store.failing(known).next().is_some();
         self.is_timed |= has_failure || !waiting.is_empty();

@@ -1,7 +1,8 @@
 //! A storm of ordinary life: what happens to a site that is left alone for a year. It is judged from outside:
 //!
 //! - History leaves no trace: after a calm time the record is complete, and a failure leaves it as fast as in a fresh cluster.
-//! - Each lasting trouble pages, covered trouble within `notify_after` does not, and no alert stays open.
+//! - A dead site and each lasting trouble page, nothing else does, and no alert stays open.
+//! - The simulator's invariants hold.
 //! - Over the whole run, visitors are better off than with a fixed record.
 //!
 //! `PICORED_HOURS` sets the length. A run that is shorter than a year has the year's events closer together.
@@ -10,16 +11,19 @@
 mod events;
 mod layout;
 mod pager;
+mod retirement;
 mod site;
 mod visits;
 
 use std::time::Duration;
 
+use picored_core::membership::ablation::{Safeguard, Safeguards};
 use picored_core::types::event::EventKind;
 use picored_sim::Template;
 
 use self::events::{Event, HOUR, Life};
 use self::layout::Layout;
+use self::retirement::Method;
 use crate::known::{assert_none, storms};
 use crate::setting::{number, secs};
 
@@ -35,10 +39,10 @@ fn storm(layout: Layout) {
 
         let Life { site, skipped, failovers, .. } = life;
         let length = (site.now() + skipped) as f64;
-        let [picored, fixed, instant] = site.visits.each_ref().map(|it| 100.0 - 100.0 * it.lost / length);
+        let [picored, fixed, corrected, instant] = site.visits.each_ref().map(|it| 100.0 - 100.0 * it.lost / length);
         println!(
-            "{layout:?}, seed {seed}, {} hours: served {picored:.3}%, fixed record {fixed:.3}%, instant record {instant:.3}%; \
-             {} pages in {} messages; failovers in {failovers:?} s",
+            "{layout:?}, seed {seed}, {} hours: served {picored:.3}%, fixed record {fixed:.3}%, corrected {corrected:.3}%, \
+             instant {instant:.3}%; {} pages in {} messages; failovers in {failovers:?} s",
             site.now() / HOUR,
             site.pager.pages,
             site.pager.messages
@@ -121,4 +125,12 @@ fn control_with_a_record_that_never_changes() {
     life.site.simulation.handlers.is_provider_down = true;
     life.finish();
     assert_noticed(&life, "lost visits");
+}
+
+#[test]
+fn control_with_servers_that_do_not_wait_for_the_config_of_a_straggler() {
+    let mut life = planted(Layout::Three, |_| {});
+    life.site.simulation.safeguards = Safeguards::without(Safeguard::UnseenConfigs);
+    life.retire(Event::RetiredZone, Method::Straggler);
+    assert_noticed(&life, "false all-clear");
 }
