@@ -146,7 +146,9 @@ pub struct Handlers {
     pub dry_runs: Vec<usize>,
     /// The share of requests that the receiver of webhooks refuses. If there are any, it is also slow.
     pub receiver_failures: f64,
-    /// The events that it has accepted.
+    /// Whether the API of a webhook that reads the health is down. The handler swallows that error.
+    pub is_page_down: bool,
+    /// The events that the receiver has accepted.
     pub received: Vec<Event>,
     /// How the runs of notifiers end, unless they succeed.
     pub chat_end: Option<RunEnd>,

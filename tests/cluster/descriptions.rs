@@ -72,3 +72,38 @@ async fn check_reload_and_approval_print_the_missing_on_line() {
     let text = String::from_utf8([checked.stdout, checked.stderr].concat()).unwrap();
     assert!(text.contains("note: handler pager gets all events") && text.contains(LINE), "{text}");
 }
+
+#[tokio::test]
+async fn new_handler_gets_no_declined_event_from_the_time_before_it_was_loaded() {
+    let site = Site::cold();
+    let mut setup = setup(&site, PAGE.as_bytes(), "").app_checked("{ ttl = '1h' }", "rise = 1");
+    let node = site.start(&setup);
+    node.shows_handler("told", "its version", |shown| shown.version.is_some()).await;
+    order(&node, &["beat", "www"]).await;
+    said(&node, "healthy").await;
+
+    // Only a handler that asks for a request waits for an approval.
+    let held = PAGER.replace("wants: [", "wants: [{ kind: 'http', value: 'POST https://api.invalid/' }, ");
+    for (name, script) in [("free", PAGER), ("held", &held)] {
+        let path = site.path(&format!("{name}.js"));
+        fs::write(&path, script).unwrap();
+        setup = setup.short_handler(&format!("name = '{name}'\nprovider = 'file:{}'", path.display()));
+    }
+    site.write(&setup);
+    order(&node, &["reload"]).await;
+
+    order(&node, &["maintenance", "on"]).await;
+    said(&node, "maintenance").await;
+    node.told(&["maintenance", "off"]).await;
+    order(&node, &["beat", "www"]).await;
+    said(&node, "healthy").await;
+
+    order(&node, &["handler", "approve", "held", &version(held.as_bytes())]).await;
+    order(&node, &["beat", "www", "--fail"]).await;
+    for name in ["free", "held"] {
+        node.shows_handler(name, "one event", |shown| {
+            shown.last.as_ref().is_some_and(|it| it.text == "app-down check;")
+        })
+        .await;
+    }
+}

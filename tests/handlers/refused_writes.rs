@@ -10,7 +10,7 @@ use picored_core::types::event::RunEnd;
 use picored_testkit::http::{Recorder, path, response};
 use picored_testkit::script_engine;
 use picored_testkit::server::Server;
-use picored_testkit::support::{grant, handler, run};
+use picored_testkit::support::{event, grant, handler, run, snapshot};
 
 /// Posts to a server that redirects to `location`, which `fetch` follows with a `GET`.
 async fn post(location: &str, methods: &[&str], publishes: bool) -> RunEnd {
@@ -137,4 +137,15 @@ async fn redirected_write_gets_no_advice_to_grant_the_redirect() {
 
     let granted = post("/login", &["GET", "POST"], false).await;
     assert!(granted.attribute("warning").is_some(), "{granted:?}");
+}
+
+#[tokio::test]
+async fn swallowed_error_counts_as_an_outage_only_if_it_may_pass() {
+    let api = api();
+    for (request, is_outage) in
+        [("GET /503", true), ("GET /unanswered", true), ("GET /404", false), ("PUT /200", false)]
+    {
+        let (_, recorded) = careless(&api.origin(), &[request, "GET /200"]).await.dry_run(event(), snapshot()).await;
+        assert_eq!(recorded.has_met_outage, is_outage, "{request}");
+    }
 }

@@ -1,7 +1,9 @@
 //! What a handler's life cycle and the shell say to each other. The shell compiles, loads and stores.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use crate::config::Handler;
 use crate::permissions::lock::{Consent, Locked, Pin};
 use crate::types::digest::Digest;
 
@@ -36,13 +38,23 @@ pub struct Candidate {
     pub is_of_earlier_source: bool,
     /// Whether it asks for incidents instead of events.
     pub is_notifier: bool,
+    /// Its section, as its description has completed it.
+    pub described: Option<Arc<Handler>>,
 }
 
 impl Candidate {
     /// A component that says nothing of itself and needs no entry in the lock.
     pub fn unpinned(sha256: Digest) -> Self {
         let (pin, grants) = (Pin::new(sha256), BTreeSet::new());
-        Self { pin, grants, is_pinned: false, file: None, is_of_earlier_source: false, is_notifier: false }
+        Self {
+            pin,
+            grants,
+            is_pinned: false,
+            file: None,
+            is_of_earlier_source: false,
+            is_notifier: false,
+            described: None,
+        }
     }
 }
 

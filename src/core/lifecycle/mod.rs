@@ -15,6 +15,7 @@ mod plan;
 mod tests;
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 pub use self::boundary::{
     Authority, Candidate, Change, Event, Origin, Pinning, Refusal, Request, Takeover, Task, Ticket,
@@ -63,6 +64,8 @@ pub enum Output {
         before: Option<Digest>,
         /// Whether it asks for incidents instead of events.
         is_notifier: bool,
+        /// Its section, as its description has completed it.
+        described: Option<Arc<Handler>>,
         /// How the version until now has failed, if that is the reason.
         failure: Option<String>,
     },
@@ -442,8 +445,9 @@ impl Lifecycle {
         };
         self.queue.retain(|request| !matches!(request, Request::Revert(_)));
         cx.start(Task::Switch { kept: running.kept });
+        let described = running.described.clone();
         self.state = State::Running(Box::new(running));
-        cx.out.push(Output::TookOver { takeover, version, before, is_notifier, failure });
+        cx.out.push(Output::TookOver { takeover, version, before, is_notifier, described, failure });
     }
 
     /// A fallback that cannot take over is no way back.

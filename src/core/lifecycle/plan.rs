@@ -1,6 +1,8 @@
 //! Decides what becomes of a candidate: whether it runs or waits for approval, what the lock says then, and which
 //! version is its fallback. Nothing changes here.
 
+use std::sync::Arc;
+
 use super::boundary::{Candidate, Pinning, Request, Takeover};
 use super::judge::{PROVEN_AFTER, Probation, Runs};
 use super::{Context, Lifecycle, State};
@@ -16,6 +18,7 @@ use crate::types::time::Instant;
 pub(super) struct Running {
     pub(super) pin: Pin,
     pub(super) is_notifier: bool,
+    pub(super) described: Option<Arc<Handler>>,
     pub(super) since: Instant,
     pub(super) runs: Runs,
     /// The version before, if the shell has it in memory.
@@ -27,8 +30,17 @@ pub(super) struct Running {
 }
 
 impl Running {
-    pub(super) fn new(now: Instant, Candidate { pin, is_notifier, .. }: Candidate) -> Self {
-        Self { pin, is_notifier, since: now, runs: Runs::default(), kept: None, probation: None, fallback_works: None }
+    pub(super) fn new(now: Instant, Candidate { pin, is_notifier, described, .. }: Candidate) -> Self {
+        Self {
+            pin,
+            is_notifier,
+            described,
+            since: now,
+            runs: Runs::default(),
+            kept: None,
+            probation: None,
+            fallback_works: None,
+        }
     }
 }
 

@@ -4,12 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Notice, Output};
 use crate::cluster::known::Known;
 use crate::cluster::known::handlers::Component;
-use crate::config::{Drain, Spoken};
+use crate::config::{Drain, Handler, Spoken};
 use crate::lifecycle::{Probation, Verdict};
 use crate::protocol::identity::Identity;
 use crate::protocol::message::Message;
@@ -228,6 +229,7 @@ pub(crate) enum Effect {
     TookOver {
         handler: HandlerName,
         component: Component,
+        described: Option<Arc<Handler>>,
         reconciles: bool,
     },
     Judged(HandlerName, Judgement),

@@ -247,9 +247,10 @@ impl Node {
             }
             Input::Visited(number, finding) => self.on_visited(now, number, &finding),
             Input::Certificate(app, seen) => self.local(now, |it, known| it.on_certificate(known, &app, seen)),
-            Input::RunDone { id, end, took, version, is_crash, contact, has_read_health } => {
+            Input::RunDone { id, end, took, version, is_crash, contact, has_read_health, has_met_outage } => {
                 let version = version.map(|version| (version, is_crash));
                 self.dispatcher(now, |it, cx| {
+                    it.scheduler.repeat_if_incomplete(cx, &id, &end, has_met_outage);
                     it.on_run_done(cx, &id, end, took, contact, version);
                     if has_read_health {
                         it.scheduler.record_health_read(cx, &id.handler);

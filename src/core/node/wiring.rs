@@ -228,7 +228,11 @@ impl Node {
             Effect::Cached(handler, cached) => {
                 self.local(now, |it, known| it.update_role(known, &handler, |role| role.cached = Some(cached)));
             }
-            Effect::TookOver { handler, component, reconciles } => {
+            Effect::TookOver { handler, component, described, reconciles } => {
+                // Its first run starts before the shell can say anything, and must not be for an event that it has declined.
+                if let Some(described) = described {
+                    self.apply_description(&described);
+                }
                 self.dispatcher(now, |it, _| it.on_took_over(&handler));
                 self.local(now, |it, known| it.set_component(known, &handler, component));
                 if reconciles {

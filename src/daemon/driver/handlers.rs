@@ -140,6 +140,7 @@ impl Handlers {
                 is_crash: false,
                 contact: Default::default(),
                 has_read_health: false,
+                has_met_outage: false,
             };
             report(&self.reports, async { Report::Node(input) });
         }
@@ -352,7 +353,6 @@ impl Driver {
             Task::EndProbation => slot.end_probation(),
             Task::Switch { kept } => {
                 slot.switch(kept);
-                slot.current.iter().for_each(|loaded| self.node.apply_description(loaded.handler()));
                 let missing = slot.current.as_ref().map(|loaded| loaded.missing()).unwrap_or_default();
                 for ask in &missing {
                     tracing::warn!(target: "picored::handler", handler = %name, ask = ask.ask, remedy = ask.remedy, "is not granted");

@@ -38,15 +38,18 @@ impl Runs {
         let failures = self.failures.clone();
         report(&self.reports, async move {
             let begun = Instant::now();
-            let (end, Recorded { log, actions, contact, has_read_health, .. }, failure) = if is_read_only {
-                let (end, recorded) = loaded.read_only(delivery.event, snapshot).await;
-                (end, recorded, None)
-            } else if is_connect_only {
-                let (end, recorded) = loaded.connect_only(delivery.event, delivery.attempt, snapshot).await;
-                (end, recorded, None)
-            } else {
-                loaded.run_and_record_failure(delivery.event, delivery.attempt, snapshot, rolling, is_recovery).await
-            };
+            let (end, Recorded { log, actions, contact, has_read_health, has_met_outage, .. }, failure) =
+                if is_read_only {
+                    let (end, recorded) = loaded.read_only(delivery.event, snapshot).await;
+                    (end, recorded, None)
+                } else if is_connect_only {
+                    let (end, recorded) = loaded.connect_only(delivery.event, delivery.attempt, snapshot).await;
+                    (end, recorded, None)
+                } else {
+                    loaded
+                        .run_and_record_failure(delivery.event, delivery.attempt, snapshot, rolling, is_recovery)
+                        .await
+                };
             let took = begun.elapsed();
             metrics.run_ended(delivery.key.handler.as_str(), took);
             let is_crash = failure.as_ref().is_some_and(Recording::is_crash);
@@ -62,6 +65,7 @@ impl Runs {
                 is_crash,
                 contact,
                 has_read_health,
+                has_met_outage,
             };
             Report::Ran { id: delivery.id, input, log, calls }
         });

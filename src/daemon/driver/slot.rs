@@ -120,9 +120,10 @@ impl Slot {
         let (grants, enforced) = (described.grants.clone(), described.enforced.clone());
         let mut pin = pin.unwrap_or(described);
         pin.enforced = enforced;
+        let described = Some(loaded.shared_handler());
         self.offered = Some(loaded);
         self.trials = trials;
-        Candidate { pin, grants, is_pinned, file: source, is_of_earlier_source, is_notifier }
+        Candidate { pin, grants, is_pinned, file: source, is_of_earlier_source, is_notifier, described }
     }
 
     /// Lets the offered version take over.

@@ -145,11 +145,13 @@ pub struct Recorded {
     pub contact: Contact,
     /// Whether it has called `instances`.
     pub has_read_health: bool,
+    /// Whether a request has failed in the network, or has got status 429 or 5xx.
+    pub has_met_outage: bool,
 }
 
 impl From<Report> for Recorded {
-    fn from(Report { requests, calls, actions, log, contact, has_read_health, .. }: Report) -> Self {
-        Self { requests, calls, actions, log, contact, has_read_health }
+    fn from(Report { requests, calls, actions, log, contact, has_read_health, has_met_outage, .. }: Report) -> Self {
+        Self { requests, calls, actions, log, contact, has_read_health, has_met_outage }
     }
 }
 
@@ -162,6 +164,7 @@ pub(crate) struct Report {
     pub(crate) log: Vec<String>,
     pub(crate) contact: Contact,
     pub(crate) has_read_health: bool,
+    pub(crate) has_met_outage: bool,
     /// The requests of a dry run, in order.
     pub(crate) requests: Vec<RecordedRequest>,
     /// The files and actions of a dry run, in order.

@@ -122,7 +122,7 @@ fn report_refused(end: &mut RunEnd, write: &Write, section: &Handler) {
         RunEnd::Done { attributes, .. } if !has_warning => attributes.push(("warning".into(), reason)),
         // Otherwise the advice would be to grant the request that follows the redirect, or to wait longer.
         RunEnd::Retry(text) | RunEnd::Permanent(text) if write.is_redirect() && !text.contains(&write.to_string()) => {
-            *text = format!("{write}; {text}")
+            *text = format!("{write}; {text}");
         }
         RunEnd::Stopped(StopReason::Timeout, text) => *text = format!("{write}, and the run {text}"),
         _ => {}

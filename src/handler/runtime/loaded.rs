@@ -176,6 +176,11 @@ impl Loaded {
         &self.handler
     }
 
+    /// The same, for keeping.
+    pub fn shared_handler(&self) -> Arc<Handler> {
+        self.handler.clone()
+    }
+
     /// The SHA-256 of its component or script file.
     pub fn digest(&self) -> Digest {
         self.program.digest

@@ -123,6 +123,7 @@ impl Simulation {
         };
         let is_unconnected = self.cannot_connect(machine, run, role);
         let is_done = matches!(end, RunEnd::Done { .. });
+        let has_met_outage = role == Role::Webhook && reads_health(&run.handler) && self.handlers.is_page_down;
         match role {
             Role::Dns if is_done => {
                 self.writer = Some(machine).filter(|_| !run.invocation.is_read_only).or(self.writer);
@@ -145,7 +146,9 @@ impl Simulation {
             Role::Notifier | Role::File => {}
         }
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
-        if is_done && let Some(violation) = self.oracle.healths.on_run(&truth, (machine, &run.handler), &run.invocation)
+        if is_done
+            && !has_met_outage
+            && let Some(violation) = self.oracle.healths.on_run(&truth, (machine, &run.handler), &run.invocation)
         {
             self.note(Some(machine), What::Broken(violation));
         }
@@ -160,6 +163,7 @@ impl Simulation {
                 is_crash: false,
                 contact: if is_unconnected { Contact::Failed } else { Contact::Connected },
                 has_read_health: reads_health(&run.handler),
+                has_met_outage,
             },
         );
     }

@@ -56,8 +56,11 @@ fn handlers_know_the_health_after_each_change() {
     storms(12, |seed| {
         let mut simulation = drawn_site(seed);
         for _ in 0..25 {
+            simulation.handlers.is_page_down = simulation.rng().random();
             change(&mut simulation);
-            simulation.run(secs(45));
+            simulation.run(secs(10));
+            simulation.handlers.is_page_down = false;
+            simulation.run(secs(35));
             assert_holds(&mut simulation, &Invariant::ALL);
         }
     });

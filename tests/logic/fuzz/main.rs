@@ -230,6 +230,7 @@ impl Fuzz {
                             is_crash: false,
                             contact: Default::default(),
                             has_read_health: false,
+                            has_met_outage: false,
                         },
                     );
                 }

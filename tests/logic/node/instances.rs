@@ -198,7 +198,7 @@ fn publisher_hears_of_maintenance_despite_the_attribute() {
 fn app_down_lacks_the_failed_server_on_a_stand_in_and_on_every_server() {
     for run_on in [RunOn::One, RunOn::Every] {
         let (mut net, server) = site(|it| {
-            (it.handlers[0].run_on, it.handlers[0].on) = (run_on, vec![EventKind::AppDown, EventKind::AppUp])
+            (it.handlers[0].run_on, it.handlers[0].on) = (run_on, vec![EventKind::AppDown, EventKind::AppUp]);
         });
         let leader = net.leader();
         net.run_ends.insert(leader, RunEnd::Retry("status 503".into()));
@@ -213,4 +213,20 @@ fn app_down_lacks_the_failed_server_on_a_stand_in_and_on_every_server() {
         let runs: Vec<_> = net.runs().split_off(before).into_iter().filter(|(_, node, _)| *node != leader).collect();
         assert!(!runs.is_empty() && runs.iter().all(|(.., run)| wanted(run).len() == 2), "{run_on:?}");
     }
+}
+
+#[test]
+fn success_that_has_met_an_outage_is_repeated_with_growing_pauses_until_it_is_complete() {
+    let (mut net, server) = site(read_instances);
+    net.set_apps(server, false);
+    net.run(600_000);
+    net.handlers.is_page_down = true;
+    let before = net.runs().len();
+    net.maintain(server, true, None).unwrap();
+    net.run(20_000);
+    net.handlers.is_page_down = false;
+    net.run(90_000);
+
+    let times: Vec<_> = net.runs()[before..].iter().map(|(at, ..)| *at).collect();
+    assert_eq!(Vec::from_iter(times.windows(2).map(|pair| (pair[1] - pair[0]) / 1000)), [5, 10, 20]);
 }

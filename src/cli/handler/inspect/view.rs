@@ -46,7 +46,7 @@ impl Report {
 
         match self.allowed.as_deref() {
             None if asks.is_empty() => {
-                view.heading("This handler asks for no rights. It gets what its section grants.")
+                view.heading("This handler asks for no rights. It gets what its section grants.");
             }
             None => add_asks(view, "If you grant what it asks for, this handler can:", &asks),
             Some([]) => view.heading("This handler's section grants it nothing."),

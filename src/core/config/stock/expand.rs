@@ -194,6 +194,10 @@ fn open<'s, 't>(
                     "a config must not contain secrets: put the token into a file, and name that in `token_file`";
                 findings.report_secret(value.span(), message, help.to_owned())
             }
+            _ if provider.wants("http").any(|(want, _)| want.value.contains(&format!("{{{name}}}"))) => {
+                let help = format!("add {{ kind: \"config\", value: \"{}\" }} to the handler's `wants`", quoted(name));
+                findings.report(key.span(), message, help)
+            }
             _ => findings.report(key.span(), message, did_you_mean(name, &keys)),
         });
     }

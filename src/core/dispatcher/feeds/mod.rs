@@ -11,6 +11,7 @@
 //! act alone share no node: when they meet, every subject on which they differ is told again.
 
 mod compare;
+mod declined;
 mod doubt;
 mod earlier;
 mod planned;
@@ -247,6 +248,7 @@ impl Scope {
         let head = queue::queued(scheduler, key).next().filter(|it| feed.owes(&it.event.id)).map(|it| it.id.clone());
         self.has_changed |= queue::adopt_strays(scheduler, key, feed);
         self.has_changed |= doubt::withdraw(pass, scheduler, feed);
+        self.has_changed |= declined::withdraw(pass, scheduler, feed);
         let is_mixed = feed.handler.is_some() && earlier::is_mixed(known);
         if is_mixed != feed.is_mixed {
             feed.is_mixed = true;

@@ -151,6 +151,11 @@ impl Ledger {
         self.put(now, due, key, event).1
     }
 
+    /// The scope in which this delivery is running.
+    pub fn running_scope(&self, id: &DeliveryId) -> Option<&ScopeKey> {
+        self.lines.values().filter_map(|line| line.running.as_ref()).find(|it| it.id == *id).map(|it| &it.key)
+    }
+
     /// Starts no delivery of this scope before `until`.
     pub fn pause(&mut self, key: &ScopeKey, until: Instant) {
         if let Some(line) = self.lines.get_mut(key) {

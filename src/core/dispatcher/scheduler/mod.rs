@@ -33,6 +33,8 @@ use crate::types::time::{Instant, Now, Wall};
 pub(super) struct Activity {
     /// When the handler reconciles next.
     reconcile_at: Instant,
+    /// For each scope whose last success was incomplete, the pause before its early `reconcile`.
+    incomplete: BTreeMap<ScopeKey, Duration>,
     health: health::HealthWatch,
     pub(super) outcomes: BTreeMap<&'static str, u64>,
     /// How many dead letters were dropped because there were too many or they were too old.

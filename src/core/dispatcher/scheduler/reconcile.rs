@@ -1,18 +1,23 @@
 //! Reconciling: runs that compare a DNS record with the whole published set, and so make up for whatever went wrong
 //! before. They come at regular times, after a change without an event, and when a node takes a scope over.
 
+use std::time::Duration;
+
 use rand::RngExt;
 
 use super::Scheduler;
 use crate::cluster::known::Known;
-use crate::config::Handler;
+use crate::config::{Handler, Source};
 use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::scope::needs_first_read;
 use crate::lifecycle::{self, Request};
-use crate::types::event::{Event, EventKind};
+use crate::types::event::{DeliveryId, Event, EventKind, RunEnd};
 use crate::types::name::HandlerName;
 use crate::types::time::{Instant, Now};
+
+/// The first pause after an incomplete success. It doubles until it reaches `reconcile_every`.
+const FIRST_REPEAT: Duration = Duration::from_secs(5);
 
 impl Scheduler {
     pub(crate) fn reconcile_scope(&mut self, cx: Context<'_>, key: &ScopeKey) {
@@ -43,6 +48,31 @@ impl Scheduler {
     pub(crate) fn schedule_reconcile(&mut self, now: Instant, handler: &Handler) {
         let wait = handler.reconcile_every.mul_f64(self.rng.random_range(0.9..=1.1));
         self.activity.entry(handler.name.clone()).or_default().reconcile_at = now + wait;
+    }
+
+    /// Brings the next `reconcile` forward if a run ends as a success, although one of its requests has met an outage.
+    ///
+    /// A script that only logs a failed read, or one refused write of three, would leave its API wrong for minutes. Its event
+    /// is not retried, because that could repeat the other writes. The stock handlers ignore no error.
+    pub(crate) fn repeat_if_incomplete(
+        &mut self,
+        cx: Context<'_>,
+        id: &DeliveryId,
+        end: &RunEnd,
+        has_met_outage: bool,
+    ) {
+        let Some(key) = self.ledger.running_scope(id).filter(|_| matches!(end, RunEnd::Done { .. })) else { return };
+        let (Some(handler), Some(activity)) = (cx.known.handler(key), self.activity.get_mut(&key.handler)) else {
+            return;
+        };
+        if !has_met_outage || matches!(handler.source, Source::Builtin(_)) {
+            activity.incomplete.remove(key);
+            return;
+        }
+
+        let pause = activity.incomplete.get(key).map_or(FIRST_REPEAT, |last| handler.reconcile_every.min(*last * 2));
+        activity.incomplete.insert(key.clone(), pause);
+        activity.reconcile_at = activity.reconcile_at.min(cx.now.at + pause);
     }
 
     /// The next regular `reconcile`, or end of a cooldown.

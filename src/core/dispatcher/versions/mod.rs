@@ -255,7 +255,7 @@ impl Versions {
                 book.record_upgrade(now, "refused", reason.clone());
                 out.notice(Notice::UpgradeRefused { handler, reason });
             }
-            lifecycle::Output::TookOver { takeover, version, before, is_notifier, failure } => {
+            lifecycle::Output::TookOver { takeover, version, before, is_notifier, described, failure } => {
                 let is_news = takeover != Takeover::Load && before != Some(version);
                 let component = Component { is_notifier, publishes: book.lifecycle.publishes() };
                 if takeover != Takeover::Rollback {
@@ -269,7 +269,7 @@ impl Versions {
                         None => Notice::Takeover { handler, takeover, version, before },
                     });
                 }
-                out.push(Effect::TookOver { handler: name.clone(), component, reconciles: is_news });
+                out.push(Effect::TookOver { handler: name.clone(), component, described, reconciles: is_news });
             }
         }
     }

@@ -125,6 +125,8 @@ pub enum Input {
         contact: Contact,
         /// Whether it has called `instances`.
         has_read_health: bool,
+        /// Whether one of its requests has met a server that is down or overloaded.
+        has_met_outage: bool,
     },
     /// The rolling actions that a successful run has made in its turn. This comes before its [`Self::RunDone`].
     RollingCallsDone {

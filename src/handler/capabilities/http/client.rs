@@ -10,7 +10,7 @@
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -99,6 +99,14 @@ impl Response {
 /// What the guest gets for a request.
 pub(super) type Outcome = Result<Response, EgressError>;
 
+/// Whether the same request may work later.
+fn is_outage(outcome: &Outcome) -> bool {
+    match outcome {
+        Ok(response) => response.status.is_server_error() || response.status == StatusCode::TOO_MANY_REQUESTS,
+        Err(error) => matches!(error.kind, Kind::Resolve | Kind::Connect | Kind::Tls | Kind::Timeout | Kind::Protocol),
+    }
+}
+
 /// A request that has ended.
 pub(super) struct Ended {
     pub(super) outcome: Outcome,
@@ -120,6 +128,7 @@ pub(super) struct Client {
     pub(super) queue: Queue,
     pub(super) writes: Writes,
     write_locks: WriteLocks,
+    has_met_outage: AtomicBool,
     /// Bytes of all responses' bodies. Each chunk is counted before it is stored, so parallel responses share the limit.
     received: AtomicUsize,
     /// Bytes that may still be read from all connections, including TLS and headers.
@@ -142,6 +151,7 @@ impl Client {
             queue: Queue::new(limits.requests, run.egress.mode()),
             writes: Writes::default(),
             write_locks: WriteLocks::default(),
+            has_met_outage: AtomicBool::new(false),
             received: AtomicUsize::new(0),
             left: Arc::new(AtomicUsize::new(2 * limits.run_body_bytes + headers)),
             limits,
@@ -154,6 +164,10 @@ impl Client {
 
     pub(super) fn egress(&self) -> &Egress {
         &self.egress
+    }
+
+    pub(super) fn has_met_outage(&self) -> bool {
+        self.has_met_outage.load(Ordering::Relaxed)
     }
 
     /// Whether any grant lets the guest set `Host`.
@@ -244,6 +258,7 @@ impl Client {
             }
         };
 
+        self.has_met_outage.fetch_or(is_outage(&outcome), Ordering::Relaxed);
         match (write, &outcome) {
             (Some(id), Ok(response)) => self.writes.record_answer(id, &target, response),
             (Some(id), Err(error)) => self.writes.record_error(id, &self.egress.secrets().scrub(&error.reason)),

@@ -62,6 +62,7 @@ impl Capability for Http {
 
     async fn finish(self, _: bool, report: &mut Report) {
         self.client.stub.report(report);
+        report.has_met_outage = self.client.has_met_outage();
         self.client.tracer.report(&mut report.trace);
         report.trace.secrets = Some(self.client.egress().secrets().clone());
     }
