@@ -153,7 +153,11 @@ impl Incidents {
         if known.seen.at.since(since) < wait || known.is_leaving || scheduler.versions.is_loading(&handler.name) {
             return None;
         }
-        if !is_open && known.seen.at.since(since) < handler.notify_after && reaches_published_server(sources, handler) {
+        // The others soon forget a member of a fleet, and a pager ends this alert with their last notice about it. A later alert
+        // would stay open for good.
+        let may_defer = !is_open && !known.settings.leave_on_stop;
+        if may_defer && known.seen.at.since(since) < handler.notify_after && reaches_published_server(sources, handler)
+        {
             return None;
         }
 
