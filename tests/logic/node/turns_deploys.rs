@@ -80,7 +80,7 @@ fn a_failing_action_gets_one_try_and_one_message() {
     net.run(700_000);
     let [failed] = net.reached("v2")[..] else { panic!("{:?}", net.reached("v2")) };
     let [message] = net.chat()[..] else { panic!("{:?}", net.chat()) };
-    assert!(message.contains("has failed: release v2: deploy: exit status 1"), "{message}");
+    assert!(message.contains("has failed on web1: deploy: exit status 1"), "{message}");
     assert_eq!((net.results(0)[failed], net.record().len()), (Failed, 2));
     net.handlers.failing_actions.clear();
     net.deploy("v3");
