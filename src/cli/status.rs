@@ -5,12 +5,11 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::process::ExitCode;
 
-use picored_core::types::status::{
-    HandlerStatus, LastRun, LastUpgrade, LeaderStatus, Level, ProblemStatus, Status, state,
-};
+use picored_core::types::status::{HandlerStatus, LastUpgrade, LeaderStatus, Level, ProblemStatus, Status, state};
 use picored_core::types::time::Wall;
 
 use super::common::client::Daemon;
+use super::common::status::{add_problems, ask, last_run};
 use super::common::{output, reads};
 use crate::admin::{Deliveries, NodeStatus, client};
 use crate::daemon::driver::wall;
@@ -65,10 +64,6 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         output::show(&view)?;
     }
     Ok(ExitCode::SUCCESS)
-}
-
-pub(super) fn ask(daemon: &Daemon) -> anyhow::Result<(NodeStatus, Deliveries)> {
-    daemon.ask(async |socket| Ok((client::status(&socket).await?, client::deliveries(&socket).await?)))
 }
 
 /// The result in the format of a Nagios plugin: the worst problem in the first line, and the others below it.
@@ -224,18 +219,6 @@ fn add_verdict(view: &mut View, problem: &ProblemStatus) {
     }
 }
 
-pub(super) fn add_problems<'a>(view: &mut View, heading: &str, problems: impl Iterator<Item = &'a ProblemStatus>) {
-    for (index, ProblemStatus { level, text, remedy, .. }) in problems.enumerate() {
-        if index == 0 {
-            view.heading(heading);
-        }
-        view.item(if *level == Level::Note { Style::Plain } else { Style::Yellow }.of("- "), text);
-        if !remedy.is_empty() {
-            view.item("  ", remedy);
-        }
-    }
-}
-
 /// A label and its value.
 type Row = (&'static str, Text);
 
@@ -299,15 +282,6 @@ fn handler_rows(handler: &HandlerStatus, status: &Status, is_verbose: bool, now:
     rows.extend(handler.signed.iter().map(|signed| ("", rollouts::section(signed).into())));
     rows.extend(handler.last.iter().map(|last| ("", last_run(last, is_verbose, now))));
     rows
-}
-
-pub(super) fn last_run(last: &LastRun, is_verbose: bool, now: Wall) -> Text {
-    let LastRun { event, scope, outcome, text, time, attempt, run_ms, warning: _ } = last;
-    let (event, length) =
-        if is_verbose { (format!(" ({event})"), format!(" in {run_ms:.1} ms")) } else { Default::default() };
-    let attempt = if *attempt > 1 { format!(", try {attempt}") } else { String::new() };
-    let run = Text::from(format!("last run at {} for {scope}{event}: ", moment(time, now)));
-    run + explain::outcome(outcome) + format!("{length}{attempt}: {text}")
 }
 
 /// `2 alive, 1 down`

@@ -14,3 +14,4 @@ pub(super) mod reads;
 pub(super) mod runtime;
 pub(super) mod signing_key;
 pub(super) mod ssh;
+pub(super) mod status;

@@ -10,7 +10,7 @@ use picored_core::types::time::Wall;
 use crate::admin::{Deliveries, client};
 use crate::cli::common::client::Daemon;
 use crate::cli::common::output;
-use crate::cli::status::{add_problems, ask, last_run};
+use crate::cli::common::status::{add_problems, ask, last_run};
 use crate::daemon::driver::wall;
 use crate::diagnostics::explain::{self, plural, rollouts, verdict};
 use crate::terminal::{Style, Text, View};
