@@ -60,7 +60,7 @@ def addresses() -> list[str]:
     return list(dict.fromkeys(endpoint["address"] for endpoint in run["apps"][app()]["endpoints"]))
 
 
-def instances(name: str | None = None) -> list[dict[str, Any]]:
+def instances(application: str | None = None) -> list[dict[str, Any]]:
     """An application on each server that has it: `member`, `health`, `published`, `since`, `reason` and `tags`.
 
     The default is the setting `app`, or else the only application. If no server has it, the run is retried."""
@@ -70,11 +70,11 @@ def instances(name: str | None = None) -> list[dict[str, Any]]:
     if not known:
         sys.exit("this handler sees no application")
 
-    if name is None:
-        name = required("app") if run["config"].get("app") or len(known) > 1 else next(iter(known))
-    if name not in known:
-        sys.exit(f"this handler sees no server with `{name}`")
-    return list(known[name])
+    if application is None:
+        application = required("app") if run["config"].get("app") or len(known) > 1 else next(iter(known))
+    if application not in known:
+        sys.exit(f"this handler sees no server with `{application}`")
+    return list(known[application])
 
 
 def report(text: str, attributes: list[tuple[str, str]] | None = None, changed: bool | None = None) -> None:
