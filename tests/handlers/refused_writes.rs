@@ -149,3 +149,30 @@ async fn swallowed_error_counts_as_an_outage_only_if_it_may_pass() {
         assert_eq!(recorded.has_met_outage, is_outage, "{request}");
     }
 }
+
+#[tokio::test]
+async fn success_has_a_warning_only_if_every_read_was_rejected() {
+    let api = api();
+    for (requests, has_warning) in
+        [(&["GET /401", "GET /403"][..], true), (&["GET /401", "GET /200"], false), (&["GET /404"], false)]
+    {
+        let end = run(&careless(&api.origin(), requests).await).await;
+        assert_eq!((end.word(), end.attribute("warning").is_some()), ("done", has_warning), "{requests:?}");
+    }
+}
+
+#[tokio::test]
+async fn script_may_return_the_result_of_put_but_no_other_boolean() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("script.js");
+    for (result, end) in
+        [("put('a', 'b')", "done = 'changed'"), ("!put('a', 'b')", "permanent = '*returned a boolean*'")]
+    {
+        std::fs::write(&path, format!("import {{ put }} from 'picored'; export default () => {result};")).unwrap();
+        let loaded = script_engine::host(Limits::default()).load(&handler(path.clone())).await.unwrap();
+
+        let text = format!("[[case]]\nname = 'a'\nfile = [{{ name = 'a' }}]\nexpect = {{ {end} }}");
+        let differences = loaded.test(&Cases::parse(&text).unwrap().cases[0]).await;
+        assert!(differences.is_empty(), "{result}: {differences:?}");
+    }
+}

@@ -14,6 +14,14 @@ export const SAFE_METHODS = ["GET", "HEAD", "OPTIONS"];
 export const uncheckedFailures = new Map();
 
 let changed = false;
+/** @type {boolean | undefined} */
+let lastPut;
+
+/**
+ * Whether this is what the last `put` has returned. Another boolean, such as `response.ok`, may stand for a failure.
+ * @param {unknown} value
+ */
+export const isResultOfPut = (value) => value === lastPut;
 
 /** Whether the run has sent a request that is not read-only, changed a file, or run an action. */
 export const hasChanged = () => changed;
@@ -28,7 +36,7 @@ function observe(interfaceName, name, isChange) {
   const call = functions[name];
   functions[name] = (/** @type {unknown[]} */ ...args) => {
     const result = call(...args);
-    changed ||= isChange(result, args[0]);
+    if (isChange(result, args[0])) changed = true;
     return result;
   };
 }
@@ -36,5 +44,8 @@ function observe(interfaceName, name, isChange) {
 for (const name of ["fetch", "start"]) {
   observe("picored:handler/http", name, (_, request) => !SAFE_METHODS.includes(request.method));
 }
-observe("picored:handler/local", "put", (isNew) => isNew);
+observe("picored:handler/local", "put", (isNew) => {
+  lastPut = isNew;
+  return isNew;
+});
 observe("picored:handler/local", "run", () => true);

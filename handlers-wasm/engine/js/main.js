@@ -1,7 +1,7 @@
 // The handler's two functions. They run the script, and translate what it returns or throws for the host.
 
 import { evaluateScript, require, scriptExports, scriptName, setErrorKind } from "picored:engine/native";
-import { hasChanged, uncheckedFailures } from "./effects.js";
+import { hasChanged, isResultOfPut, uncheckedFailures } from "./effects.js";
 import "./globals.js";
 import { runUntil } from "./loop.js";
 
@@ -85,7 +85,7 @@ const isSimpleResult = (value) =>
  * @returns {Outcome}
  */
 function toOutcome(value) {
-  if (value === undefined || value === null) return toOutcome({});
+  if (value === undefined || value === null || isResultOfPut(value)) return toOutcome({});
   if (typeof value === "string") return toOutcome({ text: value });
   const results = Array.isArray(value) ? value : [value];
   if (results.every(isSimpleResult)) return toOutcome(errors().describeResults(results));

@@ -353,7 +353,7 @@ fn apps_after(wall: Wall, before: Option<&Member>, fact: &Fact<'_>) -> BTreeMap<
         };
         let before = before.and_then(|member| member.apps.get(&app.name));
         let since = before.and_then(|before| if before.up == after.up { before.since } else { Some(wall) });
-        let health = health::health(fact, &after);
+        let health = health::health(fact, &after, before);
         let health_since = before.filter(|before| before.health == health).map_or(wall, |before| before.health_since);
         (app.name.clone(), MemberApp { since, health, health_since, ..after })
     })

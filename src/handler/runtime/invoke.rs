@@ -81,6 +81,8 @@ pub(super) async fn invoke(
         end = retry;
     } else if let Some(write) = state.capabilities.http.refused_write() {
         report_refused(&mut end, &write, section);
+    } else if let Some(answer) = state.capabilities.http.rejection() {
+        report_rejected(&mut end, answer, section);
     }
     let is_passed_test = matches!((state.egress.mode(), &end), (Mode::TestNotice, RunEnd::Done { .. }));
     if is_passed_test && state.capabilities.local.is_used() {
@@ -126,6 +128,19 @@ fn report_refused(end: &mut RunEnd, write: &Write, section: &Handler) {
         }
         RunEnd::Stopped(StopReason::Timeout, text) => *text = format!("{write}, and the run {text}"),
         _ => {}
+    }
+}
+
+/// Warns about a success although no server has let the run in. A handler with files or actions may only be probing a site,
+/// and its warning would open an incident.
+fn report_rejected(end: &mut RunEnd, answer: &str, section: &Handler) {
+    let has_reported_it = ["warning", "dns-warning"].iter().any(|key| end.attribute(key).is_some());
+    if has_reported_it || section.has_access(Access::Machine) {
+        return;
+    }
+
+    if let RunEnd::Done { attributes, .. } = end {
+        attributes.push(("warning".into(), format!("the handler has reported success, but {answer}: check its token")));
     }
 }
 

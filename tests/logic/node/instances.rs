@@ -230,3 +230,17 @@ fn success_that_has_met_an_outage_is_repeated_with_growing_pauses_until_it_is_co
     let times: Vec<_> = net.runs()[before..].iter().map(|(at, ..)| *at).collect();
     assert_eq!(Vec::from_iter(times.windows(2).map(|pair| (pair[1] - pair[0]) / 1000)), [5, 10, 20]);
 }
+
+#[test]
+fn dead_server_that_returns_broken_never_looks_repaired() {
+    let (mut net, server) = site(read_instances);
+    net.kill(server);
+    net.set_apps(server, false);
+    net.run(30_000);
+
+    let before = net.runs().len();
+    net.start(server);
+    net.run(30_000);
+    assert_eq!(last_read(&net)[server].health, Failing);
+    assert!(net.runs()[before..].iter().all(|(.., run)| run.snapshot.instances[&www()][server].health.is_failure()));
+}

@@ -8,7 +8,7 @@ use crate::protocol::node_state::{AppState, NodeState};
 use crate::types::instance::Health;
 use crate::types::snapshot::MemberState;
 
-pub(super) fn health(fact: &Fact<'_>, app: &MemberApp) -> Health {
+pub(super) fn health(fact: &Fact<'_>, app: &MemberApp, before: Option<&MemberApp>) -> Health {
     let is_stopping = fact.node_state.is_some_and(|state| state.is_stopping);
     let has_turn = fact.node_state.and_then(|state| state.turn).is_some_and(|turn| turn.phase.is_open());
     let is_lost = fact.state == MemberState::Left && fact.node_state.is_some_and(NodeState::is_lost);
@@ -22,6 +22,8 @@ pub(super) fn health(fact: &Fact<'_>, app: &MemberApp) -> Health {
         (MemberState::Down, AppState::Maintenance) if !has_turn => Health::Maintenance,
         (MemberState::Down, _) => Health::Unreachable,
         (_, AppState::Maintenance) => Health::Maintenance,
+        // Otherwise a dead server that returns with a broken site would look repaired until its first checks have failed.
+        (_, AppState::Unknown) if before.is_some_and(|before| before.health.is_failure()) => Health::Failing,
         (_, AppState::Unknown) => Health::Unknown,
         (_, AppState::Up | AppState::Down) => Health::Failing,
     }

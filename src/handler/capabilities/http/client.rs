@@ -10,7 +10,7 @@
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -30,6 +30,7 @@ use super::queue::{Queue, Slot, Ticket};
 use super::select::{Selected, select};
 use super::stub::Stub;
 use super::trace::Tracer;
+use super::trouble::Trouble;
 use super::write_lock::WriteLocks;
 use super::writes::{WriteId, Writes};
 use crate::handler::capabilities::Run;
@@ -99,14 +100,6 @@ impl Response {
 /// What the guest gets for a request.
 pub(super) type Outcome = Result<Response, EgressError>;
 
-/// Whether the same request may work later.
-fn is_outage(outcome: &Outcome) -> bool {
-    match outcome {
-        Ok(response) => response.status.is_server_error() || response.status == StatusCode::TOO_MANY_REQUESTS,
-        Err(error) => matches!(error.kind, Kind::Resolve | Kind::Connect | Kind::Tls | Kind::Timeout | Kind::Protocol),
-    }
-}
-
 /// A request that has ended.
 pub(super) struct Ended {
     pub(super) outcome: Outcome,
@@ -128,7 +121,7 @@ pub(super) struct Client {
     pub(super) queue: Queue,
     pub(super) writes: Writes,
     write_locks: WriteLocks,
-    has_met_outage: AtomicBool,
+    pub(super) trouble: Trouble,
     /// Bytes of all responses' bodies. Each chunk is counted before it is stored, so parallel responses share the limit.
     received: AtomicUsize,
     /// Bytes that may still be read from all connections, including TLS and headers.
@@ -151,7 +144,7 @@ impl Client {
             queue: Queue::new(limits.requests, run.egress.mode()),
             writes: Writes::default(),
             write_locks: WriteLocks::default(),
-            has_met_outage: AtomicBool::new(false),
+            trouble: Trouble::default(),
             received: AtomicUsize::new(0),
             left: Arc::new(AtomicUsize::new(2 * limits.run_body_bytes + headers)),
             limits,
@@ -164,10 +157,6 @@ impl Client {
 
     pub(super) fn egress(&self) -> &Egress {
         &self.egress
-    }
-
-    pub(super) fn has_met_outage(&self) -> bool {
-        self.has_met_outage.load(Ordering::Relaxed)
     }
 
     /// Whether any grant lets the guest set `Host`.
@@ -258,7 +247,7 @@ impl Client {
             }
         };
 
-        self.has_met_outage.fetch_or(is_outage(&outcome), Ordering::Relaxed);
+        self.trouble.record(&target, &outcome);
         match (write, &outcome) {
             (Some(id), Ok(response)) => self.writes.record_answer(id, &target, response),
             (Some(id), Err(error)) => self.writes.record_error(id, &self.egress.secrets().scrub(&error.reason)),

@@ -16,6 +16,7 @@ mod simulated;
 mod started;
 mod stub;
 mod trace;
+mod trouble;
 mod wasi_http;
 mod write_lock;
 mod writes;
@@ -62,7 +63,7 @@ impl Capability for Http {
 
     async fn finish(self, _: bool, report: &mut Report) {
         self.client.stub.report(report);
-        report.has_met_outage = self.client.has_met_outage();
+        report.has_met_outage = self.client.trouble.has_met_outage();
         self.client.tracer.report(&mut report.trace);
         report.trace.secrets = Some(self.client.egress().secrets().clone());
     }
@@ -74,7 +75,12 @@ impl Http {
         self.client.writes.refused().filter(|_| !self.client.egress().mode().is_simulated())
     }
 
-    /// The run's writes, if each got 429 or 503.
+    /// The first answer, if all had status 401 or 403.
+    pub(crate) fn rejection(&self) -> Option<&str> {
+        self.client.trouble.rejection().filter(|_| !self.client.egress().mode().is_simulated())
+    }
+
+    /// The run's writes, if each got 429 or 503, or never connected.
     pub(crate) fn throttled(&self) -> Option<Throttled> {
         self.client.writes.throttled()
     }

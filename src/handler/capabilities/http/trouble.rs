@@ -1,0 +1,51 @@
+//! The failed requests of a run, which its handler may have ignored.
+//!
+//! `writes` covers a run whose writes were refused. A script that skips its write after a failed read has none, and would
+//! look healthy for as long as its API is down or its token has expired.
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use picored_core::permissions::policy::Target;
+
+use super::client::Outcome;
+use crate::handler::egress::Kind;
+
+#[derive(Default)]
+pub(super) struct Trouble {
+    has_met_outage: AtomicBool,
+    /// The first answer with status 401 or 403, in words.
+    rejection: OnceLock<String>,
+    has_other_answer: AtomicBool,
+}
+
+impl Trouble {
+    pub(super) fn record(&self, target: &Target, outcome: &Outcome) {
+        self.has_met_outage.fetch_or(is_outage(outcome), Ordering::Relaxed);
+
+        let Ok(response) = outcome else { return };
+        let status = response.status.as_u16();
+        if matches!(status, 401 | 403) {
+            self.rejection.get_or_init(|| format!("{} answered with status {status}", target.authority()));
+        } else {
+            self.has_other_answer.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Whether a request has failed that may work later.
+    pub(super) fn has_met_outage(&self) -> bool {
+        self.has_met_outage.load(Ordering::Relaxed)
+    }
+
+    /// `None` unless every answer had status 401 or 403.
+    pub(super) fn rejection(&self) -> Option<&str> {
+        self.rejection.get().map(String::as_str).filter(|_| !self.has_other_answer.load(Ordering::Relaxed))
+    }
+}
+
+fn is_outage(outcome: &Outcome) -> bool {
+    match outcome {
+        Ok(response) => matches!(response.status.as_u16(), 429 | 500..),
+        Err(error) => matches!(error.kind, Kind::Resolve | Kind::Connect | Kind::Tls | Kind::Timeout | Kind::Protocol),
+    }
+}
