@@ -163,7 +163,9 @@ fn lost_majority_waits_only_while_a_published_server_works() {
         (1..3).for_each(|slot| net.kill(slot));
         net.set_apps(0, works);
         assert_eq!(pages(&mut net, quiet), NONE);
-        assert_eq!(pages(&mut net, 50), ["majority/web1"]);
+        net.run(50_000);
+        assert_eq!(said(&net, "www also fails on web1"), usize::from(!works));
+        assert_eq!(pages(&mut net, 0), ["majority/web1"]);
     }
 }
 
@@ -236,6 +238,19 @@ fn site_without_a_publisher_has_no_cover() {
     });
     net.set_apps(2, false);
     assert_eq!(pages(&mut net, 30), ["server/web3"]);
+}
+
+#[test]
+fn backend_without_a_record_waits_while_any_of_its_servers_works() {
+    let mut net = Net::with_chat(1, |slot, settings| {
+        WAITS(slot, settings);
+        crate::single_scope::with_file_handler(settings);
+    });
+    net.set_apps(2, false);
+    assert_eq!(pages(&mut net, 100), NONE);
+
+    fail_both(&mut net);
+    assert_ne!(pages(&mut net, 30), NONE);
 }
 
 #[test]

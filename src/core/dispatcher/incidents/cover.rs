@@ -56,6 +56,10 @@ impl Assessment<'_> {
 
     fn has_cover(&mut self, app: Option<&AppName>) -> bool {
         let mut concerned: Vec<_> = self.records.iter().chain(self.without_records).collect();
+        if let Some(app) = app.filter(|app| concerned.iter().all(|it| it.scope.1 != **app)) {
+            return self.has_cover_without_record(app);
+        }
+
         concerned.retain(|it| {
             it.published().is_some() && app.map_or(self.handler.sees(&it.scope.1), |app| it.scope.1 == *app)
         });
@@ -65,6 +69,16 @@ impl Assessment<'_> {
             has_cover &= self.cx.facts.governor.fallback(&records.scope.1).is_none() && self.serves_visitors(records);
         }
         has_cover
+    }
+
+    /// A backend behind proxies has no record, so any healthy server counts. Otherwise each of its deploys would page. On a site
+    /// without any publisher, nothing leads visitors away from the failed server.
+    fn has_cover_without_record(&self, app: &AppName) -> bool {
+        let known = self.cx.known;
+        let has_publisher =
+            !self.records.is_empty() || known.settings.handlers.iter().any(|it| known.mode(it).publishes);
+
+        has_publisher && known.view.claims(app).keys().any(|server| known.serves(server, app))
     }
 
     /// Whether `records` have a working server, or are just getting one, as when a backup takes over.

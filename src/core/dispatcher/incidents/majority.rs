@@ -12,6 +12,7 @@ use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::Handler;
 use crate::dispatcher::facts::Context;
+use crate::dispatcher::instances::instance;
 use crate::dispatcher::records::Records;
 use crate::dispatcher::scheduler::Scheduler;
 use crate::protocol::node_state::ShortDigest;
@@ -76,6 +77,24 @@ fn reaches_published_server(Sources { cx, records, .. }: Sources<'_>, handler: &
         reached.iter().any(|name| known.serves(name, &it.scope.1) && it.has(known, name) == Some(true))
     };
     !all.is_empty() && all.iter().all(works)
+}
+
+/// A sentence for each application that works on none of the `reached` servers. Without a leader no other notice says so, and
+/// an operator who forgets the missing servers would be left with only broken ones.
+fn failures_within_reach(cx: Context<'_>, handler: &Handler, reached: &[&NodeName]) -> String {
+    let mut text = String::new();
+    for app in cx.known.view.apps().filter(|app| handler.sees(app)) {
+        if reached.iter().any(|name| cx.known.serves(name, app)) {
+            continue;
+        }
+
+        let mut failing = reached.to_vec();
+        failing.retain(|name| instance(cx, app, name).is_some_and(|it| it.health.is_failure()));
+        if !failing.is_empty() {
+            text += &format!(" {app} also fails on {}, so it may work nowhere.", wording::servers(&failing));
+        }
+    }
+    text
 }
 
 /// The servers that count for the majority, as this node sees them.
@@ -205,13 +224,14 @@ impl Incidents {
         };
         Some(format!(
             "{own} has no majority: it reaches {} of {} servers, but not {}. Unless the missing servers have a majority of \
-             their own, failover has stopped.{} Start them, or repair the network. If you know that they are switched off, \
+             their own, failover has stopped.{}{} Start them, or repair the network. If you know that they are switched off, \
              as in a power cut, it is safe to run `picored forget {names}` on {own}: they leave DNS, and join again by \
              themselves when they start. Do not run it if they may only be out of reach.",
             reached.len(),
             reached.len() + missing.len(),
             wording::servers(&missing),
             wording::last_known(known, &records, &[&missing[..], &reached].concat()),
+            failures_within_reach(cx, handler, &reached),
         ))
     }
 }
