@@ -235,11 +235,11 @@ fn success_that_has_met_an_outage_is_repeated_with_growing_pauses_until_it_is_co
 fn dead_server_that_returns_broken_never_looks_repaired() {
     let (mut net, server) = site(read_instances);
     net.kill(server);
-    net.set_apps(server, false);
     net.run(30_000);
 
     let before = net.runs().len();
     net.start(server);
+    net.set_apps(server, false);
     net.run(30_000);
     assert_eq!(last_read(&net)[server].health, Failing);
     assert!(net.runs()[before..].iter().all(|(.., run)| run.snapshot.instances[&www()][server].health.is_failure()));

@@ -245,6 +245,7 @@ fn backend_without_a_record_waits_while_any_of_its_servers_works() {
     let mut net = Net::with_chat(1, |slot, settings| {
         WAITS(slot, settings);
         crate::single_scope::with_file_handler(settings);
+        settings.handlers[0].config.remove("record");
     });
     net.set_apps(2, false);
     assert_eq!(pages(&mut net, 100), NONE);
