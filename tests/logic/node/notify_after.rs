@@ -305,3 +305,25 @@ fn page_for_a_switch_ends_when_two_servers_meet_again() {
     }
     assert!(switches > 0);
 }
+
+#[test]
+fn switch_that_has_waited_is_not_reported_in_a_later_split() {
+    for (priorities, backup) in [([1, 2], 1), ([2, 1], 0)] {
+        let mut net = pair_with(1, WAIT, &priorities, Mode::All);
+        split(&mut net);
+        net.run(120_000);
+        net.close_site_paths(false);
+        net.mend_all();
+        assert_eq!(pages(&mut net, 60), NONE);
+
+        // This uses up the backup's wait.
+        net.set_apps(backup, false);
+        net.run(330_000);
+        net.set_apps(backup, true);
+        net.run(60_000);
+
+        net.cut([(0, 1)]);
+        net.run(60_000);
+        assert_eq!(said(&net, "has switched"), 0);
+    }
+}

@@ -192,6 +192,10 @@ impl Incidents {
         }
         let is_open = |subject| self.notified.values().flat_map(|it| &it.open).any(|(open, _)| *open == subject);
         self.outages.record(known, now, events, is_open);
+        // A switch that has waited until its split was over must not be reported in the next split.
+        if known.absent.is_none() {
+            self.notifiers.values_mut().for_each(|notifier| notifier.switches.clear());
+        }
         self.recent.retain(|_, time| now.since(*time) < RECENT);
         self.dead.retain(|name| known.view.members().contains_key(name));
     }

@@ -129,7 +129,6 @@ impl Incidents {
         self.is_timed |= has_failure || !waiting.is_empty();
         let notifier = self.notifiers.entry(key.handler).or_default();
         notifier.waiting = waiting;
-        notifier.switches.retain(|_| known.absent.is_some());
         first
     }
 }
