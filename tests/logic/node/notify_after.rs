@@ -327,3 +327,16 @@ fn switch_that_has_waited_is_not_reported_in_a_later_split() {
         assert_eq!(said(&net, "has switched"), 0);
     }
 }
+
+/// The returning server may hear of its removal a moment before it sees the other one again.
+#[test]
+fn return_from_a_short_outage_of_the_uplink_pages_nobody() {
+    for seed in 1..=24 {
+        let (mut net, offline) = (pair(seed), [(seed % 2) as usize]);
+        let cuts = net.go_offline(&offline);
+        net.run(60_000 + seed * 170);
+        net.network.conditions.reorder = 0.5;
+        net.go_online(&offline, &cuts);
+        assert_eq!(pages(&mut net, 20), NONE, "seed {seed}");
+    }
+}

@@ -28,6 +28,9 @@ const CAUSE: &str = "majority";
 const LASTING_LOSS: Duration = Duration::from_secs(30);
 /// The all-clear waits until there has been a leader for this long.
 const LASTING_RETURN: Duration = Duration::from_secs(5);
+/// A server whose uplink returns may hear of its removal from DNS this much earlier than it sees the others again. It must not
+/// page in between.
+const REUNION_TIME: Duration = Duration::from_secs(3);
 /// A group is known once its size has not changed for this many probe periods. The slowest probe takes nine.
 const STEADY_PROBES: u32 = 12;
 /// The same time while no member is suspected. Groups that merge when a split ends must not send the notice.
@@ -175,9 +178,14 @@ impl Incidents {
         // The others soon forget a member of a fleet, and a pager ends this alert with their last notice about it. A later alert
         // would stay open for good.
         let may_defer = !is_open && !known.settings.leave_on_stop;
-        if may_defer && known.seen.at.since(since) < handler.notify_after && reaches_published_server(sources, handler)
-        {
-            return None;
+        if may_defer && known.seen.at.since(since) < handler.notify_after {
+            let notifier = self.notifiers.entry(handler.name.clone()).or_default();
+            if reaches_published_server(sources, handler) {
+                notifier.majority_deferred_until = known.seen.at + REUNION_TIME;
+            }
+            if known.seen.at < notifier.majority_deferred_until {
+                return None;
+            }
         }
 
         let own = &known.settings.name;

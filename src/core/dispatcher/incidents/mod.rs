@@ -121,6 +121,8 @@ struct Notifier {
     /// What the current run reports.
     draft: Option<Draft>,
     has_majority_notice: bool,
+    /// While that notice waits for `notify_after`, it is not sent before this time.
+    majority_deferred_until: Instant,
     /// The applications that this node has taken back from the other one of two servers, until that is reported.
     switches: BTreeSet<AppName>,
     /// The subjects whose site has answered on that server since their last notice.
