@@ -3,7 +3,8 @@
 install /mnt/picored /usr/local/bin/
 init() { picored init --yes --service --try no --check 127.0.0.1:80 --dns hetzner --record www.example.org "$@" > /tmp/init.out; }
 
-init --publish 203.0.113.5 --expect 3
+init --publish 203.0.113.5 --expect 3 --local-data
+! grep -e --backup /tmp/init.out || fail "init advises a backup that would lose writes"
 grep -q 'picored join-script ADDRESS --name NAME > join.sh' /tmp/init.out || fail "init does not say how to add a server"
 grep -q 'open port 7946' /tmp/init.out || fail "init does not name the port"
 ! grep warning /tmp/init.out || fail "init warns about a program of root's"

@@ -163,7 +163,7 @@ fn check(args: &Args, Report { errors, warnings, .. }: &mut Report) -> anyhow::R
             + &drop_ins(&sources)
             + &apply::notes(&config)
             + &super::handler::notes(&config)
-            + pager::note(&config.handlers),
+            + &pager::note(&config.handlers),
     ))
 }
 

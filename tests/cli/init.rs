@@ -442,7 +442,7 @@ fn webhook_secret_goes_only_into_its_file() {
     };
     let output = run("hunter222");
     let said = String::from_utf8_lossy(&output.stdout);
-    has_lines(&said, &[&format!("then send a test message to the chat: {} notify test --config p.toml", as_root())]);
+    has_lines(&said, &[&format!("      {} notify test --config p.toml", as_root())]);
     assert!(said.contains(" --chat slack --chat-url 'https://hooks.slack.com/services/T0/B0/{secret}' "), "{said}");
     assert!(said.lines().any(|line| line.contains("scp -p") && line.contains("/etc/slack-webhook ")), "{said}");
     let (config, file) = (dir.path().join("p.toml"), dir.path().join("etc/slack-webhook"));

@@ -34,11 +34,11 @@ fn local_data_changes_the_next_steps_but_not_the_config() {
         assert_eq!(fs::read_to_string(dir.path().join("p.toml")).unwrap(), config);
 
         let (before_the_join, after) = ended.result.split_once("each other server").unwrap();
-        for text in ["a database that all servers share", "picored help standby"] {
-            assert_eq!(before_the_join.contains(text), has_data, "{text} in {}", ended.result);
-        }
-        assert!(after.contains("picored help certificates") && after.contains("DNS challenge"), "{after}");
-        assert_eq!(after.contains("or with the standby recipe"), has_data, "{after}");
+        assert_eq!(before_the_join.contains("picored help standby"), has_data, "{}", ended.result);
+        assert_eq!(before_the_join.contains("a copy of its certificate"), !has_data, "{}", ended.result);
+        assert_eq!(after.contains("a database that all servers share"), has_data, "{after}");
+        assert_eq!(after.contains("DNS challenge"), !has_data, "{after}");
+        assert!(after.contains("picored help certificates"), "{after}");
     }
 }
 
@@ -64,6 +64,25 @@ fn next_steps_name_pages_that_open() {
     for page in ["standby", "certificates", "heartbeat"] {
         assert!(said.contains(&format!("picored help {page}")), "{page} in {said}");
         assert!(command(&["help", page]).output().unwrap().status.success(), "{page}");
+    }
+}
+
+#[test]
+fn steps_are_numbered_in_a_safe_order() {
+    let site = "--try=no --check=https://127.0.0.1/ --dns=hetzner --record=www.example.org";
+    for (has_data, last_steps, absent) in [
+        ("no", ["init --seed", "picored status", "help certificates", "picored drill"], "standby"),
+        ("yes", ["help standby", "init --seed", "picored status", "standby take-over"], "drill"),
+    ] {
+        let said = said(&format!("{site} --local-data={has_data}"));
+        assert!(!said.contains(absent), "{said}");
+
+        let expected = ["/dev/stdin", "open port 7946", "picored run"].into_iter().chain(last_steps);
+        for (number, text) in (1..).zip(expected) {
+            let before = said.split_once(text).unwrap().0;
+            let has_step = |number: u8| before.contains(&format!("\n {number}. "));
+            assert!(has_step(number) && !has_step(number + 1), "{text} in step {number} of {said}");
+        }
     }
 }
 

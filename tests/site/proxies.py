@@ -265,12 +265,12 @@ def set_up_picored(setup: Setup, servers: list[Server]) -> None:
     change = {PLAN: "6", "whether the website works": setup.answer} if setup.answer else {}
     shown, result = web1.talk("picored init", ANSWERS | change)
     assert check_line(web1.fill_in(setup.check)) in web1.run("cat /etc/picored.toml"), shown
-    [start] = re.findall(r"^next: (.*)", result, re.MULTILINE)
+    [start] = re.findall(r"Start picored:\n +(.*)", result)
     web1.start(f"sh -c '{start}'")
     wait_for("the daemon answers", lambda: web1.attempt("picored members").returncode == 0)
-    web1.run(*re.findall(r"test message to the chat: (.*)", result))
+    web1.run(*re.findall(r"test message to the chat:\n +(.*)", result))
 
-    *copies, init = re.findall(r"^  ((?:mkdir|scp|picored init) .*)", result, re.MULTILINE)
+    *copies, init = re.findall(r"^ +((?:mkdir|scp|picored init) .*)", result, re.MULTILINE)
     web2.run("\n".join(copies))
     web2.talk(init, {})
     second = f" --publish {web3.ipv4} --publish {web3.ipv6}" if setup.has_ipv6 else ""

@@ -55,7 +55,7 @@ class Reader:
         self.web1.run(self.printed(r"sudo systemctl enable --now picored"), USER)
 
     def printed(self, pattern: str) -> str:
-        found = re.search(pattern, self.next_steps)
+        found = re.search(pattern, re.sub(r"\x1b\[\d*m", "", self.next_steps))
         assert found, f"init does not print {pattern}:\n{self.next_steps}"
         return found[0]
 

@@ -5,16 +5,12 @@
 
 use super::Choice;
 use super::answers::{Answers, Check};
+use super::chat::ChatService;
 use super::plan::Plan;
 use super::questions::Questions;
 use super::site;
-
-/// The next step for a site whose data is on one server.
-pub(super) const LOCAL_DATA: &str = "
-a second copy of this site in DNS would lose writes, even as a backup. Before you add a server, choose one of these:
-  - automatic failover: move the data to a database that all servers share, and uploads to shared storage
-  - manual failover, for files or SQLite: follow `picored help standby`
-";
+use super::steps::Step;
+use crate::diagnostics::config_lint::pager;
 
 impl Questions<'_> {
     /// Whether visitors change data that only this server has.
@@ -27,7 +23,7 @@ impl Questions<'_> {
             return Ok(false);
         }
 
-        // A wrong yes costs three lines of advice, but a wrong no costs data.
+        // A wrong yes costs a needless step, but a wrong no costs data.
         self.ask.say("Uploads, SQLite and a database on this server are local data.")?;
         let has_it = self.ask.confirm("--local-data", "Do visitors change data that only this server has", true)?;
         if has_it {
@@ -62,38 +58,59 @@ impl Questions<'_> {
     }
 }
 
-/// The next step for a site that may have a certificate from a public authority.
-pub(super) fn certificates(answers: &Answers, has_local_data: bool) -> String {
-    let condition = match &answers.check {
-        Some(Check::Site(check)) if check.skips_verification => return String::new(),
-        Some(check) if check.is_https() => "",
-        // A check of the application's own port says nothing about the web server in front of it.
-        Some(Check::Given(_)) if answers.dns.is_some() => "if the site has HTTPS: ",
-        _ => return String::new(),
-    };
-    let standby = if has_local_data { ", or with the standby recipe" } else { "" };
-
-    format!(
-        "\n{condition}certificate renewals fail when the authority's challenge reaches another server. So after the join, \
-         follow this recipe on every server. You do not need it with a DNS challenge{standby}:\n  picored help certificates\n"
+/// The step for a site whose data is on one server.
+pub(super) fn standby() -> Step {
+    Step::new(
+        "A second copy of this site in DNS would lose writes. So before the second server joins, make it a standby:",
     )
+    .command("picored help standby")
 }
 
-/// Where the servers of a cluster of three belong.
-pub(super) const fn locations(answers: &Answers) -> &'static str {
-    if !matches!(answers.expect, Some(3)) {
-        return "";
-    }
+/// The step for a site that may have a certificate from a public authority.
+pub(super) fn certificates(answers: &Answers) -> Option<Step> {
+    let subject = match &answers.check {
+        Some(Check::Site(check)) if check.skips_verification => return None,
+        Some(check) if check.is_https() => "Certificate renewals",
+        // A check of the application's own port says nothing about the web server in front of it.
+        Some(Check::Given(_)) if answers.dns.is_some() => "If the site has HTTPS, certificate renewals",
+        _ => return None,
+    };
 
-    "\nput the three servers in three places. If two share a place and it fails, the third has no majority, and both \
-     stay in DNS. With only two places, two servers with a witness are better:\n  picored help setups.three-servers\n"
+    let text = format!(
+        "{subject} now fail when their challenge reaches another server. Unless you use a DNS challenge, follow this \
+         recipe on every server:"
+    );
+    Some(Step::new(text).command("picored help certificates"))
 }
 
-/// The next step for a cluster that has a job to do. It is shown once, on the first server.
-pub(super) fn heartbeat(answers: &Answers) -> &'static str {
-    if !answers.seeds.is_empty() || (answers.dns.is_none() && answers.chat.is_none()) {
-        return "";
+/// The advice that is no step of the setup.
+pub(super) fn for_site(answers: &Answers, has_local_data: bool) -> Vec<Step> {
+    let mut advice = Vec::new();
+    if has_local_data {
+        advice.push(Step::new(
+            "You switch to a standby by hand. An automatic failover needs a database that all servers share, shared \
+             storage for uploads, and for HTTPS `picored help certificates`.",
+        ));
+    }
+    if answers.chat.as_ref().is_some_and(|chat| matches!(chat.service, ChatService::PagerDuty)) {
+        advice.push(Step::new(format!("Your {}.", pager::ADVICE)));
     }
 
-    "\nif picored dies on all servers, only a heartbeat to an outside monitor can tell you:\n  picored help heartbeat\n"
+    // The rest concerns the whole cluster, so only the first server shows it.
+    if !answers.seeds.is_empty() {
+        return advice;
+    }
+
+    if answers.expect == Some(3) {
+        advice.push(Step::new(
+            "Put the three servers in three places. If two fail together, the third has no majority, and both stay in \
+             DNS. With only two places, see `picored help setups.three-servers`.",
+        ));
+    }
+    if answers.dns.is_some() || answers.chat.is_some() {
+        advice.push(Step::new(
+            "If picored dies on all servers, only an outside monitor can tell you: `picored help heartbeat`.",
+        ));
+    }
+    advice
 }

@@ -12,8 +12,10 @@ mod check_trial;
 mod dns;
 mod dns_questions;
 mod files;
+mod here;
 mod next;
 mod operator;
+mod other_servers;
 mod own_address;
 mod plan;
 mod prompt;
@@ -26,6 +28,7 @@ mod review;
 mod service;
 mod site;
 mod site_questions;
+mod steps;
 mod text;
 mod trial;
 mod witness;
@@ -39,6 +42,8 @@ use clap::ValueEnum;
 
 use self::answers::Answers;
 use self::files::{NewFiles, check_folder, is_free};
+use self::here::Here;
+use self::next::Next;
 use self::plan::Plan;
 use self::prompt::Asker;
 use self::questions::Questions;
@@ -46,6 +51,7 @@ use self::service::Service;
 use super::common::interrupts::unless_interrupted;
 use super::common::output;
 use crate::storage::state_dir;
+use crate::terminal::{Screen, Style};
 
 /// The default path of the cluster's key.
 const KEY: &str = "/etc/picored/key";
@@ -205,7 +211,7 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
         state_dir::cluster_keys(Some(&args.key))?;
     }
     let program = std::env::current_exe().context("cannot find this program's own file")?;
-    let (Plan { answers, token, chat_secret, service, has_local_data, .. }, mut said) =
+    let (Plan { answers, token, chat_secret, service, has_local_data, .. }, notes) =
         interruptible_dialogue(args.clone())?;
 
     let group = service.as_ref().map(Service::group).transpose()?;
@@ -232,24 +238,16 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     }
     files.keep();
 
-    let here = next::Here::new(&program, service.is_some(), &answers.config().map_err(anyhow::Error::msg)?);
-    said += &(done.join("\n") + "\n");
-    said += &next::here(&args, &answers, &here);
-    if has_local_data {
-        said += advice::LOCAL_DATA;
+    let layout = Screen::stdout().layout();
+    let mut said = String::new();
+    for line in (notes + &done.join("\n")).lines() {
+        said += &(layout.wrap(Style::Plain, 2, line) + "\n");
     }
-    // Scripts that answer only the first four questions keep their short output.
-    if Asker::new(args.yes).talks() || here.has_service || answers.dns.is_some() || answers.chat.is_some() {
-        said += &next::firewall();
-        if answers.seeds.is_empty() {
-            said += &next::others(&args, &answers, &program, &here);
-            said += advice::locations(&answers);
-        }
-    }
-    said += &advice::certificates(&answers, has_local_data);
-    said += &next::page(&answers, &here);
-    said += advice::heartbeat(&answers);
-    said += &next::drill(&args, &answers, &here);
+
+    let here = Here::new(&program, service.is_some(), &answers.config().map_err(anyhow::Error::msg)?);
+    let is_interactive = Asker::new(args.yes).talks();
+    said += &Next { args: &args, answers: &answers, program: &program, here, has_local_data, is_interactive }
+        .render(layout);
     output::print(&said)?;
     Ok(ExitCode::SUCCESS)
 }

@@ -2,14 +2,17 @@
 
 use picored_core::config::{Handler, Source};
 
-pub(crate) const NOTE: &str = "note: warnings and reminders need a chat too, because PagerDuty notifies nobody of them: see \
-                               `picored help notices.pagerduty`\n";
+pub(crate) const ADVICE: &str = "warnings and reminders need a chat too, because PagerDuty notifies nobody of them: see `picored help notices.pagerduty`";
 
 /// The note if PagerDuty is the only service that gets notices, or else nothing.
-pub(crate) fn note(handlers: &[Handler]) -> &'static str {
+pub(crate) fn note(handlers: &[Handler]) -> String {
     let notifiers = handlers.iter().filter(|it| matches!(&it.source, Source::Builtin(name) if name == "notify"));
     let services: Vec<_> = notifiers.filter_map(|handler| handler.config.get("service")).collect();
-    if !services.is_empty() && services.iter().all(|service| *service == "pagerduty") { NOTE } else { "" }
+    if !services.is_empty() && services.iter().all(|service| *service == "pagerduty") {
+        format!("note: {ADVICE}\n")
+    } else {
+        String::new()
+    }
 }
 
 #[cfg(test)]
@@ -23,7 +26,7 @@ mod tests {
 
     #[test]
     fn only_a_pager_without_a_chat_gets_the_note() {
-        assert_eq!(note(&[section("pagerduty")]), NOTE);
+        assert!(note(&[section("pagerduty")]).contains(ADVICE));
         assert_eq!(note(&[section("pagerduty"), section("slack")]), "");
         assert_eq!(note(&[]), "");
     }
