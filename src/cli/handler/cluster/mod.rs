@@ -9,6 +9,7 @@ mod base;
 mod draft;
 mod implied;
 mod instructions;
+mod outdated;
 mod progress;
 mod reads;
 mod review;
@@ -22,11 +23,13 @@ use anyhow::{Context, bail, ensure};
 use picored_core::config::{Config, Handler, Source};
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
+use picored_core::types::status::Phase;
 
 use self::artifact::Artifact;
 use self::base::Base;
 pub(super) use self::draft::SectionArgs;
 pub(super) use self::instructions::Instructions;
+use self::outdated::Outdated;
 use self::review::Review;
 use super::component::parse;
 use crate::admin::{ReadBase, client};
@@ -257,6 +260,12 @@ impl Session<'_> {
             let admitted = base.delegated.admit(Handler::parse_section(&target.section)?);
             admitted.context("the server would refuse this, so nothing was signed")?;
         }
+        if let Some(artifact) = artifact
+            && let Some(reason) = self.outdated()?.refusal(&artifact.description)
+        {
+            bail!("nothing was signed for {name}, because {reason}");
+        }
+
         let sequence = args.sequence.map_or_else(|| base.next_sequence(now_ms()), Ok)?;
         let order = Order { cluster: base.cluster.clone(), handler: (*name).clone(), sequence, goal, fallback };
         let review = Review::new(&order, base, artifact, self.implied_gains(artifact)?)?;
@@ -269,7 +278,14 @@ impl Session<'_> {
         let first = server.ask(async |socket| client::submit(socket, name, &signed.to_bytes(), component).await)?;
         ensure!(first.order == signed.id(), "the server reports another order than the one that was signed");
         let last = progress::follow(server, first, args.timeout, review.runs_at_once)?;
+        if matches!(last.phase, Phase::Refused | Phase::RolledBack) && !last.reason.contains("first upgrade") {
+            output::warn(self.outdated()?.hint().as_slice());
+        }
         progress::report(&order, &review, &last, base.section.is_some(), *json)
+    }
+
+    fn outdated(&self) -> anyhow::Result<Outdated> {
+        Ok(Outdated::among(self.server.ask(async |socket| client::members(socket).await)?))
     }
 }
 
