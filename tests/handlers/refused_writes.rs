@@ -6,7 +6,7 @@ use std::time::Duration;
 use picored::handler::{Limits, Loaded};
 use picored_core::config::Handler;
 use picored_core::config::case::Cases;
-use picored_core::types::event::RunEnd;
+use picored_core::types::event::{EventKind, RunEnd};
 use picored_testkit::http::{Recorder, path, response};
 use picored_testkit::script_engine;
 use picored_testkit::server::Server;
@@ -50,6 +50,10 @@ fn api() -> Recorder {
 
 /// A script that makes `requests`, each a method and a path, and ignores all answers and errors.
 async fn careless(origin: &str, requests: &[&str]) -> Arc<Loaded> {
+    careless_with(origin, requests, &["GET", "POST"], &EventKind::ALL).await
+}
+
+async fn careless_with(origin: &str, requests: &[&str], methods: &[&str], on: &[EventKind]) -> Arc<Loaded> {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("script.js");
     let script = format!(
@@ -59,8 +63,8 @@ async fn careless(origin: &str, requests: &[&str]) -> Arc<Loaded> {
          }}"
     );
     std::fs::write(&path, script).unwrap();
-    let http = vec![grant(origin, &["GET", "POST"], &["/"], &["127.0.0.1/32"])];
-    script_engine::host(Limits::default()).load(&Handler { http, ..handler(path) }).await.unwrap()
+    let http = vec![grant(origin, methods, &["/"], &["127.0.0.1/32"])];
+    script_engine::host(Limits::default()).load(&Handler { http, on: on.to_vec(), ..handler(path) }).await.unwrap()
 }
 
 #[tokio::test]
@@ -92,6 +96,22 @@ async fn success_stands_if_a_write_may_have_been_carried_out_or_there_was_none()
     ] {
         let end = run(&careless(&api.origin(), requests).await).await;
         assert_eq!(end.word(), "done", "{requests:?}: {end:?}");
+    }
+}
+
+#[tokio::test]
+async fn event_is_retried_if_its_handler_gives_up_after_a_failed_read() {
+    let api = api();
+    for (requests, methods, expected) in [
+        (&["GET /200", "GET /502"][..], &["GET", "POST"][..], "retry"),
+        (&["GET /unanswered"], &["GET", "POST"], "retry"),
+        (&["GET /503", "GET /200"], &["GET", "POST"], "done"),
+        (&["POST /200", "GET /503"], &["GET", "POST"], "done"),
+        (&["GET /404"], &["GET", "POST"], "done"),
+        (&["GET /502"], &["GET"], "done"),
+    ] {
+        let end = run(&careless_with(&api.origin(), requests, methods, &[EventKind::AppDown]).await).await;
+        assert_eq!(end.word(), expected, "{requests:?} with {methods:?}: {end:?}");
     }
 }
 

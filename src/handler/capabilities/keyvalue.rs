@@ -109,6 +109,10 @@ impl Capability for KeyValue {
 }
 
 impl KeyValue {
+    pub(crate) fn has_writes(&self) -> bool {
+        !self.view.writes.is_empty()
+    }
+
     /// Waits until no other run has the bucket open, and reads what those have committed.
     async fn acquire(&mut self) {
         if self.lock.is_none() {

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use picored_core::config::{Access, Handler};
-use picored_core::types::event::{Event, RunEnd, StopReason};
+use picored_core::types::event::{Event, EventKind, RunEnd, StopReason};
 use wasmtime::Store;
 use wasmtime::component::Instance;
 
@@ -79,6 +79,8 @@ pub(super) async fn invoke(
     }
     if let Some(retry) = retry_if_throttled(&end, &state.capabilities) {
         end = retry;
+    } else if let Some(retry) = retry_if_abandoned(&end, &state.capabilities, section) {
+        end = retry;
     } else if let Some(write) = state.capabilities.http.refused_write() {
         report_refused(&mut end, &write, section);
     } else if let Some(answer) = state.capabilities.http.rejection() {
@@ -109,6 +111,25 @@ fn retry_if_throttled(end: &RunEnd, Capabilities { http, dns, local, .. }: &Capa
         Some(wait) => RunEnd::RetryAfter(wait, reason),
         None => RunEnd::Retry(reason),
     })
+}
+
+/// The retry that replaces a success if the run has done nothing after a failed read.
+///
+/// A script that looks for an open ticket, and only logs the error, would never open one. A handler with `reconcile` gets an
+/// early one instead, and a handler that warns or stores something has dealt with the error.
+fn retry_if_abandoned(end: &RunEnd, capabilities: &Capabilities, section: &Handler) -> Option<RunEnd> {
+    let Capabilities { http, dns, local, keyvalue, .. } = capabilities;
+    if !matches!(end, RunEnd::Done { .. }) || section.on.contains(&EventKind::Reconcile) {
+        return None;
+    }
+    if local.is_used() || dns.has_updates() || keyvalue.has_writes() || end.attribute("warning").is_some() {
+        return None;
+    }
+
+    let server = http.abandoned_api()?;
+    Some(RunEnd::Retry(format!(
+        "the handler has reported success, but wrote nothing after a failed read from {server}"
+    )))
 }
 
 /// Corrects the end of a run whose HTTP writes were all refused. A publisher must not confirm its record then, and is

@@ -247,7 +247,7 @@ impl Client {
             }
         };
 
-        self.trouble.record(&target, &outcome);
+        self.trouble.record(&self.grants, &target, &outcome);
         match (write, &outcome) {
             (Some(id), Ok(response)) => self.writes.record_answer(id, &target, response),
             (Some(id), Err(error)) => self.writes.record_error(id, &self.egress.secrets().scrub(&error.reason)),

@@ -80,6 +80,15 @@ impl Http {
         self.client.trouble.rejection().filter(|_| !self.client.egress().mode().is_simulated())
     }
 
+    /// The API at which the run's last read has met an outage, if the run has attempted no write.
+    pub(crate) fn abandoned_api(&self) -> Option<String> {
+        if !self.client.writes.is_empty() || self.client.egress().mode().is_simulated() {
+            return None;
+        }
+
+        self.client.trouble.failed_api()
+    }
+
     /// The run's writes, if each got 429 or 503, or never connected.
     pub(crate) fn throttled(&self) -> Option<Throttled> {
         self.client.writes.throttled()

@@ -129,6 +129,10 @@ impl Writes {
         });
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.all().is_empty()
+    }
+
     /// The last write that was not carried out, if none is known to have been.
     pub(super) fn refused(&self) -> Option<Write> {
         let all = self.all();
