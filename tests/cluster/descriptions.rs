@@ -107,3 +107,23 @@ async fn new_handler_gets_no_declined_event_from_the_time_before_it_was_loaded()
         .await;
     }
 }
+
+#[tokio::test]
+async fn check_and_reload_ask_whether_a_script_with_endpoints_publishes() {
+    const ADVICE: &str = "handler balancer reads the published addresses, but a drain does not wait for it";
+    let site = Site::cold();
+    let first = setup(&site, PAGE.as_bytes(), "");
+    let node = site.start(&first);
+    node.shows_handler("told", "its version", |shown| shown.version.is_some()).await;
+
+    let script = site.path("balancer.js");
+    fs::write(&script, "import { addresses } from 'picored'; export default () => addresses().join();").unwrap();
+    let grant = "[[handler.http]]\nallow = 'https://example.org'\nmethods = ['PUT']";
+    let config = site.write(&first.handler("balancer", &script, grant));
+    let reloaded = order(&node, &["reload"]).await;
+    assert!(reloaded.contains(ADVICE), "{reloaded}");
+
+    let mut check = tokio::process::Command::new(picored_testkit::node::program());
+    let checked = check.args(["check", "--config"]).arg(config).output().await.unwrap();
+    assert!(String::from_utf8_lossy(&checked.stdout).contains(ADVICE), "{checked:?}");
+}

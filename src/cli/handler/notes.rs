@@ -9,6 +9,7 @@ use picored_core::permissions::lock::Pin;
 
 use super::{inspect, running};
 use crate::cli::common::host::with_host;
+use crate::diagnostics::config_lint::role;
 use crate::handler::Description;
 use crate::telemetry::log::add_line;
 
@@ -23,6 +24,7 @@ pub(in crate::cli) fn notes(config: &Config) -> String {
             secret_in_args(handler, config),
             implied_role(handler, pin.as_ref()),
             unwanted_events(handler, config),
+            missing_role(handler, config),
         ];
         for note in found.into_iter().flatten() {
             add_line(&mut text, &format!("note: handler {} {note}", handler.name));
@@ -65,6 +67,15 @@ fn unwanted_events(handler: &Handler, config: &Config) -> Option<String> {
 
     let said = description(handler, config)?;
     handler.described(&said.wants, said.defaults).ok()?.events_advice(said.event_wants())
+}
+
+fn missing_role(handler: &Handler, config: &Config) -> Option<String> {
+    if !role::is_open(handler) {
+        return None;
+    }
+
+    let said = description(handler, config)?;
+    role::advice(&handler.described(&said.wants, said.defaults).ok()?, &said).map(str::to_owned)
 }
 
 fn with_derived_grants(handler: &Handler, config: &Config) -> Option<Handler> {

@@ -413,6 +413,9 @@ async fn lint(loaded: &Arc<Loaded>, config: &Config, apps: &BTreeSet<AppName>) -
     if let Some(advice) = loaded.handler().events_advice(loaded.description().event_wants()) {
         warnings.push(format!("handler {} {advice}", loaded.handler().name));
     }
+    if let Some(advice) = config_lint::role::advice(loaded.handler(), loaded.description()) {
+        warnings.push(format!("handler {} {advice}", loaded.handler().name));
+    }
     warnings
 }
 

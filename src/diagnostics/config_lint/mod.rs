@@ -14,6 +14,7 @@ pub(crate) mod named_files;
 pub(crate) mod pager;
 mod quotas;
 mod records;
+pub(crate) mod role;
 mod script;
 mod seeds;
 mod size;

@@ -14,6 +14,7 @@ use crate::handler::egress::Egress;
 use crate::handler::egress::fence::Fence;
 use crate::handler::egress::silence::Silence;
 use crate::handler::egress::stub::Mode;
+use crate::handler::load::script::Script;
 use crate::handler::load::spelling;
 use crate::handler::runtime::bindings::exports::picored::handler::guest;
 use crate::handler::runtime::run::{Bounds, Guest, Stop, call};
@@ -56,6 +57,8 @@ pub struct Description {
     pub imports: Vec<String>,
     /// The arguments of a plain program whose section has none. One of them is usually a script.
     pub args: Vec<String>,
+    /// Whether it is a script whose text calls `endpoints` or `addresses`. This is only good for advice.
+    pub calls_endpoints: bool,
     /// The parts of the description that picored ignores.
     pub warnings: Vec<String>,
 }
@@ -121,7 +124,9 @@ pub(crate) async fn describe(
             (Some(_), _) => LoadError::Script { source_text, why: format!("its top-level code was stopped: {text}") },
         }
     })?;
-    accept(host, handler, &said, imports)
+
+    let calls_endpoints = guest.script.is_some_and(Script::calls_endpoints);
+    Ok(Description { calls_endpoints, ..accept(host, handler, &said, imports)? })
 }
 
 /// The description of a component or a plain program that has `said` this, or why it cannot be loaded.
@@ -172,6 +177,7 @@ impl Description {
         }
 
         Ok(Self {
+            calls_endpoints: false,
             name: line(&said.name),
             version: line(&said.version),
             summary: line(&said.summary),

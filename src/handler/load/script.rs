@@ -204,6 +204,11 @@ impl Script {
         }
     }
 
+    /// Whether its text has a call that reads a published set.
+    pub(crate) fn calls_endpoints(&self) -> bool {
+        self.read().is_ok_and(|text| text.contains("endpoints(") || text.contains("addresses("))
+    }
+
     /// Passes the script to a new instance of its engine.
     pub(crate) async fn pass_to(&self, store: &mut Store<State>, engine: &Instance) -> wasmtime::Result<()> {
         let load = engine_function(store, engine, "load");
