@@ -14,6 +14,7 @@ HONO = "hono@5.0.6"
 
 WORKER = """{
   async fetch(request, env, context) {
+    context.passThroughOnException();
     const { attributes } = await request.json();
     const pause = new Promise((resolve) => setTimeout(resolve, 100));
     context.waitUntil(pause.then(() => fetch(env.url, { method: "POST", body: attributes.message })));
@@ -29,6 +30,12 @@ name = "a failure is forwarded"
 event = { kind = "app-down", attributes = { message = "www is down" } }
 http = [{ request = "POST {url}", sends = "www is down" }]
 expect = { done = "changed" }
+
+[[case]]
+name = "an error of the receiver is retried"
+event = { kind = "app-down" }
+http = [{ request = "POST {url}", status = 502 }]
+expect = { retry = "*status 502*" }
 """
 
 STATUSES = """
