@@ -28,26 +28,38 @@ export const description = {
 
 /** @param {import("picored").Event} event */
 export default async function (event) {
-  const others = instances(required("app")).filter(({ member }) => member !== cluster.node().name);
+  const own = cluster.node().name;
+  const others = instances(required("app")).filter(({ member }) => member !== own);
   const now = Date.parse(event.time);
+
+  // After a restart of all daemons, nobody remembers whether a missing server was in maintenance.
+  const names = cluster.members().map(({ name }) => name);
+  const unseen = others.find(({ member, health }) => health === "unreachable" && !names.includes(member));
+  if (unseen) return refuse(`${unseen.member} has not been seen since picored started. If it is dead, reset it yourself`);
 
   // With a witness, each of two servers runs handlers during a split, and would reset the other.
   const members = cluster.members().filter(({ status }) => status !== "left");
-  const alive = members.filter(({ status }) => status === "alive");
+  const alive = members.filter(({ status }) => status === "alive").map(({ name }) => name);
   if (members.length < 3 || alive.length * 2 <= members.length) {
-    const text = "no server is reset: that needs at least three servers, and most of them alive";
-    return outcome(false, text, [["warning", text]]);
+    return refuse("that needs at least three servers, and most of them alive");
   }
 
-  if (attributes(event).replay) return (await Promise.all(others.map(({ member }) => rehearse(member)))).join("; ");
+  if (attributes(event).replay) return (await Promise.all(others.map(({ member }) => expectAnswer(member)))).join("; ");
 
+  const [peer] = [...others.map(({ member }) => member), ...alive].filter((name) => name !== own && alive.includes(name));
   const lost = others.filter(({ health, since }) => health === "unreachable" && now - since.getTime() >= WAIT);
-  const results = await Promise.all(lost.map(({ member }) => resetIfDead(member, now)));
+  const results = await Promise.all(lost.map(({ member }) => resetIfDead(member, peer, now)));
   return results.join("; ") || "no server needs a reset";
 }
 
-/** @type {(name: string, now: number) => Promise<string>} */
-async function resetIfDead(name, now) {
+/** @param {string} reason */
+function refuse(reason) {
+  const text = `no server is reset: ${reason}`;
+  return outcome(false, text, [["warning", text]]);
+}
+
+/** @type {(name: string, peer: string, now: number) => Promise<string>} */
+async function resetIfDead(name, peer, now) {
   const { id, status, address } = findServer(name);
   if (status !== "running") return `${name} is left alone: it is ${status}`;
   if (await answers(address)) return `${name} is left alone: it answers at ${address}`;
@@ -59,6 +71,9 @@ async function resetIfDead(name, now) {
   const recent = actions.find(({ command, started }) => command !== "create_image" && now - Date.parse(started) < COOLDOWN);
   if (recent) return `${name} is left alone: it had ${recent.command} at ${recent.started}`;
 
+  // Behind a firewall that admits only a CDN, a living server is just as silent.
+  await expectAnswer(peer);
+
   try {
     hetzner("POST", `/servers/${id}/actions/reset`);
   } catch (failure) {
@@ -69,12 +84,13 @@ async function resetIfDead(name, now) {
 }
 
 /**
- * Tests the token, the name and the probe for `picored handler run --replay`, and resets nothing.
+ * Tests the token, the name and the probe on a server that should be alive.
  * @param {string} name
  */
-async function rehearse(name) {
+async function expectAnswer(name) {
   const { id, address } = findServer(name);
-  return `${name} has the id ${id} and ${(await answers(address)) ? "answers" : "DOES NOT ANSWER"} at ${address}`;
+  if (await answers(address)) return `${name} has the id ${id} and answers at ${address}`;
+  throw permanent(`no server is reset while ${name} is silent at ${address}: open port 80 between the servers`);
 }
 
 /**
