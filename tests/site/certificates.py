@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Follows docs/recipes/certificates.md on four servers: each gets a certificate at the first try.
 
-Usage: PICORED=target/debug/picored tests/site/certificates.py certbot|lego|caddy [--ipv6]
+Usage: PICORED=target/debug/picored tests/site/certificates.py certbot|lego|apache|caddy [--ipv6]
 
 web1 and web2 are in DNS, web3 is new and has the page's HTTPS check, and web4 is a standby. With --ipv6 they gossip over
 IPv6. Files and commands come from the page. internet.py says what stands in for DNS and for Let's Encrypt.
@@ -16,6 +16,8 @@ from pages import sections
 from reader import served_certificate
 
 PAGE = sections("docs/recipes/certificates.md")
+# As long as a real token.
+CHALLENGE = "/.well-known/acme-challenge/" + "t" * 43
 
 
 class Recipe(ABC):
@@ -39,7 +41,8 @@ class Nginx(Recipe):
 
     def __init__(self, client: str) -> None:
         section = PAGE["nginx with certbot or lego"]
-        [self.site] = section.blocks("nginx")
+        site, keepalive = section.blocks("nginx")
+        self.site = site.replace("}", keepalive + "}")
         self.install, self.add_list, _existing, certbot, lego, _lego_5, _dry_run = section.blocks("sh")
         if client == "certbot":
             self.first_order, self.renewal = certbot, "systemctl start certbot.service"
@@ -66,6 +69,26 @@ class Nginx(Recipe):
 
     def renew(self, server: Machine) -> None:
         server.run(self.renewal)
+
+
+class Apache(Recipe):
+    directory = "/etc/apache2/acme"
+
+    def __init__(self) -> None:
+        self.install, self.add_list, _existing, self.first_order, _dry_run = PAGE["Apache with certbot"].blocks("sh")
+
+    def serve_port_80(self, server: Machine) -> None:
+        server.run("sed -i 's/#ServerName .*/ServerName www.example.org/' /etc/apache2/sites-available/000-default.conf")
+        server.run("systemctl start apache2")
+        server.run(self.install, USER)
+
+    def order(self, server: Machine) -> bool:
+        result = server.attempt(self.first_order, USER)
+        server.run("systemd-cat", stdin=result.stdout)
+        return result.returncode == 0
+
+    def renew(self, server: Machine) -> None:
+        server.run("systemctl start certbot.service")
 
 
 class Caddy(Recipe):
@@ -179,9 +202,17 @@ def follow_recipe(site: Site) -> None:
     report("a new server with an HTTPS check got its certificate, and then entered DNS")
 
     for server in site.servers:
-        assert site.answer(server, "/.well-known/acme-challenge/unknown") == "404"
+        assert site.answer(server, CHALLENGE) == "404"
         assert site.answer(server, "/page?a=1") == "301 https://www.example.org/page?a=1"
     report("the search for an unknown token ends, and other paths redirect")
+
+    # Caddy keeps its tokens in memory.
+    if not isinstance(recipe, Caddy):
+        for owner in site.servers:
+            owner.write(f"/var/www/acme{CHALLENGE}{owner.name}", "token")
+            for server in site.servers * 3:
+                assert site.answer(server, CHALLENGE + owner.name) == "200", f"{server.name} misses {owner.name}'s token"
+        report("each server finds the token of each server")
 
     web2.run("nft 'add table inet test; add chain inet test in { type filter hook input priority 0; }'")
     web2.run("nft add rule inet test in tcp dport 80 drop")
@@ -204,10 +235,10 @@ def follow_recipe(site: Site) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("client", choices=["certbot", "lego", "caddy"])
+    parser.add_argument("client", choices=["certbot", "lego", "apache", "caddy"])
     parser.add_argument("--ipv6", action="store_true")
     arguments = parser.parse_args()
-    recipe = Caddy() if arguments.client == "caddy" else Nginx(arguments.client)
+    recipe = {"certbot": Nginx("certbot"), "lego": Nginx("lego"), "apache": Apache(), "caddy": Caddy()}[arguments.client]
     with network() as lan:
         follow_recipe(Site(Internet(lan), recipe, arguments.ipv6))
     report(f"{arguments.client}: 8 of 8 orders succeeded at the first try")

@@ -6,6 +6,7 @@
 """
 
 import json
+import re
 
 from machines import Machine, Network, wait_for
 
@@ -130,8 +131,8 @@ def wait_for_lists(directory: str, readers: list[Machine], addresses: list[str])
     for reader in readers:
 
         def is_complete(reader: Machine = reader) -> bool:
-            lines = reader.attempt(f"cat {directory}/servers.conf").stdout.splitlines()
-            return sorted(line.split()[1].removesuffix(":80").strip("[]") for line in lines) == sorted(addresses)
+            text = reader.attempt(f"cat {directory}/servers.conf").stdout
+            return sorted(re.findall(r"([0-9a-f.:]+)\]?:80\b", text)) == sorted(addresses)
 
         wait_for(f"{reader.name} lists {addresses}", is_complete)
         # The file is written before the reload. This run begins after both.

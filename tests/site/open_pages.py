@@ -30,6 +30,26 @@ http {
     }
 }
 """
+# Apache closes an HTTP/1.1 connection after a 503 of its own, but not after a 502 or a good answer.
+APACHE = """
+Include /etc/apache2/mods-available/mpm_event.load
+Include /etc/apache2/mods-available/alias.load
+Include /etc/apache2/mods-available/ssl.load
+Include /etc/apache2/mods-available/http2.load
+PidFile /run/apache-@PORT.pid
+ErrorLog /var/log/apache-@PORT.log
+User www-data
+Group www-data
+ServerName localhost
+Listen @PORT
+Protocols h2 http/1.1
+@SETTING
+<VirtualHost *:@PORT>
+    SSLEngine on
+    SSLCertificateFile /etc/site.pem
+    Redirect 502 /
+</VirtualHost>
+"""
 TRAEFIK = """
 http.routers.www = { rule = "PathPrefix(`/`)", service = "www", tls = {} }
 http.services.www.loadBalancer.servers = [{ url = "http://127.0.0.1:8080" }]
@@ -74,6 +94,7 @@ PROXIES = [
     Proxy("Traefik", 9020, "text", TRAEFIK, f"traefik {TRAEFIK_FLAGS} @SETTING"),
     Proxy("Caddy", 9030, "caddyfile", CADDY, "caddy run --adapter caddyfile --config @FILE"),
     Proxy("HAProxy", 9040, "haproxy", HAPROXY, "haproxy -f @FILE"),
+    Proxy("Apache", 9050, "apache", APACHE, "apache2 -D FOREGROUND -f @FILE"),
 ]
 
 

@@ -59,6 +59,7 @@ class Reader:
         assert found, f"init does not print {pattern}:\n{self.next_steps}"
         return found[0]
 
-    def join(self) -> None:
+    def join(self, new: Machine | None = None) -> None:
+        new = new or self.web2
         command = self.printed(r"ssh .* join-script .*")
-        self.computer.run(command.replace("ADDRESS", self.web2.ipv4).replace("NAME", self.web2.name), USER)
+        self.computer.run(command.replace("ADDRESS", new.ipv4).replace("NAME", new.name), USER)

@@ -3,8 +3,8 @@
 
 Usage: PICORED=target/debug/picored tests/site/renewals.py nginx|webroot
 
-The argument says how certbot answered challenges until then. The second server begins with a copy of the first one's
-certificate. Half of the renewals happen on a server that is out of DNS, so they cannot succeed by luck.
+The argument says how certbot answered challenges until then. The second server begins with the first one's config for
+nginx. Half of the renewals happen on a server that is out of DNS, so they cannot succeed by luck.
 """
 
 import argparse
@@ -14,8 +14,14 @@ from machines import USER, Machine, network, report, wait_for
 from pages import sections
 from reader import SITE_FILE, Reader, served_certificate
 
-STEPS = sections("docs/recipes/certificates.md")["nginx with certbot or lego"]
+PAGE = sections("docs/recipes/certificates.md")
+STEPS = PAGE["nginx with certbot or lego"]
 AUTHENTICATORS = {"nginx": "nginx", "webroot": "webroot --webroot-path /var/www/html"}
+
+
+def copy_certbots_files(reader: Reader, new: Machine) -> None:
+    [command] = PAGE["Copy certbot's files to a new server"].blocks("sh")
+    reader.computer.run(command.replace("web1", reader.web1.ipv4).replace("web2", new.ipv4), USER)
 
 
 def follow_recipe(servers: list[Machine]) -> None:
@@ -46,21 +52,21 @@ def main() -> None:
         reader = Reader(internet)
         web1, web2 = reader.servers
         reader.serve_https(authenticator)
-        web1.run("tar -c -f /mnt/letsencrypt.tar -C /etc letsencrypt")
-        web2.run("tar -x -f /mnt/letsencrypt.tar -C /etc; systemctl reload nginx")
+        assert not web2.succeeds("systemctl restart nginx"), "nginx starts without certbot's files"
 
         reader.init(has_data=False)
         reader.join()
-        internet.wait_for_record(web1, web2)
-        web2.run("picored maintenance on")
+        copy_certbots_files(reader, web2)
+        web2.run("picored maintenance on; systemctl start nginx")
         internet.wait_for_record(web1)
         assert not web2.succeeds(STEPS.blocks("sh")[-1]) and internet.validations()[1] == 1
         report("control: without the recipe, the dry run fails its validation")
 
-        web2.run("picored maintenance off")
-        internet.wait_for_record(web1, web2)
+        # Only the control has started nginx, so the page must do that too.
+        web2.run("systemctl stop nginx; picored maintenance off")
         assert "--dry-run" in web1.run(reader.printed("picored help certificates"), USER)
         follow_recipe(reader.servers)
+        internet.wait_for_record(web1, web2)
         report("both servers have followed the recipe, up to the dry run")
 
         web2.run("picored maintenance on")
