@@ -241,6 +241,17 @@ fn the_index_leads_to_every_page() {
     assert!(lost.is_empty(), "docs/README.md has no link to these pages: {lost:?}");
 }
 
+/// The `install` of Ubuntu 25.10 and later cannot replace a file from a pipe, so such a command would work only once.
+#[test]
+fn no_page_installs_a_file_from_a_pipe() {
+    for path in pages() {
+        let text = fs::read_to_string(&path).unwrap();
+        for line in blocks(&text, &["sh", "console"]).into_iter().flat_map(str::lines) {
+            assert!(!(line.contains("install ") && line.contains("/dev/stdin")), "{}: {line}", path.display());
+        }
+    }
+}
+
 #[test]
 fn every_link_leads_somewhere() {
     let mut tried = 0;
