@@ -15,7 +15,7 @@ export const description = {
     { kind: "http", value: "DELETE {api}/v1/domains/{zone}/records/A", reason: "Removes the last IPv4 address" },
     { kind: "http", value: "PUT {api}/v1/domains/{zone}/records/AAAA", reason: "Removes an IPv6 address" },
     { kind: "http", value: "DELETE {api}/v1/domains/{zone}/records/AAAA", reason: "Removes the last IPv6 address" },
-    { kind: "secret", value: "header:Authorization", reason: "The API key, as sso-key KEY:SECRET" },
+    { kind: "secret", value: "header:Authorization", reason: "A personal access token, as Bearer TOKEN" },
     { kind: "config", value: "api", reason: "The API's URL: https://api.godaddy.com" },
     { kind: "config", value: "zone", reason: "The zone, such as example.org" },
     { kind: "config", value: "record", reason: "The names in the zone, such as www or @" },

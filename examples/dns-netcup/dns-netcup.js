@@ -28,8 +28,8 @@ const LAG = 1200;
 
 /** @typedef {{ id: string, original: object, name: string, address: string, ttl?: number }} Entry */
 
-/** @type {string | undefined} */
-let sessionId;
+/** @type {Promise<{ apisessionid: string }> | undefined} */
+let login;
 /** @type {number | undefined} */
 let zoneTtl;
 
@@ -40,17 +40,26 @@ let zoneTtl;
 async function command(action, fields) {
   const param = { customernumber: required("customer"), ...fields };
   const answer = await api("POST", "/endpoint.php?JSON", { action, param });
-  if (answer?.status !== "success") throw retry(`${action}: ${answer?.longmessage ?? "the answer has no result"}`);
-  return answer.responsedata;
+  if (answer?.status === "success") return answer.responsedata;
+
+  const reason = `${action}: ${answer?.longmessage ?? "the answer has no result"}`;
+  if (answer?.status !== "error") throw retry(reason);
+  // Repeated errors get a client blocked. The text is no guide here, because a wrong password is reported as a rate limit.
+  if (action === "login") throw permanent(`${reason} (check the customer number, the API key and the API password)`);
+
+  const isTemporary = /session|requests per minute/i.test(reason);
+  if (action === "infoDnsZone" && !isTemporary) throw permanent(`${reason} (check that the CCP has the zone ${zone()})`);
+  throw retry(reason);
 }
 
 /**
- * Sends a command about the zone. The first one of a run logs in.
+ * Sends a command about the zone. The first one of a run logs in, and a refused login is not repeated for the next name.
  * @type {(action: string, fields?: object) => Promise<any>}
  */
 async function zoneCommand(action, fields) {
-  sessionId ??= (await command("login")).apisessionid;
-  return command(action, { apisessionid: sessionId, domainname: zone(), ...fields });
+  login ??= command("login");
+  const { apisessionid } = await login;
+  return command(action, { apisessionid, domainname: zone(), ...fields });
 }
 
 /** @type {(name: string) => Promise<Entry[]>} */

@@ -54,9 +54,9 @@ fn examples_pass_their_cases_and_end_like_the_template(folder: &Path) {
     let template = read("acme/acme.js");
     let (_, common) = template.split_once("// The rest is the same").unwrap();
 
-    for name in ["godaddy", "ionos", "netcup"] {
+    for (name, cases) in [("godaddy", 3), ("ionos", 3), ("netcup", 6)] {
         assert!(output(folder, &format!("new --dns --example {name} {name}")).contains("never run against"));
-        assert_eq!(output(folder, &format!("test {name}")), "3 passed, 0 failed\n");
+        assert_eq!(output(folder, &format!("test {name}")), format!("{cases} passed, 0 failed\n"));
         assert!(read(&format!("{name}/{name}.js")).ends_with(common), "copy the template's end to the {name} example");
 
         let readme = read(&format!("{name}/README.md"));
