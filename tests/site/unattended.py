@@ -18,6 +18,7 @@ from pages import ROOT, sections
 MAIL = sections("docs/recipes/email.md")
 DRILL = sections("docs/recipes/weekly-drill.md")[""]
 PRIVATE = f'allow_private = ["{SERVICES}/32"]'
+PHONE = sections("docs/notices.md")["ntfy"]
 
 
 def start_mail(internet: Internet) -> None:
@@ -38,6 +39,8 @@ def start_mail(internet: Internet) -> None:
 
 
 def config(server: Machine) -> str:
+    [phone] = PHONE.blocks("toml")
+    phone = phone.partition("token_file")[0].replace("ntfy.sh/example-org-servers", "ntfy.example.org/servers")
     [by_ntfy] = MAIL["Mail through ntfy"].blocks("toml")
     [by_api] = MAIL["Mail through an API"].blocks("toml")
     # One private address and one certificate serve both.
@@ -65,6 +68,8 @@ def config(server: Machine) -> str:
         record = "www"
         ttl = 4
         token_file = "/etc/picored/tsig.key"
+        {phone}
+        {PRIVATE}
         {by_ntfy}
         {PRIVATE}
         {by_api}
@@ -97,6 +102,19 @@ def wait_for_mail(internet: Internet, words: str) -> None:
 def change_policy(internet: Internet, old: str, new: str) -> None:
     unit = internet.machine.run("ps -o unit= -C named").strip()
     internet.machine.run(f"sed -i 's/{old} picored/{new} picored/' /etc/bind/named.conf; systemctl kill -s HUP {unit}")
+
+
+def phone_outlasts_mail(internet: Internet, server: Machine) -> None:
+    def pushed() -> str:
+        return internet.machine.run("curl -fsS 'http://127.0.0.1:8081/servers/json?poll=1'")
+
+    mail = "curl -sS -d text 'http://127.0.0.1:8081/other?email=ops@example.org'"
+    wait_for("the allowance of mails is used up", lambda: "too many emails" in internet.machine.run(mail))
+
+    said = server.attempt("picored notify test").stdout
+    assert "too many emails" in " ".join(said.split()), said
+    assert pushed().count(f"test message from picored on {server.name}") == 2, "the phone gets each of the two tests once"
+    report("the phone still gets messages when ntfy refuses mail")
 
 
 def main() -> None:
@@ -139,6 +157,8 @@ def main() -> None:
         web2.run("systemctl start picored-drill")
         assert json.loads(web2.attempt("picored status --json").stdout)["drills"][0]["result"] != "failed"
         report("the next drill passed again")
+
+        phone_outlasts_mail(internet, web1)
 
 
 if __name__ == "__main__":
