@@ -178,10 +178,10 @@ expect_calls "reboot: reboot working"
 systemctl restart picored
 wait_for turn_is "reboot working"
 
-# The unit hides /proc/sys from the daemon, so systemd has to pass the boot id. Another one stands in for the reboot.
+# Earlier units hide /proc/sys from the daemon, so systemd has to pass the boot id. Another one stands in for the reboot.
 boot_id=$(tr -d - < /proc/sys/kernel/random/boot_id)
 grep -qaF "$boot_id" "/proc/$(systemctl show --value --property MainPID picored)/environ" || fail "the daemon has no boot id"
-sed -i 's/%b/0123456789abcdef0123456789abcdef/' /etc/systemd/system/picored.service
+sed -i 's/%b/0123456789abcdef0123456789abcdef/; /^ProtectProc=/a ProcSubset=pid' /etc/systemd/system/picored.service
 systemctl daemon-reload
 systemctl restart picored
 wait_for turn_is ""

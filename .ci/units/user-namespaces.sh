@@ -8,6 +8,7 @@ has_own_namespace() { [ "$(readlink "$(process)/ns/user")" != "$(readlink /proc/
 systemctl start picored
 has_own_namespace || fail "the daemon has no user namespace"
 grep -qz '^GLIBC_TUNABLES=.*tcache_count=0' "$(process)/environ" || fail "the allocator's cache is on"
+grep -q ^MemAvailable: "$(process)/root/proc/meminfo" || fail "the compiler's memory guard cannot read /proc/meminfo"
 
 # The kernel's setting is shared with the real machine, so only the unit's probe is made to fail.
 mount --bind /bin/false "$(command -v unshare)"

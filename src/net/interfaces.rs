@@ -1,6 +1,6 @@
 //! The addresses of this machine's network interfaces, and their changes, from the kernel's routing socket
 //! (`rtnetlink(7)`). Nothing is polled. `getifaddrs` would not tell temporary addresses from lasting ones, and the
-//! systemd unit hides `/proc/net`.
+//! systemd unit of earlier releases hides `/proc/net`.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

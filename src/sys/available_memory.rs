@@ -16,7 +16,8 @@ fn available_under(root: &Path, free_ram: u64, free_swap: u64) -> Option<u64> {
     let cgroups = root.join("sys/fs/cgroup");
     let of_machine = match field(&root.join("proc/meminfo"), "MemAvailable:") {
         Some(kibibytes) => Some(kibibytes << 10),
-        // The service's ProcSubset= hides that file.
+        // Units that earlier releases installed hide that file with ProcSubset=. This estimate is too high on a
+        // nearly full server, because it includes the kernel's reserve.
         None => page_cache(&cgroups).map(|cache| free_ram + cache),
     };
     let mut limits = Vec::from_iter(of_machine.map(|bytes| bytes + free_swap));

@@ -11,7 +11,7 @@ pub(crate) fn uptime() -> Duration {
 
 /// The kernel's id of this boot of the machine. Empty if it cannot be read.
 ///
-/// The systemd unit hides `/proc/sys`, and passes the id in `PICORED_BOOT_ID`, without dashes.
+/// The systemd unit of earlier releases hides `/proc/sys`, and passes the id in `PICORED_BOOT_ID`, without dashes.
 pub(crate) fn boot_id() -> String {
     let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok();
     id.or_else(|| std::env::var("PICORED_BOOT_ID").ok()).unwrap_or_default().trim().replace('-', "")
