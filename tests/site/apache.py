@@ -4,7 +4,8 @@
 Usage: PICORED=target/debug/picored tests/site/apache.py apache|webroot|standby
 
 `apache` and `webroot` say how certbot answered challenges until then. The site grows to two servers and then to three. Only
-web1 is in DNS during the renewals, so those of the others cannot succeed by luck. `standby` follows the standby recipe instead.
+web1 is in DNS during the renewals, so those of the others cannot succeed by luck.
+`standby` follows the standby recipe instead.
 """
 
 import argparse
@@ -67,7 +68,8 @@ def serve_https(reader: Reader, authenticator: str, directives: str = "") -> Non
 
 
 def status(server: Machine, path: str) -> str:
-    return server.attempt(f"curl -s -m 20 -o /dev/null -w '%{{http_code}}' -H 'Host: www.example.org' localhost{path}").stdout
+    curl = "curl -s -m 20 -o /dev/null -w '%{http_code}' -H 'Host: www.example.org'"
+    return server.attempt(f"{curl} localhost{path}").stdout
 
 
 def follow_recipe(new: list[Machine], servers: list[Machine], step_3: str) -> None:
@@ -76,7 +78,8 @@ def follow_recipe(new: list[Machine], servers: list[Machine], step_3: str) -> No
 
     [keepalive] = STEPS.blocks("apache")
     for server in new:
-        server.run(f"sed -i 's/^KeepAliveTimeout .*/{keepalive.strip()}/' /etc/apache2/apache2.conf; systemctl reload apache2")
+        server.run(f"sed -i 's/^KeepAliveTimeout .*/{keepalive.strip()}/' /etc/apache2/apache2.conf")
+        server.run("systemctl reload apache2")
         server.run(step_3 + DRY_RUN, USER)
 
 
