@@ -89,6 +89,8 @@ class Machine:
             ip address add {self.ipv6}/64 dev eth0 nodad
             ip link set eth0 up
             rm -rf /etc/resolv.conf /etc/letsencrypt/*/ /var/lib/caddy/.[a-z]* /etc/picored.d
+            # Each ssh command would run this machine's version managers, which can take a second.
+            rm -f /root/.bashrc
             echo 'nameserver 203.0.113.254' > /etc/resolv.conf
             echo '127.0.0.1 localhost {name}' > /etc/hosts
             useradd --create-home --shell /bin/bash --password '*' {USER}

@@ -7,12 +7,14 @@ Each run has the setup, the join and a switchover. The trials add faults.
 """
 
 import argparse
+import re
+import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 from internet import SERVICES, Internet
 from machines import USER, Machine, network, report, wait_for
-from pages import sections
+from pages import ROOT, sections
 from reader import Reader, served_certificate
 from writers import PORT, Application, Isso, Radicale, Writer
 
@@ -20,6 +22,8 @@ PAGE = sections("docs/recipes/standby.md")
 INSTALL, SET_UP, STATUS = PAGE["Set it up"].blocks("sh")
 [TAKE_OVER] = PAGE["Switch over"].blocks("sh")
 [FORCE] = PAGE["If the active server is dead"].blocks("sh")
+[UPGRADE] = PAGE["Upgrade the script"].blocks("sh")
+[KEEPALIVE] = PAGE["Set it up"].blocks("nginx")
 STATE = "/var/lib/standby"
 UNBLOCK = "nft delete table inet test"
 
@@ -61,15 +65,14 @@ class Site:
         for server, other in [reader.servers, reader.servers[::-1]]:
             application.install(server)
             server.run(f"""
-                systemctl enable ssh nginx {self.service}
+                systemctl enable ssh {self.service}
                 systemctl start {self.service}
                 mkdir -p .ssh
                 ssh-keygen -q -t ed25519 -N '' -f .ssh/standby
                 printf 'StrictHostKeyChecking accept-new\\nIdentityFile ~/.ssh/standby\\n' > .ssh/config
             """)
             other.write("/root/.ssh/authorized_keys", server.run("cat .ssh/standby.pub"))
-        proxy = f"proxy_pass http://127.0.0.1:{PORT}"
-        reader.serve_https("nginx", f"location = / {{ {proxy}{application.front_page}; }} location /app/ {{ {proxy}/; }}")
+        self.serve_https()
         self.writer.start(self.active)
         self.writer.wait_for_writes()
 
@@ -78,17 +81,28 @@ class Site:
         self.active.run(INSTALL, USER)
         self.configure(SERVICE=self.service, DATA=application.data, SQLITE=f"({application.databases})")
 
+    def serve_https(self) -> None:
+        proxy = f"proxy_pass http://127.0.0.1:{PORT}"
+        locations = f"location = / {{ {proxy}{self.application.front_page}; }} location /app/ {{ {proxy}/; }}"
+        self.reader.serve_https("nginx", KEEPALIVE + locations)
+        for server in self.reader.servers:
+            server.run("systemctl enable nginx")
+
     def configure(self, **settings: str) -> None:
         for key, value in settings.items():
             self.active.run(f"sed -i 's|^{key}=.*|{key}={value}|' /etc/standby.conf")
 
-    def take_over(self, command: str = TAKE_OVER) -> None:
-        self.standby.run(command, USER)
+    def take_over(self, command: str = TAKE_OVER) -> str:
+        output = self.standby.run(command, USER)
         self.active, self.standby = self.standby, self.active
+        return output
+
+    def kept_directories(self) -> list[str]:
+        return [f"/var/lib/{self.service}"]
 
     def power_off(self, server: Machine) -> None:
         kept = ["/etc", "/root/.ssh", f"/home/{USER}", "/usr/local/bin", STATE, "/var/lib/picored"]
-        server.power_off([*kept, f"/var/lib/{self.service}"])
+        server.power_off(kept + self.kept_directories())
 
     def power_on(self, server: Machine, early_script: str = "") -> None:
         server.power_on(f"ip route add {SERVICES} dev eth0\n{early_script}")
@@ -96,10 +110,13 @@ class Site:
     def copied(self) -> set[str]:
         return self.application.stored(self.standby, f"{STATE}/copy/data")
 
+    def missing(self) -> set[str]:
+        return self.writer.missing_from(self.active) - self.left_behind
+
     def verify(self, event: str) -> None:
         self.internet.wait_for_record(self.active)
         self.writer.wait_for_writes()
-        lost = self.writer.missing_from(self.active) - self.left_behind
+        lost = self.missing()
         assert not lost, f"{event} lost {sorted(lost)}"
         report(f"{event}: 0 of {len(self.writer.acknowledged)} writes lost")
 
@@ -117,6 +134,14 @@ def mistakes(site: Site) -> None:
         ({"DATA": "/tmp"}, "mount point"),
         ({"DATA": "/srv/other", "SQLITE": "()"}, "'state' is a SQLite database"),
         ({"SQLITE": "(/srv/other/state)"}, "within DATA"),
+        ({"DATA": "(/srv/other/inner /srv/other/)"}, "/srv/other/inner twice"),
+        ({"DATA": "/etc"}, "must not include"),
+        ({"DATA": "/etc/hosts"}, "is a file"),
+        ({"DATABASE": "shop"}, "mariadb:NAME"),
+        ({"DATABASE": '"mysql:a;b"'}, "mariadb:NAME"),
+        ({"DATABASE": "mysql:mysql"}, "belongs to the database server"),
+        ({"DATABASE": "postgresql:shop"}, "install and start it"),
+        ({"WEB_SERVER": "nothing"}, "correct WEB_SERVER"),
         ({"OTHER": "203.0.113.3"}, "cannot log in"),
         ({"OTHER": server.ipv4}, "is this server"),
     ]:
@@ -129,13 +154,23 @@ def mistakes(site: Site) -> None:
     site.configure(APP="shallow")
     refuses(server, SET_UP, f"passes without {site.service}")
     refuses(site.standby, SET_UP, "that server has the data")
+
+    relay = "[Service]\nExecStart=/lib/systemd/systemd-socket-proxyd 127.0.0.1:443\n"
+    for each in site.reader.servers:
+        each.write("/etc/systemd/system/relay.service", relay)
+    server.write("/etc/systemd/system/relay.socket", "[Socket]\nListenStream=127.0.0.1:444\n")
+    server.run("systemctl start relay.socket; sed -i s/443/444/ /etc/picored.d/shallow.toml; picored reload")
+    site.configure(SERVICE="relay")
+    refuses(server, SET_UP, "disable --now relay.socket")
+
     server.write("/etc/standby.conf", config)
     server.run("test ! -e /etc/picored.d/standby.toml; rm /etc/picored.d/shallow.toml; picored reload")
-    site.verify("ten refused setups")
+    site.verify("the refused setups")
 
 
 def join(site: Site) -> None:
-    site.active.run(SET_UP, USER)
+    output = site.active.run(SET_UP, USER)
+    report(f"set-up says:\n{output}")
     site.writer.start(site.standby)
     site.reader.join()
     for server in site.reader.servers:
@@ -143,6 +178,57 @@ def join(site: Site) -> None:
     wait_for("the status is OK", lambda: site.active.succeeds(STATUS))
     refuses(site.standby, SET_UP, "not active")
     site.verify("the setup and the join")
+
+
+def install_released_script(site: Site) -> None:
+    """Installs the script of 0.8.0, whose copies have no list of directories and no marker."""
+    commit = (ROOT / "contrib/released.txt").read_text().split("\n0.8.0 ")[1].split()[0]
+    script = subprocess.check_output(["git", "show", f"{commit}:examples/recipes/standby.sh"], cwd=ROOT, text=True)
+    site.active.run("cat > /usr/local/bin/standby; sed -i /^DATABASE=/d /etc/standby.conf", stdin=script)
+
+
+def upgrade(site: Site) -> None:
+    site.standby.run("standby copy")
+    site.standby.run(UPGRADE.replace(SET_UP, ""), USER)
+    site.take_over()
+    site.standby.run("standby copy")
+    site.verify("a switchover from the released script to this one")
+
+    site.active.run(UPGRADE, USER)
+    site.standby.run(f"picored help standby.sh | cmp /usr/local/bin/standby; test -e {STATE}/copy/data/.standby-marker")
+    site.take_over()
+    site.verify("the upgrade, and the way back")
+
+
+def more_data(site: Site) -> None:
+    """A second directory is added in front of the first, with a link that leads out and a database without WAL."""
+    data, extra = site.application.data, "/srv/more data"
+    config = site.active.run("cat /etc/standby.conf")
+    site.active.run(f"""
+        mkdir '{extra}'; cd '{extra}'
+        sqlite3 users.db 'CREATE TABLE users AS SELECT 42'
+        ln -s /srv/elsewhere outer; ln -s {data} inner
+        useradd stranger; chown stranger users.db
+    """)
+    databases = " ".join(f"{data}/{it}" for it in site.application.databases.split())
+    site.configure(DATA=f'("{extra}" {data})', SQLITE=f"(users.db {databases})")
+    refuses(site.standby, TAKE_OVER, "names different data")
+
+    output = site.active.run(SET_UP, USER)
+    assert f"the directory {extra}\n" in output and "user stranger" in output, output
+    assert "/srv/elsewhere" in output and "inner" not in output, output
+    assert site.active.run(f"sqlite3 '{extra}/users.db' 'PRAGMA journal_mode'") == "delete\n"
+    commands = re.findall(r"sudo sqlite3 .*", output)
+    assert len(commands) == 1 + len(databases.split()), output
+    site.active.run("\n".join(commands), USER)
+    assert "WAL" not in site.active.run(SET_UP, USER)
+
+    for _ in site.reader.servers:
+        site.take_over()
+        assert site.active.run(f"sqlite3 '{extra}/users.db' 'SELECT * FROM users'") == "42\n"
+    site.active.write("/etc/standby.conf", config)
+    site.active.run(SET_UP, USER)
+    site.verify("a second directory, there and back")
 
 
 def restarts(site: Site) -> None:
@@ -245,7 +331,7 @@ def death(site: Site) -> None:
     site.power_off(old)
     site.take_over(FORCE)
     site.active.run("systemctl start standby-copy.timer")
-    missing = site.writer.missing_from(site.active) - site.left_behind
+    missing = site.missing()
     assert missing and missing.isdisjoint(copied), "exactly the writes after the last copy should be missing"
     site.left_behind |= missing
     site.verify(f"a forced takeover, apart from {len(missing)} writes after the last copy")
@@ -275,7 +361,7 @@ def outage(site: Site) -> None:
     old.plug_in()
     wait_for("the old server steps down", lambda: old.attempt(f"systemctl is-active {site.service}").stdout == "inactive\n")
     assert site.internet.record() == [site.active.ipv4], "the old server took DNS back"
-    missing = site.writer.missing_from(site.active) - site.left_behind
+    missing = site.missing()
     assert missing <= site.application.stored(old, site.application.data)
     site.left_behind |= missing
     site.verify(f"a forced takeover from a running server, apart from {len(missing)} writes on its disk")
@@ -289,7 +375,61 @@ def replacement(site: Site) -> None:
     site.verify("a switchover to a standby that was set up anew")
 
 
-TRIALS = {it.__name__: it for it in [renewal, restarts, split, failed_copies, interruptions, death, outage, replacement]}
+def force_from_copy(site: Site, event: str) -> set[str]:
+    """Takes over from a broken server, and returns the writes that are left there."""
+    copied = site.copied()
+    assert "Continuing from the copy" in site.take_over(f"timeout 120 {FORCE}")
+    assert not site.standby.succeeds(f"systemctl is-active {site.service}")
+    missing = site.missing()
+    assert copied and missing.isdisjoint(copied)
+    site.left_behind |= missing
+    site.verify(f"{event}, apart from {len(missing)} writes after the last copy")
+    return missing
+
+
+def lost_volume(site: Site) -> None:
+    old, data = site.active, site.application.data
+    site.standby.run("standby copy")
+    good = site.copied()
+    old.run(f"systemctl stop {site.service}; mv {data} /srv/volume; mkdir {data}")
+    old.run(f"cd {data}; touch fresh {site.application.databases}")
+
+    refuses(site.standby, "sudo standby copy", "is a volume missing?")
+    refuses(old, SET_UP, "is a volume missing?")
+    refuses(site.standby, TAKE_OVER, "add --force")
+    assert site.copied() >= good
+    force_from_copy(site, "a forced takeover from a server without its volume")
+
+
+def broken_server(site: Site) -> None:
+    old = site.active
+    site.standby.run("standby copy")
+    site.writer.wait_for_writes()
+    old.run(f"mount --bind -o ro {STATE} {STATE}")
+    site.take_over(FORCE)
+    old.run(f"systemctl restart {site.service}")
+    assert not old.succeeds("standby is-active")
+    site.verify("a forced takeover from a server with a read-only disk")
+    old.run(f"umount {STATE}; standby copy")
+
+    old = site.active
+    old.run("mv /usr/local/bin/standby .")
+    refuses(site.standby, FORCE, "Switch that server off")
+    old.run("mv standby /usr/local/bin")
+    site.verify("a refused takeover from a server that cannot stop the application")
+
+    old.write("/usr/local/bin/rsync", "#!/bin/sh\ntouch /run/hanging\nexec sleep 600\n")
+    old.run("chmod +x /usr/local/bin/rsync")
+    site.standby.run("systemctl start --no-block standby-copy")
+    wait_for("the copy hangs", lambda: old.succeeds("test -e /run/hanging"))
+    missing = force_from_copy(site, "a forced takeover during a hanging copy")
+    assert missing and missing <= site.application.stored(old, site.application.data)
+    old.run("rm /usr/local/bin/rsync; systemctl stop standby-copy")
+
+
+CHANGES = [upgrade, more_data, renewal]
+FAULTS = [restarts, split, failed_copies, interruptions, death, outage, replacement, lost_volume, broken_server]
+TRIALS = {it.__name__: it for it in CHANGES + FAULTS}
 
 
 def main() -> None:
@@ -304,6 +444,8 @@ def main() -> None:
         site = Site(Internet(lan), Radicale() if arguments.application == "radicale" else Isso())
         if "mistakes" in chosen:
             mistakes(site)
+        if "upgrade" in chosen:
+            install_released_script(site)
         join(site)
         site.take_over()
         site.verify("a switchover")

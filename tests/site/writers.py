@@ -17,13 +17,19 @@ PORT = 5232
 
 
 def request(server: Machine, method: str, path: str, body: str = "", seconds: float = 60) -> str | None:
-    """The answer, if the request succeeded. nginx has the application under /app."""
+    """A request to an application that nginx has under /app."""
+    return send(server, f"{method} /app{path}", body, {"X-Remote-User": "anna"}, seconds)
+
+
+def send(server: Machine, line: str, body: str, headers: dict[str, str], seconds: float = 60) -> str | None:
+    """The answer to a request such as `GET /`, if it succeeded."""
+    method, path = line.split()
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     connection = http.client.HTTPSConnection(server.ipv4, context=context, timeout=seconds)
-    headers = {"Host": "www.example.org", "Content-Type": "application/json", "X-Remote-User": "anna"}
+    headers = {"Host": "www.example.org", "Content-Type": "application/json", **headers}
     try:
-        connection.request(method, f"/app{path}", body, headers)
+        connection.request(method, path, body, headers)
         response = connection.getresponse()
         return response.read().decode() if response.status in (200, 201) else None
     except (OSError, http.client.HTTPException):
@@ -75,7 +81,7 @@ class Radicale(Application):
 
 
 class Isso(Application):
-    """A comment server with a SQLite database, here with a write-ahead log."""
+    """A comment server with a SQLite database, which has no write-ahead log by default."""
 
     service, data, databases = "isso", "/var/lib/isso/data", "comments.db"
     front_page, list_page = "/info", "/?uri=page"
@@ -96,7 +102,6 @@ class Isso(Application):
         server.run(f"""
             useradd --uid {2000 + server.number} isso
             mkdir -p {self.data}
-            sqlite3 {self.data}/comments.db 'PRAGMA journal_mode = WAL'
             chown -R isso: {self.data}
         """)
 
@@ -119,6 +124,7 @@ class Writer:
     def __init__(self, application: Application) -> None:
         self.application = application
         self.acknowledged: list[str] = []
+        self.pause = 0.25
         self.numbers = itertools.count()
         ip("address add 203.0.113.200/24 dev lan")
 
@@ -129,7 +135,7 @@ class Writer:
         for number in self.numbers:
             if self.application.write(server, f"write-{number}"):
                 self.acknowledged.append(f"write-{number}")
-            time.sleep(0.25)
+            time.sleep(self.pause)
 
     def wait_for_writes(self) -> None:
         count = len(self.acknowledged)

@@ -1,0 +1,170 @@
+#!/usr/bin/env python3
+"""Tests that the standby recipe carries all of a database to an empty server and back: its schema, accounts and grants.
+
+Usage: PICORED=target/debug/picored tests/site/standby_dumps.py mariadb|mysql|postgresql [MEGABYTES...]
+
+With sizes, it measures the dump and the restore instead, for the table in docs/recipes/standby.md.
+"""
+
+import argparse
+import re
+
+from database_servers import DatabaseServer, MariaDB, MySQL, PostgreSQL
+from internet import Internet
+from machines import USER, Machine, network, report, wait_for
+from standby import SET_UP, STATE, Site, join, refuses
+from writers import Radicale
+
+NAME = "my_shop-2"
+# The account o'clerk has its access through a role. The account `outsider` has none.
+MYSQL_SCHEMA = f"""
+CREATE DATABASE `{NAME}` CHARACTER SET utf8mb4;
+CREATE DATABASE other;
+CREATE TABLE other.notes (id INT);
+USE `{NAME}`;
+CREATE TABLE orders (id SERIAL, note TEXT, photo LONGBLOB);
+INSERT INTO orders (note, photo) VALUES ('é😀', REPEAT(0xFF00, @@max_allowed_packet DIV 3));
+CREATE USER maker@localhost, outsider@localhost, "o'clerk"@localhost IDENTIFIED BY 'first';
+GRANT ALL ON `my\\_shop%`.* TO maker@localhost;
+GRANT SELECT ON other.notes TO maker@localhost, outsider@localhost;
+CREATE DEFINER = maker@localhost TRIGGER shout BEFORE INSERT ON orders FOR EACH ROW SET NEW.note = UPPER(NEW.note);
+CREATE DEFINER = maker@localhost FUNCTION twice(n INT) RETURNS INT DETERMINISTIC RETURN 2 * n;
+CREATE DEFINER = maker@localhost VIEW summary AS SELECT CONCAT(twice(id), note) FROM orders ORDER BY id;
+CREATE ROLE staff;
+GRANT SELECT ON summary TO staff;
+GRANT INSERT (note) ON orders TO staff;
+GRANT staff TO "o'clerk"@localhost;
+SET DEFAULT ROLE staff /*M! FOR */ /*!80000 TO */ "o'clerk"@localhost;
+"""
+POSTGRESQL_SCHEMA = f"""
+CREATE ROLE maker; CREATE ROLE staff; CREATE USER outsider;
+CREATE USER "o'clerk" PASSWORD 'first' IN ROLE staff;
+ALTER ROLE "o'clerk" SET search_path = public, shop;
+CREATE DATABASE other OWNER outsider;
+CREATE DATABASE "{NAME}" OWNER maker;
+\\connect "{NAME}"
+CREATE EXTENSION citext;
+SET ROLE maker;
+CREATE SCHEMA shop;
+CREATE TABLE orders (id INT GENERATED ALWAYS AS IDENTITY, note citext, photo BYTEA);
+INSERT INTO orders (note, photo) VALUES ('é😀', decode(repeat('FF00', 5000000), 'hex'));
+CREATE FUNCTION shout() RETURNS TRIGGER LANGUAGE plpgsql AS 'BEGIN NEW.note = upper(NEW.note); RETURN NEW; END';
+CREATE TRIGGER shout BEFORE INSERT ON orders FOR EACH ROW EXECUTE FUNCTION shout();
+CREATE VIEW shop.summary AS SELECT concat(2 * id, note) FROM orders ORDER BY id;
+GRANT USAGE ON SCHEMA shop TO staff;
+GRANT SELECT ON shop.summary TO staff;
+GRANT INSERT (note) ON orders TO staff;
+"""
+
+
+def order(database: DatabaseServer, server: Machine, password: str, note: str) -> list[str]:
+    """Logs in as the clerk, adds an order, and returns the summary."""
+    client = f'{database.client} --user "o\'clerk" --password={password} {NAME} 2> >(grep -v Warning)'
+    if database.kind == "postgresql":
+        client = f'PGPASSWORD={password} psql -qAt --host 127.0.0.1 --username "o\'clerk" {NAME}'
+    return server.run(client, stdin=f"INSERT INTO orders (note) VALUES ('{note}'); SELECT * FROM summary;").split()
+
+
+def refusals(site: Site, database: DatabaseServer) -> None:
+    refuses(site.active, SET_UP, "DATABASE=none")
+    site.configure(DATABASE="none")
+    join(site)
+    site.configure(DATABASE=f"{database.kind}:nothing")
+    refuses(site.active, SET_UP, "missing or has no tables")
+    site.configure(DATABASE=f"{database.kind}:{NAME}")
+
+    if database.kind == "postgresql":
+        site.standby.run("mv /usr/share/postgresql/*/extension/citext.control .")
+        refuses(site.active, SET_UP, "could not restore")
+        site.standby.run("mv citext.control /usr/share/postgresql/*/extension")
+    else:
+        database.sql(site.active, "CREATE TABLE `old ``log` (id INT) ENGINE=MyISAM", NAME)
+        refusal = site.active.attempt(SET_UP, USER)
+        assert refusal.returncode != 0 and "consistently" in refusal.stdout, refusal.stdout
+        database.sql(site.active, refusal.stdout.splitlines()[-1])
+
+        source = "MASTER TO MASTER_HOST" if database.kind == "mariadb" else "REPLICATION SOURCE TO SOURCE_HOST"
+        database.sql(site.standby, f"CHANGE {source} = '{site.active.ipv4}'")
+        refuses(site.active, SET_UP, "is a replica")
+        database.sql(site.standby, "RESET REPLICA ALL")
+    report("set-up refuses what it cannot copy")
+
+
+def round_trip(site: Site, database: DatabaseServer) -> None:
+    output = site.active.run(SET_UP, USER)
+    report(f"set-up says:\n{output}")
+    copied, lacking = output.split("Nothing else")
+    assert "clerk" in copied and "outsider" not in copied and ":other" in lacking and NAME not in lacking
+
+    checksum = "SELECT MD5(photo) FROM orders WHERE id = 1"
+    photo = database.sql(site.active, checksum, NAME)
+    site.take_over()
+    assert order(database, site.active, "first", "there") == ["2é😀", "4THERE"]
+
+    change = " PASSWORD" if database.kind == "postgresql" else "@localhost IDENTIFIED BY"
+    database.sql(site.active, f"ALTER USER \"o'clerk\"{change} 'second'")
+    site.take_over()
+    assert order(database, site.active, "second", "back") == ["2é😀", "4THERE", "6BACK"]
+    assert database.sql(site.active, checksum, NAME) == photo
+    report("the schema, a large blob, the grants and a new password went there and back")
+
+    database.sql(site.active, "CREATE TABLE answers AS SELECT 42 AS answer", "other")
+    site.configure(DATABASE=f"({database.kind}:{NAME} {database.kind}:other)")
+    site.active.run(SET_UP, USER)
+    database.sql(site.active, "UPDATE answers SET answer = 43", "other")
+    site.take_over()
+    assert database.sql(site.active, "SELECT * FROM answers", "other") == "43\n"
+    report("a second database moved too")
+
+
+def pause(site: Site) -> None:
+    def is_copied_by(command: str) -> bool:
+        before, after = site.standby.run(f"readlink {STATE}/copy; {command}; readlink {STATE}/copy").split()
+        return before != after
+
+    site.standby.run("systemctl stop standby-copy.timer standby-copy")
+    site.active.write("/usr/local/bin/zstd", '#!/bin/sh\nsleep 3\nexec /usr/bin/zstd "$@"\n')
+    site.active.run("chmod +x /usr/local/bin/zstd")
+    assert is_copied_by("standby copy")
+    assert not is_copied_by("systemctl start standby-copy")
+    wait_for("the pause ends", lambda: is_copied_by("sleep 3; systemctl start standby-copy"))
+    report("the timer pauses after a slow dump")
+
+
+def measure(site: Site, database: DatabaseServer, sizes: list[int]) -> None:
+    """Times the script's own steps. Both servers share this machine, and their disks are in its memory."""
+    site.configure(DATABASE=f"{database.kind}:shop")
+    for megabytes in sizes:
+        database.sql(site.active, "DROP DATABASE IF EXISTS shop; CREATE DATABASE shop;")
+        database.add_ballast(site.active, "shop", megabytes)
+        [times] = re.findall(r"The dump took .*? s\.", site.active.run(SET_UP, USER))
+        site.standby.run("systemctl stop standby-copy.timer standby-copy")
+        size = int(site.standby.run(f"stat --format %s {STATE}/copy/*.sql.zst"))
+        report(f"{database.kind} with {megabytes} MB: {times} The dump has {size / 1e6:.0f} MB.")
+
+
+def main() -> None:
+    servers = {it.kind: it for it in [MariaDB(), MySQL(), PostgreSQL()]}
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("kind", choices=servers)
+    parser.add_argument("megabytes", nargs="*", type=int)
+    arguments = parser.parse_args()
+    database = servers[arguments.kind]
+
+    with network() as lan:
+        site = Site(Internet(lan), Radicale())
+        # Radicale only stands in for the application, so its visitor should not load the machine.
+        site.writer.pause = 3
+        for server in site.reader.servers:
+            database.install(server)
+        if arguments.megabytes:
+            measure(site, database, arguments.megabytes)
+            return
+        database.sql(site.active, POSTGRESQL_SCHEMA if database.kind == "postgresql" else MYSQL_SCHEMA)
+        refusals(site, database)
+        round_trip(site, database)
+        pause(site)
+
+
+if __name__ == "__main__":
+    main()
