@@ -197,6 +197,12 @@ wait_for_check() {
     done
 }
 
+# A process that systemd did not start, as after `apache2ctl graceful`, takes writes that no takeover would stop or copy.
+require_stopped_application() {
+    [[ $(check_state 2>/dev/null) != up ]] || wait_for_check down || is_active ||
+        fail "the check of $APP passes on the standby. End the application that runs here outside $SERVICE"
+}
+
 # The application's ExecCondition. A server that was off must first find out whether it has been replaced.
 may_start() {
     local addresses
@@ -585,6 +591,8 @@ copy() {
         copy_certificates
         # The operator should hear now, and not at a takeover, that the copy cannot be restored.
         require_database_servers
+        flock --unlock "${locks[data]}"
+        require_stopped_application
     fi
 
     if systemctl --quiet is-active picored; then picored beat standby-copy; fi
@@ -696,6 +704,7 @@ require_force() {
 # Even with --force, no write is given up while the other server can still send it.
 use_other_data() {
     become_standby
+    [[ -n $force ]] || require_stopped_application
     attempt copy_certificates
     ((has_succeeded)) || [[ -n $force ]] || fail "could not update the certificates. To take over anyway, add --force"
 
@@ -891,6 +900,7 @@ write_file() {
 send_file() { "${SSH[@]}" "$OTHER" "cat >$1.new && chmod $2 $1.new && sync $1.new && mv $1.new $1"; }
 
 install_files() {
+    local unit
     write_file "$UNITS/$SERVICE.d/standby.conf" \
         '[Unit]' 'Wants=network-online.target' 'After=network-online.target' \
         '[Service]' "ExecCondition=+$PROGRAM may-start"
@@ -902,6 +912,15 @@ install_files() {
     write_file /etc/picored.d/standby.toml \
         '[[app]]' "name = \"$APP\"" 'mode = "primary"' \
         '[[app]]' 'name = "standby-copy"' 'check = { ttl = "5m" }'
+
+    # certbot starts a stopped web server behind systemd's back. If that is the application, it would serve old data.
+    for unit in certbot certbot-renew snap.certbot.renew; do
+        if [[ $SERVICE == @(apache2|httpd|nginx).service ]]; then
+            write_file "$UNITS/$unit.service.d/standby.conf" '[Service]' "ExecCondition=$PROGRAM is-active"
+        else
+            rm -f "$UNITS/$unit.service.d/standby.conf"
+        fi
+    done
 
     dirname --zero "${directories[@]}" | xargs -0 mkdir -p
     systemctl daemon-reload

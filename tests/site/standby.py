@@ -70,6 +70,8 @@ class Site:
                 mkdir -p .ssh
                 ssh-keygen -q -t ed25519 -N '' -f .ssh/standby
                 printf 'StrictHostKeyChecking accept-new\\nIdentityFile ~/.ssh/standby\\n' > .ssh/config
+                # The default key exchange takes most of this test's processor time.
+                echo 'KexAlgorithms curve25519-sha256' >> .ssh/config
             """)
             other.write("/root/.ssh/authorized_keys", server.run("cat .ssh/standby.pub"))
         self.serve_https()
@@ -427,8 +429,20 @@ def broken_server(site: Site) -> None:
     old.run("rm /usr/local/bin/rsync; systemctl stop standby-copy")
 
 
+def stray_process(site: Site) -> None:
+    server = site.standby
+    server.write("/etc/nginx/conf.d/stray.conf", f"server {{ listen 127.0.0.1:{PORT}; return 204; }}")
+    server.run("systemctl reload nginx")
+    is_up = f'.members[] | select(.name == "{server.name}").apps[] | select(.name == "www").state == "up"'
+    wait_for("the standby's check passes", lambda: server.succeeds(f"picored status --json | jq -e '{is_up}'"))
+    for command in ["sudo standby copy", TAKE_OVER]:
+        refuses(server, command, "passes on the standby")
+    server.run("rm /etc/nginx/conf.d/stray.conf; systemctl reload nginx")
+    site.verify("a process on the standby that systemd did not start")
+
+
 CHANGES = [upgrade, more_data, renewal]
-FAULTS = [restarts, split, failed_copies, interruptions, death, outage, replacement, lost_volume, broken_server]
+FAULTS = [restarts, split, failed_copies, interruptions, death, outage, replacement, lost_volume, broken_server, stray_process]
 TRIALS = {it.__name__: it for it in CHANGES + FAULTS}
 
 

@@ -32,6 +32,7 @@ class DatabaseSite(Site):
     def __init__(self, internet: Internet, application: DatabaseApplication) -> None:
         super().__init__(internet, application)
         self.database = application.database_server
+        self.writer.pause = 0.5
 
     def serve_https(self) -> None:
         if self.service != "apache2":
@@ -109,12 +110,13 @@ def set_up(site: DatabaseSite) -> None:
 
 
 def renewal(site: DatabaseSite) -> None:
-    site.standby.attempt("certbot renew --no-random-sleep-on-renew")
-    assert not site.application.comment(site.standby, "stray"), "certbot's timer started the application on the standby"
+    if site.service == "apache2":
+        site.standby.attempt("systemctl start certbot.service")
+        assert not site.standby.succeeds("grep -rs www.example.org /var/log/letsencrypt"), "certbot ran on the standby"
 
     for _ in site.reader.servers:
         old = served_certificate(site.active)
-        site.active.run("certbot renew --no-random-sleep-on-renew")
+        site.active.run("systemctl start certbot.service")
         site.take_over()
         assert served_certificate(site.active) != old
         site.verify("a renewal, and a switchover with the new certificate")
