@@ -271,7 +271,7 @@ mysql_accounts() {
 mysql_dump_account() {
     if [[ $1 == *"'@'"* ]]; then
         mysql_query "/*!80017 SET print_identified_with_as_hex = ON */; SHOW CREATE USER $1" |
-            sed -E 's/ DEFAULT ROLE .* REQUIRE / REQUIRE /; s/^CREATE USER (.*)/CREATE USER IF NOT EXISTS \1;\nALTER USER \1;/'
+            sed -E 's/ DEFAULT ROLE .*` REQUIRE / REQUIRE /; s/^CREATE USER (.*)/CREATE USER IF NOT EXISTS \1;\nALTER USER \1;/'
     else
         echo "CREATE ROLE IF NOT EXISTS $1;"
     fi
@@ -287,13 +287,16 @@ mysql_dump_grants() {
 }
 
 mysql_dump() {
-    local account options=(--single-transaction --routines --events --hex-blob --no-tablespaces)
+    local account grants options=(--single-transaction --routines --events --hex-blob --no-tablespaces)
     is_mariadb || options+=(--set-gtid-purged=OFF)
     [[ -z $(mysql_tables "$1" "table_type = 'SYSTEM VERSIONED'") ]] || options+=(--dump-history)
 
     mysql_accounts "$1" | while read -r account; do mysql_dump_account "$account"; done
+    grants=$(mysql_accounts "$1" | while read -r account; do mysql_dump_grants "$1" "$account"; done)
+    # A view needs its definer's grants on the database, whereas a grant on a table needs that table.
+    sed -n '/\.\* TO /p' <<<"$grants"
     mysql_client mariadb-dump mysqldump "${options[@]}" --databases "$1"
-    mysql_accounts "$1" | while read -r account; do mysql_dump_grants "$1" "$account"; done
+    echo "$grants"
 }
 
 # A blob is twice as long in a dump, so a row that the application could write may exceed the server's limit.

@@ -101,8 +101,14 @@ class WordPress(DatabaseApplication):
         self.database_server = MariaDB()
 
     def install(self, server: Machine) -> None:
-        server.run("systemctl stop nginx")
-        self.database_server.install(server)
+        share(server, "wordpress")
+        server.run("""
+            systemctl stop nginx
+            mkdir -p /run/lock
+            rm -f /var/lib/man-db/auto-update
+            DEBIAN_FRONTEND=noninteractive apt-get install -qq --no-install-recommends /mnt/wordpress/*.deb
+        """)
+        self.database_server.start(server)
         if server.number != 1:
             return
         self.database_server.sql(

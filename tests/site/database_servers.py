@@ -52,7 +52,7 @@ class DatabaseServer(ABC):
 
 
 class MariaDB(DatabaseServer):
-    """Debian's package, which is installed together with WordPress."""
+    """Debian's package. `install` only unpacks it, which is several times faster than apt."""
 
     kind, unit, directory = "mariadb", "mariadb", "/var/lib/mysql"
     client, dumper = "mariadb --skip-column-names --default-character-set=utf8mb4", "mariadb-dump --hex-blob"
@@ -65,10 +65,15 @@ class MariaDB(DatabaseServer):
 
     def install(self, server: Machine) -> None:
         share(server, "wordpress")
-        server.run("""
-            mkdir -p /run/lock
-            rm -f /var/lib/man-db/auto-update
-            DEBIAN_FRONTEND=noninteractive apt-get install -qq --no-install-recommends /mnt/wordpress/*.deb
+        server.run(f"""
+            useradd --system mysql
+            {self.boot}
+            for package in /mnt/wordpress/{{mysql-common,mariadb-{{common,server,client}}}}_*.deb; do
+                dpkg-deb --fsys-tarfile $package | tar -x -C / ./etc
+            done
+            ln -sf mariadb.cnf /etc/mysql/my.cnf
+            mariadb-install-db --user=mysql --skip-test-db --skip-name-resolve
+            systemctl daemon-reload
         """)
         self.start(server)
 

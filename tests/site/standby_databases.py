@@ -16,6 +16,7 @@ from machines import Machine, network, report, wait_for
 from reader import served_certificate
 from standby import FORCE, PAGE, SET_UP, STATE, TAKE_OVER, Site, force_from_copy, full_disk, join, refuses
 
+NO_COPIES = "/run/systemd/system/standby-copy.service.d/never.conf"
 # Takes the place of zstd, and lets only the beginning of each dump (--quiet) or restore (--decompress) through.
 STALLING_ZSTD = """#!/bin/sh
 [ "$1" = %s ] || exec /usr/bin/zstd "$@"
@@ -145,6 +146,10 @@ def stopped_database(site: DatabaseSite) -> None:
 
 
 def failures(site: DatabaseSite) -> None:
+    # Each takeover ends by starting a copy, which would replace the one that this trial watches.
+    for server in site.reader.servers:
+        server.write(NO_COPIES, "[Unit]\nConditionPathExists=/nothing\n")
+        server.run("systemctl daemon-reload")
     good = site.copy_by_hand()
     site.database.add_ballast(site.active, site.application.name, 40)
     with full_disk(site.standby, STATE):
@@ -169,7 +174,10 @@ def failures(site: DatabaseSite) -> None:
     site.active.unplug()
     force_from_copy(site, "a kill during a restore, and then the old server's death")
     site.standby.plug_in()
-    assert site.database.sql(site.active, "SELECT count(*) FROM ballast; DROP TABLE ballast;", site.application.name) == "40000\n"
+    rows = site.database.sql(site.active, "SELECT count(*) FROM ballast; DROP TABLE ballast;", site.application.name)
+    assert rows == "40000\n"
+    for server in site.reader.servers:
+        server.run(f"rm {NO_COPIES}; systemctl daemon-reload")
 
 
 def death(site: DatabaseSite) -> None:
@@ -191,7 +199,7 @@ def death(site: DatabaseSite) -> None:
     site.verify(f"the way back, with those {len(missing)} still on the old server's disk")
 
 
-TRIALS = {it.__name__: it for it in [renewal, reboot, death, stopped_database, failures]}
+TRIALS = {it.__name__: it for it in [failures, reboot, death, renewal, stopped_database]}
 
 
 def main() -> None:

@@ -7,7 +7,6 @@ With sizes, it measures the dump and the restore instead, for the table in docs/
 """
 
 import argparse
-import re
 
 from database_servers import DatabaseServer, MariaDB, MySQL, PostgreSQL
 from internet import Internet
@@ -131,16 +130,25 @@ def pause(site: Site) -> None:
     report("the timer pauses after a slow dump")
 
 
-def measure(site: Site, database: DatabaseServer, sizes: list[int]) -> None:
-    """Times the script's own steps. Both servers share this machine, and their disks are in its memory."""
-    site.configure(DATABASE=f"{database.kind}:shop")
+def processor_seconds(server: Machine, command: str) -> float:
+    """What a function of the script costs the whole machine, with its database server. Other load changes that little."""
+    script = f"source <(sed '/^case /,$d' /mnt/recipes/standby.sh); {command}"
+    usage = "sed -n 's/^usage_usec //p' /sys/fs/cgroup/cpu.stat"
+    server.write("/root/measured", script)
+    before, after = server.run(f"{usage}; systemd-run --quiet --service-type oneshot bash /root/measured; {usage}").split()
+    return (int(after) - int(before)) / 1e6
+
+
+def measure(server: Machine, database: DatabaseServer, sizes: list[int]) -> None:
+    database.install(server)
     for megabytes in sizes:
-        database.sql(site.active, "DROP DATABASE IF EXISTS shop; CREATE DATABASE shop;")
-        database.add_ballast(site.active, "shop", megabytes)
-        [times] = re.findall(r"The dump took .*? s\.", site.active.run(SET_UP, USER))
-        site.standby.run("systemctl stop standby-copy.timer standby-copy")
-        size = int(site.standby.run(f"stat --format %s {STATE}/copy/*.sql.zst"))
-        report(f"{database.kind} with {megabytes} MB: {times} The dump has {size / 1e6:.0f} MB.")
+        database.sql(server, "DROP DATABASE IF EXISTS shop; CREATE DATABASE shop;")
+        database.add_ballast(server, "shop", megabytes)
+        dump = processor_seconds(server, f"dump {database.kind}:shop > /root/dump")
+        restore = processor_seconds(server, f"restore_dump {database.kind}:shop /root/dump")
+        assert int(database.sql(server, "SELECT count(*) FROM ballast", "shop")) == megabytes * 1000
+        size = int(server.run("stat --format %s dump")) / 1e6
+        report(f"{database.kind} with {megabytes} MB: dump {dump:.1f} s, restore {restore:.1f} s, sent {size:.0f} MB")
 
 
 def main() -> None:
@@ -152,14 +160,14 @@ def main() -> None:
     database = servers[arguments.kind]
 
     with network() as lan:
+        if arguments.megabytes:
+            measure(lan.boot("web1", 1), database, arguments.megabytes)
+            return
         site = Site(Internet(lan), Radicale())
         # Radicale only stands in for the application, so its visitor should not load the machine.
         site.writer.pause = 3
         for server in site.reader.servers:
             database.install(server)
-        if arguments.megabytes:
-            measure(site, database, arguments.megabytes)
-            return
         database.sql(site.active, POSTGRESQL_SCHEMA if database.kind == "postgresql" else MYSQL_SCHEMA)
         refusals(site, database)
         round_trip(site, database)
