@@ -708,6 +708,7 @@ require_force() {
 use_other_data() {
     become_standby
     [[ -n $force ]] || require_stopped_application
+    echo "Fetching the latest data from $OTHER.${force:+ A step that hangs is given up after $remote_timeout s.}"
     attempt copy_certificates
     ((has_succeeded)) || [[ -n $force ]] || fail "could not update the certificates. To take over anyway, add --force"
 

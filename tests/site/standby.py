@@ -442,8 +442,9 @@ def stray_process(site: Site) -> None:
 
 
 CHANGES = [upgrade, more_data, renewal]
-FAULTS = [restarts, split, failed_copies, interruptions, death, outage, replacement, lost_volume, broken_server, stray_process]
-TRIALS = {it.__name__: it for it in CHANGES + FAULTS}
+FAULTS = [restarts, split, failed_copies, interruptions, death, outage, replacement]
+DAMAGE = [lost_volume, broken_server, stray_process]
+TRIALS = {it.__name__: it for it in CHANGES + FAULTS + DAMAGE}
 
 
 def main() -> None:

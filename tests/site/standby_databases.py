@@ -47,7 +47,9 @@ class DatabaseSite(Site):
         return [self.application.data, self.database.directory, "/home"]
 
     def power_on(self, server: Machine, early_script: str = "") -> None:
-        super().power_on(server, f"{self.database.boot}\n{early_script}")
+        # A test machine's boot brings back deleted files, such as the module that mod_php has disabled.
+        deleted = "rm -f /etc/apache2/mods-enabled/mpm_event.*"
+        super().power_on(server, f"{deleted}\n{self.database.boot}\n{early_script}")
 
     def copied(self) -> set[str]:
         return self.application.stored_in(self.standby, f"{STATE}/copy/data", f"zstdcat {STATE}/copy/*.sql.zst")
