@@ -116,6 +116,9 @@ def phone_outlasts_mail(internet: Internet, server: Machine) -> None:
     assert pushed().count(f"test message from picored on {server.name}") == 2, "the phone gets each of the two tests once"
     report("the phone still gets messages when ntfy refuses mail")
 
+    server.run("picored maintenance on")
+    wait_for("the mail is given up", lambda: server.succeeds("journalctl -u picored | grep ntfy-mail | grep permanent"))
+
 
 def main() -> None:
     with network() as lan:

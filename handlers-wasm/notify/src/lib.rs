@@ -165,7 +165,7 @@ fn sender(service: &str) -> Result<Sender, Failure> {
     Ok(match service {
         "slack" => |_, text| post(chat::slack(text)?),
         "discord" => |_, text| post(chat::discord(text)?),
-        "ntfy" => |_, text| post(chat::ntfy(text)?),
+        "ntfy" => |_, text| post(chat::ntfy(text)?).map_err(give_up_at_mail_limit),
         "telegram" => |_, text| post(chat::telegram(text)?),
         "matrix" => |event, text| post(chat::matrix(event, text)?),
         "teams" => |_, text| post(chat::teams(text)?),
@@ -177,6 +177,14 @@ fn sender(service: &str) -> Result<Sender, Failure> {
 fn post(request: Request) -> Result<(), Failure> {
     request.send()?;
     Ok(())
+}
+
+/// ntfy counts a refused mail against its daily limit of messages, so retries would silence the phone's topic too.
+fn give_up_at_mail_limit(failure: Failure) -> Failure {
+    match failure {
+        Failure::Retry(reason) if reason.contains("too many emails") => Failure::Permanent(reason),
+        other => other,
+    }
 }
 
 /// Describes an event without a message, such as that of `picored handler run`, unless it is not worth one.
