@@ -9,7 +9,7 @@ mod base;
 mod draft;
 mod implied;
 mod instructions;
-mod outdated;
+mod old_servers;
 mod progress;
 mod reads;
 mod review;
@@ -29,7 +29,7 @@ use self::artifact::Artifact;
 use self::base::Base;
 pub(super) use self::draft::SectionArgs;
 pub(super) use self::instructions::Instructions;
-use self::outdated::Outdated;
+use self::old_servers::OldServers;
 use self::review::Review;
 use super::component::parse;
 use crate::admin::{ReadBase, client};
@@ -261,7 +261,7 @@ impl Session<'_> {
             admitted.context("the server would refuse this, so nothing was signed")?;
         }
         if let Some(artifact) = artifact
-            && let Some(reason) = self.outdated()?.refusal(&artifact.description)
+            && let Some(reason) = self.old_servers()?.refusal(&artifact.description)
         {
             bail!("nothing was signed for {name}, because {reason}");
         }
@@ -279,13 +279,13 @@ impl Session<'_> {
         ensure!(first.order == signed.id(), "the server reports another order than the one that was signed");
         let last = progress::follow(server, first, args.timeout, review.runs_at_once)?;
         if matches!(last.phase, Phase::Refused | Phase::RolledBack) && !last.reason.contains("first upgrade") {
-            output::warn(self.outdated()?.hint().as_slice());
+            output::warn(self.old_servers()?.hint().as_slice());
         }
         progress::report(&order, &review, &last, base.section.is_some(), *json)
     }
 
-    fn outdated(&self) -> anyhow::Result<Outdated> {
-        Ok(Outdated::among(self.server.ask(async |socket| client::members(socket).await)?))
+    fn old_servers(&self) -> anyhow::Result<OldServers> {
+        Ok(OldServers::among(self.server.ask(async |socket| client::members(socket).await)?))
     }
 }
 

@@ -9,11 +9,11 @@ use picored_core::types::status::{MemberStatus, all, state};
 use crate::handler::Description;
 
 /// The servers without contract 0.1.3.
-pub(super) struct Outdated(Vec<String>);
+pub(super) struct OldServers(Vec<String>);
 
-impl Outdated {
+impl OldServers {
     pub(super) fn among(members: Vec<MemberStatus>) -> Self {
-        Self(members.into_iter().filter(is_outdated).map(|member| member.name).collect())
+        Self(members.into_iter().filter(is_old).map(|member| member.name).collect())
     }
 
     /// Why a component that has `said` this must not be rolled out yet.
@@ -39,7 +39,7 @@ impl Outdated {
     }
 }
 
-fn is_outdated(member: &MemberStatus) -> bool {
+fn is_old(member: &MemberStatus) -> bool {
     let is_stopped = member.departure == Some(state::Departure::Stopped);
     if member.state == state::Member::Left && !is_stopped {
         return false;
@@ -68,11 +68,11 @@ mod tests {
 
         let mut members =
             vec![member("web1", "0.10.0", state::Member::Alive), member("web2", "0.8.0", state::Member::Left)];
-        let none = Outdated::among(members.clone());
+        let none = OldServers::among(members.clone());
         assert_eq!((none.refusal(&said), none.hint()), (None, None));
 
         members.push(member("web3", "0.8.0", state::Member::Down));
-        let one = Outdated::among(members);
+        let one = OldServers::among(members);
         assert!(one.refusal(&said).unwrap().ends_with("first upgrade web3"));
         assert_eq!(one.refusal(&Description::default()), None);
     }
