@@ -16,7 +16,7 @@ export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 readonly PROGRAM=/usr/local/bin/standby CONFIG=/etc/standby.conf UNITS=/etc/systemd/system
 readonly STATE=/var/lib/standby RUN=/run/standby
 readonly SSH=(ssh -o BatchMode=yes -o ConnectTimeout=5 -o ServerAliveInterval=5 -o ControlPath=none)
-readonly MARKER=.standby-marker
+readonly MARKER=.standby-marker APACHE_GUARD=/etc/apache2/conf-enabled/picored-standby.conf
 readonly MAX_CHECK_SECONDS=60 MAX_ANSWER_SECONDS=20 MAX_STOP_SECONDS=100 MAX_LISTED_LINKS=3
 # The pause after a dump is at least this many times as long as the dump.
 readonly PAUSE_FACTOR=4
@@ -165,7 +165,28 @@ become_active() {
 # next boot, after which may_start finds out about the takeover.
 become_standby() {
     persist_state standby "$(own_term)" || ln -sfn "standby:$(own_term)" "$RUN/state"
+    [[ -e $STATE/is-standby ]] || touch "$STATE/is-standby" || true
     systemctl stop "$SERVICE"
+    stop_stray_web_server
+}
+
+# Even `certbot renew --dry-run` starts a stopped web server, which systemd then can neither stop nor start.
+stop_stray_web_server() {
+    local pid name=${SERVICE%.service} deadline=$((SECONDS + MAX_ANSWER_SECONDS))
+    case $name in
+    apache2) pid=$(cat /run/apache2/apache2.pid 2>/dev/null) || return 0 ;;
+    nginx) pid=$(cat /run/nginx.pid 2>/dev/null) || return 0 ;;
+    *) return 0 ;;
+    esac
+    # After a crash, the number may belong to another program.
+    [[ $(readlink "/proc/$pid/exe") == */"$name"?(' (deleted)') ]] || return 0
+
+    warn "$name runs on the standby outside $SERVICE, perhaps because of certbot. Stopping it."
+    kill "$pid"
+    while [[ -e /proc/$pid/exe ]]; do
+        ((SECONDS < deadline)) || fail "$name does not stop: end the process $pid"
+        sleep 1
+    done
 }
 
 # Holds the lock $1 until the script ends. Further arguments are for flock.
@@ -220,7 +241,7 @@ may_start() {
         [[ ! -e $STATE/replaced-in-dns ]] ||
             fail "$SERVICE waits for $OTHER, which was in DNS. If it is dead, run \`standby take-over --force\`"
     fi
-    rm -f "$RUN/start-pending"
+    rm -f "$RUN/start-pending" "$STATE/is-standby"
 }
 
 # --- MariaDB and MySQL
@@ -414,7 +435,7 @@ preserve_databases() {
         kept=$STATE/$(dump_name "$database").until-$(date +%FT%T).sql.zst
         mv --backup=numbered "$STATE/partial.sql.zst" "$kept"
         sync "$kept" "$STATE"
-        echo "This server's previous database is saved in $kept."
+        echo "The previous database of $HOSTNAME is saved in $kept."
     done
 }
 
@@ -761,6 +782,7 @@ take_over() {
         use_own_data
     fi
 
+    is_active || stop_stray_web_server
     become_active
     if ! systemctl start "$SERVICE" || ! wait_for_check up; then
         fail "this server is active, but its check fails: see \`picored why $APP\`, or take over on $OTHER again"
@@ -880,6 +902,7 @@ try_check() {
     wait_for_check up || fail "the check of $APP fails: see \`picored why $APP\`"
 
     echo "Stopping $SERVICE until picored's check notices, for at most $MAX_CHECK_SECONDS s."
+    echo "The site is down meanwhile, so expect an alert and its all-clear."
     trap 'systemctl start "$SERVICE"' EXIT
     systemctl stop "$SERVICE"
     if wait_for_check down; then has_failed=yes; fi
@@ -925,6 +948,14 @@ install_files() {
             rm -f "$UNITS/$unit.service.d/standby.conf"
         fi
     done
+
+    # A person can still run certbot or apache2ctl there. That Apache must take no write, and must fail its check, or the
+    # active server's next restart would move DNS to the old data.
+    if [[ $SERVICE == apache2.service && -d ${APACHE_GUARD%/*} ]]; then
+        write_file "$APACHE_GUARD" "<IfFile $STATE/is-standby>" '<If "true">' 'Require all denied' '</If>' '</IfFile>'
+    elif grep -qsF "$STATE/is-standby" "$APACHE_GUARD"; then
+        rm "$APACHE_GUARD"
+    fi
 
     dirname --zero "${directories[@]}" | xargs -0 mkdir -p
     systemctl daemon-reload

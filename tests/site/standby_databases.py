@@ -125,6 +125,19 @@ def renewal(site: DatabaseSite) -> None:
         site.verify("a renewal, and a switchover with the new certificate")
 
 
+def certbot_by_hand(site: DatabaseSite) -> None:
+    request = "curl -sk --output /dev/null --resolve www.example.org:443:127.0.0.1 https://www.example.org/"
+    site.standby.run("systemctl stop standby-copy.timer standby-copy")
+    site.standby.attempt("certbot renew --force-renewal --no-random-sleep-on-renew")
+    status = site.standby.run(request + " --write-out %{http_code}")
+    assert status == ("403" if site.service == "apache2" else "502"), status
+    site.writer.wait_for_writes()
+
+    site.standby.run("systemctl start standby-copy.timer standby-copy")
+    assert site.standby.succeeds(request) == (site.service != "apache2"), "only a proxy may go on running"
+    site.verify("certbot on the standby")
+
+
 def reboot(site: DatabaseSite) -> None:
     for server in site.reader.servers:
         site.power_off(server)
@@ -201,7 +214,7 @@ def death(site: DatabaseSite) -> None:
     site.verify(f"the way back, with those {len(missing)} still on the old server's disk")
 
 
-TRIALS = {it.__name__: it for it in [failures, reboot, death, renewal, stopped_database]}
+TRIALS = {it.__name__: it for it in [failures, reboot, death, renewal, certbot_by_hand, stopped_database]}
 
 
 def main() -> None:

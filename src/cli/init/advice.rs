@@ -29,7 +29,7 @@ impl Questions<'_> {
         if has_it {
             self.ask.say(
                 "picored copies no data, so a second copy of the site in DNS would lose writes.\n\
-                 The next steps will name two safe ways.",
+                 The next steps will show a safe way.",
             )?;
         }
         Ok(has_it)
