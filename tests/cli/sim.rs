@@ -17,7 +17,7 @@ fn figures(args: &[&str]) -> Value {
 
 #[test]
 fn one_seed_is_one_history_on_the_users_own_config() {
-    let config = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/config/valid/sample.toml");
+    let config = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/config/valid/sample.toml");
     let args = ["--config", config, "--loss", "10%", "--hours", "0.1", "--seed", "7"];
     let args = [&args[..], &["--kill", "1@30s..90s", "--partition", "2|3@150s..240s"]].concat();
     let first = figures(&args);

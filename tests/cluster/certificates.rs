@@ -24,7 +24,7 @@ use tokio_rustls::TlsAcceptor;
 const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
 
 fn file(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/tls").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/tls").join(name)
 }
 
 fn acceptor(certificate: &Path) -> TlsAcceptor {
@@ -36,7 +36,7 @@ fn acceptor(certificate: &Path) -> TlsAcceptor {
     TlsAcceptor::from(Arc::new(config))
 }
 
-/// A website that reads its certificate for each connection. The key is that of `tests/tls`. It ends with the test.
+/// A website that reads its certificate for each connection. The key is that of `tests/fixtures/tls`. It ends with the test.
 fn website(certificate: &Path) -> SocketAddr {
     let certificate = certificate.to_owned();
     let serving = Listener::new().serve(move |stream| {

@@ -129,7 +129,7 @@ async fn another_source_gains_no_right_by_a_restart() {
 #[tokio::test]
 async fn a_file_needs_the_signature_of_the_component_it_replaces() {
     let site = Site::new();
-    let key = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/signatures/acme.pub");
+    let key = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/signatures/acme.pub");
     let rules = format!("[[registry]]\nprefix = \"a.example\"\nrequire = \"minisign\"\nkeys = [{key:?}]");
     let node = site.start(&site.setup("n1", "127.0.0.1:0").handler_from("told", "builtin:webhook", &rules));
     node.shows_handler("told", "what runs", |shown| shown.pin == "builtin").await;
@@ -174,7 +174,7 @@ async fn a_signature_that_is_required_later_applies_to_what_waits_and_runs() {
     upload("next", None).await;
     assert!(!warns().await);
 
-    let key = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/signatures/acme.pub");
+    let key = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/signatures/acme.pub");
     site.write(&setup(&site, &marked("old."), &format!("[[registry]]\nrequire = \"minisign\"\nkeys = [{key:?}]")));
     assert_eq!(node.reload(&[]).await.0, Some(0));
     let (code, _, error) = approve("next").await;

@@ -1,4 +1,4 @@
-//! The state directories that earlier releases left open whole. `tests/released` has one for each release, without its
+//! The state directories that earlier releases left open whole. `tests/fixtures/released` has one for each release, without its
 //! cache. Each is that of `web1`, one node of three, and is never written again.
 
 use std::fs::{self, DirBuilder};
@@ -24,7 +24,7 @@ use serde_json::Value;
 
 use super::record::{KEY, RECORD, provider, secret};
 
-const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released");
+const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/released");
 /// An event that does not come: a handler does what it owes, and nothing else.
 const QUIET: &str = "on = [\"member-left\"]";
 const APP: &str = "interval = \"100ms\"\nrise = 1";

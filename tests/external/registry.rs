@@ -36,7 +36,7 @@ const NEEDED: &str = "install Debian's docker-registry and minisign (.ci/install
 const REPOSITORY: &str = "acme/told";
 
 pub(crate) fn file(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/tls").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/tls").join(name)
 }
 
 /// An empty registry, which is removed when it is dropped.

@@ -248,7 +248,7 @@ def start_proxies(setup: Setup, scheme: str, servers: list[Server]) -> None:
         server.start_application()
         server.wait_for_status(scheme, 200)
     if scheme == "https":
-        config, said = first.init_with_flags(environment=f"SSL_CERT_FILE={ROOT}/tests/tls/ca.pem")
+        config, said = first.init_with_flags(environment=f"SSL_CERT_FILE={ROOT}/tests/fixtures/tls/ca.pem")
         assert expected.replace(" }\n", ", tls_skip_verify = true }\n") in config, config
         assert "issuer is unknown" in said and "fails now" not in said, said
         assert "picored help certificates" not in said, "an origin certificate is not renewed by a challenge"

@@ -1,6 +1,6 @@
 //! Tests HTTPS probes: which certificates are trusted, and servers that fail during or after the handshake.
 //!
-//! The certificates in `tests/tls` share one key. `ca.pem` issued `cert.pem` (localhost); `ca2.pem` issued
+//! The certificates in `tests/fixtures/tls` share one key. `ca.pem` issued `cert.pem` (localhost); `ca2.pem` issued
 //! `address.pem` (localhost and 127.0.0.1), `expired.pem` (until 2021) and `early.pem` (from 2099). The `self*.pem` are
 //! self-signed, as created by `openssl req -x509`.
 
@@ -26,7 +26,7 @@ use crate::checks::{CheckError, Prober};
 const GOOD: &str = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nOK";
 
 fn file(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/tls").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/tls").join(name)
 }
 
 fn trusting(name: &str) -> Trust {

@@ -107,14 +107,15 @@ mod tests {
 
     #[test]
     fn both_dates_are_read() {
-        let certificate = CertificateDer::from_pem_slice(include_bytes!("../../../tests/tls/expired.pem")).unwrap();
+        let certificate =
+            CertificateDer::from_pem_slice(include_bytes!("../../../tests/fixtures/tls/expired.pem")).unwrap();
         assert_eq!(validity(&certificate), Some((wall("2020-01-01T00:00:00.000Z"), wall("2021-01-01T00:00:00.000Z"))));
         assert_eq!(validity(&CertificateDer::from(&certificate[1..])), None);
     }
 
     #[test]
     fn intermediate_is_reported_only_if_the_chain_needs_it() {
-        let pem = include_str!("../../../tests/tls/chain.pem");
+        let pem = include_str!("../../../tests/fixtures/tls/chain.pem");
         let blocks: Vec<_> = pem.split_inclusive("-----END CERTIFICATE-----").collect();
         let [leaf, old, renewed, root] = [0, 1, 2, 3].map(|index| blocks[index].as_bytes());
         let end = |trusted: &[u8], sent: &[&[u8]], day: &str| {

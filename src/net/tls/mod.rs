@@ -278,9 +278,9 @@ mod tests {
     use super::*;
 
     // A test root CA, and a certificate it issued for `localhost`, valid until 2100.
-    const ROOT: &[u8] = include_bytes!("../../../tests/tls/ca.pem");
-    const CERTIFICATE: &[u8] = include_bytes!("../../../tests/tls/cert.pem");
-    const KEY: &[u8] = include_bytes!("../../../tests/tls/key.pem");
+    const ROOT: &[u8] = include_bytes!("../../../tests/fixtures/tls/ca.pem");
+    const CERTIFICATE: &[u8] = include_bytes!("../../../tests/fixtures/tls/cert.pem");
+    const KEY: &[u8] = include_bytes!("../../../tests/fixtures/tls/key.pem");
 
     /// Starts a TLS server with that certificate, which greets one client.
     async fn serve() -> std::net::SocketAddr {
@@ -333,7 +333,9 @@ mod tests {
         let error = read_from("other.example", roots()).await.unwrap_err();
         assert!(error.contains("not valid for name"), "{error}");
         let mut other = RootCertStore::empty();
-        other.add(CertificateDer::from_pem_slice(include_bytes!("../../../tests/tls/ca2.pem")).unwrap()).unwrap();
+        other
+            .add(CertificateDer::from_pem_slice(include_bytes!("../../../tests/fixtures/tls/ca2.pem")).unwrap())
+            .unwrap();
         let error = read_from("localhost", other).await.unwrap_err();
         assert!(error.contains("unknown issuer"), "{error}");
     }
@@ -349,7 +351,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_handler_reaches_a_server_by_the_ca_file_of_its_grant() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tls/ca.pem");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/tls/ca.pem");
         let tls = Tls::for_handlers(&[handler(path)]).unwrap();
         let (host, address) = (Host::Name("localhost".into()), serve().await);
         let stream = TcpStream::connect(address).await.unwrap();

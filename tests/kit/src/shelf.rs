@@ -12,16 +12,16 @@ use serde_json::json;
 use crate::paths;
 use crate::tcp::Listener;
 
-/// An empty component, whose signature is in `tests/signatures`.
+/// An empty component, whose signature is in `tests/fixtures/signatures`.
 pub const COMPONENT: &[u8] = b"\0asm\x0d\0\x01\0";
 /// The media type of an OCI manifest.
 pub const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 /// The media type of a Wasm artifact's config.
 pub const WASM_CONFIG: &str = "application/vnd.wasm.config.v0+json";
 
-/// The path of a file in `tests/`.
+/// The path of a file in `tests/fixtures`.
 pub fn file(name: &str) -> String {
-    format!("{}/tests/{name}", paths::repository().display())
+    format!("{}/tests/fixtures/{name}", paths::repository().display())
 }
 
 /// The OCI digest of `bytes`.

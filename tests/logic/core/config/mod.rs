@@ -1,4 +1,4 @@
-//! Checks the configs in `tests/config`. Each invalid one has exactly the mistakes that its first lines expect. Each
+//! Checks the configs in `tests/fixtures/config`. Each invalid one has exactly the mistakes that its first lines expect. Each
 //! valid one is accepted, and the sample has its values.
 
 mod advice;
@@ -20,7 +20,7 @@ use picored_core::types::tag::Tags;
 
 /// The configs of one folder, sorted by name.
 fn configs(folder: &str) -> Vec<(String, String)> {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../config").join(folder);
+    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../fixtures/config").join(folder);
     let mut configs: Vec<(String, String)> = fs::read_dir(&folder)
         .expect("the folder of configs is there")
         .map(|entry| entry.expect("the folder can be listed").path())
