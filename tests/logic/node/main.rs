@@ -56,7 +56,7 @@ mod removed_config;
 mod roles;
 mod rollouts;
 mod runner;
-#[path = "../cluster/seeds.rs"]
+#[path = "../seeds.rs"]
 mod seeds;
 mod served;
 mod shared_failure;

@@ -95,7 +95,7 @@ fn new_failures_and_listed_seeds_that_pass_are_reported() {
 fn each_listed_test_exists() {
     for Known { test, .. } in parse(LIST) {
         let (module, name) = test.split_once("::").unwrap();
-        let path = format!("{}/cluster/{module}.rs", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("{}/../storms/{module}.rs", env!("CARGO_MANIFEST_DIR"));
         assert!(std::fs::read_to_string(path).unwrap().contains(&format!("fn {name}(")), "{test}");
     }
 }

@@ -488,7 +488,7 @@ impl Fuzz {
 fn no_input_panics_or_allocates_too_much() {
     let seed = number("PICORED_SEED").unwrap_or(7);
     let inputs = number("PICORED_INPUTS").unwrap_or(200_000);
-    let replay = format!("PICORED_SEED={seed} PICORED_INPUTS={inputs} cargo test --test fuzz");
+    let replay = format!("PICORED_SEED={seed} PICORED_INPUTS={inputs} cargo test --test gossip");
     let result = std::panic::catch_unwind(|| {
         let mut fuzz = Fuzz::new(seed);
         let mut largest = 0;

@@ -40,6 +40,7 @@ mod releases;
 mod restart;
 mod runners;
 mod scale;
+#[path = "../logic/seeds.rs"]
 mod seeds;
 mod setting;
 mod standby;
