@@ -2,7 +2,7 @@
 //!
 //! Most providers change one address in each request, so the requests of two runs can interleave, and each run acts on a listing
 //! that may be outdated. `simulation/requests.rs` sends them. They follow the rule of the SDK's `zone` module, whose real
-//! requests are tested in `tests/handlers/dns_contract`.
+//! requests are tested in `tests/system/handlers/dns_contract`.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | the machine | [`needs`], [`paths`], [`ports`], [`executable`], [`namespaces`], [`network`] |
 //! | processes and waits | [`process`], [`wait`] |
+//! | the command line | [`cli`], [`fake_daemon`] |
 //! | real daemons | [`site`], [`node`], [`laptop`], [`handler_command`], [`warm_cache`] |
 //! | a new server | [`http`], [`tcp`] |
 //! | ready-made servers | [`website`], [`chat`], [`server`], [`proxy`], [`shelf`], [`powerdns`], [`debian_powerdns`] |
@@ -15,11 +16,13 @@
 
 pub mod cases;
 pub mod chat;
+pub mod cli;
 pub mod cluster;
 pub mod components;
 pub mod debian_powerdns;
 pub mod environment;
 pub mod executable;
+pub mod fake_daemon;
 pub mod handler_command;
 pub mod http;
 pub mod laptop;

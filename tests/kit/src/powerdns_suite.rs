@@ -1,4 +1,4 @@
-//! One list of tests for `dns-powerdns` in Rust, JavaScript, C and Python. `tests/handlers` runs it for the committed
+//! One list of tests for `dns-powerdns` in Rust, JavaScript, C and Python. `tests/system/handlers` runs it for the committed
 //! components and the embedded server, and `tests/external` for Python and for Debian's PowerDNS.
 #![allow(missing_docs, reason = "the name of each test states its behaviour")]
 

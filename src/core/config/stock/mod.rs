@@ -4,7 +4,7 @@
 //! secrets applies to it and no other code knows the difference. `grants` derives the grants from the handler's wants.
 //!
 //! Reading a config must not compile a component, so `descriptions.txt` has a copy of the stock handlers' descriptions.
-//! `tests/handlers/short.rs` compares that file with the components, and can rewrite it. For any other component, the same
+//! `tests/system/handlers/short.rs` compares that file with the components, and can rewrite it. For any other component, the same
 //! code runs again when the component is loaded (`config::described`).
 
 mod expand;

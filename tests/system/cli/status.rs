@@ -6,10 +6,10 @@ use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
 use picored_core::types::status::Status;
+use picored_testkit::fake_daemon::{Node, status};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketType, bind, socket};
 
 use super::check::Site;
-use super::node::{Node, status};
 use super::{command, complaint, said};
 
 #[test]

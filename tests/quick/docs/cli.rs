@@ -10,7 +10,7 @@ use clap::{Arg, Command};
 const INTRODUCTION: &str = "\
 # The command line
 
-<!-- Generated from the help in src/cli. Renew it with: UPDATE_EXPECT=1 cargo test --test all docs::cli -->
+<!-- Generated from the help in src/cli. Renew it with: UPDATE_EXPECT=1 cargo test --test quick docs::cli -->
 
 `picored help VERB` shows the help of one verb.
 ";

@@ -6,11 +6,11 @@ use std::path::Path;
 use picored::handler::with_description;
 use picored_core::types::status::{HandlerStatus, PinStatus};
 use picored_testkit::components::ECHO_ARGUMENT;
+use picored_testkit::fake_daemon::{Node, status};
 use picored_testkit::shelf::{Server, file, reply};
 use serde_json::{Value, json};
 
 use super::check::Site;
-use super::node::{Node, status};
 use super::{command, said};
 
 fn module(fields: &str) -> Vec<u8> {
@@ -97,7 +97,7 @@ fn an_example_under_another_name_keeps_its_text() {
     let folder = tempfile::tempdir().unwrap();
     output(folder.path(), "new --example restart heal");
     let script = fs::read_to_string(folder.path().join("heal/heal.js")).unwrap();
-    assert_eq!(script, include_str!("../../examples/restart/restart.js"));
+    assert_eq!(script, include_str!("../../../examples/restart/restart.js"));
     assert!(output(folder.path(), "new --dns --example restart").contains("leave out --dns"));
 }
 

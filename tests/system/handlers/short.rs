@@ -19,7 +19,7 @@ async fn generated_lists_of_stock_handlers_are_current() {
     let mut names: Vec<String> = built.filter_map(|file| Some(file.to_str()?.strip_suffix(".wasm")?.into())).collect();
     names.retain(|name| name != "script-engine");
     names.sort();
-    let mut text = String::from("# Generated: PICORED_BLESS=1 cargo test --test all short::\n");
+    let mut text = String::from("# Generated: PICORED_BLESS=1 cargo test --test system short::\n");
     for name in names {
         let loaded = host(Limits::default()).load(&handler(guest(&name))).await.unwrap();
         assert_eq!(digest(&Source::Builtin(name.clone())).unwrap(), loaded.digest(), "{name} is not built in");

@@ -1,4 +1,4 @@
-//! The handlers for PowerDNS in `wit/frozen` are publishers in a real daemon, and fail over. `tests/handlers/frozen.rs` has
+//! The handlers for PowerDNS in `wit/frozen` are publishers in a real daemon, and fail over. `tests/system/handlers/frozen.rs` has
 //! the roles and the cases of all frozen handlers.
 
 use std::collections::BTreeSet;

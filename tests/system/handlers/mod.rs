@@ -1,4 +1,4 @@
-//! The handler host against real components, most of them hostile: one fixture guest for each behaviour.
+//! The built-in handlers against imitations of their providers, and the parts of the host that depend on real time.
 
 mod advice;
 mod asks;
@@ -8,27 +8,14 @@ mod dns_cloudflare;
 mod dns_contract;
 mod dns_hetzner;
 mod dns_powerdns;
-mod fit;
 mod frozen;
-mod hostile;
-mod http;
 mod instances;
-mod load;
-mod local;
 pub(crate) mod oauth;
 mod parallel;
-mod plain;
 mod priority;
-mod proxied;
 mod refused_writes;
 mod removal;
-mod rpc;
-mod script;
-mod script_hostile;
-mod secrets;
 mod short;
 mod silent_provider;
-mod state;
 mod stock;
 mod webhook;
-mod weight;

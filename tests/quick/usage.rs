@@ -1,7 +1,8 @@
 //! What the program says of itself: help, version, complaints of a wrong command line, completions, the manual page.
 //! No daemon is asked and no config read.
 
-use super::{complaint, said};
+use picored_testkit::cli::{complaint, said};
+
 use crate::surface;
 
 #[test]

@@ -19,19 +19,21 @@ use picored_core::types::time::Wall;
 use tokio::sync::oneshot;
 
 /// An admin socket that answers with [`status`].
-pub(crate) struct Node {
-    pub(crate) socket: String,
+pub struct Node {
+    /// Its path.
+    pub socket: String,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Node {
-    pub(crate) fn start(socket: PathBuf) -> Self {
+    /// Listens at `socket` until it is dropped.
+    pub fn start(socket: PathBuf) -> Self {
         Self::answering(socket, status())
     }
 
     /// One that answers with `status` instead.
-    pub(crate) fn answering(socket: PathBuf, status: Status) -> Self {
+    pub fn answering(socket: PathBuf, status: Status) -> Self {
         let (stop, stopped) = oneshot::channel();
         let (ready, bound) = mpsc::channel();
         let path = socket.clone();
@@ -74,7 +76,7 @@ impl Drop for Node {
 }
 
 /// What it always answers.
-pub(crate) fn status() -> Status {
+pub fn status() -> Status {
     let member = |name: &str, state: &str, generation, apps| MemberStatus {
         name: name.into(),
         address: format!("[2001:db8::{generation}]:7946"),

@@ -188,7 +188,7 @@ fn new_server_gets_seeds_whichever_file_has_them() {
 #[test]
 fn second_site_of_the_manual_is_one_file_for_all_servers() {
     let (site, new) = (Site::new(), tempfile::tempdir().unwrap());
-    let (_, section) = include_str!("../../docs/operations.md").split_once("## Add a second site").unwrap();
+    let (_, section) = include_str!("../../../docs/operations.md").split_once("## Add a second site").unwrap();
     let example = section.split_once("```toml\n").unwrap().1.split_once("```").unwrap().0;
     let example = example.replace("/etc/picored/", site.at("").to_str().unwrap());
     let config = site.config(&site.good().replace("[\"127.0.0.1\"]", "[\"192.0.2.1\"]"));

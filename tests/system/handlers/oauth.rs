@@ -1,5 +1,5 @@
 //! Access tokens in the host: when one is fetched, reused and replaced. `tests/external` has an independent token
-//! endpoint, and `tests/cluster` a hostile handler.
+//! endpoint, and `tests/system/cluster` a hostile handler.
 
 use std::fs;
 use std::sync::{Arc, Mutex};

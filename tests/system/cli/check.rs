@@ -285,8 +285,8 @@ fn byte_order_mark_is_not_part_of_a_key_a_secret_or_a_certificate() {
         site.at(name)
     };
     with_mark("key", &fs::read_to_string(site.at("key")).unwrap());
-    let ca = with_mark("ca.pem", include_str!("../fixtures/tls/ca.pem"));
-    let public = with_mark("acme.pub", include_str!("../fixtures/signatures/acme.pub").lines().last().unwrap());
+    let ca = with_mark("ca.pem", include_str!("../../fixtures/tls/ca.pem"));
+    let public = with_mark("acme.pub", include_str!("../../fixtures/signatures/acme.pub").lines().last().unwrap());
     let token = with_mark("token", "seven77\r\n");
     let config = site.config(&format!(
         "{}[[handler.http]]\nallow = \"https://api.example.org\"\nca_file = {ca:?}\n\

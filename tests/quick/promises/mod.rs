@@ -15,13 +15,13 @@ use picored::admin::{
 use picored::telemetry::events::Happening;
 use picored_core::config::case::Cases;
 use picored_core::types::uptime::Report;
+use picored_testkit::fake_daemon;
 use picored_testkit::process::Process;
 use picored_testkit::wait;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::cli::node;
 use crate::surface;
 
 const RELEASED: &str = include_str!("released.txt");
@@ -153,7 +153,7 @@ fn json_keys_are_documented() {
     let mut released = BTreeSet::new();
     let answers = RELEASED.split("\n## ").filter_map(|section| serde_json::from_str(section.split_once('\n')?.1).ok());
     answers.for_each(|answer: Value| keys(&answer, &mut released));
-    let page = include_str!("../../docs/api.md");
+    let page = include_str!("../../../docs/api.md");
     let documented: BTreeSet<&str> = page.split(|it: char| !it.is_alphanumeric() && it != '_').collect();
     let missing: Vec<_> = released.iter().filter(|key| !documented.contains(key.as_str())).collect();
     assert!(released.len() > 80 && missing.is_empty(), "docs/api.md does not have these keys: {missing:?}");
@@ -166,7 +166,7 @@ fn verbs_print_the_released_json() {
     let mut answer = node.status;
     answer.deliveries = serde_json::from_value(deliveries["pending"].clone()).unwrap();
     let folder = tempfile::tempdir().unwrap();
-    let node = node::Node::answering(folder.path().join("picored.sock"), answer);
+    let node = fake_daemon::Node::answering(folder.path().join("picored.sock"), answer);
     for (verb, released) in [
         ("status", &status),
         ("members", &status["members"]),

@@ -55,7 +55,7 @@ async fn heartbeat_and_the_rotation_of_its_token_need_no_attention() {
         file.persist(&token).unwrap();
     };
     rotate("the-first-token");
-    let recipe = include_str!("../../docs/recipes/heartbeat.md").split("```").nth(1).unwrap();
+    let recipe = include_str!("../../../docs/recipes/heartbeat.md").split("```").nth(1).unwrap();
     let section = recipe.split_once("]]\n").unwrap().1.replace("/etc/picored/heartbeat-token", token.to_str().unwrap());
     let section = section.replace("https://monitor.example.org", &format!("http://{}", monitor.address()));
     let section = section.replace("methods =", "allow_private = [\"127.0.0.1/32\"]\nmethods =");

@@ -11,7 +11,7 @@ use picored_testkit::support::{event, run, snapshot};
 
 use super::Program;
 
-const DESCRIPTION: &str = include_str!("../../../examples/alert-go/description.json");
+const DESCRIPTION: &str = include_str!("../../../../examples/alert-go/description.json");
 
 fn with_args(section: Handler, args: &str) -> Handler {
     let parsed = Handler::parse_section(&format!("[[handler]]\nname = 'a'\nsource = 'file:/a'\nargs = {args}"));

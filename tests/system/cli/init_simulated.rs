@@ -21,6 +21,6 @@ fn the_simulated_config_is_that_of_init() {
     assert!(output.status.success(), "{output:?}");
 
     let written = Config::parse(&fs::read_to_string(dir.path().join("p.toml")).unwrap()).unwrap();
-    let simulated = Config::parse(include_str!("../storms/life/init.toml")).unwrap();
+    let simulated = Config::parse(include_str!("../../storms/life/init.toml")).unwrap();
     assert_eq!(written, simulated);
 }

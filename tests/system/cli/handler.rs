@@ -5,9 +5,9 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
 
 use picored_core::types::status::HandlerStatus;
+use picored_testkit::fake_daemon::{Node, status};
 
 use super::check::Site;
-use super::node::{Node, status};
 use super::{command, complaint, names, said};
 
 #[test]

@@ -1,0 +1,15 @@
+//! The guarantees of the sandbox, against real components. Most are hostile: one fixture guest for each behaviour.
+
+mod fit;
+mod hostile;
+mod http;
+mod load;
+mod local;
+mod plain;
+mod proxied;
+mod rpc;
+mod script;
+mod script_hostile;
+mod secrets;
+mod state;
+mod weight;
