@@ -73,10 +73,11 @@ impl Fixture {
         self.serve_with(|_| ())
     }
 
-    /// Serves after `adapt` has changed the server's defaults.
+    /// Serves after `adapt` has changed the server, whose timeouts otherwise never expire.
     fn serve_with(&self, adapt: impl FnOnce(&mut Server)) -> (JoinHandle<()>, mpsc::Receiver<AnyCall>) {
         let (commands, calls) = self.commands();
         let mut server = Server::bind(&self.path()).unwrap();
+        (server.header_timeout, server.connection_timeout) = (LONG, LONG);
         adapt(&mut server);
         (tokio::spawn(server.serve(self.reader(), Metrics::default(), self.events.clone(), commands)), calls)
     }
@@ -321,7 +322,7 @@ async fn server_survives_malformed_and_oversized_requests() {
 #[tokio::test]
 async fn connections_over_the_limit_wait() {
     let fixture = Fixture::new();
-    let _server = fixture.serve_with(|server| server.header_timeout = LONG);
+    let _server = fixture.serve();
     let mut silent = Vec::new();
     for _ in 0..MAX_CONNECTIONS {
         silent.push(UnixStream::connect(fixture.path()).await.unwrap());
@@ -337,7 +338,7 @@ async fn connections_over_the_limit_wait() {
 #[tokio::test]
 async fn connections_without_a_request_time_out() {
     let fixture = Fixture::new();
-    let _server = fixture.serve_with(|server| (server.header_timeout, server.connection_timeout) = (SHORT, LONG));
+    let _server = fixture.serve_with(|server| server.header_timeout = SHORT);
     for sent in ["", "GET /v1/status HTTP/1.1\r\nX-Ha"] {
         assert_eq!(fixture.raw(sent.as_bytes()).await, "", "{sent:?}");
     }
@@ -354,7 +355,6 @@ async fn readers_do_not_block_each_other_or_commands() {
     let fixture = Fixture::new();
     let _server = fixture.serve_with(|server| {
         server.write_permission = only_unbound_may_write;
-        (server.header_timeout, server.connection_timeout) = (LONG, LONG);
     });
     let mut silent = Vec::new();
     for number in 0..=MAX_CONNECTIONS {

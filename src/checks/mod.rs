@@ -13,6 +13,7 @@ mod credentials;
 mod exec;
 mod http;
 mod request;
+mod timer;
 mod visit;
 mod walk;
 pub(crate) mod welcome;
@@ -23,6 +24,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use picored_core::config::{App, Check, ExecCheck, HttpCheck, Trust};
@@ -32,13 +34,14 @@ use picored_core::types::name::AppName;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::Instant;
 
 use self::connection::{connect, io_failure, io_reason, is_own_end, is_served};
 use self::credentials::Credentials;
 use self::exec::Runs;
 use self::http::{Request, Transport};
 pub use self::request::Mistake;
+use self::timer::Timer;
 use crate::net::host;
 use crate::net::tls::{self, Tls};
 use crate::sys::small_file;
@@ -120,6 +123,7 @@ pub struct Prober {
     commands: Arc<BTreeMap<AppName, Runs>>,
     /// The DNS lookup permits of each check that has resolved a name.
     lookups: Arc<Mutex<BTreeMap<AppName, Arc<Semaphore>>>>,
+    timer: Timer,
 }
 
 impl Prober {
@@ -175,6 +179,7 @@ impl Prober {
                 credentials: Arc::new(credentials),
                 commands: Arc::new(commands),
                 lookups: Arc::default(),
+                timer: Timer::REAL,
             }),
             false => Err(errors),
         }
@@ -216,8 +221,8 @@ impl Prober {
                 Check::Ttl(_) => Err("TTL checks are passive and cannot be probed".into()),
             }
         };
-        let verdict = timeout_at(deadline, work).await;
-        verdict.unwrap_or_else(|_| Err(format!("timed out after {:?} {doing}", app.timeout).into()))
+        let verdict = self.timer.timeout(app.timeout, pin!(work)).await;
+        verdict.unwrap_or_else(|| Err(format!("timed out after {:?} {doing}", app.timeout).into()))
     }
 
     /// Returns a warning for each secret or key of a check that every user can read.
@@ -229,7 +234,7 @@ impl Prober {
     pub async fn observe(&self, app: &App) -> Result<(), String> {
         let Check::Http(check) = &app.check else { return Err("only HTTP checks can be observed".into()) };
         let config = self.tls(app).await?;
-        let (port, limit) = (http::port(check)?, app.timeout);
+        let (port, limit, timer) = (http::port(check)?, app.timeout, self.timer);
         let mut asked = JoinSet::new();
         for address in app.publish.iter().map(|address| SocketAddr::new(*address, port)) {
             let (check, config) = (check.clone(), config.clone());
@@ -241,7 +246,8 @@ impl Prober {
                     let request = Request { check: &check, secrets: &[], kept_bytes: 0, body_wait: None };
                     http::ask(&request, config, transport, &mut doing).await.map_err(|failure| failure.text)?.verdict
                 };
-                timeout(limit, work).await.unwrap_or_else(|_| Err(format!("timed out after {limit:?} {doing}")))
+                let verdict = timer.timeout(limit, pin!(work)).await;
+                verdict.unwrap_or_else(|| Err(format!("timed out after {limit:?} {doing}")))
             });
         }
         let mut verdict = Err("the server publishes no address".to_owned());

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails at an unexpected value")]
 
 mod docs;
+mod end_to_end;
 mod promises;
 mod sandbox;
 mod usage;

@@ -15,6 +15,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
 
 use picored_core::config::{CheckMethod, TcpCheck};
 use picored_core::types::tag::Tags;
@@ -25,8 +26,22 @@ use super::*;
 
 /// A timeout long enough for any server that responds at all.
 pub(super) const PATIENT: Duration = Duration::from_secs(60);
-/// The timeout for servers that never respond. Even a busy machine reaches the phase that hangs within it.
+/// The timeout for servers that never respond.
 pub(super) const SHORT: Duration = Duration::from_secs(1);
+
+/// A prober whose timeouts count turns of this thread's event loop instead of real time. The mock servers run on the same
+/// thread, so they reach the phase in which they hang, however long the machine stalls.
+fn stepping_prober(apps: &[App]) -> Prober {
+    const STEP: Duration = Duration::from_millis(10);
+
+    async fn count_steps(limit: Duration) {
+        for _ in 0..limit.as_millis() / STEP.as_millis() {
+            sleep(STEP).await;
+        }
+    }
+
+    Prober { timer: Timer(|limit| Box::pin(count_steps(limit))), ..Prober::new(apps, Arc::default()).unwrap() }
+}
 
 /// An address that refuses connections. No other test can get it while the socket lives.
 fn closed_port() -> (SocketAddr, TcpSocket) {
@@ -62,7 +77,7 @@ pub(super) fn configured(keys: &str, secrets: &str) -> HttpCheck {
 
 async fn probe(check: &HttpCheck, limit: Duration) -> Result<(), String> {
     let app = app(Check::Http(check.clone()), limit);
-    Prober::new(&[], Arc::default()).unwrap().probe(&app).await
+    stepping_prober(&[]).probe(&app).await
 }
 
 async fn probe_tcp(host: &str, port: u16, limit: Duration) -> Result<(), String> {

@@ -19,7 +19,7 @@ use tokio::task::JoinHandle;
 use tokio_rustls::TlsAcceptor;
 use url::Host;
 
-use super::{PATIENT, SHORT, read_head};
+use super::{PATIENT, SHORT, read_head, stepping_prober};
 use crate::checks::http::MAX_BODY_BYTES;
 use crate::checks::{CheckError, Prober};
 
@@ -87,8 +87,7 @@ fn app(check: &HttpCheck, limit: std::time::Duration) -> App {
 
 async fn probe(check: &HttpCheck, limit: std::time::Duration) -> Result<(), String> {
     let app = app(check, limit);
-    let prober = Prober::new(std::slice::from_ref(&app), Arc::default()).unwrap();
-    prober.probe(&app).await
+    stepping_prober(std::slice::from_ref(&app)).probe(&app).await
 }
 
 /// Probes a healthy server that has this certificate, using the name `host`.
@@ -211,11 +210,11 @@ async fn missing_close_notify_fails_only_an_incomplete_body() {
 async fn stalls_during_and_after_the_handshake_have_distinct_reasons() {
     // The kernel completes the connection even though the listener never accepts it.
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let silent = check(listener.local_addr().unwrap(), "localhost", trusting("ca.pem"));
+    let silent = check(listener.local_addr().unwrap(), "127.0.0.1", trusting("ca2.pem"));
     assert_eq!(probe(&silent, SHORT).await, Err("timed out after 1s in the TLS handshake".into()));
 
-    let (address, task) = server("cert.pem", "HTTP/1.1 200 OK\r\nX-Half: ", Some("")).await;
-    let said = probe(&check(address, "localhost", trusting("ca.pem")), SHORT).await;
+    let (address, task) = server("address.pem", "HTTP/1.1 200 OK\r\nX-Half: ", Some("")).await;
+    let said = probe(&check(address, "127.0.0.1", trusting("ca2.pem")), SHORT).await;
     assert_eq!(said, Err("timed out after 1s waiting for the response".into()));
     task.abort();
 }

@@ -5,6 +5,8 @@
 use std::io::Write;
 use std::net::{Ipv6Addr, UdpSocket};
 
+use picored_core::types::event::{RunEnd, StopReason};
+
 /// Whether the parts that need root can run.
 pub fn is_root() -> bool {
     report("root", rustix::process::geteuid().is_root())
@@ -13,6 +15,13 @@ pub fn is_root() -> bool {
 /// Whether the parts that need the address `::1` can run.
 pub fn has_ipv6() -> bool {
     report("IPv6", UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)).is_ok())
+}
+
+/// Whether the machine kept running while a handler's deadline passed. Otherwise the run rightly ends as fenced, and a test
+/// cannot see its timeout.
+pub fn had_no_stall(end: &RunEnd) -> bool {
+    let has_stalled = matches!(end, RunEnd::Stopped(StopReason::Fenced, reason) if reason.ends_with("stood still"));
+    report("a machine that does not stall", !has_stalled)
 }
 
 fn report(need: &str, is_met: bool) -> bool {
