@@ -11,9 +11,9 @@ use crate::admin::client::{self, ClientError};
 
 /// Remove servers that are switched off or gone for good
 ///
-/// A server that is down or stopped still counts when picored works out whether a majority is alive. Without a
-/// majority, picored removes nothing from DNS. As long as there is a majority, picored forgets such a server by itself
-/// after 72 hours, or within seconds if it had `leave_on_stop`. One of two servers never forgets the other by itself.
+/// When picored works out whether a majority is alive, a dead server still counts for 72 hours, and a stopped one for an
+/// hour. Both count longer while there is no majority, and picored then removes nothing from DNS. A server that had
+/// `leave_on_stop` is forgotten within seconds. One of two servers never forgets the other by itself.
 ///
 /// This command forgets the servers now, and their addresses leave DNS at once. That is safe if you know that they
 /// are switched off, as in a power cut. They join again by themselves when they start. Do not use it for servers that may

@@ -53,10 +53,17 @@ impl Table {
             layout.wrap(Style::Plain, 0, format!("{:1$}{cells}", "", self.indent).trim_end()) + "\n"
         };
         let mut text = if header.iter().all(Text::is_empty) { String::new() } else { line(&header) };
+        if let [_, second] = &header[..]
+            && fitting == 1
+            && !second.is_empty()
+        {
+            text += &paragraph(layout, &" ".repeat(indent_below).into(), second, 0);
+        }
         for row in &self.rows {
             text += &line(row);
             for (column, cell) in row.iter().enumerate().skip(fitting).filter(|(_, cell)| !cell.is_empty()) {
-                let name = self.header.get(column).filter(|name| !name.is_empty());
+                // With two columns, the header alone says what the cells below the rows are.
+                let name = self.header.get(column).filter(|name| !name.is_empty() && self.header.len() > 2);
                 let name = Style::Dim.of(name.map(|name| name.to_lowercase() + ": ").unwrap_or_default());
                 text += &paragraph(layout, &" ".repeat(indent_below).into(), &(name + cell.clone()), 0);
             }
