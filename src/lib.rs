@@ -10,6 +10,8 @@ pub mod cli;
 pub mod daemon;
 pub mod demo;
 pub mod diagnostics;
+#[cfg(any(test, fuzzing))]
+pub mod fuzzing;
 pub mod handler;
 #[cfg(test)]
 mod mutations;

@@ -24,6 +24,8 @@ mod directory;
 mod file;
 mod inspect;
 mod lock;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod properties;
 mod protocol;
 mod server;
 mod trust;

@@ -37,6 +37,8 @@ use wasmtime::component::Linker;
 
 pub(crate) use self::action_secrets::read_action_secrets;
 pub use self::capabilities::http::limits::HttpLimits;
+#[cfg(any(test, fuzzing))]
+pub(crate) use self::capabilities::http::properties as request_properties;
 pub use self::capabilities::local::Managed;
 pub use self::capabilities::{Recorded, want_status};
 pub use self::egress::replay::Finding;

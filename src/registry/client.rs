@@ -170,7 +170,7 @@ impl<'r> Client<'r> {
     }
 
     /// Returns the URL of the next page, if any: `Link: </v2/...>; rel="next"`.
-    fn next_page(&self, from: &Url, headers: &HeaderMap) -> Result<Option<Url>, RegistryError> {
+    pub(super) fn next_page(&self, from: &Url, headers: &HeaderMap) -> Result<Option<Url>, RegistryError> {
         let links = headers.get_all(LINK).iter().filter_map(|link| link.to_str().ok());
         let next = links.flat_map(|links| links.split('<').skip(1)).find_map(|link| {
             let (address, rest) = link.split_once('>')?;
@@ -312,7 +312,7 @@ impl<'r> Client<'r> {
     }
 
     /// Returns the target of a redirect if the config allows following it.
-    fn redirect_target(&self, from: &Url, headers: &HeaderMap) -> Result<Url, RegistryError> {
+    pub(super) fn redirect_target(&self, from: &Url, headers: &HeaderMap) -> Result<Url, RegistryError> {
         let location = headers.get(LOCATION).and_then(|location| location.to_str().ok());
         let url = location.and_then(|location| from.join(location).ok());
         let target = url.as_ref().and_then(|url| origin(url).ok());

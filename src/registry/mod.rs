@@ -10,6 +10,8 @@ mod cosign;
 mod credentials;
 mod evidence;
 mod manifest;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod properties;
 mod proxy;
 mod push;
 mod signature;

@@ -18,6 +18,8 @@ pub(crate) mod engine;
 pub(crate) mod inspect;
 pub(crate) mod link;
 mod module_check;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod properties;
 pub(crate) mod proposals;
 pub(crate) mod queue;
 pub(crate) mod script;

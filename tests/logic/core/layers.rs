@@ -67,7 +67,7 @@ const SHELL: &[Layer] = &[
     separate("status page", "web"),
     separate("daemon", "daemon"),
     separate("demo", "demo"),
-    separate("command line", "cli"),
+    separate("command line and fuzzers", "cli fuzzing"),
 ];
 
 /// A verb may call another for that verb's own job, as `why` shows events. All else that they share is in `common`.

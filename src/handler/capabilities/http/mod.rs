@@ -10,6 +10,8 @@ mod case;
 mod client;
 pub(crate) mod limits;
 mod oauth;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod properties;
 mod queue;
 mod select;
 mod simulated;
