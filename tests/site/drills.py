@@ -4,12 +4,14 @@
 Usage: PICORED=target/debug/picored tests/site/drills.py [SERVERS...]    (by default a site of 2, and one of 3)
 
 Each server has nginx with HTTPS in front of an application. PowerDNS has the record, the site's name is a CNAME of it, and
-unbound caches both. The servers are those of proxies.py. Needs root.
+unbound caches both. The servers are those of proxies.py. The site of 3 also compares the outputs that the manual shows.
+Needs root.
 """
 
 import ctypes
 import json
 import os
+import re
 import subprocess
 import sys
 import threading
@@ -20,6 +22,7 @@ from pathlib import Path
 from machines import CLONE_NEWNET, ip, on_each, report, wait_for
 from proxies import NAME, NGINX, NGINX_HTTPS, PICORED, RUN_NGINX, SERVICES, Server, run_apart
 from setups import TOKEN, UNBOUND, start_dns
+from shown import assert_shown, is_shown
 
 TTL = 4
 SECONDARY = "11.0.0.54"
@@ -28,6 +31,7 @@ APPLICATION = f"""pid /run/shop.pid; events {{}}
 http {{ access_log off; server {{ listen 127.0.0.1:8080; return 200 "{PAGE}"; }} }}"""
 START = "nginx -e /run/shop.log -c /etc/shop.conf"
 DRILL = f"{PICORED} drill --stop '{START} -s stop' --start '{START}'"
+SHOWN_DRILL = "sudo picored drill --stop 'systemctl stop shop' --start 'systemctl start shop'"
 CERTIFICATES = f"""
     new='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90'
     leaf='-subj /CN=site -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:{NAME}'
@@ -99,6 +103,11 @@ def visit_until(done: threading.Event) -> list[str]:
     return pages
 
 
+def as_in_manual(lines: str) -> str:
+    """The manual's site has no CNAME."""
+    return lines.replace("site.example.net", NAME)
+
+
 def drill_each(servers: list[Server]) -> None:
     for server in servers:
         lines = server.run(DRILL)
@@ -107,6 +116,30 @@ def drill_each(servers: list[Server]) -> None:
         assert json.loads(server.run(f"{PICORED} status --json"))["drills"][0]["result"] == "passed"
         assert record() == [it.ipv4 for it in servers]
     print(lines)
+    if len(servers) == 3:
+        assert_shown("docs/drills.md", SHOWN_DRILL, as_in_manual(lines))
+
+
+def compare_failures_with_manual(web1: Server, web2: Server, web3: Server) -> None:
+    def is_status_shown() -> bool:
+        status = as_in_manual(web1.attempt(f"{PICORED} status").stdout)
+        return all(is_shown(page, "sudo picored status", status) for page in ("README.md", "docs/concepts.md"))
+
+    def reload_web3(text: str) -> None:
+        web3.run(f"cat > /etc/picored.toml && {PICORED} reload", text)
+        wait_for("web3 is healthy", lambda: web3.attempt(f"{PICORED} status --check").returncode == 0)
+
+    web2.run(f"{START} -s stop")
+    wait_for("the status is as in README.md and docs/concepts.md", is_status_shown)
+    web2.start(START).wait()
+    wait_for("web2 is back", lambda: web2.ipv4 in record())
+
+    reload_web3(re.sub("check = .*", f'check = {{ tcp = "{web3.ipv4}:443" }}', config(web3, 3)))
+    drill = web3.attempt(DRILL)
+    assert drill.returncode == 1, drill.stdout
+    assert_shown("docs/drills.md", SHOWN_DRILL, as_in_manual(drill.stdout))
+    reload_web3(config(web3, 3))
+    report("a dead application and a check that misses it look as in the manual")
 
 
 def drill_with_lagging_name_server(server: Server) -> None:
@@ -155,6 +188,9 @@ def main(count: int, lab: Path) -> None:
             done.set()
     assert set(visits.result()) == {PAGE}, set(visits.result())
     report(f"each of {count} servers passed its drill, and all {len(visits.result())} visits got the page")
+
+    if count == 3:
+        compare_failures_with_manual(*servers)
 
     last = servers[-1]
     drill_with_lagging_name_server(last)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs every `sh` block of docs/tutorial.md as printed, on the machines that its first line names.
+"""Runs the blocks of docs/tutorial.md as printed, on the machines that their first lines name, and compares the outputs.
 
 Usage: PICORED=target/debug/picored tests/site/tutorial.py
 
@@ -21,8 +21,12 @@ from contextlib import contextmanager
 from internet import Internet, wait_for_lists
 from machines import USER, Machine, network, on_each, report, wait_for
 from pages import Section, sections
+from shown import assert_shown, transcript
+from terminal import talk
 
-PAGE = sections("docs/tutorial.md")
+FILE = "docs/tutorial.md"
+PAGE = sections(FILE)
+CHECK = 'http = "https://127.0.0.1/", headers = { Host = "www.example.org" }'
 
 
 def step(number: int) -> Section:
@@ -35,7 +39,8 @@ class Reader:
 
     def __init__(self, computer: Machine, servers: list[Machine]) -> None:
         self.machines = {"your computer": computer} | {server.name: server for server in servers}
-        self.remaining = [block for section in PAGE.values() for block in section.blocks("sh")]
+        # Step 4 has a console block that names no machine. It is a state to wait for.
+        self.remaining = [block for section in PAGE.values() for block in section.blocks(r"(?:sh|console(?=\n#))")]
 
     def type_next(self, count: int = 1) -> None:
         for _ in range(count):
@@ -43,15 +48,37 @@ class Reader:
             places = re.findall(r"your computer|web\d", block.splitlines()[0])
             assert block.startswith("# On ") and places, f"this block does not say where to type it:\n{block}"
             for place in places:
-                self.type(self.machines[place], block)
+                if shown := transcript(block):
+                    [(command, _)] = shown
+                    assert_shown(FILE, command, self.type(self.machines[place], command))
+                else:
+                    self.type(self.machines[place], block)
+
+    def answer_init(self, token: str) -> None:
+        """Types the next block at a terminal. The answers are echoed, and so are compared with the page's too."""
+        [(command, _)] = transcript(self.remaining.pop(0))
+        answers = {
+            "The name that visitors use": "www.example.org",
+            "How many servers": "3",
+            "The DNS provider": "rfc2136",
+            "name server": "ns1.example.org",
+            "Paste it": token.strip(),
+            "The chat": "ntfy",
+            "The topic's URL": "https://ntfy.example.org/servers",
+            "change data": "no",
+        }
+        over_ssh = f"ssh -t {self.machines['web1'].ipv4} {command} >&2"
+        dialogue, _ = talk(self.machines["your computer"].command(over_ssh, USER), answers)
+        assert_shown(FILE, command, dialogue)
 
     @staticmethod
-    def type(machine: Machine, block: str) -> None:
+    def type(machine: Machine, block: str) -> str:
         # `set -e` overlooks a failure before `&&`, but the status of that list remains for the next command to see.
         machine.write("/tmp/block", block)
         result = machine.attempt("trap '[ $? = 0 ] || exit 1' DEBUG; set -T; . /tmp/block", USER)
         print(textwrap.indent(result.stdout, f"        {machine.name}: "), end="", flush=True)
         assert result.returncode == 0, f"this block failed on {machine.name}:\n{block}"
+        return result.stdout
 
 
 def prepare(internet: Internet, computer: Machine, servers: list[Machine]) -> None:
@@ -110,6 +137,15 @@ def run_cron_at_three(server: Machine) -> None:
     wait_for(f"the job has ended on {server.name}", lambda: server.succeeds("journalctl | grep 'END.*picored chosen'"))
 
 
+def try_scripted_init(internet: Internet, server: Machine) -> None:
+    """Runs the flags that docs/install.md gives for the same site, and removes the files that they have written."""
+    [block] = [it for it in sections("docs/install.md")["The first server"].blocks("sh") if "--yes" in it]
+    server.run("cat > dns-token", USER, stdin=internet.dns_token)
+    Reader.type(server, block)
+    assert CHECK in server.run("picored check && cat /etc/picored.toml")
+    server.run("rm -r /etc/picored /etc/picored.toml /etc/systemd/system/picored*")
+
+
 def follow_tutorial(internet: Internet, reader: Reader, servers: list[Machine]) -> None:
     web1, web2, web3 = servers
 
@@ -117,8 +153,11 @@ def follow_tutorial(internet: Internet, reader: Reader, servers: list[Machine]) 
     wait_for_release(internet, web1, "v1")
     report("steps 1 and 2: web1 serves HTTPS")
 
-    reader.type_next(3)
-    assert 'http = "https://127.0.0.1/", headers = { Host = "www.example.org" }' in web1.run("cat /etc/picored.toml")
+    reader.type_next()
+    try_scripted_init(internet, web1)
+    reader.answer_init(internet.dns_token)
+    reader.type_next(2)
+    assert CHECK in web1.run("cat /etc/picored.toml")
     wait_for_lists("/etc/nginx/acme", servers, [server.ipv4 for server in servers])
     wait_for("status lists all three", lambda: all(it.ipv4 in web1.attempt("picored status").stdout for it in servers))
     assert internet.record() == [web1.ipv4], "a server is in DNS without a certificate"
@@ -137,7 +176,7 @@ def follow_tutorial(internet: Internet, reader: Reader, servers: list[Machine]) 
     reader.type_next()
     internet.wait_for_record(web1, web2)
     [notice] = step(5).blocks("text")
-    wait_for(f"the notice: {notice}", lambda: notice.strip() in internet.chat()[earlier:])
+    wait_for(f"the notice: {notice}", lambda: " ".join(notice.split()) in internet.chat()[earlier:])
     earlier = len(internet.chat())
     reader.type_next()
     internet.wait_for_record(*servers)

@@ -3,7 +3,8 @@
 
 Usage: PICORED=target/debug/picored tests/site/two_servers.py
 
-The machines are those of tutorial.py, and the DNS provider is BIND. $PICORED stands for the result of `cargo build`.
+The machines are those of tutorial.py, and the DNS provider is BIND. $PICORED stands for the result of `cargo build`. The
+outputs on the page are compared with the real ones.
 """
 
 import re
@@ -11,10 +12,12 @@ import re
 from internet import Internet
 from machines import USER, Machine, network, report, wait_for
 from pages import sections
+from shown import assert_shown, is_shown
 from terminal import talk
 from tutorial import prepare
 
-PAGE = sections("docs/two-servers.md")
+FILE = "docs/two-servers.md"
+PAGE = sections(FILE)
 MAX_COMMANDS = 10
 
 
@@ -33,10 +36,18 @@ def answer_init(internet: Internet, computer: Machine, command: str) -> None:
     provider = {"The DNS provider": "rfc2136", "name server": "ns1.example.org", "Paste it": internet.dns_token.strip()}
     shown, _ = talk(computer.command(f"{command} >&2", USER), answers | provider)
     assert re.search(r"Witness +ns1.example.org:53", shown), shown
+    assert_shown(FILE, command, shown)
+    assert_shown("docs/install.md", "sudo picored init", shown)
 
 
 def wait_for_output(computer: Machine, command: str, output: str) -> None:
     wait_for(f"`{command}` begins with: {output}", lambda: computer.attempt(command, USER).stdout.startswith(output))
+
+
+def wait_for_status(computer: Machine, command: str, output: str) -> None:
+    """The lines above the table must match exactly, since they say which server is out."""
+    wait_for_output(computer, command, output.partition("\n  ")[0])
+    wait_for(f"`{command}` prints: {output}", lambda: is_shown(FILE, command, computer.attempt(command, USER).stdout))
 
 
 def main() -> None:
@@ -52,17 +63,19 @@ def main() -> None:
             if command.endswith("picored init"):
                 answer_init(internet, computer, command)
             elif "picored drill" in command:
-                print(computer.run(command, USER))
+                assert_shown(FILE, command, computer.run(command, USER))
                 wait_for_output(web1, "sudo picored status", "OK: 2 servers, 1 application")
                 assert "drill of web1: passed" in web1.run("picored status")
                 records.append(internet.record())
             elif command == "sh join.sh":
-                assert f"{web2.ipv4} has joined" in computer.run(command, USER)
+                said = computer.run(command, USER)
+                assert f"{web2.ipv4} has joined" in said
+                assert_shown(FILE, command, said)
                 program = web2.run("stat --format %i /usr/local/bin/picored")
                 assert f"{web2.ipv4} has joined" in computer.run(command, USER), "the script can be run again"
                 assert web2.run("stat --format %i /usr/local/bin/picored") == program
             elif output:
-                wait_for_output(computer, command, output)
+                wait_for_status(computer, command, output)
                 records.append(internet.record())
             else:
                 computer.run(command, USER)
