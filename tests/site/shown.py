@@ -34,15 +34,24 @@ def first_missing(output: str, actual: str) -> str | None:
     return None
 
 
-def assert_shown(page: str, command: str, actual: str) -> None:
-    """Asserts that the lines which `page` shows below `$ command` appear in `actual`, in their order.
-
-    `page` is a path such as docs/drills.md, and `...` there stands for omitted text. `actual` may have further lines, because
-    a slow machine prints more progress. If the page shows the command several times, one of its outputs must match.
-    """
+def missing_lines(page: str, command: str, actual: str) -> list[str | None]:
+    """The first missing line of each output that `page` shows for `command`."""
     blocks = Section((ROOT / page).read_text()).blocks("console")
     outputs = [output for block in blocks for typed, output in transcript(block) if typed == command and words(output)]
     assert outputs, f"{page} shows no output for `{command}`"
+    return [first_missing(output, actual) for output in outputs]
 
-    missing = [first_missing(output, actual) for output in outputs]
+
+def is_shown(page: str, command: str, actual: str) -> bool:
+    """Whether `assert_shown` would pass, for a test that waits for a state."""
+    return None in missing_lines(page, command, actual)
+
+
+def assert_shown(page: str, command: str, actual: str) -> None:
+    """Asserts that the lines which `page` shows below `$ command` appear in `actual`, in their order.
+
+    `page` is a path such as docs/drills.md, and `...` there stands for omitted text. `actual` may have further lines,
+    because a slow machine prints more progress. If the page shows the command several times, one output must match.
+    """
+    missing = missing_lines(page, command, actual)
     assert None in missing, f"{page} shows {missing} for `{command}`, but the program prints:\n{actual}"
