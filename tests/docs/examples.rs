@@ -136,6 +136,43 @@ fn the_requests_that_handlers_ask_for_are_granted() {
     assert!(tried.len() >= 7, "there is one of each stock handler");
 }
 
+/// The sections of a config, each as its lines without `indent` and without the comments at their ends.
+fn config_sections(text: &str, indent: &str) -> Vec<String> {
+    let mut bare = String::new();
+    for line in text.lines() {
+        let line = line.strip_prefix(indent).unwrap_or(line);
+        bare += line.split_once("  # ").map_or(line, |(code, _)| code).trim_end();
+        bare.push('\n');
+    }
+    bare.trim_end().split("\n\n").filter(|section| section.starts_with('[')).map(ToOwned::to_owned).collect()
+}
+
+/// Other tests run the files against the real programs, but readers copy from the pages.
+#[test]
+fn recipes_print_the_sections_of_their_example_files() {
+    for name in "backups database deploy haproxy hosts nftables nginx nsd prometheus wireguard".split(' ') {
+        let page = pages::page(&format!("docs/recipes/{name}.md"));
+        let mut printed = Vec::new();
+        for block in pages::blocks(&page, &["toml"]) {
+            let indent = &block[..block.len() - block.trim_start().len()];
+            printed.extend(config_sections(block, indent));
+        }
+        let mut expected = config_sections(&pages::page(&format!("examples/recipes/{name}.toml")), "");
+
+        // The reader's config has these already.
+        let mut existing = vec!["[node]", "[cluster]"];
+        if ["backups", "deploy"].contains(&name) {
+            existing.push("[[app]]");
+        }
+        for sections in [&mut printed, &mut expected] {
+            sections.retain(|section| !existing.iter().any(|header| section.starts_with(*header)));
+        }
+
+        assert!(!expected.is_empty(), "{name}.toml has no sections of its own");
+        assert_eq!(printed, expected, "docs/recipes/{name}.md differs from its example file");
+    }
+}
+
 #[test]
 fn cloudflare_is_a_good_config() {
     check("cloudflare.toml", "cloudflare-token");
