@@ -1,0 +1,48 @@
+#!/usr/bin/env python3
+"""Follows "Install a handler" in docs/handlers.md on one server, and compares each output that the page shows.
+
+Takes a few seconds. Needs root, nginx, and picored in the PATH.
+"""
+
+import re
+
+from loopback import Site, new_site
+from machines import wait_for
+from pages import sections
+from shown import assert_shown, transcript
+
+PAGE = "docs/handlers.md"
+STEPS = sections(PAGE)["Install a handler"]
+
+
+def type_command(site: Site, server: int, shown: str, typed: str | None = None) -> str:
+    output = site.picored(server, (typed or shown).split("picored ", 1)[1]).replace(str(site.directory), "/etc/picored")
+    assert_shown(PAGE, shown, output)
+    return output
+
+
+def follow(site: Site) -> None:
+    inspect, reload, approve, list_handlers = (command for block in STEPS.blocks("console") for command, _ in transcript(block))
+    [section] = STEPS.blocks("toml")
+
+    site.run("picored handler new --example ticket")
+    site.run("cp ticket/ticket.js .")
+    assert_shown(PAGE, inspect, site.run(inspect))
+
+    server, *_ = site.start_all("")
+    (site.directory / "ticket-token").write_text("not-a-real-token\n")
+    with (site.home(server) / "picored.toml").open("a") as config:
+        config.write(section.replace("/etc/picored", str(site.directory)))
+
+    # The hash changes with each edit of the script, so use the printed one, as the reader does.
+    [printed] = re.findall(r"to approve it: (.*)", type_command(site, server, reload))
+    type_command(site, server, approve, printed)
+
+    wait_for("a list without problems", lambda: site.picored(server, "handler list").startswith("OK"))
+    type_command(site, server, list_handlers)
+
+
+if __name__ == "__main__":
+    with new_site() as servers:
+        follow(servers)
+    print(f"ok: {PAGE} shows what picored prints")
