@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Follows "Install a handler" in docs/handlers.md on one server, and compares each output that the page shows.
+"""Follows "Install a handler" in docs/handlers.md on three servers, and compares each output that the page shows.
 
-Takes a few seconds. Needs root, nginx, and picored in the PATH.
+Takes about 20 seconds. Needs root, nginx, and picored in the PATH.
 """
 
 import re
@@ -22,27 +22,30 @@ def type_command(site: Site, server: int, shown: str, typed: str | None = None) 
 
 
 def follow(site: Site) -> None:
-    inspect, reload, approve, list_handlers = (command for block in STEPS.blocks("console") for command, _ in transcript(block))
+    commands = [command for block in STEPS.blocks("console") for command, _ in transcript(block)]
+    inspect, reload, approve, list_handlers = commands
     [section] = STEPS.blocks("toml")
 
     site.run("picored handler new --example ticket")
     site.run("cp ticket/ticket.js .")
     assert_shown(PAGE, inspect, site.run(inspect))
 
-    server, *_ = site.start_all("")
+    servers = site.start_all("")
     (site.directory / "ticket-token").write_text("not-a-real-token\n")
-    with (site.home(server) / "picored.toml").open("a") as config:
-        config.write(section.replace("/etc/picored", str(site.directory)))
+    for server in servers:
+        with (site.home(server) / "picored.toml").open("a") as config:
+            config.write(section.replace("/etc/picored", str(site.directory)))
 
-    # The hash changes with each edit of the script, so use the printed one, as the reader does.
-    [printed] = re.findall(r"to approve it: (.*)", type_command(site, server, reload))
-    type_command(site, server, approve, printed)
+        # The hash changes with each edit of the script, so use the printed one, as the reader does.
+        [printed] = re.findall(r"to approve it: (.*)", type_command(site, server, reload))
+        type_command(site, server, approve, printed)
 
-    wait_for("a list without problems", lambda: site.picored(server, "handler list").startswith("OK"))
-    type_command(site, server, list_handlers)
+    leader = servers[0]
+    wait_for("a list without problems", lambda: site.picored(leader, "handler list").startswith("OK"))
+    type_command(site, leader, list_handlers)
 
 
 if __name__ == "__main__":
-    with new_site() as servers:
-        follow(servers)
+    with new_site() as empty_site:
+        follow(empty_site)
     print(f"ok: {PAGE} shows what picored prints")
