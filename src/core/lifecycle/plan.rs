@@ -119,7 +119,15 @@ pub(super) fn load(cx: &Context<'_>, mut candidate: Candidate, takeover: Takeove
         );
         return Plan::new(Request::Load, Next::Stop(reason));
     }
+    // A handler that has never run is loaded again and again. If the operator has sent another version meanwhile, the
+    // unchanged file must not take its place, or the printed command for its approval would fail.
+    let is_retry = takeover == Takeover::Load && locked.pinned.is_none() && locked.source_sha256 == Some(version);
+    let upgrade = locked.held.clone().filter(|held| is_retry && held.sha256 != version);
+
     if !admit_grants(cx.handler, &mut candidate, false, locked) {
+        let version = digest(upgrade.as_ref()).unwrap_or(version);
+        locked.held = upgrade.or(locked.held.take());
+
         let reason = format!(
             "is not pinned: its grants need approval: read them in `picored handler list`, then run `picored handler \
              approve {name} {version}`"

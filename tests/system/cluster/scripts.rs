@@ -195,6 +195,11 @@ async fn approval_and_inspect_show_the_grants_in_force() {
     node.shows_handler("x", "what waits", |shown| shown.held.is_some()).await;
     let (_, held, _) = node.told(&["handler", "upgrade", "x", &second]).await;
     assert!(held.contains("new: grant http PUT https://api.invalid/v2.js\n"), "{held}");
+
+    // The daemon loads the first version again whenever a run is due, as it does at a start.
+    stop(node).await;
+    let node = site.start(&setup);
+    node.shows_handler("x", "the next load", |shown| shown.state.contains("need approval")).await;
     let (code, _, error) = node.told(&["handler", "approve", "x", &version(text.as_bytes())]).await;
     assert_eq!(code, Some(0), "{error}");
 
