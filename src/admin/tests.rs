@@ -376,7 +376,8 @@ async fn readers_do_not_block_each_other_or_commands() {
 #[tokio::test]
 async fn client_retries_while_the_listen_queue_is_full() {
     let fixture = Fixture::new();
-    let server = Server::bind(&fixture.path()).unwrap();
+    let mut server = Server::bind(&fixture.path()).unwrap();
+    (server.header_timeout, server.connection_timeout) = (LONG, LONG);
     let mut queue = Vec::new();
     while let Ok(stream) = UnixStream::connect(fixture.path()).await {
         queue.push(stream);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use picored::handler::{Host, Limits, Loaded, pack_script};
 use picored_core::config::Source;
 use picored_core::config::case::Cases;
-use picored_core::types::event::{Event, EventKind, RunEnd};
+use picored_core::types::event::RunEnd;
 use picored_testkit::script_engine::{self, NODE_KEY};
 use picored_testkit::support::{done, event, fixture, guest, handler, host_with, run, snapshot};
 use tempfile::TempDir;
@@ -173,29 +173,6 @@ fn new_script_passes_its_cases_and_can_be_inspected() {
     let report: serde_json::Value = serde_json::from_str(&handler(&["inspect", "alert/alert.js", "--json"])).unwrap();
     assert_eq!((&report["script"]["engine"], &report["description"]["name"]), (&"builtin".into(), &"alert".into()));
     assert_eq!(report["size"], fs::metadata(directory.path().join("alert/alert.js")).unwrap().len());
-}
-
-#[tokio::test]
-async fn preflight_tells_programming_errors_from_other_failures() {
-    let host = host();
-    let scenes = [EventKind::AppUp, EventKind::AppDown].map(|kind| (Event { kind, ..event() }, snapshot()));
-    for (body, is_certain) in [
-        ("evnt.app", Some(true)),
-        ("if (event.kind === 'app-down') evnt.app", Some(true)),
-        ("event.kind.toUppercase()", Some(true)),
-        ("const count = 0; count++", Some(true)),
-        ("return 1", Some(true)),
-        ("event.missing.length", Some(false)),
-        ("if (event.kind === 'app-down') event.missing.length", None),
-        ("try { evnt } catch {}", None),
-        ("throw new Error('not yet')", None),
-        ("throw { tag: 'retry', val: 'api: ReferenceError: in its answer' }", None),
-        ("(await fetch('https://chat.example/').catch(() => ({}))).json()", None),
-    ] {
-        let loaded = load(&host, "a.js", format!("export default async (event) => {{ {body} }}")).await.unwrap();
-        assert_eq!(loaded.find_defect(&scenes).await.map(|defect| defect.is_certain), is_certain, "{body}");
-        assert_eq!(loaded.defect().is_some(), is_certain == Some(true), "{body}");
-    }
 }
 
 async fn is_crash(loaded: &Arc<Loaded>) -> bool {

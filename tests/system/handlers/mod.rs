@@ -12,6 +12,7 @@ mod frozen;
 mod instances;
 pub(crate) mod oauth;
 mod parallel;
+mod preflight;
 mod priority;
 mod refused_writes;
 mod removal;
