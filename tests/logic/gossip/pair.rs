@@ -22,7 +22,7 @@ use crate::allocator::peak_of;
 
 /// The maximum that one input may allocate at a time, in bytes: a few copies of the largest frame and its answers,
 /// never the length that the input claims.
-const PER_INPUT: usize = 12 * MAX_FRAME;
+pub(crate) const PER_INPUT: usize = 12 * MAX_FRAME;
 /// Runs, checks and connections end at once here, so more outputs than this without a pause mean that they loop.
 const MAX_OUTPUTS_IN_A_ROW: usize = 10_000;
 

@@ -10,7 +10,8 @@ use picored_core::protocol::envelope::MAX_DATAGRAM;
 use picored_core::protocol::message::Message;
 use picored_core::protocol::route::Connection;
 
-use crate::pair::Pair;
+use crate::allocator::peak_of;
+use crate::pair::{PER_INPUT, Pair};
 
 /// Two bytes that are rare in messages. Lengths would have to change with each mutation.
 pub(crate) const SEPARATOR: [u8; 2] = [0xf5, 0xf6];
@@ -56,6 +57,9 @@ pub(crate) fn check(input: &[u8]) {
 
 /// Nodes pass on what they have decoded, so it must encode to the same meaning. Returns whether `payload` is a message.
 pub(crate) fn check_encoding(payload: &[u8]) -> bool {
+    let taken = peak_of(|| drop(Message::decode(payload)));
+    assert!(taken <= PER_INPUT, "decoding allocates {taken} bytes");
+
     if let Some(news) = News::decode(payload) {
         assert_eq!(News::decode(&news.encode()), Some(news));
     }
