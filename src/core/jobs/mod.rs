@@ -151,7 +151,11 @@ impl Jobs {
             Some(choice) if relay.asker == *own => self.on_response(known, now, from, relay.id, choice),
             Some(_) => {
                 self.out.push(Effect::Close(from));
-                self.out.push(Effect::Tell(relay.asker.clone(), Message::JobRelay(relay)));
+                // Only the leader's own answer is passed on. If another node has taken over the asker's address, that
+                // node would otherwise send the answer to itself without end.
+                if facts.leader == Some(sender) && sender != own {
+                    self.out.push(Effect::Tell(relay.asker.clone(), Message::JobRelay(relay)));
+                }
             }
             None if facts.leads => {
                 let choice = Some(self.choose(known, facts, now, &relay.app, &relay.asker));
