@@ -83,6 +83,15 @@ mod tests {
     }
 
     #[test]
+    fn the_second_of_two_columns_is_named_only_in_the_header() {
+        let table = Table::with_header(["Step", "Result"]).rows([["look", "it has visited"]]);
+        assert_eq!(
+            table.render(Layout { width: 19, has_colours: false }),
+            "Step\n      Result\nlook\n      it has\n      visited\n"
+        );
+    }
+
+    #[test]
     fn columns_that_do_not_fit_move_below_their_row() {
         let table = Table::with_header(["NAME", "STATE", "LAST RUN"]);
         let table = table.rows([["dns", "ready", "it wrote two addresses"], ["chat", "ready", ""]]);

@@ -87,7 +87,7 @@ fn answer(query: &str) -> Result<View, UsageError> {
     match named {
         Ok(section) => Ok(results::with_others(section, &hits)),
         Err(_) if hits.is_empty() => Err(unknown(query)),
-        Err(_) => results::best_or_list(&hits),
+        Err(_) => results::best_or_list(query, &hits),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Shows what a search of the manual has found: the best section, or a few with the command that opens each.
 
-use super::look_up;
 use super::search::Hit;
+use super::{letters, look_up};
 use crate::cli::common::arguments::UsageError;
 use crate::terminal::{Style, View};
 
@@ -13,7 +13,7 @@ const MAX_EXCERPT: usize = 125;
 /// The most hits that are named below an opened section.
 const MAX_OTHERS: usize = 4;
 
-pub(super) fn best_or_list(hits: &[Hit]) -> Result<View, UsageError> {
+pub(super) fn best_or_list(query: &str, hits: &[Hit]) -> Result<View, UsageError> {
     if let [best, others @ ..] = hits
         && others.iter().all(|other| best.score >= CLEAR_LEAD * other.score)
     {
@@ -30,6 +30,12 @@ pub(super) fn best_or_list(hits: &[Hit]) -> Result<View, UsageError> {
     for hit in hits.iter().take(MAX_LISTED) {
         view.paragraph(Style::Cyan.of(command(hit)));
         view.item("    ", shortened(&hit.excerpt));
+    }
+
+    // Many pages have a section such as "Limits", and the reader may mean any of them.
+    let has_title = |hit: &&Hit| hit.topic.split_once('.').is_some_and(|(_, title)| letters(title) == letters(query));
+    for hit in hits.iter().skip(MAX_LISTED).filter(has_title) {
+        view.paragraph(Style::Cyan.of(command(hit)));
     }
     Ok(view)
 }
