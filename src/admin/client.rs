@@ -23,6 +23,7 @@ use picored_core::types::uptime::{Query, Report};
 use serde::de::DeserializeOwned;
 use tokio::net::UnixStream;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::commands::COMMAND_TIMEOUT;
 use super::routes::command_target;
@@ -295,14 +296,15 @@ async fn send_request(
 }
 
 async fn connect(socket: &Path) -> io::Result<UnixStream> {
-    // The tries are counted, so that a stall of this process does not use up the time.
-    for _ in 0..QUEUE_TIMEOUT.as_millis() / QUEUE_PAUSE.as_millis() {
+    let until = Instant::now() + QUEUE_TIMEOUT;
+    loop {
         match UnixStream::connect(socket).await {
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => tokio::time::sleep(QUEUE_PAUSE).await,
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock && Instant::now() < until => {
+                tokio::time::sleep(QUEUE_PAUSE).await;
+            }
             connected => return connected,
         }
     }
-    UnixStream::connect(socket).await
 }
 
 /// Classifies the error of a missing or incomplete response.
