@@ -4,7 +4,6 @@ mod fit;
 mod hostile;
 mod http;
 mod load;
-mod local;
 mod plain;
 mod proxied;
 mod rpc;

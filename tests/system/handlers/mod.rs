@@ -10,6 +10,7 @@ mod dns_hetzner;
 mod dns_powerdns;
 mod frozen;
 mod instances;
+mod local;
 pub(crate) mod oauth;
 mod parallel;
 mod preflight;
