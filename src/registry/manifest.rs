@@ -79,9 +79,10 @@ impl Descriptor {
         self.artifact_type == BUNDLE
     }
 
-    /// Whether this may be a cosign signature rather than another kind of statement.
+    /// Whether this may be a cosign signature rather than another kind of statement. Its digest becomes a part of a URL, where
+    /// a text such as `../..` would lead the request, with its login, out of the repository.
     pub(super) fn may_be_signature(&self) -> bool {
-        self.annotations.get(PREDICATE).is_none_or(|kind| kind == COSIGN_SIGN)
+        self.sha256().is_ok() && self.annotations.get(PREDICATE).is_none_or(|kind| kind == COSIGN_SIGN)
     }
 }
 
