@@ -19,6 +19,7 @@ pub const HANDLER: &[Parser] = &[
 /// What a running handler sends, against what the operator has granted.
 pub const GRANTS: &[Parser] = &[
     ("request", request_properties::request),
+    ("path", request_properties::path),
     ("shape", apply::properties::shape),
     ("apply", apply::properties::request),
 ];

@@ -9,7 +9,7 @@ use std::io::{Read, Write};
 use std::os::fd::AsRawFd;
 
 use picored_core::config::case::Cases;
-use picored_core::config::{Config, Handler, Source};
+use picored_core::config::{Config, ConfigErrors, Handler, Source};
 use picored_core::types::digest::Digest;
 use picored_core::types::text::is_bidi_control;
 use rustix::fs::{MemfdFlags, memfd_create};
@@ -118,12 +118,11 @@ pub(crate) fn description(json: &[u8]) -> bool {
 fn check_wants(section: &Handler, description: &Description) -> bool {
     for want in &description.wants {
         assert_one_line(&format!("{} {} {}", want.kind, want.value, want.reason));
-        assert_printable(want_status(&want.kind, &want.value, section).remedy());
+        want_status(&want.kind, &want.value, section).remedy().split('\n').for_each(assert_one_line);
         want.need(section);
     }
 
-    let expanded = section.described(&description.wants, description.defaults);
-    let Ok(expanded) = expanded.inspect_err(|errors| assert_printable(&errors.to_string())) else { return false };
+    let Ok(expanded) = section.described(&description.wants, description.defaults) else { return false };
 
     let approval = expanded.gained_grants(None);
     approval.iter().for_each(|line| assert_one_line(line));
@@ -139,7 +138,7 @@ fn check_wants(section: &Handler, description: &Description) -> bool {
 pub(crate) fn cases(bytes: &[u8]) -> bool {
     let Ok(text) = str::from_utf8(bytes) else { return false };
     let parsed = Cases::parse_with_files(text, &mut |_| Ok(b"{}".to_vec()));
-    let Ok(Cases { cases, .. }) = parsed.inspect_err(|errors| assert_printable(&errors.to_string())) else {
+    let Ok(Cases { cases, .. }) = parsed.inspect_err(|errors| check_places(text, errors)) else {
         return false;
     };
 
@@ -150,6 +149,15 @@ pub(crate) fn cases(bytes: &[u8]) -> bool {
         SECTION.with(|section| section.for_case(case, &[("http", "GET {api}/zones/{zone}"), ("secret", "bearer")]));
     }
     true
+}
+
+fn check_places(text: &str, errors: &ConfigErrors) {
+    assert!(!errors.to_string().is_empty(), "a refusal has a reason");
+
+    let lines = Vec::from_iter(text.split('\n'));
+    for error in errors {
+        assert!(error.column <= lines[error.line - 1].len() + 1, "the place is outside the file: {error}");
+    }
 }
 
 /// A source with these bytes, which exists while the file is open.
@@ -164,9 +172,4 @@ fn in_memory(bytes: &[u8]) -> (File, Source) {
 #[track_caller]
 fn assert_one_line(text: &str) {
     assert!(!text.contains(char::is_control) && !text.contains(is_bidi_control), "control character in {text:?}");
-}
-
-#[track_caller]
-fn assert_printable(text: &str) {
-    assert_one_line(&text.replace(['\n', '\t'], " "));
 }

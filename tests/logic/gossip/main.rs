@@ -24,7 +24,7 @@ use rand::seq::IndexedRandom;
 
 use self::generator::Generator;
 use self::pair::{Pair, address};
-use self::properties::{MAX_PAYLOAD, SEPARATOR, check_encoding};
+use self::properties::{MAX_PAYLOAD, ONLY_DECODE, SEPARATOR, check_encoding};
 
 fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok()?.parse().ok()
@@ -91,6 +91,8 @@ fn the_generator_builds_each_kind() {
 
         if let Some(corpus) = std::env::var_os("PICORED_CORPUS") {
             fs::write(Path::new(&corpus).join(format!("kind-{kind}")), seed).unwrap();
+            let single = [vec![ONLY_DECODE], generator.message(kind).encode()].concat();
+            fs::write(Path::new(&corpus).join(format!("decode-{kind}")), single).unwrap();
         }
     }
 }

@@ -127,8 +127,10 @@ impl Pair {
         let impostors = ["a", "b"].map(|text| (1, Sealer::new(&cluster, &name(text), 1)));
 
         let mut pair = Self { now: Duration::ZERO, nodes, overheard, gossip, cluster, evil, impostors };
-        pair.live(Duration::from_secs(20));
-        assert!(pair.nodes.iter().all(Node::is_joined));
+        while !pair.nodes.iter().all(|node| node.is_joined() && node.has_quorum(pair.now().at)) {
+            assert!(pair.now < Duration::from_secs(20), "the nodes elect no leader");
+            pair.live(Duration::from_secs(1));
+        }
         pair
     }
 

@@ -23,11 +23,13 @@ const TO_SECOND_NODE: u8 = 1;
 const FROM_STRANGER: u8 = 2;
 const AS_FRAME: u8 = 4;
 const THEN_PAUSE: u8 = 8;
+/// Decoding is a thousand times as fast as running the nodes.
+pub(crate) const ONLY_DECODE: u8 = 16;
 
 /// Sends the messages of `input` to a new pair of nodes.
 pub(crate) fn check(input: &[u8]) {
     let mut valid = split(input);
-    valid.retain(|(_, payload)| check_encoding(payload));
+    valid.retain(|(flags, payload)| check_encoding(payload) && flags & ONLY_DECODE == 0);
     if valid.is_empty() {
         return;
     }

@@ -63,6 +63,15 @@ pub(crate) fn request(bytes: &[u8]) -> bool {
     true
 }
 
+/// `rest` follows a granted path. In a whole request, too few mutations would hit that place.
+pub(crate) fn path(rest: &[u8]) -> bool {
+    let mut is_allowed = false;
+    for start in ["GET https://api.example.org/zones/a", "PUT https://a.example.net:8443/p"] {
+        is_allowed |= request(&[start.as_bytes(), rest, b"\n\n"].concat());
+    }
+    is_allowed
+}
+
 fn parse(bytes: &[u8]) -> Option<Request> {
     let end = bytes.windows(2).position(|pair| pair == b"\n\n")?;
     let mut lines = str::from_utf8(&bytes[..end]).ok()?.split('\n');
