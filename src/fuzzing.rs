@@ -1,7 +1,7 @@
 //! The entry points of the fuzzers in `tests/fuzz`. Only the fuzzers and the tests compile this.
 //!
-//! The first line of an input names a parser, and the rest is what a stranger has sent to it. The properties stand beside
-//! their parsers, in files named `properties.rs`. They panic if they do not hold.
+//! Each fuzzer has several parsers, and runs one at a time: with a common corpus, the large ones would crowd out the small.
+//! The properties stand beside their parsers, in files named `properties.rs`. They panic if they do not hold.
 
 use crate::handler::{load, request_properties};
 use crate::{apply, registry};
@@ -35,16 +35,15 @@ pub const REGISTRY: &[Parser] = &[
     ("evidence", registry::properties::evidence),
 ];
 
-/// Gives `input` to the parser that it names, and returns that name if the parser accepts it.
-pub fn check(parsers: &[Parser], input: &[u8]) -> Option<&'static str> {
-    let end = input.iter().position(|byte| *byte == b'\n')?;
-    let (name, check) = parsers.iter().find(|(name, _)| name.as_bytes() == &input[..end])?;
-    check(&input[end + 1..]).then_some(name)
+/// Gives `input` to the parser that `PICORED_PARSER` names.
+pub fn check(parsers: &[Parser], input: &[u8]) {
+    let wanted = std::env::var("PICORED_PARSER").unwrap_or_default();
+    let (_, check) = parsers.iter().find(|(name, _)| *name == wanted).expect("tests/fuzz/run names a parser");
+    check(input);
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
     use std::fs;
 
     use super::*;
@@ -52,15 +51,19 @@ mod tests {
     #[test]
     fn seeds_and_findings_keep_the_properties() {
         for (fuzzer, parsers) in [("handler", HANDLER), ("grants", GRANTS), ("registry", REGISTRY)] {
-            let mut accepting = BTreeSet::new();
-            for entry in fs::read_dir(format!("{}/tests/fuzz/inputs/{fuzzer}", env!("CARGO_MANIFEST_DIR"))).unwrap() {
-                let path = entry.unwrap().path();
-                println!("{}", path.display());
-                accepting.extend(check(parsers, &fs::read(path).unwrap()));
-            }
+            for (name, check) in parsers {
+                let mut has_accepted = false;
+                for entry in
+                    fs::read_dir(format!("{}/tests/fuzz/inputs/{fuzzer}/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+                {
+                    let path = entry.unwrap().path();
+                    println!("{}", path.display());
+                    has_accepted |= check(&fs::read(path).unwrap());
+                }
 
-            // Most properties are about accepted input, which a fuzzer hardly finds without a seed.
-            assert_eq!(accepting, parsers.iter().map(|(name, _)| *name).collect(), "each parser accepts a seed");
+                // Most properties are about accepted input, which a fuzzer hardly finds without a seed.
+                assert!(has_accepted, "{name} accepts none of its seeds");
+            }
         }
     }
 }

@@ -8,4 +8,4 @@ mod pair;
 #[path = "../../logic/gossip/properties.rs"]
 mod properties;
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| properties::check(input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| picored::fuzzing::check(properties::PARSERS, input));

@@ -24,7 +24,7 @@ use rand::seq::IndexedRandom;
 
 use self::generator::Generator;
 use self::pair::{Pair, address};
-use self::properties::{MAX_PAYLOAD, ONLY_DECODE, SEPARATOR, check_encoding};
+use self::properties::{MAX_PAYLOAD, PARSERS, SEPARATOR, check_encoding};
 
 fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok()?.parse().ok()
@@ -90,9 +90,9 @@ fn the_generator_builds_each_kind() {
         }
 
         if let Some(corpus) = std::env::var_os("PICORED_CORPUS") {
-            fs::write(Path::new(&corpus).join(format!("kind-{kind}")), seed).unwrap();
-            let single = [vec![ONLY_DECODE], generator.message(kind).encode()].concat();
-            fs::write(Path::new(&corpus).join(format!("decode-{kind}")), single).unwrap();
+            fs::write(Path::new(&corpus).join(format!("nodes/kind-{kind}")), seed).unwrap();
+            fs::write(Path::new(&corpus).join(format!("encoding/kind-{kind}")), generator.message(kind).encode())
+                .unwrap();
         }
     }
 }
@@ -109,9 +109,11 @@ fn the_attacker_passes_for_a_member() {
 
 #[test]
 fn the_fuzzers_findings_stay_fixed() {
-    for entry in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz/inputs/gossip")).unwrap() {
-        let path = entry.unwrap().path();
-        println!("{}", path.display());
-        properties::check(&fs::read(path).unwrap());
+    for (name, check) in PARSERS {
+        for entry in fs::read_dir(format!("{}/../fuzz/inputs/gossip/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap() {
+            let path = entry.unwrap().path();
+            println!("{}", path.display());
+            check(&fs::read(path).unwrap());
+        }
     }
 }

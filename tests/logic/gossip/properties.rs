@@ -1,6 +1,7 @@
 //! The properties of the fuzzer `gossip`, which includes this file. The tests replay its inputs.
 //!
-//! An input is a list of decrypted messages with [`SEPARATOR`] between them. Each starts with a byte of flags for its route.
+//! An input for the nodes is a list of decrypted messages with [`SEPARATOR`] between them.
+//! Each starts with a byte of flags for its route.
 
 use std::time::Duration;
 
@@ -23,15 +24,18 @@ const TO_SECOND_NODE: u8 = 1;
 const FROM_STRANGER: u8 = 2;
 const AS_FRAME: u8 = 4;
 const THEN_PAUSE: u8 = 8;
-/// Decoding is a thousand times as fast as running the nodes.
-pub(crate) const ONLY_DECODE: u8 = 16;
 
-/// Sends the messages of `input` to a new pair of nodes.
-pub(crate) fn check(input: &[u8]) {
+type Check = fn(&[u8]) -> bool;
+
+/// Decoding is a thousand times as fast as running the nodes, so it is also fuzzed alone.
+pub(crate) const PARSERS: &[(&str, Check)] = &[("encoding", check_encoding), ("nodes", check_nodes)];
+
+/// Sends the messages of `input` to a new pair of nodes. Returns whether any of them is valid.
+fn check_nodes(input: &[u8]) -> bool {
     let mut valid = split(input);
-    valid.retain(|(flags, payload)| check_encoding(payload) && flags & ONLY_DECODE == 0);
+    valid.retain(|(_, payload)| check_encoding(payload));
     if valid.is_empty() {
-        return;
+        return false;
     }
 
     let mut pair = Pair::new();
@@ -55,6 +59,7 @@ pub(crate) fn check(input: &[u8]) {
     for node in &pair.nodes {
         node.status();
     }
+    true
 }
 
 /// Nodes pass on what they have decoded, so it must encode to the same meaning. Returns whether `payload` is a message.
