@@ -178,7 +178,7 @@ impl<'r> Client<'r> {
             is_next.then_some(address)
         });
         let Some(next) = next else { return Ok(None) };
-        let url = from.join(next).ok().filter(|url| url.origin() == self.base.origin());
+        let url = resolve(from, next).filter(|url| url.origin() == self.base.origin());
         url.map(Some).ok_or_else(|| self.protocol("the next page of a list is on another server"))
     }
 
@@ -314,7 +314,7 @@ impl<'r> Client<'r> {
     /// Returns the target of a redirect if the config allows following it.
     pub(super) fn redirect_target(&self, from: &Url, headers: &HeaderMap) -> Result<Url, RegistryError> {
         let location = headers.get(LOCATION).and_then(|location| location.to_str().ok());
-        let url = location.and_then(|location| from.join(location).ok());
+        let url = location.and_then(|location| resolve(from, location));
         let target = url.as_ref().and_then(|url| origin(url).ok());
         let (Some(url), Some(target)) = (url, target) else {
             let why = "it redirects without a location, or to no web address".into();
@@ -411,6 +411,11 @@ impl<'r> Client<'r> {
         let digest = context.finish().as_ref().try_into().expect("SHA-256 has 32 bytes");
         Ok((size, Digest::new(digest)))
     }
+}
+
+/// The URL that `link` names. `blob:https://HOST/` has that host's origin, but neither a host nor a path to send.
+fn resolve(from: &Url, link: &str) -> Option<Url> {
+    from.join(link).ok().filter(Url::has_host)
 }
 
 fn busy(place: String, status: StatusCode, headers: &HeaderMap) -> RegistryError {
