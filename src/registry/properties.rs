@@ -1,6 +1,6 @@
 //! What must hold for any reference, and for any answer of a registry. `fuzzing` calls these.
 //!
-//! No answer may lead the client to a server that the config does not name, and no signature may pass for anything but the
+//! No link or redirect may lead to a server that the config does not name, and no signature may pass for anything but the
 //! empty component in `tests/fixtures/signatures`, which is all that the keys there have signed.
 #![allow(clippy::unwrap_used, reason = "a panic is a finding")]
 
@@ -38,6 +38,7 @@ pub(crate) fn reference(bytes: &[u8]) -> bool {
     let written =
         format!("https://{}/v2/{}/manifests/{}", reference.registry(), reference.repository(), reference.asked());
     assert_eq!(Url::parse(&written).unwrap().as_str(), written);
+    assert!(!reference.registry().split(':').any(|part| part.ends_with('.')), "a final dot names the same host");
     assert_eq!(RULES.covers(&reference), written.starts_with("https://example.org/v2/acme/"));
     true
 }

@@ -13,12 +13,13 @@ use picored_core::config::{Config, ConfigErrors, Handler, Source};
 use picored_core::types::digest::Digest;
 use picored_core::types::text::is_bidi_control;
 use rustix::fs::{MemfdFlags, memfd_create};
-use wasmparser::{BinaryReader, Parser};
+use wasmparser::{BinaryReader, Parser, Validator};
 
 use super::source::{CUSTOM, Contents, custom_section};
 use super::{proposals, script, size_check};
 use crate::handler::plain::description as plain;
 use crate::handler::{Description, anatomy, want_status};
+use crate::sys::small_file::without_bom;
 
 const EMPTY_MODULE: &[u8] = b"\0asm\x01\0\0\0";
 const EMPTY_COMPONENT: &[u8] = b"\0asm\x0d\0\x01\0";
@@ -48,7 +49,7 @@ pub(crate) fn file(bytes: &[u8]) -> bool {
     let Ok(contents) = Contents::read(&source) else { return false };
     assert_eq!(Digest::new(contents.digest), Digest::of(bytes), "the version covers the whole file");
     if script::is_script(bytes) {
-        assert!(bytes.ends_with(contents.script.unwrap().text.as_bytes()));
+        assert_eq!(contents.script.unwrap().text.as_bytes(), without_bom(bytes));
         return true;
     }
 
@@ -74,6 +75,11 @@ fn check_code(bytes: &[u8], contents: &Contents) {
         assert_eq!(rest.read_u8().unwrap(), CUSTOM, "only a custom section is left out");
         assert_eq!(rest.read_var_u32().unwrap() as usize, rest.bytes_remaining(), "only one section is left out");
     }
+    if let Some(script) = &contents.script {
+        let section = rest.read_bytes(rest.bytes_remaining()).unwrap();
+        let text = section.splitn(2, |byte| *byte == 0).nth(1).unwrap();
+        assert_eq!(script.text.as_bytes(), without_bom(text), "the script is all that follows its name");
+    }
 }
 
 /// A component that instantiates `wasm` twice is refused, or is charged for both instances.
@@ -81,6 +87,10 @@ fn check_size(wasm: &[u8]) {
     let once = size_check::check(wasm);
     if Parser::new(0).parse_all(wasm).any(|payload| payload.is_err()) {
         return;
+    }
+
+    if let (true, Ok(once), Ok(types)) = (Parser::is_core_wasm(wasm), &once, Validator::new().validate_all(wasm)) {
+        assert!(*once >= 16 * u64::from(types.as_ref().global_count()), "each global takes 16 bytes");
     }
 
     let (definition, instances) = if Parser::is_core_wasm(wasm) { (1, 2) } else { (4, 5) };
@@ -127,7 +137,7 @@ fn check_wants(section: &Handler, description: &Description) -> bool {
     let approval = expanded.gained_grants(None);
     approval.iter().for_each(|line| assert_one_line(line));
     for grant in &expanded.http {
-        let host = grant.origin.to_string();
+        let host = format!(" {}/", grant.origin);
         assert!(approval.iter().any(|line| line.contains(&host)), "the approval does not show {host}");
         assert!(grant.allow_private.is_empty(), "a description opens a private address");
     }

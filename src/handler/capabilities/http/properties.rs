@@ -10,7 +10,7 @@ use hyper::Uri;
 use percent_encoding::percent_decode_str;
 use picored_core::config::Config;
 use picored_core::permissions::policy::{Grant, Target};
-use serde_json::Value;
+use serde::Deserialize;
 use tokio::runtime::{Builder, Runtime};
 use url::{Url, form_urlencoded};
 
@@ -56,6 +56,7 @@ pub(crate) fn request(bytes: &[u8]) -> bool {
         ("PUT", host) if host.ends_with(".example.net:8443") => assert_below(uri.path(), &["p"]),
         ("POST", "query.example.org" | "form.example.org" | "json.example.org") => {
             let commands = commands(&uri, &request.body);
+            assert!(!commands.is_empty(), "the required field is missing");
             assert!(commands.iter().all(|command| command == "list"), "{commands:?}");
         }
         other => panic!("no grant names {other:?}"),
@@ -112,10 +113,16 @@ fn commands(uri: &Uri, body: &[u8]) -> Vec<String> {
     let mut fields = Vec::from_iter(form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()).into_owned());
     fields.extend(form_urlencoded::parse(body).into_owned());
 
-    if let Ok(Value::Object(members)) = serde_json::from_slice(body) {
-        for (name, value) in members {
-            fields.push((name, value.as_str().unwrap_or_default().to_owned()));
-        }
+    // A repeated field is an error here, and the other fields may have anything that a lenient parser accepts.
+    #[derive(Deserialize)]
+    struct Body {
+        #[serde(rename = "do", alias = "Do", alias = "dO", alias = "DO")]
+        command: Option<String>,
     }
+    if body.trim_ascii_start().starts_with(b"{") {
+        let Body { command } = serde_json::from_slice(body).unwrap();
+        fields.extend(command.map(|command| ("do".to_owned(), command)));
+    }
+
     fields.into_iter().filter(|(name, _)| name.eq_ignore_ascii_case("do")).map(|(_, value)| value).collect()
 }
