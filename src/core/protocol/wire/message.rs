@@ -58,7 +58,7 @@ impl Wire for DnsReport {
 
         let proxied: u8 = super::read_optional(fields)?;
         for (index, (name, _)) in report.names.iter().take(MAX_RECORDS).enumerate() {
-            if proxied & 1 << index != 0 {
+            if proxied & 1 << index != 0 && !report.proxied.contains(name) {
                 report.proxied.push(name.clone());
             }
         }
