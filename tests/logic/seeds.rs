@@ -5,17 +5,19 @@ pub(crate) fn number(name: &str) -> Option<u64> {
     Some(std::env::var(name).ok()?.parse().unwrap_or_else(|_| panic!("{name} must be a number")))
 }
 
-/// The seeds of a test that has `count` of them. A plain `cargo test` runs the first quarter, and `.ci/run` asks for all.
+/// The seeds of a test that has `count` of them. A plain `cargo test` runs the first, and `.ci/run` asks for all.
+/// The tier `storms` always runs all.
 pub(crate) fn seeds(count: u64) -> Vec<u64> {
     seeds_with_variants(count, 1)
 }
 
 /// The same for a scenario whose seed also selects one of several `variants`. Each of them always runs.
 pub(crate) fn seeds_with_variants(count: u64, variants: u64) -> Vec<u64> {
-    if std::env::var_os("PICORED_ALL_SEEDS").is_some() || number("PICORED_SEEDS").is_some() {
+    let is_first_tier = env!("CARGO_CRATE_NAME") != "storms";
+    if !is_first_tier || std::env::var_os("PICORED_ALL_SEEDS").is_some() || number("PICORED_SEEDS").is_some() {
         all_seeds(count)
     } else {
-        all_seeds(count.div_ceil(4).max(variants))
+        all_seeds(variants)
     }
 }
 
