@@ -248,10 +248,10 @@ fn explore(cluster: Cluster, steps: usize) -> impl Checker<Cluster> {
     checker.finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join()
 }
 
-/// The last step takes most of the time, so a plain `cargo test` leaves it to `.ci/run`.
+/// The seventh step takes most of the time, so a plain `cargo test` leaves it to `.ci/run`.
 fn check(cluster: Cluster, steps: usize) {
     #[expect(clippy::disallowed_methods, reason = "the test reads it, and not the core")]
-    let steps = if std::env::var("PICORED_ALL_SEEDS").is_ok() { steps } else { steps - 1 };
+    let steps = if std::env::var("PICORED_ALL_SEEDS").is_ok() { steps } else { steps.min(6) };
     explore(cluster, steps).assert_properties();
 }
 
