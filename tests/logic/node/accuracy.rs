@@ -9,6 +9,7 @@ use picored_sim::{Line, What};
 use rand::RngExt;
 
 use crate::net::{Net, node_name, seeds};
+use crate::seeds::all_seeds;
 
 fn renewals(net: &Net) -> Vec<usize> {
     let renewed = |line: &&Line| matches!(line.what, What::Notice(Notice::Rejoined { .. }));
@@ -84,7 +85,7 @@ fn detection(seed: u64, nodes: usize) -> u64 {
 #[test]
 fn dead_members_are_detected_in_time() {
     for (nodes, count, median) in [(2, 40, 5_200), (3, 40, 5_400), (5, 30, 5_600), (10, 15, 5_900), (30, 3, 7_900)] {
-        let mut times: Vec<_> = seeds(count).into_iter().map(|seed| (detection(seed, nodes), seed)).collect();
+        let mut times: Vec<_> = all_seeds(count).into_iter().map(|seed| (detection(seed, nodes), seed)).collect();
         times.sort_unstable();
         let at = |share: usize| times[(times.len() - 1) * share / 100].0;
         // One in several hundred is probed by no node for six seconds. That is the chance that SWIM leaves.
