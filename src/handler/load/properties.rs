@@ -85,16 +85,17 @@ fn check_code(bytes: &[u8], contents: &Contents) {
 /// A component that instantiates `wasm` twice is refused, or is charged for both instances.
 fn check_size(wasm: &[u8]) {
     let once = size_check::check(wasm);
-    if Parser::new(0).parse_all(wasm).any(|payload| payload.is_err()) {
-        return;
-    }
-
     if let (true, Ok(once), Ok(types)) = (Parser::is_core_wasm(wasm), &once, Validator::new().validate_all(wasm)) {
         assert!(*once >= 16 * u64::from(types.as_ref().global_count()), "each global takes 16 bytes");
     }
 
     let (definition, instances) = if Parser::is_core_wasm(wasm) { (1, 2) } else { (4, 5) };
     let outer = [EMPTY_COMPONENT, &section(definition, wasm), &section(instances, &[2, 0, 0, 0, 0, 0, 0])].concat();
+
+    // Malformed input gets no estimate, because the compiler refuses it.
+    if Parser::new(0).parse_all(wasm).chain(Parser::new(0).parse_all(&outer)).any(|payload| payload.is_err()) {
+        return;
+    }
     if let Ok(twice) = size_check::check(&outer) {
         assert!(twice >= 2 * once.unwrap(), "nesting hides instances");
     }
