@@ -58,7 +58,9 @@ impl Wire for DnsReport {
 
         let proxied: u8 = super::read_optional(fields)?;
         for (index, (name, _)) in report.names.iter().take(MAX_RECORDS).enumerate() {
-            if proxied & 1 << index != 0 && !report.proxied.contains(name) {
+            // A name that is listed twice has two bits, which may differ. The first one counts.
+            let is_first = report.names[..index].iter().all(|(earlier, _)| earlier != name);
+            if is_first && proxied & 1 << index != 0 {
                 report.proxied.push(name.clone());
             }
         }
