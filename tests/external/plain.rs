@@ -173,7 +173,7 @@ fn python_projects_pass_their_cases(laptop: &Laptop, interpreter: &Path) {
         succeed(&mut laptop.command(&["handler", "test", name]));
     }
 
-    fs::write(laptop.path("dns/common.toml"), include_str!("../cli/dns_template.toml")).unwrap();
+    fs::write(laptop.path("dns/common.toml"), include_str!("../fixtures/dns_template.toml")).unwrap();
     succeed(&mut laptop.command(&["handler", "test", "dns/dns.wasm", "dns/common.toml"]));
 
     fs::write(laptop.path("hook/prelude.toml"), include_str!("prelude.toml")).unwrap();

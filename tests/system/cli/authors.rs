@@ -33,7 +33,7 @@ fn new_dns_script_passes_its_cases_and_a_crash_shows_its_stack() {
     assert_eq!(output(folder.path(), "test acme"), "6 passed, 0 failed\n");
     assert!(!output(folder.path(), "inspect acme/acme.js").contains("warning"));
 
-    fs::write(folder.path().join("common.toml"), include_str!("dns_template.toml")).unwrap();
+    fs::write(folder.path().join("common.toml"), include_str!("../../fixtures/dns_template.toml")).unwrap();
     assert_eq!(output(folder.path(), "test acme/acme.js common.toml"), "17 passed, 0 failed\n");
     examples_pass_their_cases_and_end_like_the_template(folder.path());
 
