@@ -343,7 +343,7 @@ fn a_file_is_signed_beside_it() {
 #[test]
 fn handler_test_fetches_by_the_rules_of_the_config() {
     let (site, mut shelf) = (Site::new(), Shelf::default());
-    let component = fs::read(file("../handlers-wasm/dist/fixtures/ok.wasm")).unwrap();
+    let component = fs::read(picored_testkit::site::fixture("ok")).unwrap();
     shelf.artifact("1.0", WASM_CONFIG, "application/wasm", &component, &json!({}));
     let (server, cases) = (Server::of(shelf), site.at("cases.toml"));
     fs::write(&cases, "[[case]]\nname = \"a\"\nexpect = { done = \"unchanged\", text = \"done\" }\n").unwrap();
