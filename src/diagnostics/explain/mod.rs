@@ -371,6 +371,9 @@ fn no_majority(status: &Status) -> Option<String> {
                 forget(status)
             ))
         }
+        _ if *size == 2 && status.witness.as_ref().is_some_and(|it| it.state != state::Health::Down) => Some(format!(
+            "{counts}; changes nothing yet. It waits briefly for the other server, and then acts alone if its witness answers."
+        )),
         _ if *size == 2 && status.witness.is_some() => Some(format!(
             "{counts}; changes nothing while its witness does not answer. Check the network of this server. If the other \
              server is switched off, run {}. {REJOIN}",

@@ -1,7 +1,7 @@
 //! Tests the description of a site. The tests of other commands use its example site too.
 
 use picored_core::publisher::governor::Gate;
-use picored_core::types::status::{AppStatus, DnsStatus, ForeignStatus, HoldStatus};
+use picored_core::types::status::{AppStatus, DnsStatus, ForeignStatus, HoldStatus, WitnessStatus};
 
 use super::*;
 
@@ -246,4 +246,16 @@ fn stopped_servers_that_block_the_majority_are_named() {
              Missing votes: web2 (stopped), web3 (stopped)."
     );
     assert_eq!(text(&status, "www", false, noon()).matches("picored was stopped there; it keeps its vote").count(), 2);
+}
+
+#[test]
+fn only_a_witness_that_is_down_is_blamed_for_the_missing_majority() {
+    for (state, is_blamed) in [("up", false), ("unknown", false), ("down", true)] {
+        let witness = Some(WitnessStatus { address: "192.0.2.1:443".into(), state: state.into() });
+        let mut status = Status { quorum: false, known_size: 2, witness, unseen: vec!["web2".into()], ..site() };
+        status.members.truncate(1);
+
+        let text = cut_off(&status).unwrap();
+        assert_eq!(text.contains("its witness does not answer"), is_blamed, "{text}");
+    }
 }
