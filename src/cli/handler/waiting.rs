@@ -50,9 +50,7 @@ pub(in crate::cli) fn view(daemon: &Daemon, plan: &Plan, mut before: Vec<Handler
             view.paragraph(runs);
             view.append(super::held("", name, status));
         } else if handler.role.publishes && has_new_source(plan, name) {
-            view.paragraph(format!(
-                "{name} has a new source, and a reload rehearses no removal. Run `picored drill` to test it"
-            ));
+            view.paragraph(format!("{name} has a new source. Run `picored drill` to test a real failover with it"));
         }
     }
     view

@@ -2,7 +2,8 @@
 //! and a DNS handler rehearses a removal. The operator gets both results, but only the rehearsal can refuse.
 //!
 //! A rehearsal begins with a dry run, which sends reads with the section's secrets. So a version that still needs
-//! approval is rehearsed only when it gets that. Part of the driver; a rollout has its own trial.
+//! approval is rehearsed only when it gets that. A reload that names a new source rehearses too.
+//! Part of the driver; a rollout has its own trial.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,18 +19,17 @@ use super::versions::{self, Found};
 use crate::admin::{Provenance, Trial};
 use crate::diagnostics::config_lint;
 use crate::handler::{Defect, Loaded};
+use crate::storage::state_dir::Components;
 
 /// Enough for six runs of an interpreter on a busy server. The operator and any rollback wait meanwhile.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What a new version is compared with.
+/// The trials of an operator's upgrade or approval.
 pub(super) struct Rehearsal {
     config: Handler,
-    running: Arc<Loaded>,
+    baseline: Baseline,
     locked: Locked,
     is_approval: bool,
-    event: Event,
-    snapshot: Arc<Snapshot>,
     /// The made-up events of a preflight.
     scenes: Vec<(Event, Arc<Snapshot>)>,
 }
@@ -51,29 +51,21 @@ impl Rehearsal {
         let scenes = config_lint::scenes(config, running.handler());
 
         let (config, locked) = (slot.config.clone(), slot.locked().ok()?);
-        Some(Box::new(Self {
-            config,
-            running,
-            locked,
-            is_approval: matches!(origin, Origin::Held(_)),
-            event,
-            snapshot,
-            scenes,
-        }))
+        let (baseline, is_approval) = (Baseline { running, event, snapshot }, matches!(origin, Origin::Held(_)));
+        Some(Box::new(Self { config, baseline, locked, is_approval, scenes }))
     }
 
     /// Adds the results to `found`, or refuses it if it fails where the running version does not.
     pub(super) async fn check(&self, mut found: Found) -> Result<Found, Refusal> {
-        if found.loaded.digest() == self.running.digest() || !self.is_approved(&found) {
+        if found.loaded.digest() == self.baseline.running.digest() || !self.is_approved(&found) {
             return Ok(found);
         }
 
         if found.loaded.needs_preflight() && !self.scenes.is_empty() {
             found.trials.push(self.preflight(&found.loaded).await);
         }
-        if self.running.needs_rehearsal() {
-            let rehearsed = tokio::time::timeout(TIMEOUT, self.rehearse(&found.loaded)).await;
-            found.trials.push(rehearsed.unwrap_or_else(|_| Ok(inconclusive("it took more than a minute")))?);
+        if self.baseline.running.needs_rehearsal() {
+            found.trials.push(self.baseline.rehearse(&found.loaded).await.map_err(Refusal::Unfit)?);
         }
         Ok(found)
     }
@@ -89,7 +81,59 @@ impl Rehearsal {
         Trial { kind: "preflight".into(), passed, text }
     }
 
-    async fn rehearse(&self, new: &Arc<Loaded>) -> Result<Trial, Refusal> {
+    /// Whether the lock lets `found` take over without a further approval.
+    fn is_approved(&self, found: &Found) -> bool {
+        // Only the built-in component has no pin.
+        let Some(Pin { reference, signer, .. }) = found.pin.clone() else { return true };
+        let new = versions::pin(&found.loaded, Provenance { reference, signer });
+        let has_grants = self.locked.approves(&self.config, &new);
+        if self.is_approval {
+            return has_grants || self.locked.has_shown(&new);
+        }
+
+        let own = versions::pin(&self.baseline.running, Provenance::default());
+        let is_accepted = self.locked.clone().offer(new, Consent::SameRights, Some(&own));
+        has_grants && is_accepted
+    }
+}
+
+/// What a new version of a DNS handler is compared with: the running one, and the input of its dry run.
+pub(super) struct Baseline {
+    pub(super) running: Arc<Loaded>,
+    pub(super) event: Event,
+    pub(super) snapshot: Arc<Snapshot>,
+}
+
+impl Baseline {
+    /// Rehearses a removal. The error says why `new` must not take over.
+    pub(super) async fn rehearse(&self, new: &Arc<Loaded>) -> Result<Trial, String> {
+        let compared = tokio::time::timeout(TIMEOUT, self.compare(new)).await;
+        compared.unwrap_or_else(|_| Ok(inconclusive("it took more than a minute")))
+    }
+
+    /// Rehearses `found` if a reload changes the source of its section. Returns a warning if that has not passed.
+    pub(super) async fn rehearse_new_source(
+        &self,
+        [old, new]: [&Handler; 2],
+        has_same_secrets: bool,
+        found: &Found,
+        components: &Components,
+    ) -> Result<Option<String>, String> {
+        let is_new = old.source != new.source && found.loaded.digest() != self.running.digest();
+        if !is_new || versions::check_approved(components, new, found).is_err() {
+            return Ok(None);
+        }
+
+        // Until the reload is applied, runs have the old secrets. A move to another provider would send it the old token.
+        let is_same_section = *old == Handler { source: old.source.clone(), ..new.clone() };
+        let trial = match is_same_section && has_same_secrets {
+            true => self.rehearse(&found.loaded).await?,
+            false => inconclusive("other settings have changed together with the source"),
+        };
+        Ok(trial.passed.is_none().then(|| format!("handler {}: {}", new.name, trial.text)))
+    }
+
+    async fn compare(&self, new: &Arc<Loaded>) -> Result<Trial, String> {
         if !new.needs_rehearsal() {
             return Ok(inconclusive("it does not say that it publishes"));
         }
@@ -101,7 +145,7 @@ impl Rehearsal {
         if new.is_suspect() {
             let old = self.running.rehearse(self.event.clone(), self.snapshot.clone()).await;
             if let Some(reason) = new.regression_from(&old) {
-                return Err(Refusal::Unfit(format!("the old version still runs, because {reason}")));
+                return Err(format!("the old version still runs, because {reason}"));
             }
         }
 
@@ -110,21 +154,6 @@ impl Rehearsal {
         }
         let text = "the rehearsal of a removal passed, up to its first write".into();
         Ok(Trial { kind: "rehearsal".into(), passed: Some(true), text })
-    }
-
-    /// Whether the lock lets `found` take over without a further approval.
-    fn is_approved(&self, found: &Found) -> bool {
-        // Only the built-in component has no pin.
-        let Some(Pin { reference, signer, .. }) = found.pin.clone() else { return true };
-        let new = versions::pin(&found.loaded, Provenance { reference, signer });
-        let has_grants = self.locked.approves(&self.config, &new);
-        if self.is_approval {
-            return has_grants || self.locked.has_shown(&new);
-        }
-
-        let own = versions::pin(&self.running, Provenance::default());
-        let is_accepted = self.locked.clone().offer(new, Consent::SameRights, Some(&own));
-        has_grants && is_accepted
     }
 }
 

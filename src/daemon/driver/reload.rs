@@ -23,6 +23,7 @@ use picored_core::types::redact::without_passwords;
 use picored_core::types::rollout::Store;
 use tokio::task::JoinHandle;
 
+use super::rehearsal::Baseline;
 use super::rollout::{Audit, Sections};
 use super::versions::{self, Found};
 use super::{Driver, config_file, preview};
@@ -73,6 +74,8 @@ struct Standing {
     source: Option<Digest>,
     /// Why it has no running version, once loading one has failed.
     failure: Option<String>,
+    /// Only a DNS handler has one.
+    baseline: Option<Baseline>,
 }
 
 /// A config that can be applied, unless its plan forbids it.
@@ -143,19 +146,27 @@ impl Driver {
             let others = status.members.iter().filter(|member| member.name != status.node);
             let apps = others.flat_map(|member| &member.apps).filter_map(|app| AppName::new(&app.name).ok());
             let old = (config, self.handlers.sections().clone(), self.node.orders());
-            let standing = self.handlers.configs().map(|config| {
-                let (name, lifecycle) = (&config.name, self.node.lifecycle(&config.name));
-                let (current, source) = (self.handlers.current(name), lifecycle.and_then(Lifecycle::file));
-                let failure =
-                    lifecycle.filter(|it| current.is_none() && !it.is_unloaded()).map(|it| it.state().to_owned());
-                (name.clone(), Standing { config: config.clone(), current, source, failure })
-            });
-            let preparing =
-                prepare(host, state_dir, path, old, standing.collect(), (apps.collect(), status.known_size));
+            let preparing = prepare(host, state_dir, path, old, self.standing(), (apps.collect(), status.known_size));
             let (task, requests) = (tokio::spawn(preparing), std::mem::take(&mut self.reload.waiting));
             self.reload.current =
                 Some(Attempt { task, requests, rollouts: self.rollouts.generation(), revisions: self.revisions() });
         }
+    }
+
+    fn standing(&mut self) -> BTreeMap<HandlerName, Standing> {
+        let mut standing = BTreeMap::new();
+        for config in self.handlers.configs() {
+            let (name, lifecycle) = (&config.name, self.node.lifecycle(&config.name));
+            let (current, source) = (self.handlers.current(name), lifecycle.and_then(Lifecycle::file));
+            let failure = lifecycle.filter(|it| current.is_none() && !it.is_unloaded()).map(|it| it.state().to_owned());
+
+            let baseline = current.clone().filter(|it| it.needs_rehearsal()).map(|running| {
+                let (event, snapshot) = self.node.trial(self.clock.now(), running.handler(), false);
+                Baseline { running, event, snapshot }
+            });
+            standing.insert(name.clone(), Standing { config: config.clone(), current, source, failure, baseline });
+        }
+        standing
     }
 
     fn revisions(&self) -> BTreeMap<HandlerName, u64> {
@@ -394,6 +405,14 @@ async fn prepare(
                 version => version,
             };
             if let Ok(version) = &version {
+                if let Some(Standing { config: before, baseline: Some(baseline), .. }) = standing.get(&name) {
+                    let has_same_secrets = old.secrets == config.secrets;
+                    let rehearsal =
+                        baseline.rehearse_new_source([before, handler], has_same_secrets, version, &components);
+                    let doubt =
+                        Box::pin(rehearsal).await.map_err(|reason| unusable(format!("handler {name}: {reason}")))?;
+                    warnings.extend(doubt);
+                }
                 warnings.extend(version.warning(&name, running.as_deref()));
                 warnings.extend(lint(&version.loaded, &config, &apps).await);
                 templates.push(version.loaded.clone());

@@ -50,7 +50,7 @@ async fn publishes_both(site: &Site, node: &Node<'_>) {
 }
 
 #[tokio::test]
-async fn version_that_cannot_remove_a_server_is_refused_by_upgrade_approval_and_rollout() {
+async fn version_that_cannot_remove_a_server_is_refused_by_upgrade_approval_rollout_and_reload() {
     let (site, api, (website, _)) = (Site::cold().on_lan(), api(), Website::switched().await);
     let (laptop, url) = (laptop_with_engine(&site), api.origin());
     let script = laptop.path("dns.js");
@@ -100,6 +100,16 @@ async fn version_that_cannot_remove_a_server_is_refused_by_upgrade_approval_and_
     let error = refused(&tokio::process::Command::from(order).output().await.unwrap());
     assert!(error.contains("in a rehearsal"), "{error}");
 
+    let config = site.path("web2.toml");
+    fs::write(&config, fs::read_to_string(&config).unwrap().replace("dns.js", "new.js")).unwrap();
+    let (code, text, error) = nodes[1].reload(&[]).await;
+    assert!(code == Some(1) && error.contains("item is not defined"), "{text}{error}");
+    runs(&nodes[1], TEMPLATE.as_bytes()).await;
+
+    fs::write(laptop.path("new.js"), TEMPLATE.replace("1.0.0", "1.1.0")).unwrap();
+    let (code, text, error) = nodes[1].reload(&[]).await;
+    assert!(code == Some(0) && !(text.clone() + &error).contains("could not tell"), "{text}{error}");
+
     fs::write(&script, TEMPLATE.replace("1.0.0", "1.1.0")).unwrap();
     let (code, text, error) = nodes[0].told(&["handler", "upgrade", "told", script.to_str().unwrap()]).await;
     assert!(code == Some(0) && text.contains("picored drill"), "{text}{error}");
@@ -136,7 +146,7 @@ async fn reload_and_upgrade_say_what_has_become_of_an_edited_script() {
 }
 
 #[tokio::test]
-async fn reload_says_that_a_publisher_in_a_new_file_was_not_rehearsed() {
+async fn reload_says_why_a_publisher_in_a_new_file_was_not_rehearsed() {
     let (site, script) = (Site::cold(), "export default (event) => event.kind;");
     let (old, new) = (site.path("old.js"), site.path("new.js"));
     fs::write(&old, script).unwrap();
@@ -146,14 +156,21 @@ async fn reload_says_that_a_publisher_in_a_new_file_was_not_rehearsed() {
     let node = site.start(&with_engine(setup.handler("alert", &old, "on = ['app-*']")));
     runs(&node, script.as_bytes()).await;
 
-    for (before, after, warnings) in [("app-*", "app-down", 0), ("old.js", "new.js", 1)] {
+    for (edits, reason) in [
+        (&[("app-*", "app-down")][..], None),
+        (&[("old.js", "new.js")], Some("no second server could take the visitors")),
+        (&[("new.js", "old.js"), ("app-down", "app-up")], Some("other settings have changed")),
+    ] {
         let config = site.path("web1.toml");
-        fs::write(&config, fs::read_to_string(&config).unwrap().replace(before, after)).unwrap();
+        for (before, after) in edits {
+            fs::write(&config, fs::read_to_string(&config).unwrap().replace(before, after)).unwrap();
+        }
         let (code, text, error) = node.reload(&[]).await;
-        assert!(code == Some(0) && text.contains("applied"), "{text}{error}");
+        let text = text + &error;
+        assert!(code == Some(0) && text.contains("applied") && text.contains(reason.unwrap_or_default()), "{text}");
 
-        let warning = "told has a new source, and a reload rehearses no removal. Run `picored drill`";
-        assert_eq!([warning, "rehearses"].map(|it| text.matches(it).count()), [warnings; 2], "{text}");
+        let counts = ["has a new source. Run `picored drill`", "could not tell"].map(|it| text.matches(it).count());
+        assert_eq!(counts, [usize::from(reason.is_some()); 2], "{text}");
     }
 }
 
