@@ -275,7 +275,7 @@ impl<'a> Failover<'a> {
 }
 
 /// By when the check of `app` must have noticed a stop.
-fn check_limit(app: &App) -> Duration {
+pub(super) fn check_limit(app: &App) -> Duration {
     if let Check::Ttl(ttl) = app.check {
         return ttl + CHECK_MARGIN;
     }

@@ -244,7 +244,7 @@ impl Look<'_> {
         }
 
         let mut survey = Survey {
-            visitor: &self.drill.visitor,
+            drill: self.drill,
             site,
             report: self.report,
             resolver: self.drill.config.cluster.resolver,

@@ -12,6 +12,7 @@
 //! 4. Visits get past caches, which can hide a dead backup.
 //! 5. No drill begins during another turn, because it would count as the repair of a failed deploy.
 
+mod blind;
 mod command;
 mod evidence;
 mod failover;

@@ -166,7 +166,7 @@ impl Site {
 /// A server's name, and an application on it.
 type Instance<'a> = (&'a String, &'a AppStatus);
 
-fn is_healthy(status: &Status, server: &str, app: &AppStatus) -> bool {
+pub(super) fn is_healthy(status: &Status, server: &str, app: &AppStatus) -> bool {
     let member = status.members.iter().find(|it| it.name == server);
     let is_running = member.is_some_and(|it| !matches!(it.state, state::Member::Down | state::Member::Left));
     is_running && app.state == state::Health::Up && !app.observed_down

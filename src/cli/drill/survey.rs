@@ -13,8 +13,8 @@ use super::evidence::Fault;
 use super::names::Addresses;
 use super::plan::Site;
 use super::report::{Abort, Report};
-use super::visitor::{Entrance, Request, Seen, Target, Usual, Visitor, entrances};
-use super::zone;
+use super::visitor::{Entrance, Request, Seen, Target, Usual, entrances};
+use super::{Drill, blind, zone};
 use crate::checks::browse::is_local;
 use crate::checks::welcome::is_welcome_page;
 
@@ -27,7 +27,7 @@ const REPAIR_CHECK: &str = "Repair the site there. That server's check passes in
 const MAX_FURTHER_NAMES: usize = 3;
 
 pub(super) struct Survey<'a> {
-    pub(super) visitor: &'a Visitor,
+    pub(super) drill: &'a Drill,
     pub(super) site: &'a mut Site,
     pub(super) report: &'a mut Report,
     pub(super) resolver: Resolver,
@@ -188,7 +188,7 @@ impl Survey<'_> {
                 Some((_, Seen::Nothing(Reply::NoRoute))) if address.is_ipv6() && main.request.address.is_ipv4() => {
                     self.gap(format!("{address}, to which this server has no route"));
                 }
-                Some((target, seen)) => return Err(self.refusal(target, address, &seen)),
+                Some((target, seen)) => return Err(self.refusal(target, address, &seen).await),
             }
         }
         self.compare_own(targets).await
@@ -210,7 +210,7 @@ impl Survey<'_> {
         for mut address in self.site.own.clone() {
             match self.first_failure(targets, address).await {
                 None => {}
-                Some((target, seen)) if is_local(address) => return Err(self.refusal(target, address, &seen)),
+                Some((target, seen)) if is_local(address) => return Err(self.refusal(target, address, &seen).await),
                 Some(_) => {
                     self.report.limit(format!("{address}, where this server does not reach itself, as behind a NAT"));
                     address = Ipv4Addr::LOCALHOST.into();
@@ -235,12 +235,12 @@ impl Survey<'_> {
                 if direct.accepts(&seen) {
                     working.push(direct);
                 } else if seen.status() >= Some(500) {
-                    wrong = Some(self.refusal(target, address, &seen));
+                    wrong = Some((target, seen));
                 }
             }
 
-            if let Some(refusal) = wrong {
-                return Err(refusal);
+            if let Some((target, seen)) = wrong {
+                return Err(self.refusal(target, address, &seen).await);
             }
             if working.iter().all(|it| matches!(it.request.entrance, Entrance::Missing(_))) {
                 self.report.limit(format!("a direct visit of {address}, which does not get the proxy's page"));
@@ -305,7 +305,7 @@ impl Survey<'_> {
     }
 
     async fn visit(&self, request: &Request) -> Seen {
-        self.visitor.visit_patiently(&self.site.app, request).await
+        self.drill.visitor.visit_patiently(&self.site.app, request).await
     }
 
     fn gap(&mut self, text: String) {
@@ -313,15 +313,18 @@ impl Survey<'_> {
     }
 
     /// Ends the drill because `address` has not given the usual answer.
-    fn refusal(&self, target: &Target, address: IpAddr, seen: &Seen) -> Abort {
+    async fn refusal(&self, target: &Target, address: IpAddr, seen: &Seen) -> Abort {
         let (request, reference, usual) =
             (target.at(address).request, target.request.address, &target.usual.samples[0]);
         let text = format!("{request} gives {seen}, but {reference} gives {usual}");
-        // Only servers whose check passes are visited.
-        let remedy = if seen.status() >= Some(500) { REPAIR_CHECK } else { REPAIR };
+
+        if seen.status() >= Some(500) && blind::misses_error(self.drill, &self.site.app, &request, self.report).await {
+            let text = format!("{text}, and no check has noticed");
+            return Abort::found(&self.site.app.name, Fault::BlindCheck, text, REPAIR_CHECK);
+        }
         match Fault::shown_by(seen) {
-            Some(fault) => Abort::found(&self.site.app.name, fault, text, remedy),
-            None => Abort::refused(text, remedy),
+            Some(fault) => Abort::found(&self.site.app.name, fault, text, REPAIR),
+            None => Abort::refused(text, REPAIR),
         }
     }
 }

@@ -113,6 +113,7 @@ impl Local {
             turn: None,
             work: None,
             warnings: Default::default(),
+            drills: Vec::new(),
             survivor_rule: self.survivor_rule(known),
             local_health: LocalHealth::Working,
             holding: Self::holding_tags(known),

@@ -350,6 +350,10 @@ pub(crate) enum Doubt {
     Address(NodeName),
     /// A drill of this node has failed.
     Drill,
+    /// A drill of another node has found this node's check blind.
+    BlindCheck,
+    /// A drill has found a fault that this member still has.
+    DrillFinding(NodeName),
     /// A drill has seen this difference between the servers, or between their names.
     Difference(String),
 }

@@ -59,6 +59,7 @@ use crate::jobs::Jobs;
 use crate::lifecycle::Lifecycle;
 use crate::local::Local;
 use crate::peers::Peers;
+use crate::protocol::drill::DrillNews;
 use crate::publisher::Publisher;
 use crate::rollout::Rollouts;
 use crate::turns::Turns;
@@ -100,6 +101,8 @@ pub struct Node {
     next_look: Instant,
     /// When to assess the protection for the notifiers.
     next_review: Instant,
+    /// What this node's state says about its drills.
+    announced_drills: Vec<DrillNews>,
     timers: TimerQueue<Tick>,
     outputs: VecDeque<Output>,
     originals: Originals,
@@ -136,6 +139,7 @@ impl Node {
             visits: Visits::default(),
             next_look: now.at,
             next_review: now.at,
+            announced_drills: Vec::new(),
             timers: TimerQueue::default(),
             outputs: VecDeque::new(),
             originals: Originals::default(),
@@ -143,6 +147,7 @@ impl Node {
         };
 
         node.local.resume_checks(&node.known, now.at);
+        node.announced_drills = node.drill_news();
         let node_state = node.own_state(1);
         crate::local::state_fits(&node_state)?;
         node.known.membership.broadcast(now.at, &node_state);
@@ -358,6 +363,8 @@ impl Node {
         self.dispatcher(now, |it, cx| {
             it.verifiers.verify_due(cx, &it.records, &mut it.scheduler);
         });
+        self.adopt_blind_checks(now);
+        self.announce_drills(now);
         self.review_protection(now);
         self.dispatcher(now, |it, cx| it.incidents.tick(cx, &it.records, &mut it.scheduler));
         self.dispatcher.records.forget_removed_failures(&self.known);

@@ -388,6 +388,7 @@ impl Node {
             values: Some(self.values.summary()),
             rollouts: self.rollouts.digest(),
             warnings: self.dispatcher.incidents.own_warnings.current,
+            drills: self.announced_drills.clone(),
             ..self
                 .local
                 .own_state(&self.known, sequence, &faults, ports, |app, health| self.turns.app_state(app, health))

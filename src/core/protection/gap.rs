@@ -130,7 +130,7 @@ impl Gap<'_> {
     pub(super) fn kind(&self, known: &Known, app: &AppName) -> Option<(ProblemKind, String)> {
         Some(match self {
             _ if self.has_own_notice() => return None,
-            Self::Unproven(_) | Self::Doubt(Doubt::Unresolved(_) | Doubt::Drill) => return None,
+            Self::Unproven(_) | Self::Doubt(Doubt::Unresolved(_) | Doubt::Drill | Doubt::BlindCheck) => return None,
             Self::LastMajority { .. } => (ProblemKind::LastMajority, known.settings.cluster.to_string()),
             Self::NoWriter { handler: Some(handler), is_only_one: true, .. } => {
                 (ProblemKind::OneHandler, handler.to_string())
@@ -187,6 +187,10 @@ impl Gap<'_> {
             Self::Doubt(Doubt::Unresolved(name)) => format!("{name} resolves to no address"),
             Self::Doubt(Doubt::Redirect(host)) => format!("this server's check gets only a redirect to {host}"),
             Self::Doubt(Doubt::Drill) => "a drill of this server has failed".to_owned(),
+            Self::Doubt(Doubt::BlindCheck) => {
+                "a drill has shown that this server's check can miss a failure".to_owned()
+            }
+            Self::Doubt(Doubt::DrillFinding(server)) => format!("{server} still has a warning from a failed drill"),
             Self::Doubt(Doubt::Difference(seen)) => format!("in a drill, {seen}"),
             Self::Doubt(Doubt::Check) => "this server's check may pass while the site is down".to_owned(),
             Self::Doubt(Doubt::Address(server)) => format!("a test visit has not found the site on {server}"),
@@ -255,6 +259,7 @@ impl Gap<'_> {
                  provider that picored updates. If visitors get other answers than this server, set `resolver` in [cluster]."
             ),
             Self::Doubt(Doubt::Redirect(_)) => "Check a URL that the application itself answers, such as its own port.".to_owned(),
+            Self::Doubt(Doubt::DrillFinding(server)) => format!("See `picored status` on {server}."),
             Self::Doubt(Doubt::Difference(_)) => {
                 "Unless that is on purpose, correct it, and repeat `picored drill`.".to_owned()
             }

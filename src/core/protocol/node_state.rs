@@ -10,6 +10,7 @@ use std::net::IpAddr;
 use std::ops::Bound;
 
 use crate::config::{Mode, Selection};
+use crate::protocol::drill::DrillNews;
 use crate::protocol::identity::Identity;
 use crate::protocol::keys::Fingerprints;
 use crate::protocol::reasons::Reasons;
@@ -318,6 +319,8 @@ pub struct NodeState {
     pub is_transient: bool,
     /// The kinds of warnings that the owner has, for the notifiers.
     pub warnings: Warnings,
+    /// What drills have found about the owner's applications.
+    pub drills: Vec<DrillNews>,
     /// What only a later release can read.
     pub later: Later,
 }
@@ -353,6 +356,7 @@ impl NodeState {
             observes: Vec::new(),
             is_transient: false,
             warnings: Warnings::default(),
+            drills: Vec::new(),
             later: Later::default(),
         }
     }

@@ -26,15 +26,18 @@ const MARGIN: usize = 16;
 const APPS_PER_ENTRY: usize = 32;
 
 impl NodeState {
-    /// The same state within its limits. The reasons and releases give way first, because only people read them.
+    /// The same state within its limits. Reasons, releases and drills give way first, because only people read them.
     pub(crate) fn fitted(mut self) -> Self {
         let is_short = self.failing.len() <= RESERVED_FAILING && self.sees_down.len() <= RESERVED_SEES_DOWN;
-        if is_short && self.work.is_none() || self.excess() == 0 {
+        if is_short && self.work.is_none() && self.drills.is_empty() || self.excess() == 0 {
             return self;
         }
         self.reasons = Reasons::default();
         if self.excess() > 0 {
             self.work.iter_mut().for_each(|report| report.deployed = None);
+        }
+        while !self.drills.is_empty() && self.excess() > 0 {
+            self.drills.pop();
         }
         cut(self.excess(), &mut self.sees_down, RESERVED_SEES_DOWN);
         cut(self.excess(), &mut self.failing, RESERVED_FAILING);

@@ -4,13 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::protocol::drill::StoredDrill;
 use crate::protocol::node_state::{ShortDigest, Version};
-use crate::types::digest::Digest;
-use crate::types::drill::DrillStep;
 use crate::types::name::{AppName, HandlerName, NodeName, ValueKey};
-use crate::types::status::{DrillResult, TurnPhase, TurnWork};
+use crate::types::status::{TurnPhase, TurnWork};
 use crate::types::tag::Text;
-use crate::types::time::Wall;
 
 /// The maximum number of turns of absent members in one message.
 pub const MAX_ABSENT: usize = 4;
@@ -137,38 +135,6 @@ pub struct StoredReleases {
     pub deployed: BTreeMap<ValueKey, Text>,
     /// On all servers: the latest value, and the one before it.
     pub completed: BTreeMap<ValueKey, (Text, Option<Text>)>,
-}
-
-/// The last `picored drill` of an application on this node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StoredDrill {
-    /// Its result. A drill that leaves an earlier failure open does not replace that.
-    pub result: DrillResult,
-    /// When it ended.
-    pub time: Wall,
-    /// Why it did not pass in full.
-    pub reason: String,
-    /// Identifies the check and the publishers that it tested.
-    pub setup: Digest,
-    /// The versions of those publishers that are not built in. 0.7.0 has not stored them.
-    #[serde(default)]
-    pub components: Option<Vec<Digest>>,
-    /// What it and earlier drills of that setup have found, oldest first. 0.7.0 has stored none.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub findings: Vec<DrillFinding>,
-}
-
-/// A fault that a drill has found, in a step that no drill has passed since.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DrillFinding {
-    /// The step.
-    pub step: DrillStep,
-    /// False for a difference between the servers that may be deliberate.
-    pub is_failure: bool,
-    /// When that drill ended.
-    pub time: Wall,
-    /// What it has seen.
-    pub reason: String,
 }
 
 /// Everything about turns that outlasts the process.

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use picored_core::protocol::drill::{BlindCheck, DrillNews};
 use picored_core::protocol::envelope::{ClusterKey, MAX_DATAGRAM};
 use picored_core::protocol::feed::{Body, Death, Feed, FeedCopy, FeedMessage, Owed, Stamp, Term, Told};
 use picored_core::protocol::identity::Identity;
@@ -109,6 +110,7 @@ impl Generator {
             cleared: Some((boot, self.rng.random())),
             ..WorkReport::default()
         };
+        let blind_check = Some(BlindCheck { check: short, time: picored_core::types::time::Wall(boot) });
         let node_state = NodeState {
             node: self.name(),
             boot,
@@ -134,6 +136,7 @@ impl Generator {
             survivor_rule: Default::default(),
             is_transient: false,
             warnings: Default::default(),
+            drills: vec![DrillNews { app: short, has_failure: true, blind_check }],
             keeps_vote: false,
             departure: None,
             reasons: Default::default(),

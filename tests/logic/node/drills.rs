@@ -1,5 +1,6 @@
 //! What a drill has found stays in the status until a drill passes the same step.
 
+use picored_core::config::{self, TcpCheck};
 use picored_core::types::drill::DrillStep::{Check, Dns, Full, Look, Remove, Return, Start, Stop};
 use picored_core::types::drill::{DrillReport, DrillStep};
 use picored_core::types::event::RunEnd;
@@ -13,9 +14,19 @@ const WITHOUT_STOP: &[DrillStep] = &[Look, Remove, Dns, Return];
 
 /// Records a drill of web1, and returns the result that its status has then.
 fn drill(net: &mut Net, result: DrillResult, step: Option<DrillStep>, passed: &[DrillStep]) -> DrillResult {
+    drill_on(net, 0, result, step, passed)
+}
+
+fn drill_on(
+    net: &mut Net,
+    machine: usize,
+    result: DrillResult,
+    step: Option<DrillStep>,
+    passed: &[DrillStep],
+) -> DrillResult {
     let reason = step.map(|step| format!("fault in {}", step.as_str())).unwrap_or_default();
     let report = DrillReport { result, reason, step, passed: passed.to_vec() };
-    let status = net.with_node(0, |node, now| node.record_drill(now, &www(), &report)).unwrap();
+    let status = net.with_node(machine, |node, now| node.record_drill(now, &www(), &report)).unwrap();
     net.run(60_000);
     status.result
 }
@@ -42,7 +53,86 @@ fn failure_outlasts_a_restart_and_each_drill_that_skips_its_step() {
     assert!(warning(&net).unwrap().remedy.contains("picored drill --stop") && !is_protected(&net));
 
     assert_eq!(drill(&mut net, Passed, None, &DrillStep::ALL), Passed);
-    assert!(warning(&net).is_none() && is_protected(&net));
+    assert!(warning(&net).is_none());
+}
+
+/// For each server, whether it has the warning, and whether it calls the site protected.
+fn verdicts(net: &Net) -> ([bool; 3], [bool; 3]) {
+    let all = [0, 1, 2].map(|machine| net.node(machine).status());
+    let warns = all.each_ref().map(|it| it.problems.iter().any(|it| it.kind == ProblemKind::Drill));
+    (warns, all.map(|it| it.protection[0].state == Protection::Protected))
+}
+
+/// Lets a server check this port at its own address.
+fn change_check(net: &mut Net, machine: usize, port: u16) {
+    let mut new = net.running_config(machine);
+    new.apps[0].check = config::Check::Tcp(TcpCheck { host: format!("192.0.2.{machine}"), port });
+    net.reconfigure(machine, new).unwrap();
+    net.run(30_000);
+}
+
+fn change_publisher(net: &mut Net) {
+    for machine in 0..3 {
+        let mut new = net.running_config(machine);
+        new.handlers[0].config.insert("ttl".into(), "30".into());
+        net.reconfigure(machine, new).unwrap();
+    }
+    net.run(30_000);
+}
+
+#[test]
+fn blind_check_must_be_corrected_on_each_server() {
+    let mut net = Net::settled(1, 3);
+    (0..3).for_each(|machine| change_check(&mut net, machine, 80));
+    drill(&mut net, Failed, Some(Check), WITHOUT_STOP);
+    assert_eq!(net.node(1).status().drills[0].result, DrillResult::Untested);
+
+    change_check(&mut net, 0, 8000);
+    drill(&mut net, Passed, None, &DrillStep::ALL);
+    assert_eq!(verdicts(&net), ([false, true, true], [false; 3]));
+
+    drill_on(&mut net, 1, Passed, None, &DrillStep::ALL);
+    assert_eq!(verdicts(&net), ([false, false, true], [false; 3]));
+
+    change_check(&mut net, 2, 8000);
+    assert_eq!(verdicts(&net), ([false; 3], [true; 3]));
+}
+
+#[test]
+fn server_that_was_off_hears_of_a_blind_check_after_its_correction() {
+    let mut net = Net::settled(1, 3);
+    net.kill(2);
+    drill(&mut net, Failed, Some(Check), WITHOUT_STOP);
+    (0..2).for_each(|machine| change_check(&mut net, machine, 8000));
+
+    net.start(2);
+    net.run(120_000);
+    assert_eq!(verdicts(&net), ([false, false, true], [false; 3]));
+}
+
+#[test]
+fn neither_another_check_nor_another_failure_raises_a_warning_elsewhere() {
+    for (step, expected) in [(Check, [true, true, false]), (Stop, [true, false, false])] {
+        let mut net = Net::settled(1, 3);
+        change_check(&mut net, 2, 8000);
+        drill(&mut net, Failed, Some(step), &[]);
+        assert_eq!(verdicts(&net), (expected, [false; 3]));
+    }
+}
+
+#[test]
+fn failure_ends_only_with_the_setting_that_its_step_has_tested() {
+    let [new_check, new_publisher]: [fn(&mut Net); 2] = [|net| change_check(net, 0, 8000), change_publisher];
+    for (step, other, own) in [(Check, new_publisher, new_check), (Dns, new_check, new_publisher)] {
+        let mut net = Net::settled(1, 3);
+        drill(&mut net, Failed, Some(step), &[]);
+
+        other(&mut net);
+        assert!(warning(&net).is_some() && net.node(0).status().drills[0].result == Failed, "{step:?}");
+
+        own(&mut net);
+        assert!(warning(&net).is_none(), "{step:?}");
+    }
 }
 
 #[test]

@@ -102,6 +102,7 @@ fn any_node_state(rng: &mut StdRng) -> Report {
         survivor_rule: Default::default(),
         is_transient: false,
         warnings: Default::default(),
+        drills: Vec::new(),
         keeps_vote: false,
         departure: None,
         reasons: Default::default(),

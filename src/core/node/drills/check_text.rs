@@ -10,6 +10,19 @@ use crate::config::{
     AuthFormat, Check, CheckAuth, CheckMethod, CheckProtocol, CheckTls, ClientCert, ExecCheck, HttpCheck, HttpOptions,
     ProxyProtocol, SecretSource, TcpCheck, Trust,
 };
+use crate::protocol::node_state::ShortDigest;
+use crate::types::digest::Digest;
+
+/// Identifies `check` on all servers. It leaves the host out, because each server may check its own address.
+pub(super) fn shared_digest(check: &Check) -> ShortDigest {
+    let mut check = check.clone();
+    match &mut check {
+        Check::Http(http) => http.url.set_host(Some("localhost")).expect("an HTTP URL has a host"),
+        Check::Tcp(tcp) => tcp.host.clear(),
+        Check::Exec(_) | Check::Ttl(_) => {}
+    }
+    ShortDigest::new(Digest::of(of(&check).as_bytes()).bytes())
+}
 
 pub(super) fn of(check: &Check) -> String {
     match check {

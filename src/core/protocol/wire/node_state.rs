@@ -12,6 +12,7 @@ use std::net::IpAddr;
 
 use super::{Later, Wire, bytes, fields, kinds, read_sized, short_hash, size, write_sized};
 use crate::config::{Mode, Selection};
+use crate::protocol::drill::{BlindCheck, DrillNews};
 use crate::protocol::keys::Fingerprints;
 use crate::protocol::node_state::{
     AppReport, AppState, HandlerTag, LocalHealth, NodeState, Release, ShortDigest, SurvivorRule, Symptom, Version,
@@ -62,6 +63,7 @@ pub struct Report {
     observes: Vec<ShortDigest>,
     is_transient: bool,
     warnings: Warnings,
+    drills: Vec<DrillNews>,
     later: Later,
 }
 
@@ -95,7 +97,7 @@ struct Description {
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
     optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, departure, has_files, local_health, turn,
-        refused, intermittent, work, survivor_rule, observes, is_transient, warnings;
+        refused, intermittent, work, survivor_rule, observes, is_transient, warnings, drills;
     later
 });
 fields!(growing Description {
@@ -107,6 +109,8 @@ fields!(fixed Selection { priority, min_up, mode, fallback, fallback_after });
 fields!(fixed HandlerTag { name, config, component });
 fields!(fixed Release { major, minor, patch });
 fields!(fixed Warnings { bits });
+fields!(fixed DrillNews { app, has_failure, blind_check });
+fields!(fixed BlindCheck { check, time });
 kinds!(Departure { 0 Stopped, 1 Left, 2 Forgotten });
 kinds!(AppState { 0 Unknown, 1 Up, 2 Down, 3 Maintenance });
 kinds!(Certificate { 0 Fine, 1 Unchecked, 2 Expiring { host, until } });
@@ -252,6 +256,7 @@ impl From<&NodeState> for Report {
             is_transient: node_state.is_transient,
             observes: node_state.observes.clone(),
             warnings: node_state.warnings,
+            drills: node_state.drills.clone(),
             refused: apps_with(node_state, Symptom::Refused),
             intermittent: apps_with(node_state, Symptom::Intermittent),
             tags: if node_state.apps.is_empty() { node_state.tags.clone() } else { Tags::new() },
@@ -346,6 +351,7 @@ impl Report {
             is_transient: self.is_transient,
             observes: self.observes,
             warnings: self.warnings,
+            drills: self.drills,
             tags,
             later,
         })

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::config::{MAX_APPS, MAX_HANDLERS, Mode, Selection};
+use crate::protocol::drill::{BlindCheck, DrillNews};
 use crate::protocol::identity::Identity;
 use crate::protocol::job::{JobChoice, JobRelay};
 use crate::protocol::keys::{ClusterKey, Fingerprints, Keyring};
@@ -324,6 +325,12 @@ fn the_largest_config_fits() {
     let report = Report::from(&largest);
     let (whole, short) = (size(&report), size(&report.within(MAX_BROADCAST)));
     assert!(whole <= MAX_NODE_STATE && short < MAX_BROADCAST, "{whole}, {short}");
+
+    // A drill has failed for each application.
+    let blind_check = Some(BlindCheck { check: tag, time: crate::types::time::Wall(1 << 41) });
+    largest.drills = vec![DrillNews { app: tag, has_failure: true, blind_check }; MAX_APPS];
+    let fitted = largest.clone().fitted();
+    assert!(!fitted.drills.is_empty() && size(&Report::from(&fitted).within(MAX_BROADCAST - 1)) < MAX_BROADCAST);
 
     // Each handler fails and has a rejected version, and ten servers are unreachable.
     (largest.failing, largest.sees_down) = (vec![tag; 2 * MAX_HANDLERS], vec![tag; 10 * MAX_APPS]);

@@ -65,6 +65,7 @@ async fn blind_check_is_a_warning_until_the_check_changes() {
     lab.site.write(&lab.setup(1, HEALTH, ""));
     assert_eq!(nodes[0].reload(&[]).await.0, Some(0));
     assert_eq!(last_drill(&nodes[0]).await, (DrillResult::Outdated, false));
+    assert_eq!(last_drill(&nodes[1]).await, (DrillResult::Untested, true));
 }
 
 /// Sends `signal` to the drill's process group while the stop command runs, as a terminal does. Nothing reads its output.
@@ -191,9 +192,26 @@ async fn welcome_page_proves_nothing_about_the_other_server() {
     assert!(lines.contains("/health at 127.0.0.2 gives status 502"), "{lines}");
     assert_eq!(last_drill(&nodes[0]).await, (DrillResult::Failed, true));
 
+    // The check of web2 has missed that failure, so repairing the site is not enough.
     fs::remove_file(lab.dead(2)).unwrap();
     lab.drill(&nodes[0], &[], "partial").await;
-    assert_eq!(last_drill(&nodes[0]).await, (DrillResult::Partial, false));
+    assert_eq!(last_drill(&nodes[0]).await, (DrillResult::Failed, true));
+}
+
+#[tokio::test]
+async fn check_that_fails_a_moment_later_is_not_called_blind() {
+    let lab = Lab::new().await;
+    let nodes = lab.start(HEALTH, ["", ""]).await;
+    let config = lab.site.path("web2.toml");
+    let slow = fs::read_to_string(&config).unwrap().replace("fall = 1", "fall = 10\nretry_interval = '1s'");
+    fs::write(config, slow.replace("\"100ms\"", "'1s'")).unwrap();
+    assert_eq!(nodes[1].reload(&[]).await.0, Some(0));
+    until_idle(&nodes).await;
+
+    fs::write(lab.dead(2), "").unwrap();
+    let lines = lab.drill(&nodes[0], &[], "refused").await;
+    assert!(lines.contains("gives status 502") && !lines.contains("no check has noticed"), "{lines}");
+    assert_eq!(last_drill(&nodes[1]).await, (DrillResult::Untested, false));
 }
 
 #[tokio::test]
