@@ -18,7 +18,7 @@ use picored_testkit::cluster::{CEILING, Cluster, local_addresses};
 use picored_testkit::http::{Recorder, response};
 use picored_testkit::{environment, usage};
 
-const LANGUAGES: [&str; 9] = ["script", "js", "ts", "rust", "c", "cpp", "zig", "go", "python"];
+const LANGUAGES: [&str; 10] = ["script", "python-script", "js", "ts", "rust", "c", "cpp", "zig", "go", "python"];
 const NAME: &str = "notify";
 /// After its code is unmapped, the daemon has this long to return the rest.
 const SETTLE: Duration = Duration::from_secs(1);
