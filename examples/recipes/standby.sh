@@ -851,10 +851,12 @@ check_journal_mode() {
   sudo sqlite3 -cmd '.timeout 30000' ${1@Q} 'PRAGMA journal_mode = WAL'"
 }
 
-# The kinds of database server that run here, also in containers.
+# The kinds of database server that run here, also in containers. A server whose directory is in DATA is copied with that.
 running_database_servers() {
-    { cat /proc/[0-9]*/comm 2>/dev/null || true; } |
-        sed -En 's/^(mariadb|mysql)d$/\1/p; s/^post(gres|master)$/postgresql/p; s/^mongod$/mongodb/p' | sort -u
+    local file
+    { grep -slxE 'mariadbd|mysqld|postgres|postmaster|mongod' /proc/[0-9]*/comm || true; } | while read -r file; do
+        is_in_data "$(readlink "${file%comm}cwd")" || cat "$file" 2>/dev/null || true
+    done | sed -E 's/^(mariadb|mysql)d$/\1/; s/^post(gres|master)$/postgresql/; s/^mongod$/mongodb/' | sort -u
 }
 
 # Each database of those servers, in the form that DATABASE takes, or only the kind if root cannot list them.
