@@ -452,6 +452,11 @@ pub struct Handler {
 }
 
 impl Handler {
+    /// Whether `other` is this section with another source.
+    pub fn differs_only_in_source(&self, other: &Self) -> bool {
+        self.source != other.source && *self == Self { source: self.source.clone(), ..other.clone() }
+    }
+
     /// Whether the section makes it a publisher. `None` if that is left to its component.
     pub fn publishes_by_section(&self) -> Option<bool> {
         let has_target = ["record", "floating_ip_id", "reserved_ip"].iter().any(|key| self.config.contains_key(*key));

@@ -15,7 +15,7 @@ pub type Ticket = u64;
 pub enum Takeover {
     /// The daemon has started, or the handler has another section.
     Load,
-    /// It got another component: by command, or because its watched file changed.
+    /// It got another component: by command, by a new file name, or because its watched file changed.
     Upgrade,
     /// It goes back to the version before.
     Rollback,
@@ -75,6 +75,8 @@ pub enum Request {
     Load,
     /// The handler's file may have changed.
     ReadFile,
+    /// Run the other file that a reload has named.
+    NewFile,
     /// Run the component that came with this command.
     Upgrade(Ticket, Consent),
     /// Run the component that waits for approval, if it is this one.
@@ -89,7 +91,7 @@ impl Request {
     pub(super) const fn ticket(&self) -> Option<Ticket> {
         match self {
             Self::Upgrade(ticket, _) | Self::Approve(ticket, _) | Self::Rollback(ticket) => Some(*ticket),
-            Self::Load | Self::ReadFile | Self::Revert(_) => None,
+            Self::Load | Self::ReadFile | Self::NewFile | Self::Revert(_) => None,
         }
     }
 
@@ -111,6 +113,13 @@ pub enum Event {
         found: Result<Option<Candidate>, Refusal>,
         /// What allows it to run.
         authority: Authority,
+    },
+    /// A reload has changed only the name of the handler's file. That is an upgrade, so the running version is the fallback.
+    NewFile {
+        /// The version in that file.
+        candidate: Candidate,
+        /// The entry of the earlier file, with the new name.
+        locked: Locked,
     },
     /// A reload or a rollout has just given the handler a section. Its version takes over at once, because the running
     /// one has the grants of the old section.

@@ -211,6 +211,13 @@ impl Lifecycle {
                     _ => cx.start(Task::Release { tidy: false }),
                 }
             }
+            Event::NewFile { candidate, locked } => {
+                self.interrupt();
+                // The same component keeps its probation, as when the config follows `picored handler upgrade`.
+                let request =
+                    if self.version() == Some(candidate.pin.sha256) { Request::Load } else { Request::NewFile };
+                self.on_prepared(cx, request, Ok(Some(candidate)), Authority::Lock(Ok(locked)));
+            }
             Event::Replaced { takeover: Takeover::Upgrade, found, authority } => {
                 self.interrupt();
                 self.on_prepared(cx, Request::ReadFile, found.map(Some).map_err(Refusal::Unfit), authority);
@@ -327,7 +334,7 @@ impl Lifecycle {
         Ok(Some(match request {
             Request::Load => return Ok(self.running().is_none().then_some(Origin::Section)),
             _ if self.is_signed => return Err(Refusal::signed(name)),
-            Request::ReadFile => Origin::File(self.file),
+            Request::ReadFile | Request::NewFile => Origin::File(self.file),
             Request::Upgrade(..) if handler.watch => {
                 let reason = format!("{name} runs what {source} holds, which is watched: put the component there");
                 return Err(Refusal::Conflict(reason));

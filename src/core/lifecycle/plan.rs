@@ -224,6 +224,7 @@ impl Lifecycle {
         let consent = match plan.request {
             Request::Upgrade(_, consent) => consent,
             Request::Approve(..) => Consent::Full,
+            Request::NewFile => Consent::SameRights,
             _ => Consent::None,
         };
         let (new, running, fallback) = (&candidate.pin, self.running(), locked.before.clone());

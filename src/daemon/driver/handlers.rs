@@ -12,6 +12,7 @@ use hyper::StatusCode;
 use picored_core::config::{Derived, Handler};
 use picored_core::lifecycle::{self, Authority, Event, Origin, Request, Takeover, Task, Ticket};
 use picored_core::node::{Input, Invocation};
+use picored_core::permissions::lock::Locked;
 use picored_core::types::event::{self, RunEnd, StopReason};
 use picored_core::types::name::HandlerName;
 use picored_core::types::role::Verification;
@@ -238,6 +239,14 @@ impl Driver {
         self.tell(Input::Version(name, Box::new(Event::Replaced { takeover, found, authority })));
     }
 
+    fn replace_file(&mut self, config: Handler, found: Found, locked: Locked) {
+        let name = config.name.clone();
+        let Some(slot) = self.handlers.slots.get_mut(&name) else { return };
+        slot.config = config;
+        let candidate = slot.offer(found);
+        self.tell(Input::Version(name, Box::new(Event::NewFile { candidate, locked })));
+    }
+
     /// Applies a reload. `found` has the version of each new or changed handler, or the reason why it has none yet. The
     /// signed components of the handlers in `withdrawn` stop at once.
     pub(super) fn reload_handlers(
@@ -260,6 +269,12 @@ impl Driver {
             let slot = self.handlers.slots.get(name).filter(|_| before.get(name).is_none());
             let has_only_new_bytes = slot.is_some_and(|slot| slot.config == *handler && slot.current.is_some());
             match found.remove(name) {
+                Some(Ok(found))
+                    if self.handlers.sections.get(name).is_none()
+                        && let Some(locked) = slot.and_then(|slot| slot.locked_for_new_file(handler, &found)) =>
+                {
+                    self.replace_file(handler.clone(), found, locked);
+                }
                 Some(found) if has_only_new_bytes => self.replace_handler(handler.clone(), found, Takeover::Upgrade),
                 Some(found) => self.replace_handler(handler.clone(), found, Takeover::Load),
                 None if is_withdrawn => {

@@ -125,8 +125,7 @@ impl Baseline {
         }
 
         // Until the reload is applied, runs have the old secrets. A move to another provider would send it the old token.
-        let is_same_section = *old == Handler { source: old.source.clone(), ..new.clone() };
-        let trial = match is_same_section && has_same_secrets {
+        let trial = match old.differs_only_in_source(new) && has_same_secrets {
             true => self.rehearse(&found.loaded).await?,
             false => inconclusive("other settings have changed together with the source"),
         };

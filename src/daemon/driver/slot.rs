@@ -89,6 +89,18 @@ impl Slot {
         Ok(locked)
     }
 
+    /// The same entry for the `new` section, if that only names another file and `found` needs no approval.
+    pub(super) fn locked_for_new_file(&self, new: &Handler, found: &Found) -> Option<Locked> {
+        let are_files = matches!([&self.config.source, &new.source], [Source::File(_), Source::File(_)]);
+        if !are_files || !self.config.differs_only_in_source(new) || self.current.is_none() || found.pin.is_none() {
+            return None;
+        }
+
+        versions::check_approved(&self.components, new, found).ok()?;
+        let locked = self.locked().ok().filter(|locked| locked.pinned.is_some())?;
+        Some(Locked { source: new.source.to_string(), source_sha256: found.source, held: None, ..locked })
+    }
+
     /// Refuses to approve a component that arrived before `config` required a signature of it.
     pub(super) fn check_signature(&self, config: &Config, request: &lifecycle::Request) -> Result<(), Refusal> {
         let lifecycle::Request::Approve(_, digest) = *request else { return Ok(()) };

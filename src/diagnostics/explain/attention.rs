@@ -334,8 +334,8 @@ fn differs_from_config(HandlerStatus { name, source, pinned, lock, .. }: &Handle
     let origin = origin.unwrap_or("an earlier component");
     let text = format!("{name} runs {origin} on {node}, but the config names {source}");
     let remedy = match lock.rolled_back {
-        Some(_) => "A newer component was rolled back. Change `source` to a version that works.",
-        None => "`picored handler sync` installs what the config names. To keep what runs, change `source`.",
+        Some(_) => "A newer component was rolled back. Name a version that works in the config.",
+        None => "`picored handler sync` installs what the config names. To keep what runs, name that in the config.",
     };
     ProblemKind::Component.about(name, text, remedy)
 }

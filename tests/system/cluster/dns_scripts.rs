@@ -175,6 +175,34 @@ async fn reload_says_why_a_publisher_in_a_new_file_was_not_rehearsed() {
 }
 
 #[tokio::test]
+async fn new_file_name_is_an_upgrade_with_a_probation() {
+    let (site, good) = (Site::cold(), "export default (event) => event.kind;");
+    let (better, broken) = (format!("{good} // new"), good.replace("event.kind", "evnt.kind"));
+    for (file, script) in [("v1.js", good), ("v2.js", &better), ("v3.js", &broken)] {
+        fs::write(site.path(file), script).unwrap();
+    }
+    let setup = with_engine(site.setup("web1", "127.0.0.1:0").handler("told", &site.path("v1.js"), ""));
+    let node = site.start(&setup);
+    said(&node, "reconcile").await;
+
+    // The config only follows the first upgrade, which must keep its fallback.
+    upgrade(&node, "told", better.into()).await.unwrap();
+    for (before, after) in [("v1.js", "v2.js"), ("v2.js", "v3.js")] {
+        let config = site.path("web1.toml");
+        fs::write(&config, fs::read_to_string(&config).unwrap().replace(before, after)).unwrap();
+        assert_eq!(node.reload(&[]).await.0, Some(0));
+    }
+
+    node.shows_handler("told", "a rollback", |it| it.upgrade.as_ref().is_some_and(|it| it.outcome == "rolled-back"))
+        .await;
+    runs(&node, good.as_bytes()).await;
+    stop(node).await;
+
+    let node = site.start(&site.setup("web1", "127.0.0.1:0").handler("told", &site.path("v3.js"), ""));
+    runs(&node, good.as_bytes()).await;
+}
+
+#[tokio::test]
 async fn reads_are_marked_only_with_their_own_flag() {
     let site = Site::new();
     let (laptop, url) = (Laptop::new(&site, "laptop"), api().origin());

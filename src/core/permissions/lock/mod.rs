@@ -265,8 +265,9 @@ impl Locked {
         }
         let file = if let Source::File(path) = source { path.display().to_string() } else { source.to_string() };
         Err(format!(
-            "{source} asks for more than the component before: {}. To allow that, type `picored handler upgrade {name} \
-             {file}` and approve it",
+            "{source} asks for more than the component before: {}. If it is for another provider, give the section a new \
+             `name`, so that it never gets the old token. Otherwise type `picored handler upgrade {name} {file}` and \
+             approve it",
             gains.join(", ")
         ))
     }
