@@ -74,6 +74,30 @@ fn servers_that_were_offline_tell_nobody_that_the_other_one_is_down() {
 }
 
 #[test]
+fn survivor_tells_the_webhook_of_a_second_outage_as_soon_as_the_chat() {
+    let mut net = with_receivers(1, 2, true);
+    net.visits.has_timeouts = true;
+
+    // web1 never learns that it was called dead, so both events have the same generation in their id.
+    let cuts = net.go_offline(&[0]);
+    net.run(30_000);
+    net.kill(1);
+    net.go_online(&[0], &cuts);
+    net.start(1);
+    net.run(120_000);
+    assert_eq!(downs(&net, 0), [1, 1]);
+
+    net.checks.unwitnessed.insert(1);
+    net.go_offline(&[0]);
+    net.run(40_000);
+
+    net.checks.unwitnessed.clear();
+    net.run_until("the chat hears of it", 20_000, |net| downs(net, 0)[0] == 2);
+    net.run(1500);
+    assert_eq!(downs(&net, 0), [2, 2]);
+}
+
+#[test]
 fn notice_that_times_out_after_the_uplink_is_back_leaves_no_warning() {
     for outage in (48..60).step_by(2) {
         let mut net = with_receivers(1, 2, true);

@@ -90,7 +90,10 @@ impl Scope {
                 _ => {
                     let mut event = site.event(pass, finding, kind, feed.stamp.step);
                     let is_repeated = !is_given_up && is_repeated(feed, finding, &event);
-                    if is_repeated && !is_settled {
+                    // No other node can know better than a survivor, which takes that member out of DNS at once. If it waited,
+                    // the member could return meanwhile, and the handler would miss the whole outage.
+                    let is_own_verdict = pass.cx.known.is_survivor && pass.quorum.given_up.contains(finding.member);
+                    if is_repeated && !is_settled && !is_own_verdict {
                         site.is_waiting = true;
                         continue;
                     }
