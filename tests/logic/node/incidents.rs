@@ -242,6 +242,22 @@ fn chat_that_was_broken_gets_the_current_state() {
 }
 
 #[test]
+fn followers_drop_a_refused_notice_once_the_leader_has_sent_it() {
+    let mut net = Net::with_chat(1, UNCHANGED);
+    let with_letters =
+        |net: &Net| (0..3).filter(|slot| net.node(*slot).status().handlers.iter().any(|it| it.dead > 0)).count();
+    net.handlers.chat_end = Some(RunEnd::Permanent("status 404".into()));
+    net.set_apps(2, false);
+    net.run(30_000);
+    assert_eq!(with_letters(&net), 3);
+
+    // The sender's own success hides its dead letter from the status.
+    net.handlers.chat_end = None;
+    assert_eq!(net.messages(90).len(), 1);
+    assert!(with_letters(&net) <= 1);
+}
+
+#[test]
 fn refused_message_does_not_silence_the_next_incident() {
     let mut net = Net::new(1);
     net.start_with_chat(0, |_, settings| settings.seeds.clear());

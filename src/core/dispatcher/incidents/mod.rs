@@ -394,6 +394,9 @@ impl Incidents {
             if self.notifiers.get(&handler.name).is_some_and(|it| it.replication.is_some()) {
                 self.update_replication(cx, scheduler, handler);
                 self.replicate(cx.known, handler, &mut scheduler.out);
+            } else if let Some(list) = self.notified.get(&ShortDigest::of_name(&handler.name)) {
+                // Each server tries a refused notice in turn. Only one of them gets to send it after the repair.
+                scheduler.settle_notices(&handler.name, Wall(list.epoch));
             }
         }
     }

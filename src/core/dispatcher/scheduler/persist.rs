@@ -13,6 +13,7 @@ use crate::dispatcher::scope::{backoff_of, has_place};
 use crate::dispatcher::stored_delivery::StoredDelivery;
 use crate::node::boundary::Output;
 use crate::types::event::{Event, EventKind, Outcome, RunEnd, StopReason};
+use crate::types::name::HandlerName;
 use crate::types::time::{Now, Wall};
 
 impl Scheduler {
@@ -91,6 +92,13 @@ impl Scheduler {
             (&it.handler, &it.app, it.outcome) == (&key.handler, &key.app, Outcome::Dead)
                 && is_delivered(&it.to_event())
         };
+        self.out.outputs(self.ledger.remove_dead(is_settled).into_iter().map(Output::Settled));
+    }
+
+    /// Removes the dead letters of a notifier that has reported the state at a later time.
+    pub(crate) fn settle_notices(&mut self, handler: &HandlerName, reported: Wall) {
+        let is_settled =
+            |it: &StoredDelivery| it.handler == *handler && it.event_id.starts_with("incident/") && it.time < reported;
         self.out.outputs(self.ledger.remove_dead(is_settled).into_iter().map(Output::Settled));
     }
 
