@@ -42,7 +42,7 @@ impl Publisher {
         let doubts = self.unconfirmed.values().map(|since| *since + Self::decided_within(known));
         let asked = self.unheard.values().filter_map(|it| it.asked);
         let asked = asked.map(|at| at + known.membership.probe_period());
-        let doubts = doubts.filter(|at| *at > looked);
+        let doubts = doubts.chain([self.awaits_site_until]).filter(|at| *at > looked);
         let compared = self.comparisons.values().filter_map(|comparison| comparison.poll_timeout());
         [self.governor.poll_timeout(), doubts.min(), asked.min(), compared.min()].into_iter().flatten().min()
     }
@@ -144,7 +144,31 @@ impl Publisher {
                 _ => {}
             }
         }
+        self.await_stopped_site(known, now, app, &mut claims);
         claims
+    }
+
+    /// Keeps a failing server from replacing the stopped one of two, until the site there has been asked.
+    ///
+    /// Only the daemon may be off. The site's answer would undo the change after seconds, but resolvers would cache it.
+    fn await_stopped_site(
+        &mut self,
+        known: &Known,
+        now: Instant,
+        app: &AppName,
+        claims: &mut BTreeMap<NodeName, AppHealth>,
+    ) {
+        let has_failing = claims.values().any(|claim| claim.standing == AppCondition::CheckFailed);
+        if !has_failing || self.governor.policy(app).is_some_and(|policy| policy.mode != Mode::All) {
+            return;
+        }
+
+        for (member, claim) in claims.iter_mut().filter(|(member, _)| self.governor.is_published(app, member)) {
+            if let Some(deadline) = known.stopped_site_deadline(member).filter(|deadline| now < *deadline) {
+                claim.is_running = true;
+                self.awaits_site_until = deadline;
+            }
+        }
     }
 
     /// Marks shared failures. The leader also hides the failed checks that it has not confirmed yet.
@@ -207,8 +231,8 @@ impl Publisher {
             let claims = known.view.claims(&app);
             self.adopt_with_policy(known, facts, time, &app, claims);
             self.governor.restart_recovery(&app, &known.settings.name, facts.awake_since);
-            let is_single = self.governor.policy(&app).is_some_and(|policy| policy.mode == Mode::Single);
-            if is_single && role == Role::Leads {
+            let mode = self.governor.policy(&app).map_or(Mode::All, |policy| policy.mode);
+            if mode != Mode::All && role == Role::Leads {
                 awaits_recorded |= self.reunion.keep_recorded(known, now, &mut self.governor, (&app, claims));
             }
             if self.position(role) != Position::Leader {
@@ -223,7 +247,7 @@ impl Publisher {
                 Role::Follows | Role::Waits => Cow::Borrowed(claims),
             };
             self.compare(known, role, time, &app, &mut claims);
-            if let Some(unusable) = facts.unusable.get(&app).filter(|_| is_single) {
+            if let Some(unusable) = facts.unusable.get(&app).filter(|_| mode == Mode::Single) {
                 claims.to_mut().iter_mut().for_each(|(member, claim)| claim.is_unusable = unusable.contains(member));
             }
             seen.push((app, claims));

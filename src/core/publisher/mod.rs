@@ -71,6 +71,8 @@ pub(crate) struct Publisher {
     unconfirmed: BTreeMap<NodeName, Instant>,
     /// Members that are down, and that a majority has given up.
     given_up: BTreeSet<NodeName>,
+    /// Until when the stopped one of two servers stays in place of this failing one, without an answer of its site.
+    awaits_site_until: Instant,
     /// Members that may return once they are heard.
     unheard: BTreeMap<NodeName, Unheard>,
     /// Whether the failed checks of each application are shared.

@@ -1,5 +1,5 @@
-//! In the `single` mode, two servers that could not reach each other may each have chosen itself. When they meet again, the one that
-//! is in the record stays, whichever of them leads. Otherwise visitors would move once more, and for good.
+//! In the modes `single` and `primary`, two servers that could not reach each other may each have chosen itself. When they meet
+//! again, the one that is in the record stays, whichever of them leads. Otherwise visitors would move once more, and for good.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -238,6 +238,26 @@ fn after_a_split_the_single_server_in_the_record_stays() {
 }
 
 #[test]
+fn failing_server_replaces_the_stopped_one_only_if_its_site_is_off_too() {
+    for (site, is_off) in [(equal as fn(u64) -> Net, false), (with_backup, false), (equal, true)] {
+        let mut net = site(2);
+        net.run(60_000);
+        net.set_apps(1, false);
+        net.run(90_000);
+        net.trace.lines.clear();
+
+        net.stop(0);
+        if is_off {
+            net.run_until("web2 is the last resort", 20_000, |net| net.record() == names([1]));
+        } else {
+            net.visits.replies.insert(published(0, 0)[0], Reply::Status(200));
+            net.run(60_000);
+            assert_no_writes(&net);
+        }
+    }
+}
+
+#[test]
 fn equal_survivor_of_a_full_split_corrects_the_record_at_its_next_reconcile() {
     for seed in seeds_with_variants(4, 2) {
         let mut net = equal(seed);
