@@ -328,11 +328,15 @@ fn absent(status: &Status) -> impl Iterator<Item = &MemberStatus> {
 
 /// Without this assurance, people do not dare to run `picored forget` during a power cut.
 const REJOIN: &str = "A forgotten server joins again by itself when it starts.";
+const WAITS_BRIEFLY: &str =
+    "changes nothing yet. It waits briefly for the other server, and then acts alone if its witness answers.";
 
 fn no_majority(status: &Status) -> Option<String> {
     let Status { node, known_size: size, members, unseen, .. } = status;
     let seen = seen(status);
     let counts = format!("{node} sees {seen} of {}", plural(*size, "server"));
+    let may_act_alone = *size == 2 && status.witness.as_ref().is_some_and(|it| it.state != state::Health::Down);
+
     match status.state {
         _ if status.quorum => None,
         // A first server has no seeds, and listens for a moment before it starts a cluster.
@@ -348,6 +352,7 @@ fn no_majority(status: &Status) -> Option<String> {
         state::Node::Joining if unseen.is_empty() => {
             Some(format!("{counts}; changes nothing until one of its seeds answers."))
         }
+        state::Node::Joining if may_act_alone => Some(format!("{counts}; {WAITS_BRIEFLY}")),
         state::Node::Joining => Some(format!(
             "{counts}; changes nothing until it finds another one. If you know that the others are switched off, run {}. \
              {REJOIN}",
@@ -371,9 +376,7 @@ fn no_majority(status: &Status) -> Option<String> {
                 forget(status)
             ))
         }
-        _ if *size == 2 && status.witness.as_ref().is_some_and(|it| it.state != state::Health::Down) => Some(format!(
-            "{counts}; changes nothing yet. It waits briefly for the other server, and then acts alone if its witness answers."
-        )),
+        _ if may_act_alone => Some(format!("{counts}; {WAITS_BRIEFLY}")),
         _ if *size == 2 && status.witness.is_some() => Some(format!(
             "{counts}; changes nothing while its witness does not answer. Check the network of this server. If the other \
              server is switched off, run {}. {REJOIN}",

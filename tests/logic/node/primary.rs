@@ -170,7 +170,9 @@ fn restart_of_all_servers_adds_no_replica_while_the_primary_stays_off() {
         (0..3).for_each(|machine| net.kill(machine));
         net.run(5000);
         (1..3).for_each(|machine| net.boot(machine));
-        assert_eq!(net.messages(120).len(), 2, "web1 is down, and there is no primary");
+        let down = "www is down on web1: the server is unreachable. web1 is still in DNS (www.example.org): no server is \
+                    healthy, and a record is never emptied.";
+        assert_eq!(net.messages(120), [NO_PRIMARY, down]);
         assert_eq!((net.record(), net.roles(2)), (names([0]), ["", "", "web2 web3"].map(String::from)));
         net.promote(1);
         let all_clear = "All clear: web2 is the only primary of www. www.example.org has web2.";
@@ -267,4 +269,32 @@ fn protection_says_who_must_promote() {
         assert_eq!(answer.state, Protection::Protected);
         assert!(status.problems.is_empty(), "{:?}", status.problems);
     }
+}
+
+#[test]
+fn new_primary_of_two_stays_if_the_former_one_passes_its_check_just_after_a_split() {
+    for (former, pause) in [(0, 0), (1, 0), (0, 3000), (1, 3000)] {
+        let mut net = crate::survivor::site(1, 2, &[], Mode::Primary, true);
+        net.promote(former);
+        net.run(30_000);
+        net.isolate(0);
+        net.run(20_000);
+        net.promote(1 - former);
+        net.run(20_000);
+        assert_eq!(net.record(), names([1 - former]));
+
+        net.mend_all();
+        net.run(pause);
+        net.set_apps(former, true);
+        net.run(30_000);
+        assert_eq!(net.record(), names([1 - former]));
+    }
+}
+
+#[test]
+fn alert_warns_of_a_second_primary_if_only_the_daemon_may_be_off() {
+    let mut net = database(1, 3);
+    net.stop(0);
+    let alert = net.messages(60).pop().unwrap();
+    assert!(alert.contains("web1 no longer runs picored, and may still be the primary. Check that first."), "{alert}");
 }

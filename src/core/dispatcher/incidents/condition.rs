@@ -107,6 +107,9 @@ impl<'a> Condition<'a> {
                 Obstacle::Failure(&failure.reason)
             } else if records.iter().all(|it| it.is_disabled(known, server)) {
                 Obstacle::Disabled
+            } else if is_role && known.view.claims(app).values().all(|it| it.standing.has_failed()) {
+                // No gate lists a primary that this node has not seen since its start, but no replica replaces it either.
+                Obstacle::Gate(Gate::NeverEmpty)
             } else {
                 Obstacle::Pending
             }

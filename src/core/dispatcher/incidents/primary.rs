@@ -10,6 +10,7 @@ use super::subject::Subject;
 use super::turns::is_part_of_turn;
 use super::wording;
 use crate::cluster::app_health::AppCondition;
+use crate::dispatcher::facts::Context;
 use crate::types::name::AppName;
 
 /// For how long a switchover may leave an application with no primary, or with two.
@@ -63,7 +64,22 @@ impl Assessment<'_> {
             _ => format!("{update}{app} has more than one primary: its check passes on {names}."),
         };
         let text = if records.is_empty() { text } else { format!("{text} {}.", wording::contents(known, &records)) };
-        let advice = if change.is_failure && passing.is_empty() { TAKE_OVER } else { "" };
-        Some(change.notice(&(text + advice)))
+        let advice = if change.is_failure && passing.is_empty() { self.advice(app) } else { String::new() };
+        Some(change.notice(&(text + &advice)))
+    }
+
+    /// What to do while `app` has no primary. Whoever takes over from one that is merely unwatched gets two.
+    fn advice(&self, app: &AppName) -> String {
+        let Context { known, facts, .. } = self.cx;
+        let mut published =
+            known.view.claims(app).iter().filter(|(server, _)| facts.governor.is_published(app, server));
+        let Some((server, claim)) = published.find(|(_, claim)| claim.standing == AppCondition::TakenOut) else {
+            return TAKE_OVER.to_owned();
+        };
+
+        let state = if claim.is_running { "is in maintenance" } else { "no longer runs picored" };
+        format!(
+            " {server} {state}, and may still be the primary. Check that first. If it is down, somebody must take over."
+        )
     }
 }

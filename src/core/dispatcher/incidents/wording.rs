@@ -1,11 +1,12 @@
 //! The sentences of a notice, and the attributes that give handlers the same facts.
 
+use std::collections::BTreeSet;
+
 use super::condition::{Cause, Condition, Health, Obstacle};
 use crate::cluster::known::Known;
 use crate::dispatcher::facts::Context;
 use crate::dispatcher::records::Records;
 use crate::dispatcher::records::UNPROVEN;
-use crate::protocol::receipt::Members;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::Endpoint;
 use crate::types::text::{list, shorten};
@@ -178,10 +179,16 @@ pub(super) fn servers(names: &[&NodeName]) -> String {
 pub(super) fn contents(known: &Known, records: &[&Records<'_>]) -> String {
     let content = |records: &&Records<'_>| {
         let (names, verb) = (names(&[records]), if records.names.len() == 1 { "has" } else { "have" });
-        match confirmed(known, records).filter(|servers| !servers.is_empty()) {
-            Some(confirmed) => format!("{names} {verb} {}", servers(&confirmed)),
-            None if records.published().is_some_and(Members::is_empty) => format!("{names} {verb} the fallback"),
-            None => format!("{names} {verb} been updated"),
+        // After a power cut, the record may have a server that this node has not seen since.
+        let remembered = known.remembered.iter().map(|(name, _)| name);
+        let unseen =
+            remembered.filter(|it| !known.view.members().contains_key(*it) && records.has(known, it) == Some(true));
+        let listed: BTreeSet<_> = confirmed(known, records).into_iter().flatten().chain(unseen).collect();
+
+        match records.published() {
+            _ if !listed.is_empty() => format!("{names} {verb} {}", servers(&Vec::from_iter(listed))),
+            Some(published) if published.is_empty() => format!("{names} {verb} the fallback"),
+            _ => format!("{names} {verb} been updated"),
         }
     };
     let more = (records.len() > MAX_RECORDS).then(|| format!("{} more records", records.len() - MAX_RECORDS));
