@@ -13,6 +13,7 @@ mod accuracy;
 mod alerts;
 mod controls;
 mod dns_watch;
+mod drills;
 mod events;
 mod files;
 mod firewalls;
