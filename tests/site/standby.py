@@ -157,6 +157,13 @@ def mistakes(site: Site) -> None:
     refuses(server, SET_UP, f"passes without {site.service}")
     refuses(site.standby, SET_UP, "that server has the data")
 
+    # A database server whose directory is in DATA needs no dump, so the setup gets as far as before.
+    server.run("cp /bin/sleep /srv/postgres")
+    for directory, reason in [("/srv", "DATABASE=none"), ("$DATA", "passes without")]:
+        server.run(f". /etc/standby.conf; systemd-run --unit database --working-directory {directory} /srv/postgres 600")
+        refuses(server, SET_UP, reason)
+        server.run("systemctl stop database")
+
     relay = "[Service]\nExecStart=/lib/systemd/systemd-socket-proxyd 127.0.0.1:443\n"
     for each in site.reader.servers:
         each.write("/etc/systemd/system/relay.service", relay)
