@@ -68,7 +68,7 @@ impl Assessment<'_> {
         Some(change.notice(&(text + &advice)))
     }
 
-    /// What to do while `app` has no primary. Whoever takes over from one that is merely unwatched gets two.
+    /// What to do while `app` has no primary. A takeover while only picored is stopped would create a second primary.
     fn advice(&self, app: &AppName) -> String {
         let Context { known, facts, .. } = self.cx;
         let mut published =
