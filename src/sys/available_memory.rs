@@ -26,6 +26,11 @@ fn available_under(root: &Path, free_ram: u64, free_swap: u64) -> Option<u64> {
     if let Some(own) = memberships.lines().find_map(|line| line.strip_prefix("0::/")) {
         limits.extend(Path::new(own).ancestors().filter_map(|path| of_cgroup(&cgroups.join(path), free_swap)));
     }
+    if let Some((_, own)) = memberships.lines().find_map(|line| line.split_once(":memory:/")) {
+        // A container sees its own cgroup at the root, although the line has the host's path.
+        let controller = cgroups.join("memory");
+        limits.extend(Path::new(own).ancestors().find_map(|path| of_cgroup_v1(&controller.join(path), free_swap)));
+    }
     limits.into_iter().min()
 }
 
@@ -36,6 +41,14 @@ fn of_cgroup(cgroup: &Path, free_swap: u64) -> Option<u64> {
     let used = number("memory.current")?.saturating_sub(page_cache(cgroup)?);
     let swap = number("memory.swap.max").map_or(free_swap, |max| max.min(free_swap));
     Some(limit.saturating_sub(used) + swap)
+}
+
+/// Version 1 reports the tightest limit of a cgroup and its ancestors, or a huge number if there is none.
+fn of_cgroup_v1(cgroup: &Path, free_swap: u64) -> Option<u64> {
+    let stat = cgroup.join("memory.stat");
+    let limit = field(&stat, "hierarchical_memory_limit ")?;
+    let used = field(&stat, "total_rss ")?;
+    Some(limit.saturating_sub(used).saturating_add(free_swap))
 }
 
 fn page_cache(cgroup: &Path) -> Option<u64> {
@@ -53,6 +66,9 @@ fn field(path: &Path, prefix: &str) -> Option<u64> {
 mod tests {
     use super::*;
 
+    const V1_UNLIMITED: &str = "hierarchical_memory_limit 9223372036854771712\ntotal_rss 1000\n";
+    const V1_FULL_OF_CACHE: &str = "hierarchical_memory_limit 900\ntotal_cache 800\ntotal_rss 100\ntotal_rss_huge 0\n";
+
     #[test]
     fn tightest_limit_counts_with_its_cache_and_swap() {
         let root = tempfile::tempdir().unwrap();
@@ -67,6 +83,10 @@ mod tests {
             ("sys/fs/cgroup/slice/memory.max", "2000\n", Some(1607)),
             ("sys/fs/cgroup/slice/memory.high", "1000\n", Some(607)),
             ("sys/fs/cgroup/slice/memory.swap.max", "0\n", Some(600)),
+            ("proc/self/cgroup", "4:memory:/service\n0::/\n", Some(4103)),
+            ("sys/fs/cgroup/memory/memory.stat", V1_UNLIMITED, Some(4103)),
+            ("sys/fs/cgroup/memory/memory.stat", "hierarchical_memory_limit 3000\ntotal_rss 1000\n", Some(2007)),
+            ("sys/fs/cgroup/memory/service/memory.stat", V1_FULL_OF_CACHE, Some(807)),
         ] {
             let path = root.path().join(path);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
