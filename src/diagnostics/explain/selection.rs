@@ -71,23 +71,14 @@ pub(super) fn primary_alarms<'a>(status: &'a Status, app: Option<&'a str>) -> im
             0 | 1 => None,
             _ => Some(format!("{app} has more than one primary: its check passes on {}.", list(&primaries, MAX_NAMES))),
         };
-        let advice = match servers.iter().find(|it| it.wanted && it.is_planned()) {
-            Some(former) if primaries.is_empty() => check_first(former, app),
-            _ => format!("Make exactly one server the primary of {app}."),
+        // If only picored is stopped or unreachable on the primary, a takeover would create a second one.
+        let advice = match primaries.len() {
+            0 => "Check whether the last primary still accepts writes. Only if it does not, make another server",
+            _ => "Make exactly one server",
         };
-        Some(ProblemKind::Primary.about(app, text?, format!("{advice} For a standby, see `picored help standby`.")))
+        let remedy = format!("{advice} the primary of {app}. For a standby, see `picored help standby`.");
+        Some(ProblemKind::Primary.about(app, text?, remedy))
     })
-}
-
-/// The advice while the published server is out of service on purpose. Its application may still accept writes, so a takeover
-/// would create a second primary.
-fn check_first(former: &Standing, app: &str) -> String {
-    let server = &former.member;
-    let state = if former.state == state::Member::Left { "no longer runs picored" } else { "is in maintenance" };
-    format!(
-        "{server} {state}, and may still be the primary. Check that first. If it is down, make another server the primary \
-         of {app}."
-    )
 }
 
 /// What is wrong with the settings, and what to do.
@@ -209,20 +200,17 @@ mod tests {
     }
 
     #[test]
-    fn takeover_is_urged_only_if_the_primary_has_failed() {
-        for (member, app, advice) in [
-            ("left", "up", "web1 no longer runs picored, and may still be the primary."),
-            ("alive", "maintenance", "web1 is in maintenance, and may still be the primary."),
-            ("down", "up", "Make exactly one server the primary"),
-            ("alive", "down", "Make exactly one server the primary"),
-        ] {
+    fn takeover_is_advised_only_after_a_look_at_the_last_primary() {
+        let remedy = |status: &Status| primary_alarms(status, None).next().unwrap().remedy;
+        for state in ["left", "down"] {
             let mut status = with_replica();
-            status.members[0].state = member.into();
-            status.members[0].apps[0].state = app.into();
-
-            let alarm = primary_alarms(&status, None).next().unwrap();
-            assert!(alarm.remedy.starts_with(advice), "{member}, {app}: {alarm:?}");
+            status.members[0].state = state.into();
+            assert!(remedy(&status).starts_with("Check whether the last primary still accepts writes."), "{state}");
         }
+
+        let mut status = with_replica();
+        status.members[1].apps[0].state = "up".into();
+        assert!(remedy(&status).starts_with("Make exactly one server the primary of www."));
     }
 
     #[test]
