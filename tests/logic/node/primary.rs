@@ -12,7 +12,8 @@ use crate::turns::site;
 
 const SILENCE: [&str; 0] = [];
 const NO_PRIMARY: &str = "www has no primary: no server in service passes its check. www.example.org has web1. \
-                          Unless a standby is promoted automatically, somebody must take over: picored promotes none.";
+                          Check whether the last primary still accepts writes. If it does not, and no standby is \
+                          promoted automatically, somebody must take over: picored promotes none.";
 
 /// `count` servers with a notifier and a rolling deploy. The first one is the primary.
 fn database(seed: u64, count: usize) -> Net {
@@ -296,5 +297,18 @@ fn alert_warns_of_a_second_primary_if_only_the_daemon_may_be_off() {
     let mut net = database(1, 3);
     net.stop(0);
     let alert = net.messages(60).pop().unwrap();
-    assert!(alert.contains("web1 no longer runs picored, and may still be the primary. Check that first."), "{alert}");
+    assert!(alert.contains("web1 no longer runs picored. Check whether the last primary still accepts"), "{alert}");
+}
+
+#[test]
+fn each_alert_about_an_unreachable_primary_asks_for_a_check_before_a_takeover() {
+    let mut net = database(1, 3);
+    net.isolate(0);
+
+    let mut alerts = net.messages(120);
+    alerts.retain(|alert| alert.contains("take over"));
+    assert!(!alerts.is_empty());
+    for alert in alerts {
+        assert!(alert.contains("Check whether the last primary still accepts writes. If it does not"), "{alert}");
+    }
 }

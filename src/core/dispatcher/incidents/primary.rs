@@ -16,7 +16,9 @@ use crate::types::name::AppName;
 /// For how long a switchover may leave an application with no primary, or with two.
 const MAX_SWITCHOVER: Duration = Duration::from_secs(30);
 
-const TAKE_OVER: &str = " Unless a standby is promoted automatically, somebody must take over: picored promotes none.";
+/// If only picored is stopped or unreachable on the primary, a takeover would create a second one.
+const TAKE_OVER: &str = " Check whether the last primary still accepts writes. If it does not, and no standby is \
+                         promoted automatically, somebody must take over: picored promotes none.";
 
 impl Assessment<'_> {
     /// A sentence for the death of the only primary, to be appended to another. Empty for any other condition.
@@ -68,7 +70,7 @@ impl Assessment<'_> {
         Some(change.notice(&(text + &advice)))
     }
 
-    /// What to do while `app` has no primary. A takeover while only picored is stopped would create a second primary.
+    /// What to do while `app` has no primary.
     fn advice(&self, app: &AppName) -> String {
         let Context { known, facts, .. } = self.cx;
         let mut published =
@@ -78,8 +80,6 @@ impl Assessment<'_> {
         };
 
         let state = if claim.is_running { "is in maintenance" } else { "no longer runs picored" };
-        format!(
-            " {server} {state}, and may still be the primary. Check that first. If it is down, somebody must take over."
-        )
+        format!(" {server} {state}.{TAKE_OVER}")
     }
 }
