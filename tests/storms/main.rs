@@ -29,7 +29,11 @@ mod known;
 mod largest;
 mod leader;
 mod life;
+mod membership;
 mod mixed;
+#[expect(dead_code, unused_imports, reason = "the scenarios of the first tier use the rest")]
+#[path = "../logic/node/net.rs"]
+mod net;
 mod newcomer;
 mod oracle;
 mod outage;

@@ -5,31 +5,10 @@ use std::time::Duration;
 use picored_core::config::Profile;
 use picored_core::node::{Notice, Settings};
 use picored_core::types::event::EventKind;
-use picored_sim::{Line, What};
+use picored_sim::What;
 use rand::RngExt;
 
 use crate::net::{Net, node_name, seeds};
-use crate::seeds::all_seeds;
-
-fn renewals(net: &Net) -> Vec<usize> {
-    let renewed = |line: &&Line| matches!(line.what, What::Notice(Notice::Rejoined { .. }));
-    net.lines().filter(renewed).map(|line| line.machine.unwrap()).collect()
-}
-
-#[test]
-fn a_slow_node_marks_nobody_down_and_rarely_rejoins() {
-    for seed in seeds(1) {
-        let (mut net, slow) = (Net::settled(seed, 5), seed as usize % 5);
-        net.set_slow(slow, Duration::from_secs(3));
-        net.run(3_600_000);
-        let name = node_name(slow).to_string();
-        let wrong: Vec<_> =
-            net.events(EventKind::MemberDown).into_iter().filter(|(_, member)| *member != name).collect();
-        assert_eq!(wrong, []);
-        let renewals = renewals(&net);
-        assert!(renewals.len() <= 4 && renewals.iter().all(|node| *node == slow), "{renewals:?}");
-    }
-}
 
 #[test]
 fn a_node_without_cpu_time_marks_nobody_down() {
@@ -68,35 +47,6 @@ fn an_outage_of_two_and_a_half_seconds_is_no_failure() {
     assert!(!refuted.is_empty(), "a long suspicion is reported");
     assert!(refuted.iter().all(|it| it.suspected_ms > Some(1000) && it.verdict.is_none()), "{refuted:?}");
     assert!(refuted.iter().any(|it| !it.accusers.is_empty()), "with the nodes that suspected it: {refuted:?}");
-}
-
-/// How many milliseconds after a kill all nodes know.
-fn detection(seed: u64, nodes: usize) -> u64 {
-    let mut net = Net::settled(seed, nodes);
-    let pause = net.rng().random_range(0..5_000);
-    net.run(pause);
-    net.trace.lines.clear();
-    let start = net.ms();
-    net.kill(seed as usize % nodes);
-    net.run_until("all know", 60_000, |net| net.events(EventKind::MemberDown).len() == nodes - 1);
-    net.ms() - start
-}
-
-#[test]
-fn dead_members_are_detected_in_time() {
-    for (nodes, count, median) in [(2, 40, 5_200), (3, 40, 5_400), (5, 30, 5_600), (10, 15, 5_900), (30, 3, 7_900)] {
-        let mut times: Vec<_> = all_seeds(count).into_iter().map(|seed| (detection(seed, nodes), seed)).collect();
-        times.sort_unstable();
-        let at = |share: usize| times[(times.len() - 1) * share / 100].0;
-        // One in several hundred is probed by no node for six seconds. That is the chance that SWIM leaves.
-        let (middle, most, worst) = (at(50), at(99), at(100));
-        let is_good = middle <= median && most <= 10_000 && worst <= 12_000;
-        let seed = times[times.len() - 1].1;
-        assert!(
-            is_good,
-            "{nodes} nodes: {middle} ms, 99 of 100 {most} ms, at worst {worst} ms, with PICORED_SEED={seed}"
-        );
-    }
 }
 
 #[test]

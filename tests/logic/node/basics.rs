@@ -1,14 +1,14 @@
 //! Membership, node states and deliveries in the simplest cases.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use picored_core::config::{App, Handler, MAX_APPS, MAX_HANDLERS, Seed};
+use picored_core::config::Seed;
 use picored_core::node::{Input, Notice};
 use picored_core::protocol::envelope::ClusterKey;
 use picored_core::types::event::{EventKind, Outcome, RunEnd};
-use picored_core::types::name::{AppName, ClusterName, HandlerName, MAX_LEN, NodeName};
-use picored_sim::{Datagram, Tcp, What};
+use picored_core::types::name::ClusterName;
+use picored_sim::{Datagram, What};
 
 use crate::net::{Net, address, node_name, seeds, wanted, www};
 
@@ -27,39 +27,6 @@ fn nodes_find_each_other_and_share_their_states() {
             net.run_until("all see all up", 10_000, |net| net.all_see_up(count));
         }
     }
-}
-
-#[test]
-fn the_longest_names_and_largest_node_states_get_through() {
-    const NODES: usize = 10;
-    let mut net = Net::new(1);
-    for slot in 0..NODES {
-        let mut settings = net.settings(slot);
-        settings.name = NodeName::new(&format!("{slot}{}", "x".repeat(MAX_LEN - 1))).unwrap();
-        let handler = settings.handlers[0].clone();
-        settings.handlers.extend(
-            (1..MAX_HANDLERS).map(|index| Handler {
-                name: HandlerName::new(&format!("handler{index}")).unwrap(),
-                ..handler.clone()
-            }),
-        );
-        let publish = |index: u16| IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, slot as u16, index]);
-        settings.apps[0].publish = (0..8).map(publish).collect();
-        // One good check is enough, and comes within a second.
-        settings.apps[0].rise = 1;
-        let first = settings.apps[0].clone();
-        settings.apps.extend((1..MAX_APPS).map(|index| App {
-            name: AppName::new(&format!("{index}{}", "x".repeat(MAX_LEN - 2))).unwrap(),
-            ..first.clone()
-        }));
-        if slot == NODES - 1 {
-            // The last one is a newcomer.
-            net.run_until("all see all up", 10_000, |net| net.all_see_up(slot));
-        }
-        net.start_as(slot, settings);
-    }
-    net.run_until("it has joined", 1000, |net| net.node(NODES - 1).is_joined());
-    net.run_until("all see all up", 5000, |net| net.all_see_up(NODES));
 }
 
 #[test]
@@ -235,40 +202,6 @@ fn a_late_joiner_has_the_full_state() {
         assert!(net.ms() - start <= 2000);
         let known = net.node(10).status().members.iter().filter(|member| member.apps.len() == 1).count();
         assert_eq!(known, 11, "joined means: it holds all that the others hold");
-    }
-}
-
-#[test]
-fn a_large_cluster_exchanges_in_parts() {
-    let mut net = Net::new(1);
-    for slot in 0..80 {
-        net.start(slot);
-        net.run(50);
-    }
-    net.run_until("all see all up", 120_000, |net| net.all_see_up(80));
-    net.trace.lines.clear();
-    net.start(80);
-    net.run_until("joined", 5000, |net| net.node(80).is_joined());
-    assert_eq!(net.node(80).status().members.iter().filter(|member| member.apps.len() == 1).count(), 81);
-}
-
-#[test]
-fn lost_gossip_is_found_by_comparing_a_few_hashes() {
-    for (seed, fate) in [(1, Tcp::Open), (2, Tcp::Refused), (3, Tcp::Ignored)] {
-        let (mut net, many) = (Net::settled(seed, 40), 40);
-        net.network.tcp = fate;
-        net.set_apps(9, false);
-        net.run_until("its owner knows", 30_000, |net| !net.events(EventKind::AppDown).is_empty());
-        // One node hears nothing until the news is old, but not for long enough to count as dead.
-        net.cut((0..many).filter(|slot| *slot != 5).map(|slot| (slot.min(5), slot.max(5))));
-        net.run(3200);
-        net.mend_all();
-        net.run_until("it knows as well", 70_000, |net| net.events(EventKind::AppDown).len() == many);
-        assert_eq!(net.events(EventKind::MemberDown), []);
-        let sent = net.network.traffic.datagrams;
-        net.run(60_000);
-        let per_node = (net.network.traffic.datagrams - sent) as f64 / many as f64 / 60.0;
-        assert!(per_node < 5.0, "at rest {per_node} datagrams a node and second");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Scenarios for each feature of a node, on the simulator. The tests in `../cluster` draw their faults instead.
+//! Scenarios for each feature of a node, on the simulator. The tests in `tests/storms` draw their faults instead.
 //!
 //! A failing test prints what happened, and the command that replays its seed.
 
