@@ -3,7 +3,7 @@
 //! The page cache and free swap count, because the kernel uses both before it kills anything.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The bytes that the machine and all cgroups above this process have left. `None` if the system does not say.
 pub(crate) fn available_memory() -> Option<u64> {
@@ -28,7 +28,7 @@ fn available_under(root: &Path, free_ram: u64, free_swap: u64) -> Option<u64> {
     }
     if let Some((_, own)) = memberships.lines().find_map(|line| line.split_once(":memory:/")) {
         // A container sees its own cgroup at the root, although the line has the host's path.
-        let controller = cgroups.join("memory");
+        let controller = v1_mount_point(root).unwrap_or_else(|| cgroups.join("memory"));
         limits.extend(Path::new(own).ancestors().find_map(|path| of_cgroup_v1(&controller.join(path), free_swap)));
     }
     limits.into_iter().min()
@@ -41,6 +41,20 @@ fn of_cgroup(cgroup: &Path, free_swap: u64) -> Option<u64> {
     let used = number("memory.current")?.saturating_sub(page_cache(cgroup)?);
     let swap = number("memory.swap.max").map_or(free_swap, |max| max.min(free_swap));
     Some(limit.saturating_sub(used) + swap)
+}
+
+/// Where the memory controller of version 1 is mounted. Systems without systemd choose their own place.
+fn v1_mount_point(root: &Path) -> Option<PathBuf> {
+    let mounts = fs::read_to_string(root.join("proc/self/mounts")).ok()?;
+    // A later mount can hide an earlier one.
+    for line in mounts.lines().rev() {
+        let fields: Vec<_> = line.split(' ').collect();
+        let [_, path, "cgroup", options, ..] = fields[..] else { continue };
+        if options.split(',').any(|option| option == "memory") {
+            return Some(root.join(path.trim_start_matches('/')));
+        }
+    }
+    None
 }
 
 /// Version 1 reports the tightest limit of a cgroup and its ancestors, or a huge number if there is none.
@@ -87,6 +101,8 @@ mod tests {
             ("sys/fs/cgroup/memory/memory.stat", V1_UNLIMITED, Some(4103)),
             ("sys/fs/cgroup/memory/memory.stat", "hierarchical_memory_limit 3000\ntotal_rss 1000\n", Some(2007)),
             ("sys/fs/cgroup/memory/service/memory.stat", V1_FULL_OF_CACHE, Some(807)),
+            ("cgroup/service/memory.stat", "hierarchical_memory_limit 500\ntotal_rss 100\n", Some(807)),
+            ("proc/self/mounts", "none /cgroup cgroup rw,memory 0 0\nnone /cpu cgroup rw,cpu 0 0\n", Some(407)),
         ] {
             let path = root.path().join(path);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
