@@ -87,6 +87,10 @@ pub(crate) struct Machine {
     pub(crate) recorder: Recorder,
     /// When its program last had a timeout.
     pub(crate) last_called: Instant,
+    /// The splits that its node had counted then.
+    pub(crate) splits: u8,
+    /// For how long its program has run since it was last online.
+    pub(crate) offline_for: Duration,
     /// The writes that the disk has refused. The program repeats them until they work.
     pub(crate) refused: Vec<Write>,
     /// The answers to the writes that a stalled disk has not finished.
@@ -167,6 +171,8 @@ impl Machine {
             disk: Disk::default(),
             recorder: Recorder::default(),
             last_called: Instant::default(),
+            splits: 0,
+            offline_for: Duration::ZERO,
             refused: Vec::new(),
             stalled: Vec::new(),
             writes_until: Instant::default(),

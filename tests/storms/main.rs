@@ -55,6 +55,7 @@ mod troubles;
 mod turns;
 mod two;
 mod uptime;
+mod uptime_in_splits;
 mod uptime_of_two;
 mod visitors;
 mod world;

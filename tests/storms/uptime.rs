@@ -14,7 +14,7 @@ use crate::setting::{length, secs, seeds, settled};
 use crate::turns::with_turns;
 
 /// Three servers with a chat, visitors and a TTL of a minute.
-fn site_with(seed: u64, change: impl FnOnce(&mut Template)) -> Simulation {
+pub(crate) fn site_with(seed: u64, change: impl FnOnce(&mut Template)) -> Simulation {
     let mut template = with_turns(Template::website());
     template.handlers.truncate(2);
     template.handlers[0].config.insert("ttl".into(), "60".into());
@@ -26,7 +26,7 @@ fn site_with(seed: u64, change: impl FnOnce(&mut Template)) -> Simulation {
     simulation
 }
 
-fn site() -> Simulation {
+pub(crate) fn site() -> Simulation {
     site_with(1, |_| {})
 }
 
@@ -38,13 +38,13 @@ fn break_app(simulation: &mut Simulation, machine: usize, seconds: u64) {
 }
 
 /// In seconds of all visits.
-fn reported_loss(report: &Report) -> f64 {
+pub(crate) fn reported_loss(report: &Report) -> f64 {
     let total = report.apps[0].site.as_ref().unwrap().total;
     (total.failed_ms + total.planned_ms) as f64 / 1e3
 }
 
 #[track_caller]
-fn loss_matches(simulation: &Simulation) {
+pub(crate) fn loss_matches(simulation: &Simulation) {
     let (reported, lost) = (reported_loss(&simulation.uptime(0)), simulation.lost_visits());
     assert!(lost > 5.0 && (reported / lost - 1.0).abs() < 0.1, "{reported} s reported, {lost} s lost");
 }
@@ -68,7 +68,7 @@ pub(crate) fn range(report: &Report) -> Bounds {
 
 /// The visitors' loss lies in the range of each running server. Returns the most that the seen time alone omits, in seconds.
 #[track_caller]
-fn range_has_the_truth(simulation: &Simulation, name: &str) -> f64 {
+pub(crate) fn range_has_the_truth(simulation: &Simulation, name: &str) -> f64 {
     let omitted = (0..3).filter(|machine| simulation.runs(*machine)).map(|machine| {
         let (report, lost) = (simulation.uptime(machine), simulation.lost_visits());
         let Bounds { min, max, unknown_ms } = range(&report);

@@ -114,6 +114,7 @@ impl Local {
             work: None,
             warnings: Default::default(),
             drills: Vec::new(),
+            splits: 0,
             survivor_rule: self.survivor_rule(known),
             local_health: LocalHealth::Working,
             holding: Self::holding_tags(known),

@@ -367,6 +367,7 @@ impl Node {
         self.announce_drills(now);
         self.review_protection(now);
         self.dispatcher(now, |it, cx| it.incidents.tick(cx, &it.records, &mut it.scheduler));
+        self.dispatcher(now, |it, cx| it.guards.follow_isolation(cx.known, now.at, &mut it.scheduler.out));
         self.dispatcher.records.forget_removed_failures(&self.known);
         self.dispatcher.feeds.tick();
         self.update_exposures(now);

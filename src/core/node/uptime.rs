@@ -40,6 +40,11 @@ impl Node {
         self.dispatcher.guards.silent_activity()
     }
 
+    /// How often this node has had no majority although it was online. The number wraps around.
+    pub const fn splits(&self) -> u8 {
+        self.dispatcher.guards.splits()
+    }
+
     /// The members that this node knows only by their names.
     pub(crate) fn unseen_members(&self) -> BTreeSet<&NodeName> {
         let mut unseen = self.unseen();

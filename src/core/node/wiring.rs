@@ -389,6 +389,7 @@ impl Node {
             rollouts: self.rollouts.digest(),
             warnings: self.dispatcher.incidents.own_warnings.current,
             drills: self.announced_drills.clone(),
+            splits: self.splits(),
             ..self
                 .local
                 .own_state(&self.known, sequence, &faults, ports, |app, health| self.turns.app_state(app, health))

@@ -321,6 +321,8 @@ pub struct NodeState {
     pub warnings: Warnings,
     /// What drills have found about the owner's applications.
     pub drills: Vec<DrillNews>,
+    /// How often in this boot the owner has had no majority although it was online. The number wraps around.
+    pub splits: u8,
     /// What only a later release can read.
     pub later: Later,
 }
@@ -357,6 +359,7 @@ impl NodeState {
             is_transient: false,
             warnings: Warnings::default(),
             drills: Vec::new(),
+            splits: 0,
             later: Later::default(),
         }
     }

@@ -29,7 +29,7 @@ impl NodeState {
     /// The same state within its limits. Reasons, releases and drills give way first, because only people read them.
     pub(crate) fn fitted(mut self) -> Self {
         let is_short = self.failing.len() <= RESERVED_FAILING && self.sees_down.len() <= RESERVED_SEES_DOWN;
-        if is_short && self.work.is_none() && self.drills.is_empty() || self.excess() == 0 {
+        if is_short && self.work.is_none() && self.drills.is_empty() && self.splits == 0 || self.excess() == 0 {
             return self;
         }
         self.reasons = Reasons::default();

@@ -12,6 +12,7 @@ mod report;
 mod segment;
 pub(crate) mod service;
 mod silence;
+mod split;
 #[cfg(test)]
 mod tests;
 mod traffic;

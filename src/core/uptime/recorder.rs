@@ -4,7 +4,7 @@
 //! failure is dated back by the time that its detection takes, and because a node notices late that it is cut off.
 //! So when the node loses its majority, the last 30 s become unknown. That time is longer with the profile `wan` or
 //! with more than 31 servers, and the segments are then written later too.
-//! The survivor of two servers holds the other's outage back for longer (`silence`).
+//! The outage of an unreachable server is held back for longer (`split`, and `silence` for two servers).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,6 +13,7 @@ use super::absence::{Absences, unseen_servers};
 use super::segment::{Period, Segment, Watch};
 use super::service::{Downtime, Service};
 use super::silence::Silence;
+use super::split::Splits;
 use super::traffic::Traffic;
 use crate::cluster::known::{Known, PERIOD};
 use crate::node::Node;
@@ -60,6 +61,7 @@ struct Recording {
     /// The earliest change that is in no segment yet.
     changed: Option<Instant>,
     silence: Option<Silence>,
+    splits: Splits,
     apps: BTreeMap<AppName, App>,
 }
 
@@ -97,8 +99,9 @@ impl Recorder {
         let Some(recording) = &mut self.recording else {
             if now.at >= self.resume_at && known.is_ready() && node.has_quorum(now.at) && !has_lost_most(known) {
                 let (sampled, revision, changed, apps) = (now.at, (0, 0), None, BTreeMap::new());
+                let splits = Splits::default();
                 self.recording
-                    .insert(Recording { start: now, sampled, revision, changed, silence: None, apps })
+                    .insert(Recording { start: now, sampled, revision, changed, silence: None, splits, apps })
                     .sample(node, absences, now);
             }
             return None;
@@ -133,6 +136,7 @@ impl Recorder {
         }
 
         recording.silence.take_if(|silence| silence.end < certain);
+        let certain = recording.splits.writable_until(certain, now.at);
         let certain = recording.silence.as_ref().map_or(certain, |it| certain.min(it.held_from(now.at)));
         let length = if recording.changed.is_some_and(|at| at < certain) { BUSY_SEGMENT } else { QUIET_SEGMENT };
         if certain.since(recording.start.at) >= length { recording.cut(certain) } else { None }
@@ -216,21 +220,34 @@ impl Recording {
             push(tracks.entry(None).or_default(), start.max(written), site);
         }
         self.find_change();
-        self.follow_silence(known, now.at);
+
+        let unreachable = self.unreachable_servers();
+        self.follow_silence(known, &unreachable, now.at);
+        self.splits.update(known, &unreachable, now.at);
+    }
+
+    /// The servers that are unreachable, and since when.
+    fn unreachable_servers(&self) -> BTreeMap<NodeName, Instant> {
+        let mut servers = BTreeMap::new();
+        for (server, track) in self.apps.values().flat_map(|app| &app.tracks) {
+            let (Some(server), Some(last)) = (server, track.last()) else { continue };
+            if matches!(&last.state, Service::Down(down) if down.cause == Cause::Unreachable) {
+                let since = servers.entry(server.clone()).or_insert(last.at);
+                *since = last.at.min(*since);
+            }
+        }
+        servers
     }
 
     /// Follows the outage of the other one of two servers.
-    fn follow_silence(&mut self, known: &Known, now: Instant) {
+    fn follow_silence(&mut self, known: &Known, unreachable: &BTreeMap<NodeName, Instant>, now: Instant) {
         if let Some(silence) = self.silence.as_mut().filter(|it| it.is_open) {
             silence.end = now;
             silence.is_open = false;
         }
 
         let Some(other) = known.lost_peer() else { return };
-        let track = Some(other.clone());
-        let states = self.apps.values().filter_map(|app| app.tracks.get(&track)?.last());
-        let outages = states.filter(|it| matches!(&it.state, Service::Down(down) if down.cause == Cause::Unreachable));
-        let Some(start) = outages.map(|it| it.at).min() else { return };
+        let Some(start) = unreachable.get(other).copied() else { return };
 
         let active_at = self.silence.take().filter(|it| it.start == start).and_then(|it| it.active_at);
         self.silence = Some(Silence { start, end: now, is_open: true, active_at });
@@ -246,6 +263,7 @@ impl Recording {
         let segment = self.segment(end)?;
         let length = Duration::from_millis(segment.length);
         self.start = Now { at: self.start.at + length, wall: self.start.wall.after(length) };
+        self.splits.expire(self.start.at);
         self.apps.retain(|_, app| {
             app.traffic.expire(self.start.at - REMOVAL_SLACK);
             app.tracks.retain(|_, track| {
@@ -265,16 +283,19 @@ impl Recording {
         for (name, App { traffic, tracks }) in &self.apps {
             let known_times = |track| known_times(track, self.start.at, end);
             let site = tracks.get(&None).map(|track| known_times(track)).unwrap_or_default();
+            let is_record_known = !site.is_empty();
+            let site = self.splits.subtract(site, traffic);
             let mut servers = BTreeMap::<_, Vec<_>>::new();
             for (server, track) in tracks {
-                for (from, until) in known_times(track) {
+                let times = if server.is_some() { known_times(track) } else { site.clone() };
+                for (from, until) in times {
                     servers.entry((offset(from), offset(until))).or_default().push(server.clone());
                 }
                 for (from, until, change) in spans(track, self.start.at, end) {
                     let Service::Down(down) = &change.state else { continue };
                     let overlaps = site.iter().map(|it| (it.0.max(from), it.1.min(until))).filter(|it| it.0 < it.1);
                     let visits: Duration = overlaps.map(|it| traffic.visits(server.as_ref(), it.0, it.1)).sum();
-                    let dns = Some(traffic).filter(|_| server.is_some() && !site.is_empty());
+                    let dns = Some(traffic).filter(|_| server.is_some() && is_record_known);
                     let removal = dns.and_then(|it| it.removal(server.as_ref(), from - REMOVAL_SLACK));
                     periods.push(Period {
                         app: name.clone(),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::types::time::Instant;
 
 /// An outage is held back for at most this long. A crash loses that time too.
-const MAX_HOLD: Duration = Duration::from_secs(300);
+pub(super) const MAX_HOLD: Duration = Duration::from_secs(300);
 
 /// The current or the last time in which this node has taken the other server for dead.
 #[derive(Debug)]

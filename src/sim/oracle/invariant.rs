@@ -65,7 +65,8 @@ pub enum Invariant {
     OneChosen,
     /// Over a fault of ten TTLs or more, at most 5% of all visits are lost that a fixed record would have served.
     NoWorseThanFixed,
-    /// An uptime report covers no more time than its node has run, and loses no more than it covers.
+    /// An uptime report covers no more time than its node has run, and loses no more than it covers. No node takes a failed
+    /// uplink for a split.
     HonestUptime,
     /// Only a notifier sends a request for the cluster after its server has been without a majority for a lease.
     Fence,

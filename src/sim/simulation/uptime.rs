@@ -12,6 +12,8 @@ use crate::trace::What;
 
 /// A program that was not called for longer was away.
 const MAX_SILENCE: Duration = Duration::from_secs(5);
+/// A node counts a split at most this long after it has connected to a receiver.
+const MAX_SPLIT_DELAY: Duration = Duration::from_secs(15);
 
 impl Simulation {
     /// Lets the recorder of a machine look at its node.
@@ -19,9 +21,25 @@ impl Simulation {
         let (now, host) = (self.now_on(machine), &mut self.machines[machine]);
         let Some(node) = host.program.as_ref().and_then(Program::node) else { return };
         let silence = now.at.since(std::mem::replace(&mut host.last_called, now.at));
-        host.disk.awake += if silence <= MAX_SILENCE { silence } else { Duration::ZERO };
+        let awake = if silence <= MAX_SILENCE { silence } else { Duration::ZERO };
+        let splits = node.splits();
+        host.disk.awake += awake;
         if let Some(segment) = host.recorder.observe(node, now) {
             host.persist(|disk| disk.uptime.push(segment));
+        }
+        self.judge_splits(machine, splits, awake);
+    }
+
+    /// A node that takes its failed uplink for a split would hide lost visits.
+    fn judge_splits(&mut self, machine: usize, splits: u8, elapsed: Duration) {
+        let host = &mut self.machines[machine];
+        let offline_for = if host.is_offline { host.offline_for + elapsed } else { Duration::ZERO };
+        let before = std::mem::replace(&mut host.splits, splits);
+        host.offline_for = offline_for;
+
+        if splits > before && offline_for > MAX_SPLIT_DELAY {
+            let text = format!("{} counts a split, but has been offline for {offline_for:?}", host.name);
+            self.note(Some(machine), What::Broken(Invariant::HonestUptime.broken(text)));
         }
     }
 

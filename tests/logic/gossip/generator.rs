@@ -137,6 +137,7 @@ impl Generator {
             is_transient: false,
             warnings: Default::default(),
             drills: vec![DrillNews { app: short, has_failure: true, blind_check }],
+            splits: 1,
             keeps_vote: false,
             departure: None,
             reasons: Default::default(),

@@ -103,6 +103,7 @@ fn any_node_state(rng: &mut StdRng) -> Report {
         is_transient: false,
         warnings: Default::default(),
         drills: Vec::new(),
+        splits: 0,
         keeps_vote: false,
         departure: None,
         reasons: Default::default(),

@@ -5,6 +5,7 @@
 //! receipt. So what nodes report stays true, and each reason ends by itself or after a bounded pause.
 
 mod emptied;
+mod isolation;
 mod offline;
 mod receivers;
 mod silence;
@@ -53,6 +54,7 @@ pub(crate) struct Guards {
     returned_at: Option<Instant>,
     survivor: survivor::Survivor,
     silence: silence::Silence,
+    isolation: isolation::Isolation,
     found: unwritten::Found,
     pub(super) empty_names: emptied::EmptyNames,
 }

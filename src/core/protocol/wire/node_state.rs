@@ -64,6 +64,7 @@ pub struct Report {
     is_transient: bool,
     warnings: Warnings,
     drills: Vec<DrillNews>,
+    splits: u8,
     later: Later,
 }
 
@@ -97,7 +98,7 @@ struct Description {
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
     optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, departure, has_files, local_health, turn,
-        refused, intermittent, work, survivor_rule, observes, is_transient, warnings, drills;
+        refused, intermittent, work, survivor_rule, observes, is_transient, warnings, drills, splits;
     later
 });
 fields!(growing Description {
@@ -257,6 +258,7 @@ impl From<&NodeState> for Report {
             observes: node_state.observes.clone(),
             warnings: node_state.warnings,
             drills: node_state.drills.clone(),
+            splits: node_state.splits,
             refused: apps_with(node_state, Symptom::Refused),
             intermittent: apps_with(node_state, Symptom::Intermittent),
             tags: if node_state.apps.is_empty() { node_state.tags.clone() } else { Tags::new() },
@@ -352,6 +354,7 @@ impl Report {
             observes: self.observes,
             warnings: self.warnings,
             drills: self.drills,
+            splits: self.splits,
             tags,
             later,
         })

@@ -308,6 +308,7 @@ fn the_largest_config_fits() {
     let mut largest = NodeState { sequence: 1 << 28, leaving: Some(1 << 48), boot: 1 << 48, ..large(MAX_APPS) };
     largest.node = NodeName::new(&longest).unwrap();
     largest.keys = Some(two_keys());
+    largest.splits = u8::MAX;
     (largest.has_files, largest.local_health, largest.turn) = (true, LocalHealth::Failing, Some(largest_turn()));
     (largest.departure, largest.is_transient) = (Some(Departure::Forgotten), true);
     let tag = ShortDigest::new(&[1; 32]);
