@@ -31,8 +31,9 @@ fn a_split_that_costs_no_visit_is_not_reported_as_a_loss() {
 
             let report = simulation.uptime((machine + 1) % 3);
             assert_eq!(reported_loss(&report), 0.0);
-            // The last visitor leaves one TTL after the removal.
-            is_about(range(&report).unknown_ms, seconds.min(65));
+            // A third of the visits go to that server, and they fade within one TTL after its removal.
+            is_about(range(&report).unknown_ms, 11);
+            assert_eq!(report.outages[0].text, "the server was unreachable (visitors may have reached it)");
             is_about(report.outages[0].length_ms, seconds);
             is_about(report.outages[0].dns_after_ms.unwrap(), 5);
         }
@@ -82,6 +83,21 @@ fn splits_hide_no_loss_before_or_after_them() {
 }
 
 #[test]
+fn a_split_hides_no_failed_check() {
+    for failing in [1, 2] {
+        let mut simulation = site();
+        simulation.cut_off(2);
+        simulation.set_apps(failing, false);
+        simulation.run(secs(90));
+        simulation.set_apps(failing, true);
+        simulation.mend_all();
+        simulation.run(secs(100));
+
+        loss_matches(&simulation);
+    }
+}
+
+#[test]
 fn the_split_of_a_server_without_visitors_leaves_the_site_known() {
     let mut simulation = site_with(1, |it| it.priorities = vec![2, 1, 3]);
     split(&mut simulation, 2, 70);
@@ -94,7 +110,13 @@ fn the_split_of_a_server_without_visitors_leaves_the_site_known() {
 fn an_outage_that_lasts_is_on_disk_after_five_minutes() {
     let mut simulation = site();
     simulation.power_off(2);
-    simulation.run(secs(310));
+    simulation.run(secs(60));
+    assert!(
+        simulation.disk(0).uptime.iter().map(|it| it.length).sum::<u64>() > 55_000,
+        "the time before it need not wait"
+    );
+
+    simulation.run(secs(250));
     simulation.power_off(0);
 
     assert!(only_outage(&simulation).length_ms > 250_000);

@@ -13,7 +13,7 @@ use super::absence::{Absences, unseen_servers};
 use super::segment::{Period, Segment, Watch};
 use super::service::{Downtime, Service};
 use super::silence::Silence;
-use super::split::Splits;
+use super::split::{self, Splits};
 use super::traffic::Traffic;
 use crate::cluster::known::{Known, PERIOD};
 use crate::node::Node;
@@ -138,7 +138,7 @@ impl Recorder {
         recording.silence.take_if(|silence| silence.end < certain);
         let certain = recording.splits.writable_until(certain, now.at);
         let certain = recording.silence.as_ref().map_or(certain, |it| certain.min(it.held_from(now.at)));
-        let length = if recording.changed.is_some_and(|at| at < certain) { BUSY_SEGMENT } else { QUIET_SEGMENT };
+        let length = if recording.changed.is_some_and(|at| at <= certain) { BUSY_SEGMENT } else { QUIET_SEGMENT };
         if certain.since(recording.start.at) >= length { recording.cut(certain) } else { None }
     }
 
@@ -283,37 +283,44 @@ impl Recording {
         for (name, App { traffic, tracks }) in &self.apps {
             let known_times = |track| known_times(track, self.start.at, end);
             let site = tracks.get(&None).map(|track| known_times(track)).unwrap_or_default();
-            let is_record_known = !site.is_empty();
-            let site = self.splits.subtract(site, traffic);
+            let mut site_without_splits = site.clone();
             let mut servers = BTreeMap::<_, Vec<_>>::new();
             for (server, track) in tracks {
-                let times = if server.is_some() { known_times(track) } else { site.clone() };
-                for (from, until) in times {
+                for (from, until) in known_times(track).into_iter().filter(|_| server.is_some()) {
                     servers.entry((offset(from), offset(until))).or_default().push(server.clone());
                 }
                 for (from, until, change) in spans(track, self.start.at, end) {
                     let Service::Down(down) = &change.state else { continue };
                     let overlaps = site.iter().map(|it| (it.0.max(from), it.1.min(until))).filter(|it| it.0 < it.1);
                     let visits: Duration = overlaps.map(|it| traffic.visits(server.as_ref(), it.0, it.1)).sum();
-                    let dns = Some(traffic).filter(|_| server.is_some() && is_record_known);
+                    let dns = Some(traffic).filter(|_| server.is_some() && !site.is_empty());
                     let removal = dns.and_then(|it| it.removal(server.as_ref(), from - REMOVAL_SLACK));
+
+                    let is_split = down.cause == Cause::Unreachable && self.splits.contains(server.as_ref(), change.at);
+                    if is_split {
+                        split::make_unknown(&mut site_without_splits, from, visits);
+                    }
+
                     periods.push(Period {
                         app: name.clone(),
                         server: server.clone(),
                         from: offset(from),
                         until: offset(until),
                         down: offset(until) - offset(from),
-                        lost: if down.is_serving { 0 } else { visits.as_millis() as u64 },
+                        lost: if down.is_serving || is_split { 0 } else { visits.as_millis() as u64 },
                         starts: (change.is_start && change.at == from).into(),
                         is_open: until == end,
                         cause: down.cause,
-                        detail: down.detail.clone(),
+                        detail: if is_split { split::DETAIL.to_owned() } else { down.detail.clone() },
                         was_in_dns: dns.and_then(|it| it.had(server.as_ref(), from - REMOVAL_SLACK)),
                         dns_after: removal
                             .filter(|at| *at < until + REMOVAL_SLACK)
                             .map(|at| at.since(from).as_millis() as u64),
                     });
                 }
+            }
+            for (from, until) in site_without_splits {
+                servers.entry((offset(from), offset(until))).or_default().insert(0, None);
             }
             servers.into_iter().for_each(|group| watched.entry(group).or_default().push(name.clone()));
         }

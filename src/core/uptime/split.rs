@@ -1,16 +1,19 @@
 //! Finds the outages in which a server was only cut off from the majority, so that visitors may have reached it.
 //!
-//! Such a server says so when it is back, and the recorder holds the outage back until then. The site's uptime is unknown for
-//! as long as that server had visitors. Its own outage stays, because the receiver that it has reached may run on the same
-//! machine, and an outage of the uplink must not vanish from the list.
+//! Such a server says so when it is back, and the recorder holds the outage back until then. The visits that DNS has sent to it
+//! are then unknown instead of lost. Its own outage stays, and so does the lower end of the site's range. That matters because
+//! the evidence is weak: the receiver that it has reached may run on the same machine.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::silence::MAX_HOLD;
-use super::traffic::Traffic;
 use crate::cluster::known::Known;
 use crate::types::name::NodeName;
 use crate::types::time::Instant;
+
+/// What the list of outages says about a split.
+pub(super) const DETAIL: &str = "visitors may have reached it";
 
 #[derive(Debug, Default)]
 pub(super) struct Splits {
@@ -80,17 +83,26 @@ impl Splits {
         self.found.retain(|it| it.end >= time);
     }
 
-    /// The parts of `times` in which no visitor went to a server that was in a split.
-    pub(super) fn subtract(&self, mut times: Vec<(Instant, Instant)>, traffic: &Traffic) -> Vec<(Instant, Instant)> {
-        for Split { server, start, end } in &self.found {
-            let Some(end) = traffic.last_visit(server, *start, *end) else { continue };
-
-            for (from, until) in std::mem::take(&mut times) {
-                times.push((from, until.min(*start)));
-                times.push((from.max(end), until));
-            }
-            times.retain(|(from, until)| from < until);
-        }
-        times
+    /// Whether the outage of `server` that began `at` this time was a split.
+    pub(super) fn contains(&self, server: Option<&NodeName>, at: Instant) -> bool {
+        self.found.iter().any(|it| Some(&it.server) == server && (it.start..it.end).contains(&at))
     }
+}
+
+/// Takes `visits` out of the site's known `times`, from `start` on.
+///
+/// The history has no unknown share. So a third of the visits of one minute is recorded as 20 s of unknown time.
+pub(super) fn make_unknown(times: &mut Vec<(Instant, Instant)>, start: Instant, mut visits: Duration) {
+    for (from, until) in std::mem::take(times) {
+        let gap_start = from.max(start);
+        let gap = until.since(gap_start).min(visits);
+        visits -= gap;
+
+        if gap.is_zero() {
+            times.push((from, until));
+        } else {
+            times.extend([(from, gap_start), (gap_start + gap, until)]);
+        }
+    }
+    times.retain(|(from, until)| until.since(*from) >= Duration::from_millis(1));
 }

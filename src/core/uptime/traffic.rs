@@ -82,19 +82,6 @@ impl Traffic {
             || self.writes.windows(2).any(|it| it[0].share(server) > 0.0 && time < it[1].at + it[1].ttl)
     }
 
-    /// Until when the visitors who have `server` at `from` keep coming, but at most `until`. `None` if there are none.
-    pub(super) fn last_visit(&self, server: &NodeName, from: Instant, until: Instant) -> Option<Instant> {
-        let mut last = None;
-        for (index, write) in self.writes.iter().enumerate() {
-            let is_after_gap = index > 0 && write.at > last.unwrap_or(from);
-            let expiry = self.writes.get(index + 1).map_or(until, |next| until.min(next.at + next.ttl));
-            if !is_after_gap && expiry > from && write.share(Some(server)) > 0.0 {
-                last = last.max(Some(expiry));
-            }
-        }
-        last
-    }
-
     /// When `server` first left all records, from `time` on.
     pub(super) fn removal(&self, server: Option<&NodeName>, time: Instant) -> Option<Instant> {
         let removes = |it: &&[Write]| it[1].at >= time && it[0].share(server) > 0.0 && it[1].share(server) == 0.0;

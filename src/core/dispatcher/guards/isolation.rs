@@ -6,6 +6,7 @@
 use super::Guards;
 use crate::cluster::known::Known;
 use crate::node::effect::{Effect, Outbox};
+use crate::protocol::node_state::AppState;
 use crate::types::role::Contact;
 use crate::types::time::Instant;
 
@@ -28,6 +29,11 @@ enum State {
     Connected(Instant),
     /// It was counted, or cannot count any more.
     Judged,
+}
+
+fn has_failing_app(known: &Known) -> bool {
+    let Some(own) = known.node_states.get(&known.settings.name) else { return false };
+    own.apps.iter().any(|app| app.state == AppState::Down)
 }
 
 impl Guards {
@@ -57,6 +63,8 @@ impl Guards {
         let reunion_time = known.membership.probe_period() * REUNION_PROBES;
         match self.isolation.state {
             State::InMajority => self.isolation.state = State::Untried(now),
+            // The site may need a database behind the same broken VPN. Then its visits are lost.
+            State::Connected(_) if has_failing_app(known) => self.isolation.state = State::Judged,
             State::Connected(at) if self.has_seen_return_since(at.before(reunion_time)) => {
                 self.isolation.state = State::Judged;
             }
