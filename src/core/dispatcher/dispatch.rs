@@ -231,7 +231,7 @@ impl Dispatcher {
         let handler = &delivery.key.handler;
         self.guards.record_contact(cx, handler, contact, is_connect_only, &mut self.scheduler.out);
         self.guards.record_isolated_run(cx.now.at.before(took), cx.now.at, contact);
-        if is_connect_only && contact == Contact::Connected {
+        if is_connect_only && contact.has_connected() {
             self.scheduler.runners.end_cooldown(handler, &mut self.scheduler.out);
             self.scheduler.ledger.hurry(cx.now.at, handler);
         }

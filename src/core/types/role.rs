@@ -98,8 +98,17 @@ pub enum Contact {
     Untried,
     /// It has resolved no name or opened no connection.
     Failed,
-    /// A host has accepted a connection.
+    /// Only this machine itself has accepted a connection, which also works without a network.
+    Local,
+    /// Another host has accepted a connection.
     Connected,
+}
+
+impl Contact {
+    /// Whether its destination has accepted a connection, wherever that is.
+    pub(crate) const fn has_connected(self) -> bool {
+        matches!(self, Self::Local | Self::Connected)
+    }
 }
 
 /// What dry runs have shown about the way to a provider. The greatest of several results counts.

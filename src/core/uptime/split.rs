@@ -2,7 +2,7 @@
 //!
 //! Such a server says so when it is back, and the recorder holds the outage back until then. The visits that DNS has sent to it
 //! are then unknown instead of lost. Its own outage stays, and so does the lower end of the site's range. That matters because
-//! the evidence is weak: the receiver that it has reached may run on the same machine.
+//! the evidence is weak: one connection to a receiver says little about the rest of the time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

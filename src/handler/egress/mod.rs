@@ -145,10 +145,11 @@ impl Egress {
 
     /// Whether the run has reached another host so far.
     pub(crate) fn contact(&self) -> Contact {
-        match [self.has_tried.load(Ordering::Relaxed), self.location().is_some()] {
-            [_, true] => Contact::Connected,
-            [true, false] => Contact::Failed,
-            [false, false] => Contact::Untried,
+        match self.location() {
+            Some(ProviderLocation::Here) => Contact::Local,
+            Some(_) => Contact::Connected,
+            None if self.has_tried.load(Ordering::Relaxed) => Contact::Failed,
+            None => Contact::Untried,
         }
     }
 
@@ -216,7 +217,7 @@ mod tests {
         egress.mode = Mode::Live { rolling: Default::default(), is_recovery: false, is_connect_only: true };
 
         assert!(egress.dial(&[address.ip()], address.port(), Duration::from_secs(60)).await.is_err());
-        assert_eq!((egress.contact(), egress.check_fence().is_err()), (Contact::Connected, true));
+        assert_eq!((egress.contact(), egress.check_fence().is_err()), (Contact::Local, true));
     }
 
     #[tokio::test]

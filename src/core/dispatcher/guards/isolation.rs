@@ -1,4 +1,4 @@
-//! Counts the splits of this node: the times that it had no majority, but could still connect to a receiver.
+//! Counts the splits of this node: the times that it had no majority, but could still connect to a receiver on another host.
 //!
 //! To the others, a split looks like a failed uplink. They find the count in the node state when this node is back, and
 //! correct their uptime history. Nothing else depends on it.

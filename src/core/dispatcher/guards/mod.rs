@@ -112,7 +112,7 @@ impl Guards {
     ) {
         let RunEnd::Done { changed, text, attributes } = end else { return };
         // A handler without declared reads has sent nothing.
-        let asked = draft.take().filter(|_| contact == Contact::Connected);
+        let asked = draft.take().filter(|_| contact.has_connected());
         let found = (std::mem::take(changed), DnsReport::from_attributes(attributes));
         *draft = asked.and_then(|asked| self.as_read(cx, key, asked, found, out));
         "only read, because the other server may be running".clone_into(text);

@@ -82,7 +82,7 @@ impl Guards {
 
         if contact == Contact::Failed {
             self.destinations.insert(handler.clone(), Destination::Unreached);
-        } else if contact == Contact::Connected && (was_unreached || is_connect_only) {
+        } else if contact.has_connected() && (was_unreached || is_connect_only) {
             self.destinations.insert(handler.clone(), Destination::Reached(cx.now.at));
             if silent_members(cx).next().is_some() && !self.is_probing(cx) {
                 out.push(Effect::ProbeAgain);
