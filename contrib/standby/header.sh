@@ -1,0 +1,57 @@
+#!/bin/bash
+# Runs an application on one of two servers, and keeps a copy of its data on the other: see `picored help standby`.
+#
+# Each takeover begins a term, whose number is higher than all before it. A server records the last term in which it was
+# active, and a copy records the term in which it was made. The data with the highest term is the site's data.
+#
+# Every command can be interrupted and repeated. A server's own data is replaced only while it has a complete copy with a
+# higher term, so half-replaced data never counts as the site's data.
+set -euo pipefail
+shopt -s inherit_errexit
+umask 022
+# systemd sets no HOME, without which MySQL's clients do not find root's .my.cnf.
+export HOME=~root
+export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+
+readonly PROGRAM=/usr/local/bin/standby CONFIG=/etc/standby.conf UNITS=/etc/systemd/system
+readonly STATE=/var/lib/standby RUN=/run/standby
+readonly SSH=(ssh -o BatchMode=yes -o ConnectTimeout=5 -o ServerAliveInterval=5 -o ControlPath=none)
+readonly MARKER=.standby-marker APACHE_GUARD=/etc/apache2/conf-enabled/picored-standby.conf
+readonly MAX_CHECK_SECONDS=60 MAX_ANSWER_SECONDS=20 MAX_STOP_SECONDS=100 MAX_LISTED_LINKS=3
+# The pause after a dump is at least this many times as long as the dump.
+readonly PAUSE_FACTOR=4
+
+# How many seconds a command on the other server may take, or 0 for no limit.
+remote_timeout=0
+declare -A locks
+
+usage() {
+    cat <<'END'
+Usage: standby COMMAND
+
+  set-up             set up both servers; run it on the server that has the data
+  status             show which server is active, and the time of the last copy
+  take-over          move the application to this server, and lose no write
+  take-over --force  if the other server is dead or broken, continue from the last copy
+  copy               fetch a copy now, as a timer does every minute
+  is-active          exit with 0 only on the active server
+END
+}
+
+fail() {
+    echo "standby on $HOSTNAME: $*" >&2
+    exit 1
+}
+
+warn() { echo "Warning: $*" >&2; }
+
+# Runs a function until its first failure, and sets has_succeeded. Within `if` or `||`, bash would ignore such failures.
+attempt() {
+    set +e
+    (
+        set -e
+        "$@"
+    )
+    has_succeeded=$(($? == 0))
+    set -e
+}

@@ -1,0 +1,48 @@
+# --- PostgreSQL
+
+as_postgres() { runuser --user postgres -- env --unset PGHOST --unset PGHOSTADDR --unset PGSERVICE "$@"; }
+postgresql_run() { as_postgres psql --no-psqlrc --no-password --quiet --no-align --tuples-only --set ON_ERROR_STOP=1 "$@"; }
+postgresql_query() { postgresql_run --command "$1" --dbname "${2:-postgres}"; }
+postgresql_version() { postgresql_query "SELECT 'PostgreSQL ' || current_setting('server_version_num')::int / 10000"; }
+postgresql_list() { postgresql_query "SELECT datname FROM pg_database WHERE NOT datistemplate AND datname != 'postgres'"; }
+postgresql_tables() { postgresql_query 'SELECT relname FROM pg_stat_user_tables' "$1"; }
+postgresql_replication() { postgresql_query "SELECT 'replica' WHERE pg_is_in_recovery()"; }
+# A dump has all kinds of table as of one moment.
+postgresql_conversions() { :; }
+
+# Runs the query $2 with the table `accounts`: the roles that the database $1 mentions, with their groups and members.
+# The server's own roles have ids below 16384.
+postgresql_query_accounts() {
+    postgresql_query "
+        WITH RECURSIVE mentioned(id) AS (
+            SELECT refobjid FROM pg_shdepend, pg_database d WHERE datname = '$1' AND d.oid IN (dbid, objid)
+            UNION SELECT setrole FROM pg_db_role_setting, pg_database d WHERE datname = '$1' AND d.oid = setdatabase
+            UNION SELECT oid FROM pg_roles WHERE rolsuper OR rolname IN ('pg_read_all_data', 'pg_write_all_data')
+            UNION SELECT CASE id WHEN member THEN roleid ELSE member END FROM pg_auth_members, mentioned
+                WHERE id = roleid OR id = member AND roleid >= 16384
+        ), accounts AS (SELECT id, rolname FROM mentioned JOIN pg_roles ON oid = id WHERE id >= 16384) $2"
+}
+
+postgresql_accounts() { postgresql_query_accounts "$1" 'SELECT quote_ident(rolname) FROM accounts ORDER BY 1'; }
+
+postgresql_dump() {
+    local account roles
+    echo 'SET client_min_messages = warning;'
+    postgresql_query_accounts "$1" "
+        SELECT format('DO %L;', format('BEGIN CREATE ROLE %I; EXCEPTION WHEN duplicate_object THEN END', rolname))
+        FROM accounts"
+    roles=$(as_postgres pg_dumpall --no-password --roles-only)
+    postgresql_accounts "$1" | while read -r account; do grep -F "ALTER ROLE $account " <<<"$roles"; done
+    postgresql_query_accounts "$1" "
+        SELECT format('GRANT %s TO %I%s;', roleid::regrole, rolname, CASE WHEN admin_option THEN ' WITH ADMIN OPTION' END)
+        FROM pg_auth_members JOIN accounts ON id = member"
+
+    as_postgres pg_dump --no-password --create --lock-wait-timeout=60s "$1"
+}
+
+postgresql_restore() {
+    postgresql_run --command 'SET client_min_messages = warning' --command "DROP DATABASE IF EXISTS \"$1\" WITH (FORCE)"
+    postgresql_run >/dev/null
+    # A dump has no statistics, and without them the first visitors' queries can be very slow.
+    postgresql_query ANALYZE "$1"
+}

@@ -1,0 +1,149 @@
+# If the check passed without the application, picored could send visitors to the standby.
+try_check() {
+    local has_failed='' triggers=''
+    check_state >/dev/null || fail "picored does not check $APP: start picored, or correct APP in $CONFIG"
+    wait_for_check up || fail "the check of $APP fails: see \`picored why $APP\`"
+
+    echo "Stopping $SERVICE until picored's check notices, for at most $MAX_CHECK_SECONDS s."
+    echo "The site is down meanwhile, so expect an alert and its all-clear."
+    trap 'systemctl start "$SERVICE"' EXIT
+    systemctl stop "$SERVICE"
+    if wait_for_check down; then has_failed=yes; fi
+    if systemctl --quiet is-active "$SERVICE"; then triggers=$(systemctl show --value --property TriggeredBy "$SERVICE"); fi
+    systemctl start "$SERVICE"
+    trap - EXIT
+
+    [[ -z $triggers ]] || fail "$triggers has started $SERVICE again. Let the application listen by itself," \
+        "and run \`systemctl disable --now $triggers\` on both servers"
+    [[ -n $has_failed ]] ||
+        fail "the check of $APP passes without $SERVICE. Check a page that needs the application: see \`picored help checks\`"
+    wait_for_check up || fail "the check of $APP still fails: see \`picored why $APP\`"
+}
+
+write_file() {
+    mkdir -p "$(dirname "$1")"
+    printf '%s\n' "# Written by \`standby set-up\`." "${@:2}" >"$1.new"
+    mv "$1.new" "$1"
+}
+
+# Replaces the other server's file $1, with the mode $2. It is renamed into place, because bash may be reading the old one.
+send_file() { "${SSH[@]}" "$OTHER" "cat >$1.new && chmod $2 $1.new && sync $1.new && mv $1.new $1"; }
+
+install_files() {
+    local unit
+    write_file "$UNITS/$SERVICE.d/standby.conf" \
+        '[Unit]' 'Wants=network-online.target' 'After=network-online.target' \
+        '[Service]' "ExecCondition=+$PROGRAM may-start"
+    write_file "$UNITS/standby-copy.service" \
+        '[Service]' 'Type=oneshot' "ExecStart=$PROGRAM copy --if-due" 'SyslogLevel=notice' 'LogLevelMax=notice'
+    write_file "$UNITS/standby-copy.timer" \
+        '[Timer]' 'OnActiveSec=10s' 'OnUnitInactiveSec=1min' 'AccuracySec=1s' \
+        '[Install]' 'WantedBy=timers.target'
+    write_file /etc/picored.d/standby.toml \
+        '[[app]]' "name = \"$APP\"" 'mode = "primary"' \
+        '[[app]]' 'name = "standby-copy"' 'check = { ttl = "5m" }'
+
+    # certbot starts a stopped web server behind systemd's back. If that is the application, it would serve old data.
+    for unit in certbot certbot-renew snap.certbot.renew; do
+        if [[ $SERVICE == @(apache2|httpd|nginx).service ]]; then
+            write_file "$UNITS/$unit.service.d/standby.conf" '[Service]' "ExecCondition=$PROGRAM is-active"
+        else
+            rm -f "$UNITS/$unit.service.d/standby.conf"
+        fi
+    done
+
+    # A person can still run certbot or apache2ctl there. That Apache must take no write, and must fail its check, or the
+    # active server's next restart would move DNS to the old data.
+    if [[ $SERVICE == apache2.service && -d ${APACHE_GUARD%/*} ]]; then
+        write_file "$APACHE_GUARD" "<IfFile $STATE/is-standby>" '<If "true">' 'Require all denied' '</If>' '</IfFile>'
+    elif grep -qsF "$STATE/is-standby" "$APACHE_GUARD"; then
+        rm "$APACHE_GUARD"
+    fi
+
+    dirname --zero "${directories[@]}" | xargs -0 mkdir -p
+    systemctl daemon-reload
+    systemctl --quiet enable "$SERVICE"
+    systemctl --quiet enable --now standby-copy.timer
+    if systemctl --quiet is-active picored; then picored reload >/dev/null; fi
+}
+
+# Runs on the standby, and does to its databases exactly what a takeover would do.
+try_restore() {
+    local began
+    lock data
+    if is_active || ! has_newer_copy; then fail "this server's databases are newer than its copy"; fi
+    preserve_databases
+    began=$SECONDS
+    restore_databases "$STATE/copy"
+    echo "The dump took $(cat "$STATE/copy/dump-seconds") s, and the restore $((SECONDS - began)) s." \
+        "A switchover stops the site for both."
+}
+
+# A package's files are the same on both servers, so only a few links to them are listed.
+list_outward_links() {
+    local link target own=() packaged=()
+    while IFS= read -r -d '' link; do
+        target=$(realpath --canonicalize-missing "$link") || continue
+        if is_in_data "$target" || [[ -n $CERTIFICATES && $target == "$CERTIFICATES"/* ]]; then continue; fi
+        printf -v link '  %q\n    (linked from %q)' "$target" "$link"
+        if [[ $target == /usr/@(share|lib)/* ]]; then packaged+=("$link"); else own+=("$link"); fi
+    done < <(find "${directories[@]}" -type l -print0)
+
+    for link in "${own[@]}" "${packaged[@]:0:MAX_LISTED_LINKS}"; do echo "$link"; done
+    ((${#packaged[@]} <= MAX_LISTED_LINKS)) || echo "  the targets of $((${#packaged[@]} - MAX_LISTED_LINKS)) more links into /usr"
+}
+
+list_contents() {
+    local item accounts
+    echo "$HOSTNAME is active, and $OTHER has a copy of:"
+    printf '  the directory %s\n' "${directories[@]}"
+    for item in "${sqlite_files[@]}"; do echo "  the SQLite database $item"; done
+    for item in "${databases[@]}"; do
+        accounts=$(db accounts "$item" | paste -s -d ' ')
+        echo "  the database $item${accounts:+, with the passwords and grants of $accounts}"
+    done
+    [[ -z $CERTIFICATES ]] || echo "  the certificates in $CERTIFICATES"
+
+    echo "Nothing else is copied."
+    {
+        local_databases | while read -r item; do
+            [[ " ${databases[*]/#mysql:/mariadb:} " == *" ${item/#mysql:/mariadb:} "* ]] || echo "  the database $item"
+        done
+        list_outward_links
+    } | sed '1i In particular, the copy lacks:'
+}
+
+set_up() {
+    lock takeover --nonblock || fail "a takeover or a setup is already running"
+    check_server
+    require_idle_other
+    if is_active; then
+        ((other_term < $(own_term))) || fail "$OTHER has taken over: run this there"
+    elif [[ -L $STATE/state ]] || on_other test -L "$STATE/state"; then
+        fail "this server is not active: run this on the active one, after \`standby take-over\` if there is none"
+    elif [[ $(dns_addresses | grep -xF -e "$HERE" -e "$OTHER" | sort -u) == "$OTHER" ]]; then
+        fail "$SITE leads to $OTHER: run this there, because that server has the data"
+    fi
+    require_data
+    check_databases
+    check_databases_are_listed
+    [[ -z $CERTIFICATES || -d $CERTIFICATES ]] || fail "$CERTIFICATES is missing: correct CERTIFICATES in $CONFIG"
+
+    # shellcheck disable=SC2094 # The file is written on the other server.
+    send_file "$PROGRAM" 755 <"$PROGRAM"
+    sed -e "s/^HERE=.*/HERE=$OTHER/" -e "s/^OTHER=.*/OTHER=$HERE/" "$CONFIG" | send_file "$CONFIG" 644
+    on_other "$PROGRAM" check-server
+    compare_servers
+
+    if ! is_active; then
+        try_check
+        become_active
+    fi
+    mark_data
+    install_files
+    on_other "$PROGRAM" install-files
+    on_other "$PROGRAM" become-standby
+    on_other "$PROGRAM" copy
+    ((${#databases[@]} == 0)) || on_other "$PROGRAM" try-restore
+    list_contents
+}
