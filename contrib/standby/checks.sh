@@ -1,4 +1,4 @@
-# --- Setup
+# --- Checks of one server
 
 check_server() {
     local program directory mount

@@ -1,3 +1,5 @@
+# --- The application's units, and picored's check of them
+
 check_state() {
     picored status --json |
         jq -er --arg app "$APP" '.node as $node | .members[] | select(.name == $node).apps[] | select(.name == $app).state'
@@ -35,4 +37,23 @@ may_start() {
             fail "$SERVICE waits for $OTHER, which was in DNS. If it is dead, run \`standby take-over --force\`"
     fi
     rm -f "$RUN/start-pending" "$STATE/is-standby"
+}
+
+# Even `certbot renew --dry-run` starts a stopped web server, which systemd then can neither stop nor start.
+stop_stray_web_server() {
+    local pid name=${SERVICE%.service} deadline=$((SECONDS + MAX_ANSWER_SECONDS))
+    case $name in
+    apache2) pid=$(cat /run/apache2/apache2.pid 2>/dev/null) || return 0 ;;
+    nginx) pid=$(cat /run/nginx.pid 2>/dev/null) || return 0 ;;
+    *) return 0 ;;
+    esac
+    # After a crash, the number may belong to another program.
+    [[ $(readlink "/proc/$pid/exe") == */"$name"?(' (deleted)') ]] || return 0
+
+    warn "$name runs on the standby outside $SERVICE, perhaps because of certbot. Stopping it."
+    kill "$pid"
+    while [[ -e /proc/$pid/exe ]]; do
+        ((SECONDS < deadline)) || fail "$name does not stop: end the process $pid"
+        sleep 1
+    done
 }

@@ -1,3 +1,5 @@
+# --- Setup
+
 # If the check passed without the application, picored could send visitors to the standby.
 try_check() {
     local has_failed='' triggers=''

@@ -43,25 +43,6 @@ become_standby() {
     stop_stray_web_server
 }
 
-# Even `certbot renew --dry-run` starts a stopped web server, which systemd then can neither stop nor start.
-stop_stray_web_server() {
-    local pid name=${SERVICE%.service} deadline=$((SECONDS + MAX_ANSWER_SECONDS))
-    case $name in
-    apache2) pid=$(cat /run/apache2/apache2.pid 2>/dev/null) || return 0 ;;
-    nginx) pid=$(cat /run/nginx.pid 2>/dev/null) || return 0 ;;
-    *) return 0 ;;
-    esac
-    # After a crash, the number may belong to another program.
-    [[ $(readlink "/proc/$pid/exe") == */"$name"?(' (deleted)') ]] || return 0
-
-    warn "$name runs on the standby outside $SERVICE, perhaps because of certbot. Stopping it."
-    kill "$pid"
-    while [[ -e /proc/$pid/exe ]]; do
-        ((SECONDS < deadline)) || fail "$name does not stop: end the process $pid"
-        sleep 1
-    done
-}
-
 # Holds the lock $1 until the script ends. Further arguments are for flock.
 lock() {
     local descriptor

@@ -170,25 +170,6 @@ become_standby() {
     stop_stray_web_server
 }
 
-# Even `certbot renew --dry-run` starts a stopped web server, which systemd then can neither stop nor start.
-stop_stray_web_server() {
-    local pid name=${SERVICE%.service} deadline=$((SECONDS + MAX_ANSWER_SECONDS))
-    case $name in
-    apache2) pid=$(cat /run/apache2/apache2.pid 2>/dev/null) || return 0 ;;
-    nginx) pid=$(cat /run/nginx.pid 2>/dev/null) || return 0 ;;
-    *) return 0 ;;
-    esac
-    # After a crash, the number may belong to another program.
-    [[ $(readlink "/proc/$pid/exe") == */"$name"?(' (deleted)') ]] || return 0
-
-    warn "$name runs on the standby outside $SERVICE, perhaps because of certbot. Stopping it."
-    kill "$pid"
-    while [[ -e /proc/$pid/exe ]]; do
-        ((SECONDS < deadline)) || fail "$name does not stop: end the process $pid"
-        sleep 1
-    done
-}
-
 # Holds the lock $1 until the script ends. Further arguments are for flock.
 lock() {
     local descriptor
@@ -204,6 +185,8 @@ require_idle_other() {
     ask_other
     [[ $other_role != unreachable ]] || fail "$OTHER has stopped answering: try again"
 }
+
+# --- The application's units, and picored's check of them
 
 check_state() {
     picored status --json |
@@ -242,6 +225,25 @@ may_start() {
             fail "$SERVICE waits for $OTHER, which was in DNS. If it is dead, run \`standby take-over --force\`"
     fi
     rm -f "$RUN/start-pending" "$STATE/is-standby"
+}
+
+# Even `certbot renew --dry-run` starts a stopped web server, which systemd then can neither stop nor start.
+stop_stray_web_server() {
+    local pid name=${SERVICE%.service} deadline=$((SECONDS + MAX_ANSWER_SECONDS))
+    case $name in
+    apache2) pid=$(cat /run/apache2/apache2.pid 2>/dev/null) || return 0 ;;
+    nginx) pid=$(cat /run/nginx.pid 2>/dev/null) || return 0 ;;
+    *) return 0 ;;
+    esac
+    # After a crash, the number may belong to another program.
+    [[ $(readlink "/proc/$pid/exe") == */"$name"?(' (deleted)') ]] || return 0
+
+    warn "$name runs on the standby outside $SERVICE, perhaps because of certbot. Stopping it."
+    kill "$pid"
+    while [[ -e /proc/$pid/exe ]]; do
+        ((SECONDS < deadline)) || fail "$name does not stop: end the process $pid"
+        sleep 1
+    done
 }
 
 # --- MariaDB and MySQL
@@ -455,27 +457,7 @@ restore_databases() {
     done
 }
 
-# --- Copies
-
-# Copies the other server's directory $1 to $2. Further arguments are for rsync.
-fetch() {
-    local host=$OTHER vanished_files=24
-    [[ $host != *:* ]] || host=[$host]
-    rsync --archive --hard-links --acls --xattrs --protect-args --modify-window=-1 --rsh "${SSH[*]}" \
-        --timeout "$remote_timeout" "${@:3}" "$host:$1/" "$2/" || (($? == vanished_files))
-}
-
-# A copy has the directories of DATA as data, data1, data2 and so on. Prints the place of $1 in the last copy, or fails.
-copy_of() {
-    # A copy from picored 0.8 has one directory, and no list.
-    local index copied=("${directories[0]}")
-    [[ -e $STATE/copy ]] || return 1
-    [[ ! -e $STATE/copy/directories ]] || mapfile -t copied <"$STATE/copy/directories"
-    for index in "${!copied[@]}"; do
-        if [[ ${copied[index]} == "$1" ]]; then echo "$STATE/copy/data${index#0}" && return; fi
-    done
-    return 1
-}
+# --- The active server's part of a copy
 
 mark_data() {
     touch "${directories[@]/%//$MARKER}"
@@ -507,10 +489,6 @@ require_data() {
     done
 }
 
-require_other_data() {
-    on_other env "STANDBY_CONFIG=$(config_checksum)" "$PROGRAM" require-data || fail "$OTHER cannot send its data"
-}
-
 snapshot_sqlite_file() {
     local free
     free=$(df --block-size=1 --output=avail "$STATE" | tail -n 1)
@@ -540,6 +518,32 @@ snapshot_databases() {
             snapshot_sqlite_file "$file" "$STATE/databases${index#0}${file#"${directories[index]}"}"
         done
     done
+}
+
+# --- Copies
+
+# Copies the other server's directory $1 to $2. Further arguments are for rsync.
+fetch() {
+    local host=$OTHER vanished_files=24
+    [[ $host != *:* ]] || host=[$host]
+    rsync --archive --hard-links --acls --xattrs --protect-args --modify-window=-1 --rsh "${SSH[*]}" \
+        --timeout "$remote_timeout" "${@:3}" "$host:$1/" "$2/" || (($? == vanished_files))
+}
+
+# A copy has the directories of DATA as data, data1, data2 and so on. Prints the place of $1 in the last copy, or fails.
+copy_of() {
+    # A copy from picored 0.8 has one directory, and no list.
+    local index copied=("${directories[0]}")
+    [[ -e $STATE/copy ]] || return 1
+    [[ ! -e $STATE/copy/directories ]] || mapfile -t copied <"$STATE/copy/directories"
+    for index in "${!copied[@]}"; do
+        if [[ ${copied[index]} == "$1" ]]; then echo "$STATE/copy/data${index#0}" && return; fi
+    done
+    return 1
+}
+
+require_other_data() {
+    on_other env "STANDBY_CONFIG=$(config_checksum)" "$PROGRAM" require-data || fail "$OTHER cannot send its data"
 }
 
 remove_unused_copies() {
@@ -799,7 +803,7 @@ status() {
     if has_newer_copy; then echo "last copy: $(copy_time)"; fi
 }
 
-# --- Setup
+# --- Checks of one server
 
 check_server() {
     local program directory mount
@@ -896,6 +900,8 @@ compare_servers() {
             warn "the ${database/passwd/user} $owner owns files in DATA, but is missing on $OTHER. Create it there."
     done < <(find "${directories[@]}" -printf 'passwd %u\ngroup %g\n' | sort -u)
 }
+
+# --- Setup
 
 # If the check passed without the application, picored could send visitors to the standby.
 try_check() {

@@ -1,0 +1,62 @@
+# --- The active server's part of a copy
+
+mark_data() {
+    touch "${directories[@]/%//$MARKER}"
+    sync "${directories[@]}"
+    printf '%s\n' "${directories[@]}" >"$STATE/marked.new"
+    mv "$STATE/marked.new" "$STATE/marked"
+}
+
+# A volume that is not mounted must not replace a good copy, even if the application has filled its directory anew.
+require_data() {
+    local directory file database
+    [[ ${STANDBY_CONFIG:-$(config_checksum)} == "$(config_checksum)" ]] ||
+        fail "$CONFIG names different data on the two servers: run \`standby set-up\` on the active one"
+
+    for directory in "${directories[@]}"; do
+        [[ ! -e $directory/$MARKER ]] || continue
+        ! grep -qsxF "$directory" "$STATE/marked" ||
+            fail "$directory has lost its marker: is a volume missing? Only if the data is complete, create $directory/$MARKER"
+        [[ -d $directory && -n $(ls -A "$directory") ]] ||
+            fail "$directory is missing or empty: check DATA in $CONFIG. If that is right, create $directory/$MARKER"
+    done
+    for file in "${sqlite_files[@]}"; do
+        [[ -f $file && ! -L $file ]] || fail "$file is no regular file: check SQLITE in $CONFIG"
+    done
+
+    require_database_servers
+    for database in "${databases[@]}"; do
+        [[ -n $(db tables "$database") ]] || fail "$database is missing or has no tables: check DATABASE in $CONFIG"
+    done
+}
+
+snapshot_sqlite_file() {
+    local free
+    free=$(df --block-size=1 --output=avail "$STATE" | tail -n 1)
+    ((free > 2 * $(stat -c %s "$1"))) || fail "$STATE has too little space for a copy of $1"
+
+    # Without the transaction, each write would make the backup start again.
+    sqlite3 -bail -readonly -cmd '.timeout 30000' "$1" \
+        'BEGIN; SELECT count(*) FROM sqlite_master' ".backup $STATE/partial.db" >/dev/null
+    chown --reference "$1" "$STATE/partial.db"
+    chmod --reference "$1" "$STATE/partial.db"
+    mkdir -p "$(dirname "$2")"
+    mv "$STATE/partial.db" "$2"
+}
+
+# Runs on the active server, because a plain copy of a SQLite database in use can be unreadable.
+snapshot_databases() {
+    local index file
+    require_data
+    lock snapshot
+    trap 'rm -f "$STATE"/partial.db*' EXIT
+    rm -rf "$STATE"/databases* "$STATE"/partial.db*
+
+    for index in "${!directories[@]}"; do
+        mkdir "$STATE/databases${index#0}"
+        for file in "${sqlite_files[@]}"; do
+            [[ $file == "${directories[index]}"/* ]] || continue
+            snapshot_sqlite_file "$file" "$STATE/databases${index#0}${file#"${directories[index]}"}"
+        done
+    done
+}
