@@ -1,14 +1,23 @@
 # --- Checks of one server
 
+# Files come and go while the application runs, which is no failure.
+find_in_data() { find "${directories[@]}" "$@" 2>/dev/null || true; }
+
 check_server() {
-    local program directory mount
+    local program unit directory mount
     for program in rsync jq ${sqlite_files[0]:+sqlite3} ${databases[0]:+zstd}; do
         command -v "$program" >/dev/null || fail "install $program"
     done
-    systemctl cat "$SERVICE" >/dev/null || fail "install the application, or correct SERVICE in $CONFIG"
+    for unit in "${units[@]}" $(timer_services); do
+        systemctl cat "$unit" >/dev/null || fail "install $unit, or correct SERVICE in $CONFIG"
+    done
     [[ -z $CERTIFICATES ]] || systemctl cat "${WEB_SERVER:-}" >/dev/null ||
         fail "install the web server, or correct WEB_SERVER in $CONFIG"
     require_database_servers
+    # Without its input, a restore would succeed and leave no database.
+    if is_database_in_container && [[ $(in_database_container cat <<<probe) != probe ]]; then
+        fail "DATABASE_COMMAND in $CONFIG must pass input and output unchanged: use \`compose exec -T\` or \`exec -i\`"
+    fi
 
     if is_in_data "$STATE" || is_in_data "$CONFIG"; then
         fail "DATA must not include $STATE or $CONFIG: name the application's own directories"
@@ -24,16 +33,17 @@ check_server() {
     on_other true || fail "root cannot log in to $OTHER: make \`sudo ssh $OTHER true\` work without a prompt"
 }
 
+is_sqlite_file() {
+    local header
+    LC_ALL=C read -r -d '' -n 15 header 2>/dev/null <"$1" && [[ $header == 'SQLite format 3' ]]
+}
+
 # An unlisted database can be a backup or a visitor's upload, so only an empty list is refused.
 check_databases_are_listed() {
-    local file name header
+    local file name
     while IFS= read -r -d '' file; do
         name=${file#"${directories[0]}"/}
-        if [[ $file == */@(ibdata1|global/pg_control) ]]; then
-            warn "${file@Q} belongs to a database server. A copy of its files may not start after a forced takeover."
-        fi
-        LC_ALL=C read -r -d '' -n 15 header 2>/dev/null <"$file" || continue
-        [[ $header == 'SQLite format 3' ]] || continue
+        is_sqlite_file "$file" || continue
         [[ -n ${sqlite_files[*]} ]] || fail "${name@Q} is a SQLite database: add it to SQLITE in $CONFIG"
         if [[ " ${sqlite_files[*]} " == *" $file "* ]]; then
             check_journal_mode "$file"
@@ -44,34 +54,98 @@ check_databases_are_listed() {
 }
 
 # Byte 18 of a SQLite database is 2 if it has a write-ahead log.
+has_write_ahead_log() { [[ $(od -A n -t u1 -j 18 -N 1 "$1" 2>/dev/null) == *' 2' ]]; }
+
 check_journal_mode() {
-    (($(od -A n -t u1 -j 18 -N 1 "$1") != 2)) || return 0
+    ! has_write_ahead_log "$1" || return 0
     warn "each copy blocks the application's writes to $1, because it has no write-ahead log (WAL). To turn that on:
   sudo sqlite3 -cmd '.timeout 30000' ${1@Q} 'PRAGMA journal_mode = WAL'"
 }
 
-# The kinds of database server that run here, also in containers. A server whose directory is in DATA is copied with that.
+find_sqlite_problems() {
+    local file times
+    for file in "${sqlite_files[@]}"; do
+        has_write_ahead_log "$file" || notice "journal $file" "each copy blocks writes to $file. Turn on its write-ahead log."
+    done
+
+    find_in_data -type f -mtime -7 -size +1 -print0 | while IFS= read -r -d '' file; do
+        if [[ " ${sqlite_files[*]} " == *" $file "* ]] || ! is_sqlite_file "$file"; then continue; fi
+        # An upload or a nightly backup is written only once, right after its creation.
+        times=$(stat -c '%Y %W' "$file" 2>/dev/null) || continue
+        [[ -s $file-wal ]] || ((${times% *} - ${times#* } > 60)) || continue
+        notice "sqlite $file" "the SQLite database $file is in use, so its copy may be unreadable. Add it to SQLITE."
+    done
+}
+
+# The directory in /proc of each process of a database server, also in containers.
+database_processes() { { grep -slxE 'mariadbd|mysqld|postgres|postmaster|mongod' /proc/[0-9]*/comm || true; } | sed 's|/comm$||'; }
+
 running_database_servers() {
-    local file
-    { grep -slxE 'mariadbd|mysqld|postgres|postmaster|mongod' /proc/[0-9]*/comm || true; } | while read -r file; do
-        is_in_data "$(readlink "${file%comm}cwd")" || cat "$file" 2>/dev/null || true
+    local process
+    for process in $(database_processes); do
+        cat "$process/comm" 2>/dev/null || true
     done | sed -E 's/^(mariadb|mysql)d$/\1/; s/^post(gres|master)$/postgresql/; s/^mongod$/mongodb/' | sort -u
+}
+
+# The directories in DATA in which a database server runs. A container knows them under another path, so inodes are compared.
+live_database_directories() {
+    local processes process file open
+    processes=$(database_processes)
+    [[ -n $processes ]] || return 0
+
+    find_in_data \( -name postmaster.pid -o -name ibdata1 -o -name mongod.lock \) -print0 | while IFS= read -r -d '' file; do
+        for process in $processes; do
+            for open in "$process/cwd/${file##*/}" "$process"/fd/*; do
+                if [[ $open -ef $file ]]; then echo "${file%/*}" && break 2; fi
+            done
+        done
+    done
+}
+
+describe_live_database() {
+    echo "a database server runs in $1, so its copy may not start." \
+        "Keep it out of DATA, and set DATABASE, for a container also DATABASE_COMMAND."
+}
+
+find_live_database_files() {
+    local directory
+    live_database_directories | while IFS= read -r directory; do fault "$(describe_live_database "$directory")"; done
+}
+
+# A standby that already copies such files must still get its upgrade, because a doubtful copy is better than none.
+refuse_live_database_files() {
+    local directory
+    while IFS= read -r directory; do
+        is_already_copied "$directory" || fail "$(describe_live_database "$directory") See \`picored help standby\`"
+    done < <(live_database_directories)
+}
+
+is_already_copied() {
+    local marked
+    is_active || return 1
+    # picored 0.8 kept no list.
+    [[ -e $STATE/marked ]] || return 0
+    while IFS= read -r marked; do
+        [[ $1/ != "$marked"/* ]] || return 0
+    done <"$STATE/marked"
+    return 1
 }
 
 # Each database of those servers, in the form that DATABASE takes, or only the kind if root cannot list them.
 local_databases() {
     local kind
     for kind in $(running_database_servers); do
-        db list "$kind:" 2>/dev/null | sed "s/^/$kind:/" || echo "$kind"
+        db list "$kind:" 2>/dev/null | sed "/^$TRIAL_DATABASE$/d; s/^/$kind:/" || echo "$kind"
     done
 }
 
 check_databases() {
     local database conversions found
-    if [[ -z ${DATABASE[*]:-} && -n $(running_database_servers) ]]; then
+    if [[ -z ${DATABASE[*]:-} && -n $(running_database_servers) && -z $(live_database_directories) ]]; then
         found=$(local_databases | paste -s -d ' ')
         fail "a database server runs here, and a takeover would leave its data behind. Found: ${found:-no databases}
 Name the application's database in $CONFIG, as DATABASE=mariadb:NAME, mysql:NAME or postgresql:NAME.
+If it runs in a container, also set DATABASE_COMMAND: see \`picored help standby\`.
 If the application does not need it copied, set DATABASE=none."
     fi
     for database in "${databases[@]}"; do
@@ -82,16 +156,15 @@ $conversions"
     done
 }
 
-compare_servers() {
-    local database here there owner
-    for database in "${databases[@]}"; do
-        here=$(database_version "$database")
-        there=$(on_other "$PROGRAM" database-version "$database")
-        [[ $here == "$there" ]] || warn "this server has $here, and $OTHER has $there. The way back may fail to restore."
+# For a missing name, rsync falls back to the owner's number, which can belong to somebody else there.
+inspect_owners() {
+    local directory volume kind owner skipped=()
+    while IFS= read -r volume; do skipped+=(-path "$volume" -prune -o); done < <(known_volumes)
+    for directory in "${directories[@]}"; do
+        if is_in_volume "$directory"; then skipped+=(-path "$directory" -prune -o); fi
     done
-    # rsync falls back to the owner's number, which can belong to somebody else there.
-    while read -r database owner; do
-        [[ $owner == +([0-9]) ]] || on_other getent "$database" "${owner@Q}" >/dev/null ||
-            warn "the ${database/passwd/user} $owner owns files in DATA, but is missing on $OTHER. Create it there."
-    done < <(find "${directories[@]}" -printf 'passwd %u\ngroup %g\n' | sort -u)
+
+    find_in_data "${skipped[@]}" -printf 'user %u\ngroup %g\n' | sort -u | while read -r kind owner; do
+        [[ $owner == +([0-9]) ]] || fact "$kind" "$owner"
+    done
 }

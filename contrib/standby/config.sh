@@ -3,16 +3,35 @@
 read_config() {
     local key
     [[ -f $CONFIG ]] || fail "$CONFIG is missing: see \`picored help standby\`"
+    # An older config lacks this key, and may-start inherits the application's environment.
+    unset DATABASE_COMMAND
     # shellcheck source=examples/recipes/standby.conf
     source "$CONFIG"
 
-    for key in SITE APP HERE OTHER SERVICE; do
+    for key in SITE APP HERE OTHER; do
         [[ ${!key:-} =~ ^[[:alnum:]][[:alnum:]@:._-]*$ ]] || fail "set $key in $CONFIG to one name or address"
     done
-    SERVICE=${SERVICE%.service}.service CERTIFICATES=${CERTIFICATES:-}
+    CERTIFICATES=${CERTIFICATES:-}
+    read_units
     read_directories
     read_sqlite_files
     read_databases
+    read_database_command
+}
+
+# Afterwards, $SERVICE is the first unit, which answers picored's check.
+read_units() {
+    local unit
+    units=() timers=()
+    for unit in "${SERVICE[@]:-}"; do
+        [[ $unit =~ ^[[:alnum:]][[:alnum:]@:._-]*$ && $unit != *.@(socket|target|path|mount) ]] ||
+            fail "set SERVICE in $CONFIG to a service, or to several services and timers in parentheses, not ${unit@Q}"
+        if [[ $unit == *.timer ]]; then timers+=("$unit"); else unit=${unit%.service}.service; fi
+        units+=("$unit")
+    done
+
+    SERVICE=${units[0]}
+    [[ $SERVICE == *.service ]] || fail "SERVICE in $CONFIG must begin with the service that answers visitors, not $SERVICE"
 }
 
 is_in_data() {
@@ -65,4 +84,14 @@ read_databases() {
     done
 }
 
-config_checksum() { printf '%s\n' "${directories[@]}" "${sqlite_files[@]}" "${databases[@]}" | sha256sum | cut -c -64; }
+read_database_command() {
+    [[ -n ${DATABASE_COMMAND[*]:-} ]] || return 0
+    ((${#databases[@]} > 0)) || fail "DATABASE_COMMAND in $CONFIG needs a database: set DATABASE, such as postgresql:NAME"
+
+    database_command=("${DATABASE_COMMAND[@]}")
+    ((${#database_command[@]} > 1)) || read -r -a database_command <<<"${DATABASE_COMMAND[0]}"
+}
+
+config_checksum() {
+    printf '%s\n' "${directories[@]}" "${sqlite_files[@]}" "${databases[@]}" "${database_command[@]}" | sha256sum | cut -c -64
+}

@@ -7,14 +7,16 @@ db() {
 }
 
 dump_name() { echo "${1/:/-}"; }
+dump_file() { echo "$1/$(dump_name "$2").sql.zst"; }
 dump() { db dump "$1" | zstd --quiet; }
 database_version() { db version "$1"; }
 
 require_database_servers() {
-    local database replication
+    local database replication remedy='install and start it on this server'
+    if is_database_in_container; then remedy="start its container on this server, or correct DATABASE_COMMAND in $CONFIG"; fi
     for database in "${databases[@]}"; do
         replication=$(db replication "$database") ||
-            fail "cannot log in to ${database%%:*}: install and start it on this server, and see \`picored help standby\`"
+            fail "cannot log in to ${database%%:*}: $remedy, and see \`picored help standby\`"
         # A restore begins by dropping the database, which replication could repeat on the active server.
         [[ -z $replication ]] || fail "${database%%:*} is a replica here, so it needs no dumps: set DATABASE=none in $CONFIG"
     done
@@ -23,14 +25,38 @@ require_database_servers() {
 uptime_seconds() { cut -d . -f 1 /proc/uptime; }
 is_copy_due() { (($(uptime_seconds) >= $(cat "$RUN/pause-until" 2>/dev/null || echo 0))); }
 
-# Streams the other server's dumps to the directory $1, so that they need no space there. A failure earns a pause too.
+# Fetches the dump of the database $1 to the file $2, as its differences from the last copy. rsync needs both dumps
+# uncompressed for that, because even with --rsyncable one changed row alters a large block of zstd's output.
+fetch_dump_changes() {
+    local plain=${2%.zst}
+    zstd --decompress --stdout "$(dump_file "$STATE/copy" "$1")" >"$plain"
+    on_other nice "$PROGRAM" stage-dump "$1" "$(stat -c %s "$plain")"
+    rsync --ignore-times --compress --remove-source-files --rsh "${SSH[*]}" "$(other_path "$STATE/outgoing.sql")" "$plain"
+    zstd --quiet <"$plain" >"$2"
+}
+
+# A whole dump is streamed, and needs no space on the other server. So it also works with a full or read-only disk there,
+# which is why a takeover tries nothing else.
+fetch_dump() {
+    if [[ ! -v locks[takeover] && -e $(dump_file "$STATE/copy" "$1") ]] && ! has_other_old_script; then
+        attempt fetch_dump_changes "$1" "$2"
+        rm -f "${2%.zst}"
+        ((!has_succeeded)) || return 0
+
+        warn "could not fetch only the changes of $1, so the whole dump is sent."
+        on_other rm -f "$STATE/outgoing.sql" || true
+    fi
+    on_other nice "$PROGRAM" dump "$1" | cat >"$2"
+}
+
+# Fetches the other server's dumps to the directory $1. A failure earns a pause too.
 fetch_dumps() {
-    local database began=$SECONDS status=0
+    local database began=$SECONDS
     for database in "${databases[@]}"; do
-        on_other nice "$PROGRAM" dump "$database" | cat >"$1/$(dump_name "$database").sql.zst" || status=$?
+        attempt fetch_dump "$database" "$(dump_file "$1" "$database")"
         echo $(($(uptime_seconds) + PAUSE_FACTOR * (SECONDS - began))) >"$RUN/pause-until"
-        ((status == 0)) || fail "could not fetch a dump of $database from $OTHER"
-        zstd --quiet --test "$1/$(dump_name "$database").sql.zst"
+        ((has_succeeded)) || fail "could not fetch a dump of $database from $OTHER"
+        zstd --quiet --test "$(dump_file "$1" "$database")"
         echo $((SECONDS - began)) >"$1/dump-seconds"
     done
 }
@@ -66,7 +92,7 @@ restore_databases() {
         echo "Restoring $database on $HOSTNAME."
         touch "$STATE/restoring-$database"
         sync "$STATE"
-        attempt restore_dump "$database" "$1/$(dump_name "$database").sql.zst"
+        attempt restore_dump "$database" "$(dump_file "$1" "$database")"
         ((has_succeeded)) || fail "could not restore $database. The copy is unchanged, so correct the error above and try again"
         rm "$STATE/restoring-$database"
         sync "$STATE"

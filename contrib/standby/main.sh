@@ -1,8 +1,10 @@
 case $* in
-set-up | status | take-over | 'take-over --force' | copy | is-active) ;;
+set-up | status | take-over | 'take-over --force' | 'take-over --force --last-good' | copy) ;;
+is-active) if may_run_jobs; then exit 0; else exit 1; fi ;;
 # For systemd and the other server.
 may-start | become-standby | require-data | snapshot-databases | check-server | install-files) ;;
 'copy --if-due' | try-restore | 'dump '* | 'database-version '*) ;;
+revision | inspect | list-volumes | wait-for-jobs | prove-copy | 'may-start '* | 'stage-dump '*) ;;
 help | --help | -h) usage && exit ;;
 *) usage >&2 && exit 2 ;;
 esac
@@ -11,4 +13,5 @@ esac
 cd /
 read_config
 (umask 077 && mkdir -p "$STATE" "$RUN")
+trap disconnect EXIT
 "${1//-/_}" "${@:2}"

@@ -2,12 +2,25 @@
 
 # Always the socket: if root's .my.cnf named another host, a restore would replace the database there.
 mysql_client() {
-    "$(command -v "$1" || echo "$2")" --host=localhost --protocol=socket --default-character-set=utf8mb4 \
-        --max-allowed-packet=1G --skip-force "${@:3}"
+    local options=(--host=localhost --protocol=socket --default-character-set=utf8mb4 --max-allowed-packet=1G --skip-force)
+    if ! is_database_in_container; then
+        "$(command -v "$1" || echo "$2")" "${options[@]}" "${@:3}"
+        return
+    fi
+
+    # shellcheck disable=SC2016 # The container expands its own variables, so the password is in no command line.
+    in_database_container '
+        file=${MARIADB_ROOT_PASSWORD_FILE:-${MYSQL_ROOT_PASSWORD_FILE:-/dev/null}}
+        export MYSQL_PWD="${MARIADB_ROOT_PASSWORD:-${MYSQL_ROOT_PASSWORD:-$(cat "$file")}}"
+        program=$(command -v "$1" || echo "$2")
+        shift 2
+        exec "$program" "$@"' "$1" "$2" --user=root "${options[@]}" "${@:3}"
 }
 
 mysql_run() { mysql_client mariadb mysql --batch --raw --skip-column-names --binary-mode --comments "$@"; }
-mysql_query() { mysql_run --execute "$1"; }
+# `docker exec` would swallow the input of the loop around a query.
+mysql_query() { mysql_run --execute "$1" </dev/null; }
+mysql_drop() { mysql_query "SET foreign_key_checks = 0; DROP DATABASE IF EXISTS \`$1\`"; }
 mysql_list() { mysql_query 'SHOW DATABASES' | sed -E '/^(mysql|sys|(information|performance)_schema)$/d'; }
 mysql_tables() { mysql_query "SELECT table_name FROM information_schema.tables WHERE table_schema = '$1' AND ${2:-TRUE}"; }
 is_mariadb() { [[ $(mysql_version) == MariaDB* ]]; }
@@ -62,7 +75,9 @@ mysql_dump_grants() {
 }
 
 mysql_dump() {
-    local account grants options=(--single-transaction --routines --events --hex-blob --no-tablespaces)
+    local account grants options=(--single-transaction --routines --events --hex-blob --no-tablespaces --comments)
+    # A table whose default comes from a sequence cannot be filled while only that table is locked.
+    options+=(--skip-add-locks)
     is_mariadb || options+=(--set-gtid-purged=OFF)
     [[ -z $(mysql_tables "$1" "table_type = 'SYSTEM VERSIONED'") ]] || options+=(--dump-history)
 
@@ -78,9 +93,24 @@ mysql_dump() {
 mysql_restore() {
     local limit status=0
     limit=$(mysql_query 'SELECT @@global.max_allowed_packet')
-    mysql_query "SET foreign_key_checks = 0; DROP DATABASE IF EXISTS \`$1\`; SET GLOBAL max_allowed_packet = 1 << 30"
+    mysql_drop "$1"
+    mysql_query 'SET GLOBAL max_allowed_packet = 1 << 30'
     # The client would print the whole statement that failed, with a megabyte of the site's data.
     mysql_run 2>&1 | sed '/^--------------$/,/^--------------$/d' >&2 || status=$?
     mysql_query "SET GLOBAL max_allowed_packet = $limit"
     return "$status"
+}
+
+mysql_schema() { sed -nE '/^CREATE TABLE /,/;$/{s/ AUTO_INCREMENT=[0-9]+//; p}'; }
+
+# Views, stored programs and grants are left out, because they can name the real database, and an event would even run.
+# Without the binary log, a month of trials does not fill the disk.
+mysql_rename_for_trial() {
+    echo 'SET sql_log_bin = 0;'
+    sed -E "
+        /^DELIMITER ;;$/,/^DELIMITER ;$/d
+        /^-- Final view structure /,\$d
+        /^(GRANT|REVOKE|SET DEFAULT ROLE) /d
+        /^(CREATE DATABASE|ALTER DATABASE|USE) /s/\`[^\`]+\`/\`$TRIAL_DATABASE\`/
+        /^  /s/val\(\`$1\`\./val(/g"
 }

@@ -1,5 +1,58 @@
 # --- The application's units, and picored's check of them
 
+unit_property() { systemctl show --value --property "$2" -- "$1"; }
+all_services() { { printf '%s\n' "${units[@]}" && timer_services; } | sed '/\.timer$/d' | sort -u; }
+
+# Runs systemctl with these arguments on the units. A service that is listed beside its timer must still wait for its time.
+control_units() {
+    local unit jobs chosen=()
+    jobs=$(timer_services)
+    for unit in "${units[@]}"; do
+        if [[ $unit == "$SERVICE" ]] || ! has_line "$jobs" "$unit"; then chosen+=("$unit"); fi
+    done
+    systemctl "$@" "${chosen[@]}"
+}
+
+has_failed() { [[ $(unit_property "$1" ActiveState) == failed ]]; }
+
+start_application() {
+    local unit began=$SECONDS has_explained=''
+    systemctl reset-failed "${units[@]}" 2>/dev/null || true
+    control_units start || fail "could not start ${units[*]}"
+
+    until [[ $(check_state) == up ]]; do
+        ! has_failed "$SERVICE" || fail "$SERVICE has failed: see \`journalctl -u $SERVICE\`"
+        ((SECONDS - began < MAX_START_SECONDS)) || fail "$SERVICE has started, but its check fails: see \`picored why $APP\`"
+        if ((SECONDS - began >= MAX_ANSWER_SECONDS)) && [[ -z $has_explained ]]; then
+            echo "The check of $APP does not pass yet. A slow start may take $MAX_START_SECONDS s."
+            has_explained=yes
+        fi
+        sleep 1
+    done
+
+    for unit in "${units[@]:1}"; do
+        ! has_failed "$unit" || fail "$unit has failed: see \`journalctl -u $unit\`"
+    done
+}
+
+# Starts the units that may_start has turned away.
+start_pending_units() {
+    local service
+    [[ ! -e $RUN/start-pending ]] || systemctl start "$SERVICE"
+    for service in $(all_services); do
+        [[ ! -e $RUN/start-pending.$service ]] || systemctl start --no-block "$service"
+    done
+}
+
+# The command `is-active`. A returning server's state still says active, but its jobs must wait as its application does.
+may_run_jobs() {
+    if ((EUID == 0)); then
+        is_active && [[ -e $ACTIVE_FLAG || ! -e $RUN/start-pending ]]
+    else
+        [[ -e $ACTIVE_FLAG ]]
+    fi
+}
+
 check_state() {
     picored status --json |
         jq -er --arg app "$APP" '.node as $node | .members[] | select(.name == $node).apps[] | select(.name == $app).state'
@@ -19,24 +72,40 @@ require_stopped_application() {
         fail "the check of $APP passes on the standby. End the application that runs here outside $SERVICE"
 }
 
-# The application's ExecCondition. A server that was off must first find out whether it has been replaced.
+# The ExecCondition of the first service, or of the worker or job $1.
 may_start() {
-    local addresses
-    is_active || fail "$SERVICE does not start on the standby"
-    touch "$RUN/start-pending"
+    local unit=${1:-$SERVICE} pending=$RUN/start-pending${1:+.$1}
+    is_active || fail "$unit does not start on the standby"
+    touch "$pending"
 
+    # A frequent job must not log in to the other server each time.
+    if [[ $unit == "$SERVICE" || ! -e $ACTIVE_FLAG ]]; then
+        attempt require_not_replaced "$unit"
+        ((has_succeeded)) || { rm -f "$ACTIVE_FLAG" && exit 1; }
+        touch "$ACTIVE_FLAG"
+    fi
+
+    # A takeover may have begun while this server waited for the answer.
+    is_active || { rm -f "$ACTIVE_FLAG" && fail "$unit does not start on the standby"; }
+    rm -f "$pending" "$STATE/is-standby"
+}
+
+# A server that was off must find out whether it has been replaced, before it starts the unit $1.
+require_not_replaced() {
+    local addresses
     ask_other
     if [[ $other_role != unreachable ]]; then
-        ((other_term < $(own_term))) || fail "$SERVICE does not start, because $OTHER has taken over"
+        ((other_term < $(own_term))) || fail "$1 does not start, because $OTHER has taken over"
         rm -f "$STATE/replaced-in-dns"
+        # After a forced takeover in a split, the old server would take writes until its timer finds out.
+        [[ $other_role != active ]] || remote_timeout=$MAX_ANSWER_SECONDS on_other "$PROGRAM" become-standby || true
     elif [[ ! -e $RUN/took-over ]]; then
-        addresses=$(dns_addresses) || fail "$SERVICE waits until $OTHER or DNS answers"
+        addresses=$(dns_addresses) || fail "$1 waits until $OTHER or DNS answers"
         # This is persisted, so that a later change of the record cannot bring old data back.
         if grep -qxF "$OTHER" <<<"$addresses"; then touch "$STATE/replaced-in-dns"; fi
         [[ ! -e $STATE/replaced-in-dns ]] ||
-            fail "$SERVICE waits for $OTHER, which was in DNS. If it is dead, run \`standby take-over --force\`"
+            fail "$1 waits for $OTHER, which was in DNS. If it is dead, run \`standby take-over --force\`"
     fi
-    rm -f "$RUN/start-pending" "$STATE/is-standby"
 }
 
 # Even `certbot renew --dry-run` starts a stopped web server, which systemd then can neither stop nor start.

@@ -8,13 +8,16 @@ try_check() {
 
     echo "Stopping $SERVICE until picored's check notices, for at most $MAX_CHECK_SECONDS s."
     echo "The site is down meanwhile, so expect an alert and its all-clear."
-    trap 'systemctl start "$SERVICE"' EXIT
+    trap 'control_units start; disconnect' EXIT
     systemctl stop "$SERVICE"
     if wait_for_check down; then has_failed=yes; fi
     if systemctl --quiet is-active "$SERVICE"; then triggers=$(systemctl show --value --property TriggeredBy "$SERVICE"); fi
-    systemctl start "$SERVICE"
-    trap - EXIT
+    attempt require_database_servers 2>/dev/null
+    control_units start
+    trap disconnect EXIT
 
+    ((has_succeeded)) || fail "the database stops together with $SERVICE, but a switchover dumps it after that." \
+        "Let $SERVICE start and stop only the application: see \`picored help standby\`"
     [[ -z $triggers ]] || fail "$triggers has started $SERVICE again. Let the application listen by itself," \
         "and run \`systemctl disable --now $triggers\` on both servers"
     [[ -n $has_failed ]] ||
@@ -28,14 +31,27 @@ write_file() {
     mv "$1.new" "$1"
 }
 
-# Replaces the other server's file $1, with the mode $2. It is renamed into place, because bash may be reading the old one.
-send_file() { "${SSH[@]}" "$OTHER" "cat >$1.new && chmod $2 $1.new && sync $1.new && mv $1.new $1"; }
+install_start_conditions() {
+    local services service file command
+    services=$(all_services)
+    for service in $services; do
+        command="$PROGRAM may-start"
+        [[ $service == "$SERVICE" ]] || command+=" $service"
+        write_file "$UNITS/$service.d/standby.conf" \
+            '[Unit]' 'Wants=network-online.target' 'After=network-online.target' \
+            '[Service]' "ExecCondition=+$command"
+    done
+
+    # A worker that has left SERVICE could otherwise not start on the standby, and no takeover would start it either.
+    for file in "$UNITS"/*.service.d/standby.conf; do
+        service=$(basename "${file%.d/*}")
+        if ! has_line "$services" "$service" && grep -qF "may-start $service" "$file"; then rm "$file"; fi
+    done
+}
 
 install_files() {
     local unit
-    write_file "$UNITS/$SERVICE.d/standby.conf" \
-        '[Unit]' 'Wants=network-online.target' 'After=network-online.target' \
-        '[Service]' "ExecCondition=+$PROGRAM may-start"
+    install_start_conditions
     write_file "$UNITS/standby-copy.service" \
         '[Service]' 'Type=oneshot' "ExecStart=$PROGRAM copy --if-due" 'SyslogLevel=notice' 'LogLevelMax=notice'
     write_file "$UNITS/standby-copy.timer" \
@@ -64,21 +80,9 @@ install_files() {
 
     dirname --zero "${directories[@]}" | xargs -0 mkdir -p
     systemctl daemon-reload
-    systemctl --quiet enable "$SERVICE"
+    control_units --quiet enable
     systemctl --quiet enable --now standby-copy.timer
     if systemctl --quiet is-active picored; then picored reload >/dev/null; fi
-}
-
-# Runs on the standby, and does to its databases exactly what a takeover would do.
-try_restore() {
-    local began
-    lock data
-    if is_active || ! has_newer_copy; then fail "this server's databases are newer than its copy"; fi
-    preserve_databases
-    began=$SECONDS
-    restore_databases "$STATE/copy"
-    echo "The dump took $(cat "$STATE/copy/dump-seconds") s, and the restore $((SECONDS - began)) s." \
-        "A switchover stops the site for both."
 }
 
 # A package's files are the same on both servers, so only a few links to them are listed.
@@ -111,6 +115,9 @@ list_contents() {
         local_databases | while read -r item; do
             [[ " ${databases[*]/#mysql:/mariadb:} " == *" ${item/#mysql:/mariadb:} "* ]] || echo "  the database $item"
         done
+        uncopied_paths | while IFS= read -r item; do
+            is_from_package "$item" || echo "  $item, which the application needs. Put it into DATA, or change it on both servers"
+        done
         list_outward_links
     } | sed '1i In particular, the copy lacks:'
 }
@@ -126,6 +133,7 @@ set_up() {
     elif [[ $(dns_addresses | grep -xF -e "$HERE" -e "$OTHER" | sort -u) == "$OTHER" ]]; then
         fail "$SITE leads to $OTHER: run this there, because that server has the data"
     fi
+    refuse_live_database_files
     require_data
     check_databases
     check_databases_are_listed
@@ -135,17 +143,18 @@ set_up() {
     send_file "$PROGRAM" 755 <"$PROGRAM"
     sed -e "s/^HERE=.*/HERE=$OTHER/" -e "s/^OTHER=.*/OTHER=$HERE/" "$CONFIG" | send_file "$CONFIG" 644
     on_other "$PROGRAM" check-server
-    compare_servers
 
     if ! is_active; then
         try_check
         become_active
     fi
+    touch "$ACTIVE_FLAG"
     mark_data
     install_files
     on_other "$PROGRAM" install-files
     on_other "$PROGRAM" become-standby
-    on_other "$PROGRAM" copy
-    ((${#databases[@]} == 0)) || on_other "$PROGRAM" try-restore
+    # A unit that is new in SERVICE may have run only there. An application that is stopped on purpose stays stopped.
+    if systemctl --quiet is-active "$SERVICE"; then control_units start; fi
+    on_other "$PROGRAM" prove-copy
     list_contents
 }

@@ -1,10 +1,23 @@
 # --- The active server's part of a copy
 
+free_bytes() { df --block-size=1 --output=avail "$STATE" | tail -n 1; }
+directory_identities() { stat -c '%i:%W:%n' "$@"; }
+
 mark_data() {
     touch "${directories[@]/%//$MARKER}"
     sync "${directories[@]}"
     printf '%s\n' "${directories[@]}" >"$STATE/marked.new"
+    directory_identities "${directories[@]}" >>"$STATE/marked.new"
     mv "$STATE/marked.new" "$STATE/marked"
+}
+
+# A deploy with `rsync --delete` or `git clean` removes the marker. Unlike a lost volume, it leaves the same directory,
+# with some of its old files.
+restore_marker() {
+    [[ -d $1 ]] && grep -qsxF "$(directory_identities "$1")" "$STATE/marked" || return 1
+    [[ -n $(find "$1" -type f ! -newer "$STATE/marked" -print -quit) ]] || return 1
+    # The application's user could have put a link there, which root must not follow.
+    dd if=/dev/null of="$1/$MARKER" conv=excl status=none
 }
 
 # A volume that is not mounted must not replace a good copy, even if the application has filled its directory anew.
@@ -14,7 +27,7 @@ require_data() {
         fail "$CONFIG names different data on the two servers: run \`standby set-up\` on the active one"
 
     for directory in "${directories[@]}"; do
-        [[ ! -e $directory/$MARKER ]] || continue
+        if [[ -e $directory/$MARKER ]] || restore_marker "$directory"; then continue; fi
         ! grep -qsxF "$directory" "$STATE/marked" ||
             fail "$directory has lost its marker: is a volume missing? Only if the data is complete, create $directory/$MARKER"
         [[ -d $directory && -n $(ls -A "$directory") ]] ||
@@ -31,9 +44,7 @@ require_data() {
 }
 
 snapshot_sqlite_file() {
-    local free
-    free=$(df --block-size=1 --output=avail "$STATE" | tail -n 1)
-    ((free > 2 * $(stat -c %s "$1"))) || fail "$STATE has too little space for a copy of $1"
+    (($(free_bytes) > 2 * $(stat -c %s "$1"))) || fail "$STATE has too little space for a copy of $1"
 
     # Without the transaction, each write would make the backup start again.
     sqlite3 -bail -readonly -cmd '.timeout 30000' "$1" \
@@ -59,4 +70,18 @@ snapshot_databases() {
             snapshot_sqlite_file "$file" "$STATE/databases${index#0}${file#"${directories[index]}"}"
         done
     done
+}
+
+# Writes a dump of the database $1 for rsync. The last one had $2 bytes. It may take only half of the free space, because
+# a full disk would stop the site.
+stage_dump() {
+    local room
+    lock dump
+    rm -f "$STATE/outgoing.sql"
+    room=$(($(free_bytes) / 2))
+    ((room > $2)) || fail "$STATE has too little space for a dump of $1"
+
+    trap 'rm -f "$STATE/outgoing.sql"' EXIT
+    db dump "$1" | (ulimit -c 0 -f $((room / 1024)) && cat >"$STATE/outgoing.sql")
+    trap - EXIT
 }

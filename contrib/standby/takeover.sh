@@ -7,11 +7,11 @@ remove_staged_data() { rm -rf "${directories[@]/%/.incoming}" "$STATE/incoming";
 stage_live_data() {
     local directory previous options
     require_other_data
-    has_newer_copy || copy_data
+    if has_newer_copy; then update_volumes; else copy_data; fi
     for directory in "${directories[@]}"; do
         options=()
         if previous=$(copy_of "$directory"); then options=(--copy-dest "$previous"); fi
-        fetch "$directory" "$directory.incoming" "${options[@]}"
+        fetch_data "$directory" "$directory" "$directory.incoming" "${options[@]}"
     done
 }
 
@@ -20,22 +20,24 @@ stage_final_writes() {
     mkdir "$STATE/incoming"
     fetch_dumps "$STATE/incoming"
     for directory in "${directories[@]}"; do
-        fetch "$directory" "$directory.incoming" --delete
+        fetch_data "$directory" "$directory" "$directory.incoming" --delete
     done
+    fetch_timer_stamps "$STATE/incoming"
     require_other_data
 }
 
 stage_last_copy() {
     local directory database copied
-    echo "Continuing from the copy of $(copy_time). Later writes remain on $OTHER."
+    echo "Continuing from the copy of $(copy_time "$chosen_copy"). Later writes remain on $OTHER."
+    if [[ $chosen_copy == copy && -e $RUN/findings ]]; then sed 's/^/Warning: /' "$RUN/findings" >&2; fi
     remove_staged_data
     for database in "${databases[@]}"; do
-        zstd --quiet --test "$STATE/copy/$(dump_name "$database").sql.zst" ||
+        zstd --quiet --test "$(dump_file "$STATE/$chosen_copy" "$database")" ||
             fail "the copy has no dump of $database. To take over without it, remove it from DATABASE in $CONFIG"
     done
-    ln -s copy "$STATE/incoming"
+    ln -s "$chosen_copy" "$STATE/incoming"
     for directory in "${directories[@]}"; do
-        copied=$(copy_of "$directory") ||
+        copied=$(copy_of "$directory" "$chosen_copy") ||
             fail "the copy has no $directory. To take over without it, remove it from DATA in $CONFIG"
         cp --archive --no-target-directory "$copied" "$directory.incoming"
     done
@@ -44,7 +46,9 @@ stage_last_copy() {
 # The databases come first, because a restore fails more easily than a rename.
 install_staged_data() {
     local directory now
+    drop_trial_databases
     restore_databases "$STATE/incoming"
+    install_timer_stamps "$STATE/incoming"
     sync --file-system "${directories[@]/%/.incoming}"
 
     now=$(date +%FT%T)
@@ -62,21 +66,44 @@ install_staged_data() {
 # Two running applications would each take writes that the other lacks, so even --force does not skip this.
 stop_other() {
     local remote_timeout=$((remote_timeout ? MAX_STOP_SECONDS : 0))
-    echo "Stopping $SERVICE on $OTHER. If this is interrupted, run \`standby take-over\` on either server."
+    echo "Stopping ${units[*]} on $OTHER. If this is interrupted, run \`standby take-over\` on either server."
+    [[ $other_role != active ]] || other_role=stopping
     on_other "$PROGRAM" become-standby ||
         fail "$OTHER answers, but cannot stop $SERVICE. Switch that server off, and run \`standby take-over --force\`"
-    [[ $other_role != active ]] || other_role=stopped
+    [[ $other_role != stopping ]] || other_role=stopped
+}
+
+# Somebody who forces a takeover has given up on the other server, and a way back must not turn round again.
+is_planned() { [[ -z $force && -z ${STANDBY_WAY_BACK:-} ]]; }
+
+wait_for_other_jobs() {
+    if is_planned && ! has_other_old_script; then on_other "$PROGRAM" wait-for-jobs; fi
+}
+
+# The way back is a whole takeover, so it brings along what the application or its workers have written here.
+go_back() {
+    local remote_timeout=$((remote_timeout ? MAX_START_SECONDS + MAX_ANSWER_SECONDS : 0))
+    echo "The takeover has failed, so $OTHER starts $SERVICE again." >&2
+    flock --unlock "${locks[takeover]}"
+    on_other env STANDBY_WAY_BACK=yes "$PROGRAM" take-over
 }
 
 # If a takeover fails after it has stopped the application, the other server's data is still complete.
 clean_up_takeover() {
     set +e
-    remove_staged_data
-    if [[ $other_role == stopped ]] && ! is_active; then
-        echo "The takeover has failed, so $OTHER starts $SERVICE again." >&2
-        flock --unlock "${locks[takeover]}"
-        remote_timeout=$((MAX_CHECK_SECONDS + MAX_ANSWER_SECONDS)) on_other "$PROGRAM" take-over
+    if [[ -L $STATE/incoming && $chosen_copy == copy ]] && has_older_good_copy; then
+        echo "To continue from the last good copy, of $(copy_time good), run \`standby take-over --force --last-good\`." >&2
     fi
+    remove_staged_data
+    if [[ $other_role == stopped ]] && ! is_active; then go_back; fi
+    disconnect
+}
+
+# Ctrl-C makes ssh and rsync fail, which --force would otherwise take for a broken server.
+interrupt_takeover() {
+    echo "Interrupted. This server is $(own_state | cut -d : -f 1)." >&2
+    [[ $other_role != stopping ]] || other_role=stopped
+    exit 130
 }
 
 use_own_data() {
@@ -95,6 +122,13 @@ use_last_copy() {
     install_staged_data
 }
 
+use_good_copy() {
+    has_older_good_copy || fail "this server has no good copy that is older than its last one: leave out --last-good"
+    chosen_copy=good
+    preserve_copy
+    use_last_copy
+}
+
 require_force() {
     [[ -z $force ]] || return 0
     has_newer_copy || fail "$1. To continue with this server's older data instead, add --force"
@@ -104,6 +138,7 @@ require_force() {
 # Even with --force, no write is given up while the other server can still send it.
 use_other_data() {
     become_standby
+    ((!is_other_rolled_back)) || preserve_copy
     [[ -n $force ]] || require_stopped_application
     echo "Fetching the latest data from $OTHER.${force:+ A step that hangs is given up after $remote_timeout s.}"
     attempt copy_certificates
@@ -117,7 +152,10 @@ use_other_data() {
     fi
 
     preserve_databases
+    wait_for_other_jobs
     stop_other
+    # cron may have started another one in between.
+    wait_for_other_jobs
     attempt stage_final_writes
     if ((!has_succeeded)); then
         require_force "could not fetch the last writes from $OTHER"
@@ -126,8 +164,30 @@ use_other_data() {
     install_staged_data
 }
 
+# If this server was restored from a snapshot in which it was the standby, only the other's copy has the latest writes.
+require_no_newer_copy_there() {
+    local term
+    [[ $other_role == standby && -z $force ]] || return 0
+    term=$(on_other "cat $STATE/copy/term 2>/dev/null || echo 0" | tail -n 1)
+    ((term <= $(highest "$(own_term)" "$(copy_term)" "$other_term"))) ||
+        fail "the copy on $OTHER has the latest writes. Run \`standby take-over --force\` on the server whose data the site should use"
+}
+
+start_or_go_back() {
+    remove_staged_data
+    attempt start_application
+    ((!has_succeeded)) || return 0
+
+    if [[ $other_role == stopped ]] && is_planned; then
+        go_back || fail "the way back has failed too: see \`standby status\`"
+        fail "the application did not work here, and runs on $OTHER again. See \`journalctl -u $SERVICE\`"
+    fi
+    fail "this server is active, but the application does not work. Correct that, or take over on $OTHER again"
+}
+
 take_over() {
-    local force=${1:-}
+    # These are not local, because the cleanup needs them.
+    force=${1:-} chosen_copy=copy
     require_setup
     lock takeover --nonblock || fail "a takeover or a setup is already running"
     check_state >/dev/null || fail "DNS would not follow, because picored does not check $APP here"
@@ -139,6 +199,7 @@ take_over() {
         [[ -n $force ]] || fail "$OTHER does not answer. If it is dead, switch it off and run \`standby take-over --force\`"
     else
         require_idle_other
+        require_no_newer_copy_there
     fi
 
     # A copy from a broken server can hang for ever.
@@ -148,11 +209,14 @@ take_over() {
     fi
     remove_staged_data
     trap clean_up_takeover EXIT
+    trap interrupt_takeover INT
 
-    if ((other_term > $(own_term) && other_term >= $(copy_term))); then
+    if [[ ${2:-} == --last-good ]]; then
+        use_good_copy
+    elif ((other_term > $(own_term))) && ! is_other_behind_copy; then
         use_other_data
     elif has_newer_copy; then
-        require_force "$OTHER has lost its data"
+        require_force "$OTHER has lost its data, or its latest writes"
         use_last_copy
     else
         use_own_data
@@ -160,17 +224,7 @@ take_over() {
 
     is_active || stop_stray_web_server
     become_active
-    if ! systemctl start "$SERVICE" || ! wait_for_check up; then
-        fail "this server is active, but its check fails: see \`picored why $APP\`, or take over on $OTHER again"
-    fi
+    start_or_go_back
     echo "$HOSTNAME is active. Visitors follow within the TTL of $SITE."
     [[ $other_role == unreachable ]] || on_other systemctl start --no-block standby-copy || true
-}
-
-status() {
-    require_setup
-    ask_other
-    echo "$HERE (this server): $(own_state | cut -d : -f 1)"
-    echo "$OTHER: $other_role"
-    if has_newer_copy; then echo "last copy: $(copy_time)"; fi
 }

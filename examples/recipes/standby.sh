@@ -6,8 +6,10 @@
 #
 # Every command can be interrupted and repeated. A server's own data is replaced only while it has a complete copy with a
 # higher term, so half-replaced data never counts as the site's data.
+#
+# In picored's repository, contrib/standby/build generates this file from the parts beside it.
 set -euo pipefail
-shopt -s inherit_errexit
+shopt -s inherit_errexit extglob
 umask 022
 # systemd sets no HOME, without which MySQL's clients do not find root's .my.cnf.
 export HOME=~root
@@ -15,14 +17,26 @@ export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 
 readonly PROGRAM=/usr/local/bin/standby CONFIG=/etc/standby.conf UNITS=/etc/systemd/system
 readonly STATE=/var/lib/standby RUN=/run/standby
-readonly SSH=(ssh -o BatchMode=yes -o ConnectTimeout=5 -o ServerAliveInterval=5 -o ControlPath=none)
+# Only root can look into those two directories, so this file tells other users that the application may run here.
+readonly ACTIVE_FLAG=$RUN-active
+# A command opens one connection, because `ufw limit ssh` refuses the sixth in 30 s. It shares that with no other command,
+# whose end would close it.
+readonly SSH_SOCKET=$RUN/ssh.$$
+readonly SSH=(ssh -o BatchMode=yes -o ConnectTimeout=5 -o ServerAliveInterval=5
+    -o ControlMaster=auto -o ControlPersist=30 -o "ControlPath=$SSH_SOCKET")
+readonly TIMER_STAMPS=/var/lib/systemd/timers TRIAL_DATABASE=picored_standby_trial
 readonly MARKER=.standby-marker APACHE_GUARD=/etc/apache2/conf-enabled/picored-standby.conf
 readonly MAX_CHECK_SECONDS=60 MAX_ANSWER_SECONDS=20 MAX_STOP_SECONDS=100 MAX_LISTED_LINKS=3
+readonly MAX_START_SECONDS=180 MAX_JOB_SECONDS=60 TRIAL_MINUTES=1440
+# How long a finding must last for an alert. After five minutes without a beat, picored would send one without the reason.
+readonly GRACE_SECONDS=150
 # The pause after a dump is at least this many times as long as the dump.
 readonly PAUSE_FACTOR=4
 
 # How many seconds a command on the other server may take, or 0 for no limit.
 remote_timeout=0
+is_reviewing=
+database_command=()
 declare -A locks
 
 usage() {
@@ -30,20 +44,24 @@ usage() {
 Usage: standby COMMAND
 
   set-up             set up both servers; run it on the server that has the data
-  status             show which server is active, and the time of the last copy
+  status             show which server is active, the time of the last copy, and its problems
   take-over          move the application to this server, and lose no write
   take-over --force  if the other server is dead or broken, continue from the last copy
+  take-over --force --last-good
+                     continue from the last copy that had no problem
   copy               fetch a copy now, as a timer does every minute
-  is-active          exit with 0 only on the active server
+  is-active          exit with 0 only on the active server; any user may run this
 END
 }
 
 fail() {
-    echo "standby on $HOSTNAME: $*" >&2
+    if [[ -n $is_reviewing ]]; then echo "$*"; else echo "standby on $HOSTNAME: $*" >&2; fi
     exit 1
 }
 
 warn() { echo "Warning: $*" >&2; }
+checksum() { cksum | tr ' ' -; }
+has_line() { [[ -n $2 && $'\n'$1$'\n' == *$'\n'"$2"$'\n'* ]]; }
 
 # Runs a function until its first failure, and sets has_succeeded. Within `if` or `||`, bash would ignore such failures.
 attempt() {
@@ -61,16 +79,35 @@ attempt() {
 read_config() {
     local key
     [[ -f $CONFIG ]] || fail "$CONFIG is missing: see \`picored help standby\`"
+    # An older config lacks this key, and may-start inherits the application's environment.
+    unset DATABASE_COMMAND
     # shellcheck source=examples/recipes/standby.conf
     source "$CONFIG"
 
-    for key in SITE APP HERE OTHER SERVICE; do
+    for key in SITE APP HERE OTHER; do
         [[ ${!key:-} =~ ^[[:alnum:]][[:alnum:]@:._-]*$ ]] || fail "set $key in $CONFIG to one name or address"
     done
-    SERVICE=${SERVICE%.service}.service CERTIFICATES=${CERTIFICATES:-}
+    CERTIFICATES=${CERTIFICATES:-}
+    read_units
     read_directories
     read_sqlite_files
     read_databases
+    read_database_command
+}
+
+# Afterwards, $SERVICE is the first unit, which answers picored's check.
+read_units() {
+    local unit
+    units=() timers=()
+    for unit in "${SERVICE[@]:-}"; do
+        [[ $unit =~ ^[[:alnum:]][[:alnum:]@:._-]*$ && $unit != *.@(socket|target|path|mount) ]] ||
+            fail "set SERVICE in $CONFIG to a service, or to several services and timers in parentheses, not ${unit@Q}"
+        if [[ $unit == *.timer ]]; then timers+=("$unit"); else unit=${unit%.service}.service; fi
+        units+=("$unit")
+    done
+
+    SERVICE=${units[0]}
+    [[ $SERVICE == *.service ]] || fail "SERVICE in $CONFIG must begin with the service that answers visitors, not $SERVICE"
 }
 
 is_in_data() {
@@ -123,7 +160,17 @@ read_databases() {
     done
 }
 
-config_checksum() { printf '%s\n' "${directories[@]}" "${sqlite_files[@]}" "${databases[@]}" | sha256sum | cut -c -64; }
+read_database_command() {
+    [[ -n ${DATABASE_COMMAND[*]:-} ]] || return 0
+    ((${#databases[@]} > 0)) || fail "DATABASE_COMMAND in $CONFIG needs a database: set DATABASE, such as postgresql:NAME"
+
+    database_command=("${DATABASE_COMMAND[@]}")
+    ((${#database_command[@]} > 1)) || read -r -a database_command <<<"${DATABASE_COMMAND[0]}"
+}
+
+config_checksum() {
+    printf '%s\n' "${directories[@]}" "${sqlite_files[@]}" "${databases[@]}" "${database_command[@]}" | sha256sum | cut -c -64
+}
 
 # --- The state of both servers
 
@@ -135,38 +182,68 @@ own_term() { own_state | cut -d : -f 2; }
 is_active() { [[ $(own_state) == active:* ]]; }
 copy_term() { cat "$STATE/copy/term" 2>/dev/null || echo 0; }
 has_newer_copy() { (($(copy_term) > $(own_term))); }
-copy_time() { date --reference "$STATE/copy/term" '+%F %T %Z'; }
+copy_serial() { cat "$STATE/copy/serial" 2>/dev/null || echo 0; }
+copy_time() { date --reference "$STATE/${1:-copy}/term" '+%F %T %Z'; }
 highest() { printf '%s\n' "$@" | sort -n | tail -n 1; }
 on_other() { timeout --foreground "$remote_timeout" "${SSH[@]}" -n "$OTHER" "$@"; }
 dns_addresses() { getent --service dns ahosts "$SITE" | cut -d ' ' -f 1; }
 
 require_setup() { [[ -L $STATE/state ]] || fail "run \`standby set-up\` on the server that has the data first"; }
 
-# Sets other_role to active, standby or unreachable, and sets other_term.
-ask_other() {
-    local answer remote_timeout=$MAX_ANSWER_SECONDS
-    answer=$(on_other "readlink $RUN/state || readlink $STATE/state || echo standby:0") || answer=
-    other_role=unreachable other_term=0
-    if [[ $answer =~ (active|standby):([0-9]+)$ ]]; then
-        other_role=${BASH_REMATCH[1]} other_term=${BASH_REMATCH[2]}
-    fi
+disconnect() { [[ ! -S $SSH_SOCKET ]] || "${SSH[@]}" -O exit "$OTHER" 2>/dev/null || true; }
+
+# Replaces the other server's file $1, with the mode $2. It is renamed into place, because bash may be reading the old one.
+send_file() {
+    timeout --foreground "$remote_timeout" "${SSH[@]}" "$OTHER" "cat >$1.new && chmod $2 $1.new && sync $1.new && mv $1.new $1"
 }
+
+# The scripts up to picored 0.9 lack this command, and several others.
+revision() { echo 1; }
+
+has_other_old_script() {
+    local status=0 unknown_command=2
+    on_other "$PROGRAM" revision &>/dev/null || status=$?
+    ((status == unknown_command))
+}
+
+# Sets other_role to active, standby or unreachable, and sets other_term, other_serial and is_other_rolled_back.
+ask_other() {
+    local answer serial remote_timeout=$MAX_ANSWER_SECONDS
+    # This is read first, or a copy that ends meanwhile would look newer than its source.
+    serial=$(copy_serial)
+    answer=$(on_other "echo serial:\$(readlink $STATE/serial); readlink $RUN/state || readlink $STATE/state || echo standby:0") ||
+        answer=
+
+    other_role=unreachable other_term=0 other_serial=0 is_other_rolled_back=0
+    [[ $answer =~ (active|standby):([0-9]+)$ ]] || return 0
+    other_role=${BASH_REMATCH[1]} other_term=${BASH_REMATCH[2]}
+
+    if [[ $answer =~ serial:([0-9]+) ]]; then other_serial=${BASH_REMATCH[1]}; fi
+    if ((other_serial < serial)) && has_newer_copy; then is_other_rolled_back=1; fi
+}
+
+# A takeover on a restored server is the operator's decision for its data, so a higher term wins even then.
+is_other_behind_copy() { ((other_term < $(copy_term) || (other_term == $(copy_term) && is_other_rolled_back))); }
 
 # The time orders two takeovers that know nothing of each other. All others are ordered even if a clock is wrong.
 become_active() {
     local latest
     latest=$(highest "$(own_term)" "$(copy_term)" "$other_term" "$(date +%s)")
     persist_state active $((latest + 1))
-    rm -f "$STATE/replaced-in-dns" "$STATE"/restoring-* "$RUN/pause-until"
-    touch "$RUN/took-over"
+    rm -f "$STATE/replaced-in-dns" "$STATE"/restoring-* "$RUN"/{pause-until,findings,failing-since}
+    touch "$RUN/took-over" "$ACTIVE_FLAG"
 }
 
 # The state comes first, so that nothing can start the application again. With a read-only disk it lasts only until the
 # next boot, after which may_start finds out about the takeover.
 become_standby() {
+    local jobs
     persist_state standby "$(own_term)" || ln -sfn "standby:$(own_term)" "$RUN/state"
     [[ -e $STATE/is-standby ]] || touch "$STATE/is-standby" || true
-    systemctl stop "$SERVICE"
+    rm -f "$ACTIVE_FLAG" "$RUN"/start-pending.*
+
+    mapfile -t jobs < <(timer_services)
+    systemctl stop "${units[@]}" "${jobs[@]}"
     stop_stray_web_server
 }
 
@@ -188,6 +265,59 @@ require_idle_other() {
 
 # --- The application's units, and picored's check of them
 
+unit_property() { systemctl show --value --property "$2" -- "$1"; }
+all_services() { { printf '%s\n' "${units[@]}" && timer_services; } | sed '/\.timer$/d' | sort -u; }
+
+# Runs systemctl with these arguments on the units. A service that is listed beside its timer must still wait for its time.
+control_units() {
+    local unit jobs chosen=()
+    jobs=$(timer_services)
+    for unit in "${units[@]}"; do
+        if [[ $unit == "$SERVICE" ]] || ! has_line "$jobs" "$unit"; then chosen+=("$unit"); fi
+    done
+    systemctl "$@" "${chosen[@]}"
+}
+
+has_failed() { [[ $(unit_property "$1" ActiveState) == failed ]]; }
+
+start_application() {
+    local unit began=$SECONDS has_explained=''
+    systemctl reset-failed "${units[@]}" 2>/dev/null || true
+    control_units start || fail "could not start ${units[*]}"
+
+    until [[ $(check_state) == up ]]; do
+        ! has_failed "$SERVICE" || fail "$SERVICE has failed: see \`journalctl -u $SERVICE\`"
+        ((SECONDS - began < MAX_START_SECONDS)) || fail "$SERVICE has started, but its check fails: see \`picored why $APP\`"
+        if ((SECONDS - began >= MAX_ANSWER_SECONDS)) && [[ -z $has_explained ]]; then
+            echo "The check of $APP does not pass yet. A slow start may take $MAX_START_SECONDS s."
+            has_explained=yes
+        fi
+        sleep 1
+    done
+
+    for unit in "${units[@]:1}"; do
+        ! has_failed "$unit" || fail "$unit has failed: see \`journalctl -u $unit\`"
+    done
+}
+
+# Starts the units that may_start has turned away.
+start_pending_units() {
+    local service
+    [[ ! -e $RUN/start-pending ]] || systemctl start "$SERVICE"
+    for service in $(all_services); do
+        [[ ! -e $RUN/start-pending.$service ]] || systemctl start --no-block "$service"
+    done
+}
+
+# The command `is-active`. A returning server's state still says active, but its jobs must wait as its application does.
+may_run_jobs() {
+    if ((EUID == 0)); then
+        is_active && [[ -e $ACTIVE_FLAG || ! -e $RUN/start-pending ]]
+    else
+        [[ -e $ACTIVE_FLAG ]]
+    fi
+}
+
 check_state() {
     picored status --json |
         jq -er --arg app "$APP" '.node as $node | .members[] | select(.name == $node).apps[] | select(.name == $app).state'
@@ -207,24 +337,40 @@ require_stopped_application() {
         fail "the check of $APP passes on the standby. End the application that runs here outside $SERVICE"
 }
 
-# The application's ExecCondition. A server that was off must first find out whether it has been replaced.
+# The ExecCondition of the first service, or of the worker or job $1.
 may_start() {
-    local addresses
-    is_active || fail "$SERVICE does not start on the standby"
-    touch "$RUN/start-pending"
+    local unit=${1:-$SERVICE} pending=$RUN/start-pending${1:+.$1}
+    is_active || fail "$unit does not start on the standby"
+    touch "$pending"
 
+    # A frequent job must not log in to the other server each time.
+    if [[ $unit == "$SERVICE" || ! -e $ACTIVE_FLAG ]]; then
+        attempt require_not_replaced "$unit"
+        ((has_succeeded)) || { rm -f "$ACTIVE_FLAG" && exit 1; }
+        touch "$ACTIVE_FLAG"
+    fi
+
+    # A takeover may have begun while this server waited for the answer.
+    is_active || { rm -f "$ACTIVE_FLAG" && fail "$unit does not start on the standby"; }
+    rm -f "$pending" "$STATE/is-standby"
+}
+
+# A server that was off must find out whether it has been replaced, before it starts the unit $1.
+require_not_replaced() {
+    local addresses
     ask_other
     if [[ $other_role != unreachable ]]; then
-        ((other_term < $(own_term))) || fail "$SERVICE does not start, because $OTHER has taken over"
+        ((other_term < $(own_term))) || fail "$1 does not start, because $OTHER has taken over"
         rm -f "$STATE/replaced-in-dns"
+        # After a forced takeover in a split, the old server would take writes until its timer finds out.
+        [[ $other_role != active ]] || remote_timeout=$MAX_ANSWER_SECONDS on_other "$PROGRAM" become-standby || true
     elif [[ ! -e $RUN/took-over ]]; then
-        addresses=$(dns_addresses) || fail "$SERVICE waits until $OTHER or DNS answers"
+        addresses=$(dns_addresses) || fail "$1 waits until $OTHER or DNS answers"
         # This is persisted, so that a later change of the record cannot bring old data back.
         if grep -qxF "$OTHER" <<<"$addresses"; then touch "$STATE/replaced-in-dns"; fi
         [[ ! -e $STATE/replaced-in-dns ]] ||
-            fail "$SERVICE waits for $OTHER, which was in DNS. If it is dead, run \`standby take-over --force\`"
+            fail "$1 waits for $OTHER, which was in DNS. If it is dead, run \`standby take-over --force\`"
     fi
-    rm -f "$RUN/start-pending" "$STATE/is-standby"
 }
 
 # Even `certbot renew --dry-run` starts a stopped web server, which systemd then can neither stop nor start.
@@ -246,16 +392,272 @@ stop_stray_web_server() {
     done
 }
 
+# --- Workers, timers and cron jobs
+
+# The services that the timers in SERVICE start.
+timer_services() {
+    local timer service
+    for timer in "${timers[@]}"; do
+        service=$(unit_property "$timer" Unit)
+        echo "${service:-${timer%.timer}.service}"
+    done
+}
+
+# Records in the directory $1 when each persistent timer last ran on the other server.
+fetch_timer_stamps() {
+    local timer
+    for timer in "${timers[@]}"; do
+        on_other "stat -c %y $TIMER_STAMPS/stamp-$timer 2>/dev/null || true" >"$1/stamp-$timer"
+    done
+}
+
+# With this server's own stamp, a persistent timer would catch up on last night's job, which the other server has done.
+install_timer_stamps() {
+    local timer
+    for timer in "${timers[@]}"; do
+        rm -f "$TIMER_STAMPS/stamp-$timer"
+        [[ -s $1/stamp-$timer ]] || continue
+        mkdir -p "$TIMER_STAMPS"
+        touch --date "$(<"$1/stamp-$timer")" "$TIMER_STAMPS/stamp-$timer"
+    done
+}
+
+running_jobs() {
+    local service file
+    for service in $(timer_services); do
+        [[ $(unit_property "$service" SubState) != @(start*|running) ]] || echo "$service"
+    done
+    { grep -slzE 'standby +is-active *&&' /proc/[0-9]*/cmdline || true; } | while read -r file; do
+        if is_child_of_cron "${file%/cmdline}"; then
+            echo "the cron job with the process id ${file//[^0-9]/}"
+        fi
+    done
+}
+
+is_child_of_cron() { grep -qsixE 'crond?' "/proc/$(sed -n 's/^PPid:\s*//p' "$1/status" 2>/dev/null)/comm"; }
+
+# A job that has sent a mail, but not yet recorded that, would send it again on the other server.
+wait_for_jobs() {
+    local running deadline=$((SECONDS + MAX_JOB_SECONDS))
+    running=$(running_jobs)
+    [[ -z $running ]] || echo "Waiting up to $MAX_JOB_SECONDS s for ${running//$'\n'/ and } on $HOSTNAME."
+
+    while [[ -n $running ]]; do
+        ((SECONDS < deadline)) || fail "${running%%$'\n'*} still runs. Switch over when it has finished, or end it"
+        sleep 0.5
+        running=$(running_jobs)
+    done
+}
+
+# root is left out, because most of its jobs belong to the system.
+application_users() {
+    local service
+    for service in $(all_services); do
+        unit_property "$service" User
+        # These start as root, and run the application as another user.
+        [[ $service != @(apache2|httpd|php*-fpm).service ]] || printf '%s\n' www-data apache
+    done | sed -E '/^(root|0|)$/d' | sort -u
+}
+
+# Each cron job as its file, user, schedule and command, with tabs between them.
+cron_jobs() {
+    local file owner
+    for file in /etc/crontab /etc/cron.d/+([[:alnum:]_-]) /var/spool/cron/{crontabs/,}*; do
+        [[ -f $file ]] || continue
+        owner=
+        [[ $file == /etc/* ]] || owner=${file##*/}
+
+        awk -v owner="$owner" '$1 ~ /^[0-9*@]/ {
+            schedule = command = ""
+            for (field = 1; field <= ($1 ~ /^@/ ? 1 : 5); field++) schedule = schedule " " $field
+            user = owner != "" ? owner : $(field++)
+            while (field <= NF) command = command " " $(field++)
+            print FILENAME "\t" user "\t" schedule "\t" command
+        }' "$file"
+    done
+}
+
+measure_cron() { cron_jobs | cut -f 2- | sed -n '/standby is-active/p' | LC_ALL=C sort | checksum; }
+
+find_unguarded_cron_jobs() {
+    local users=$1 home file user command
+    home=$(working_directory "$SERVICE")
+    cron_jobs | while IFS=$'\t' read -r file user _ command; do
+        [[ $command != *@(standby is-active|picored chosen)* ]] || continue
+        has_line "$users" "$user" || [[ -n $home && "$command " == *"$home"[/\ \;]* ]] || continue
+        notice "cron $file $(checksum <<<"$command")" \
+            "a job in $file on $HOSTNAME does not follow the application. Begin it with \`$PROGRAM is-active &&\`."
+    done
+}
+
+find_unlisted_units() {
+    local users=$1 listed link unit service
+    [[ -n $users ]] || return 0
+    listed=$(all_services)
+
+    for link in "$UNITS"/*.{wants,requires}/*[^@].{service,timer}; do
+        [[ -e $link ]] || continue
+        unit=${link##*/} service=${link##*/}
+        [[ $unit != *.timer ]] || service=$(unit_property "$unit" Unit)
+        if [[ -z $service ]] || has_line "$listed" "$service"; then continue; fi
+
+        has_line "$users" "$(unit_property "$service" User)" || continue
+        [[ " $(unit_property "$service" BindsTo) " != *" $SERVICE "* ]] || continue
+        [[ $unit != *.timer || $(unit_property "$service" ExecCondition) != *'standby is-active'* ]] || continue
+        notice "unit $unit" "$unit on $HOSTNAME runs as the application's user, but does not follow it. Add it to SERVICE."
+    done
+}
+
+# On the standby, such a job would act on old data, and send the same mails again.
+find_stray_jobs() {
+    local users
+    users=$(application_users)
+    find_unlisted_units "$users"
+    find_unguarded_cron_jobs "$users"
+}
+
+# --- Containers
+
+is_database_in_container() { ((${#database_command[@]} > 0)); }
+
+# Runs the shell script $1 in the database's container, with the further arguments.
+in_database_container() { "${database_command[@]}" sh -c "$1" sh "${@:2}"; }
+
+# An engine that the application does not use is not asked, because that could start its daemon.
+container_engines() {
+    local engine settings
+    settings="$(systemctl cat "${units[@]}" | sed '/^[#;]/d') ${database_command[*]} ${directories[*]}"
+    for engine in docker podman; do
+        if [[ $settings == *"$engine"* ]] && command -v "$engine" >/dev/null; then echo "$engine"; fi
+    done
+}
+
+# A line of JSON for each running container that mounts a part of DATA, or belongs to the application's Compose project.
+application_containers() {
+    local engine ids
+    for engine in $(container_engines); do
+        mapfile -t ids < <(timeout "$MAX_ANSWER_SECONDS" "$engine" ps --quiet 2>/dev/null)
+        ((${#ids[@]} > 0)) || continue
+
+        # A deploy may have removed one of them by now.
+        { "$engine" inspect "${ids[@]}" 2>/dev/null || true; } |
+            jq --compact-output --arg engine "$engine" --arg home "$(working_directory "$SERVICE")" '
+                def within($parent): . + "/" | startswith($parent + "/");
+                def in_data: any($ARGS.positional[] as $data | within($data); .);
+                def holds_data: .Source as $source | .RW and ($source | test("^/.+/"))
+                    and any($ARGS.positional[]; within($source));
+
+                .[] | (.Config.Labels // {}) as $labels | {
+                    engine: $engine,
+                    name: (.Name | ltrimstr("/")),
+                    image: .Config.Image,
+                    restart: .HostConfig.RestartPolicy.Name,
+                    project: $labels["com.docker.compose.project"],
+                    home: ($labels["com.docker.compose.project.working_dir"] // "none"),
+                    copied: [.Mounts[]? | select((.Source | in_data) or holds_data).Source],
+                    written: [.Mounts[]? | select(.RW).Source]
+                } | select(.copied != [] or .home == $home or (.home | in_data))' --args "${directories[@]}"
+    done
+}
+
+# The mounts of containers in DATA. They are remembered, because a stopped application may have no containers to ask.
+list_volumes() {
+    local volume
+    {
+        cat "$STATE/volumes" 2>/dev/null || true
+        application_containers | jq --raw-output '.copied[]'
+    } | while IFS= read -r volume; do
+        realpath --canonicalize-existing --quiet -- "$volume" || true
+    done | sort -u
+}
+
+# Both servers need the list, because either may be the next to send its data.
+update_volumes() {
+    local volumes
+    if [[ -z $(container_engines) ]] || has_other_old_script; then return; fi
+
+    volumes=$(on_other "$PROGRAM" list-volumes)
+    [[ $volumes != "$(known_volumes)" ]] || return 0
+    echo "$volumes" >"$STATE/volumes"
+    send_file "$STATE/volumes" 600 <<<"$volumes" || true
+}
+
+known_volumes() { grep -s . "$STATE/volumes" || true; }
+
+is_in_volume() {
+    local volume
+    [[ $1/ != @(*/docker/volumes/*|*/containers/storage/volumes/*|*/volumes/*/_data/*) ]] || return 0
+    while IFS= read -r volume; do
+        [[ $1/ != "$volume"/* ]] || return 0
+    done < <(known_volumes)
+    return 1
+}
+
+is_database_container() {
+    local volume
+    while IFS= read -r volume; do
+        [[ -z $(find "$volume" -maxdepth 3 \( -name PG_VERSION -o -name ibdata1 \) -print -quit 2>/dev/null) ]] || return 0
+    done < <(jq --raw-output '(.written - .copied)[]' <<<"$1")
+    return 1
+}
+
+inspect_containers() {
+    local container
+    application_containers | while IFS= read -r container; do
+        # That one runs on both servers, and its data travels in dumps.
+        is_database_container "$container" || inspect_container "$container"
+    done
+}
+
+inspect_container() {
+    local engine name image restart project volume
+    IFS='|' read -r engine name image restart project < <(jq -r '[.engine, .name, .image, .restart, .project] | join("|")' <<<"$1")
+
+    # With `up --build`, a takeover builds the project's own images from the copied code.
+    if [[ $(unit_property "$SERVICE" ExecStart) != *' --build'* || ${image##*/} != "$project"[-_]* ]]; then
+        fact image "$engine $image"
+    fi
+
+    [[ $restart != @(always|unless-stopped) ]] ||
+        notice "restart $name" "the container $name would start by itself on a replaced server. Remove its restart policy."
+
+    jq --raw-output '(.written - .copied)[]' <<<"$1" | while IFS= read -r volume; do
+        # An anonymous volume does not even outlive its container.
+        [[ -d $volume && ! $volume =~ /[0-9a-f]{64}/_data$ ]] || continue
+        notice "outside $volume" "the copy lacks the volume $volume. Add it to DATA."
+    done
+}
+
+# An image's id depends on how the engine stores it, but its layers do not.
+measure_image() {
+    local description
+    description=$("${1%% *}" image inspect "${1#* }" 2>/dev/null) || return 0
+    jq --compact-output '.[0] | [.RootFS.Layers, .Config.Env, .Config.Cmd]' <<<"$description" | checksum
+}
+
 # --- MariaDB and MySQL
 
 # Always the socket: if root's .my.cnf named another host, a restore would replace the database there.
 mysql_client() {
-    "$(command -v "$1" || echo "$2")" --host=localhost --protocol=socket --default-character-set=utf8mb4 \
-        --max-allowed-packet=1G --skip-force "${@:3}"
+    local options=(--host=localhost --protocol=socket --default-character-set=utf8mb4 --max-allowed-packet=1G --skip-force)
+    if ! is_database_in_container; then
+        "$(command -v "$1" || echo "$2")" "${options[@]}" "${@:3}"
+        return
+    fi
+
+    # shellcheck disable=SC2016 # The container expands its own variables, so the password is in no command line.
+    in_database_container '
+        file=${MARIADB_ROOT_PASSWORD_FILE:-${MYSQL_ROOT_PASSWORD_FILE:-/dev/null}}
+        export MYSQL_PWD="${MARIADB_ROOT_PASSWORD:-${MYSQL_ROOT_PASSWORD:-$(cat "$file")}}"
+        program=$(command -v "$1" || echo "$2")
+        shift 2
+        exec "$program" "$@"' "$1" "$2" --user=root "${options[@]}" "${@:3}"
 }
 
 mysql_run() { mysql_client mariadb mysql --batch --raw --skip-column-names --binary-mode --comments "$@"; }
-mysql_query() { mysql_run --execute "$1"; }
+# `docker exec` would swallow the input of the loop around a query.
+mysql_query() { mysql_run --execute "$1" </dev/null; }
+mysql_drop() { mysql_query "SET foreign_key_checks = 0; DROP DATABASE IF EXISTS \`$1\`"; }
 mysql_list() { mysql_query 'SHOW DATABASES' | sed -E '/^(mysql|sys|(information|performance)_schema)$/d'; }
 mysql_tables() { mysql_query "SELECT table_name FROM information_schema.tables WHERE table_schema = '$1' AND ${2:-TRUE}"; }
 is_mariadb() { [[ $(mysql_version) == MariaDB* ]]; }
@@ -310,7 +712,9 @@ mysql_dump_grants() {
 }
 
 mysql_dump() {
-    local account grants options=(--single-transaction --routines --events --hex-blob --no-tablespaces)
+    local account grants options=(--single-transaction --routines --events --hex-blob --no-tablespaces --comments)
+    # A table whose default comes from a sequence cannot be filled while only that table is locked.
+    options+=(--skip-add-locks)
     is_mariadb || options+=(--set-gtid-purged=OFF)
     [[ -z $(mysql_tables "$1" "table_type = 'SYSTEM VERSIONED'") ]] || options+=(--dump-history)
 
@@ -326,18 +730,46 @@ mysql_dump() {
 mysql_restore() {
     local limit status=0
     limit=$(mysql_query 'SELECT @@global.max_allowed_packet')
-    mysql_query "SET foreign_key_checks = 0; DROP DATABASE IF EXISTS \`$1\`; SET GLOBAL max_allowed_packet = 1 << 30"
+    mysql_drop "$1"
+    mysql_query 'SET GLOBAL max_allowed_packet = 1 << 30'
     # The client would print the whole statement that failed, with a megabyte of the site's data.
     mysql_run 2>&1 | sed '/^--------------$/,/^--------------$/d' >&2 || status=$?
     mysql_query "SET GLOBAL max_allowed_packet = $limit"
     return "$status"
 }
 
+mysql_schema() { sed -nE '/^CREATE TABLE /,/;$/{s/ AUTO_INCREMENT=[0-9]+//; p}'; }
+
+# Views, stored programs and grants are left out, because they can name the real database, and an event would even run.
+# Without the binary log, a month of trials does not fill the disk.
+mysql_rename_for_trial() {
+    echo 'SET sql_log_bin = 0;'
+    sed -E "
+        /^DELIMITER ;;$/,/^DELIMITER ;$/d
+        /^-- Final view structure /,\$d
+        /^(GRANT|REVOKE|SET DEFAULT ROLE) /d
+        /^(CREATE DATABASE|ALTER DATABASE|USE) /s/\`[^\`]+\`/\`$TRIAL_DATABASE\`/
+        /^  /s/val\(\`$1\`\./val(/g"
+}
+
 # --- PostgreSQL
 
-as_postgres() { runuser --user postgres -- env --unset PGHOST --unset PGHOSTADDR --unset PGSERVICE "$@"; }
+as_postgres() {
+    if ! is_database_in_container; then
+        runuser --user postgres -- env --unset PGHOST --unset PGHOSTADDR --unset PGSERVICE "$@"
+        return
+    fi
+
+    # shellcheck disable=SC2016 # The container expands its own variables, so the password is in no command line.
+    in_database_container '
+        unset PGHOST PGHOSTADDR PGSERVICE
+        user=${POSTGRES_USER:-$(cat "${POSTGRES_USER_FILE:-/dev/null}")}
+        export PGUSER="${user:-postgres}" PGPASSWORD="${PGPASSWORD:-$POSTGRES_PASSWORD}" PGDATABASE=postgres
+        exec "$@"' "$@"
+}
+
 postgresql_run() { as_postgres psql --no-psqlrc --no-password --quiet --no-align --tuples-only --set ON_ERROR_STOP=1 "$@"; }
-postgresql_query() { postgresql_run --command "$1" --dbname "${2:-postgres}"; }
+postgresql_query() { postgresql_run --command "$1" --dbname "${2:-postgres}" </dev/null; }
 postgresql_version() { postgresql_query "SELECT 'PostgreSQL ' || current_setting('server_version_num')::int / 10000"; }
 postgresql_list() { postgresql_query "SELECT datname FROM pg_database WHERE NOT datistemplate AND datname != 'postgres'"; }
 postgresql_tables() { postgresql_query 'SELECT relname FROM pg_stat_user_tables' "$1"; }
@@ -346,8 +778,10 @@ postgresql_replication() { postgresql_query "SELECT 'replica' WHERE pg_is_in_rec
 postgresql_conversions() { :; }
 
 # Runs the query $2 with the table `accounts`: the roles that the database $1 mentions, with their groups and members.
-# The server's own roles have ids below 16384.
+# The server's own roles have ids below 16384. In a container, the application often logs in as the first of them.
 postgresql_query_accounts() {
+    local is_copied='id >= 16384'
+    if is_database_in_container; then is_copied+=' OR id = 10'; fi
     postgresql_query "
         WITH RECURSIVE mentioned(id) AS (
             SELECT refobjid FROM pg_shdepend, pg_database d WHERE datname = '$1' AND d.oid IN (dbid, objid)
@@ -355,7 +789,7 @@ postgresql_query_accounts() {
             UNION SELECT oid FROM pg_roles WHERE rolsuper OR rolname IN ('pg_read_all_data', 'pg_write_all_data')
             UNION SELECT CASE id WHEN member THEN roleid ELSE member END FROM pg_auth_members, mentioned
                 WHERE id = roleid OR id = member AND roleid >= 16384
-        ), accounts AS (SELECT id, rolname FROM mentioned JOIN pg_roles ON oid = id WHERE id >= 16384) $2"
+        ), accounts AS (SELECT id, rolname FROM mentioned JOIN pg_roles ON oid = id WHERE $is_copied) $2"
 }
 
 postgresql_accounts() { postgresql_query_accounts "$1" 'SELECT quote_ident(rolname) FROM accounts ORDER BY 1'; }
@@ -375,11 +809,31 @@ postgresql_dump() {
     as_postgres pg_dump --no-password --create --lock-wait-timeout=60s "$1"
 }
 
+postgresql_drop() {
+    postgresql_run --command 'SET client_min_messages = warning' --command "DROP DATABASE IF EXISTS \"$1\" WITH (FORCE)" </dev/null
+}
+
 postgresql_restore() {
-    postgresql_run --command 'SET client_min_messages = warning' --command "DROP DATABASE IF EXISTS \"$1\" WITH (FORCE)"
+    postgresql_drop "$1"
     postgresql_run >/dev/null
     # A dump has no statistics, and without them the first visitors' queries can be very slow.
     postgresql_query ANALYZE "$1"
+}
+
+# The other lines change without a migration: the values of sequences, large objects, and a random key for psql.
+postgresql_schema() { sed -nE '/^COPY .* FROM stdin;$/,/^\\\.$/d; /^(CREATE |    )/p'; }
+
+# A row cannot begin with \connect, because COPY doubles its backslashes. pg_cron refuses any database but its own, and a
+# subscription would prevent the drop.
+postgresql_rename_for_trial() {
+    sed -E '
+        s/^\\connect .*/\\connect '"$TRIAL_DATABASE"'/
+        /^COPY cron\.job(_run_details)? .* FROM stdin;$/,/^\\\.$/d
+        /^COPY .* FROM stdin;$/,/^\\\.$/b
+        /^(CREATE|COMMENT ON) EXTENSION (IF NOT EXISTS )?pg_cron .*;$/d
+        /^(SELECT pg_catalog.setval\(.|(GRANT|REVOKE) .* ON [A-Z]+ )cron[. ].*;$/d
+        /^(CREATE|ALTER|COMMENT ON) SUBSCRIPTION .*;$/d
+        s/^(CREATE|ALTER|ALTER ROLE .* IN|COMMENT ON|(GRANT|REVOKE|SECURITY LABEL) .* ON) DATABASE [^ ]+ /\1 DATABASE '"$TRIAL_DATABASE"' /'
 }
 
 # --- Dumps
@@ -391,14 +845,16 @@ db() {
 }
 
 dump_name() { echo "${1/:/-}"; }
+dump_file() { echo "$1/$(dump_name "$2").sql.zst"; }
 dump() { db dump "$1" | zstd --quiet; }
 database_version() { db version "$1"; }
 
 require_database_servers() {
-    local database replication
+    local database replication remedy='install and start it on this server'
+    if is_database_in_container; then remedy="start its container on this server, or correct DATABASE_COMMAND in $CONFIG"; fi
     for database in "${databases[@]}"; do
         replication=$(db replication "$database") ||
-            fail "cannot log in to ${database%%:*}: install and start it on this server, and see \`picored help standby\`"
+            fail "cannot log in to ${database%%:*}: $remedy, and see \`picored help standby\`"
         # A restore begins by dropping the database, which replication could repeat on the active server.
         [[ -z $replication ]] || fail "${database%%:*} is a replica here, so it needs no dumps: set DATABASE=none in $CONFIG"
     done
@@ -407,14 +863,38 @@ require_database_servers() {
 uptime_seconds() { cut -d . -f 1 /proc/uptime; }
 is_copy_due() { (($(uptime_seconds) >= $(cat "$RUN/pause-until" 2>/dev/null || echo 0))); }
 
-# Streams the other server's dumps to the directory $1, so that they need no space there. A failure earns a pause too.
+# Fetches the dump of the database $1 to the file $2, as its differences from the last copy. rsync needs both dumps
+# uncompressed for that, because even with --rsyncable one changed row alters a large block of zstd's output.
+fetch_dump_changes() {
+    local plain=${2%.zst}
+    zstd --decompress --stdout "$(dump_file "$STATE/copy" "$1")" >"$plain"
+    on_other nice "$PROGRAM" stage-dump "$1" "$(stat -c %s "$plain")"
+    rsync --ignore-times --compress --remove-source-files --rsh "${SSH[*]}" "$(other_path "$STATE/outgoing.sql")" "$plain"
+    zstd --quiet <"$plain" >"$2"
+}
+
+# A whole dump is streamed, and needs no space on the other server. So it also works with a full or read-only disk there,
+# which is why a takeover tries nothing else.
+fetch_dump() {
+    if [[ ! -v locks[takeover] && -e $(dump_file "$STATE/copy" "$1") ]] && ! has_other_old_script; then
+        attempt fetch_dump_changes "$1" "$2"
+        rm -f "${2%.zst}"
+        ((!has_succeeded)) || return 0
+
+        warn "could not fetch only the changes of $1, so the whole dump is sent."
+        on_other rm -f "$STATE/outgoing.sql" || true
+    fi
+    on_other nice "$PROGRAM" dump "$1" | cat >"$2"
+}
+
+# Fetches the other server's dumps to the directory $1. A failure earns a pause too.
 fetch_dumps() {
-    local database began=$SECONDS status=0
+    local database began=$SECONDS
     for database in "${databases[@]}"; do
-        on_other nice "$PROGRAM" dump "$database" | cat >"$1/$(dump_name "$database").sql.zst" || status=$?
+        attempt fetch_dump "$database" "$(dump_file "$1" "$database")"
         echo $(($(uptime_seconds) + PAUSE_FACTOR * (SECONDS - began))) >"$RUN/pause-until"
-        ((status == 0)) || fail "could not fetch a dump of $database from $OTHER"
-        zstd --quiet --test "$1/$(dump_name "$database").sql.zst"
+        ((has_succeeded)) || fail "could not fetch a dump of $database from $OTHER"
+        zstd --quiet --test "$(dump_file "$1" "$database")"
         echo $((SECONDS - began)) >"$1/dump-seconds"
     done
 }
@@ -450,7 +930,7 @@ restore_databases() {
         echo "Restoring $database on $HOSTNAME."
         touch "$STATE/restoring-$database"
         sync "$STATE"
-        attempt restore_dump "$database" "$1/$(dump_name "$database").sql.zst"
+        attempt restore_dump "$database" "$(dump_file "$1" "$database")"
         ((has_succeeded)) || fail "could not restore $database. The copy is unchanged, so correct the error above and try again"
         rm "$STATE/restoring-$database"
         sync "$STATE"
@@ -459,11 +939,24 @@ restore_databases() {
 
 # --- The active server's part of a copy
 
+free_bytes() { df --block-size=1 --output=avail "$STATE" | tail -n 1; }
+directory_identities() { stat -c '%i:%W:%n' "$@"; }
+
 mark_data() {
     touch "${directories[@]/%//$MARKER}"
     sync "${directories[@]}"
     printf '%s\n' "${directories[@]}" >"$STATE/marked.new"
+    directory_identities "${directories[@]}" >>"$STATE/marked.new"
     mv "$STATE/marked.new" "$STATE/marked"
+}
+
+# A deploy with `rsync --delete` or `git clean` removes the marker. Unlike a lost volume, it leaves the same directory,
+# with some of its old files.
+restore_marker() {
+    [[ -d $1 ]] && grep -qsxF "$(directory_identities "$1")" "$STATE/marked" || return 1
+    [[ -n $(find "$1" -type f ! -newer "$STATE/marked" -print -quit) ]] || return 1
+    # The application's user could have put a link there, which root must not follow.
+    dd if=/dev/null of="$1/$MARKER" conv=excl status=none
 }
 
 # A volume that is not mounted must not replace a good copy, even if the application has filled its directory anew.
@@ -473,7 +966,7 @@ require_data() {
         fail "$CONFIG names different data on the two servers: run \`standby set-up\` on the active one"
 
     for directory in "${directories[@]}"; do
-        [[ ! -e $directory/$MARKER ]] || continue
+        if [[ -e $directory/$MARKER ]] || restore_marker "$directory"; then continue; fi
         ! grep -qsxF "$directory" "$STATE/marked" ||
             fail "$directory has lost its marker: is a volume missing? Only if the data is complete, create $directory/$MARKER"
         [[ -d $directory && -n $(ls -A "$directory") ]] ||
@@ -490,9 +983,7 @@ require_data() {
 }
 
 snapshot_sqlite_file() {
-    local free
-    free=$(df --block-size=1 --output=avail "$STATE" | tail -n 1)
-    ((free > 2 * $(stat -c %s "$1"))) || fail "$STATE has too little space for a copy of $1"
+    (($(free_bytes) > 2 * $(stat -c %s "$1"))) || fail "$STATE has too little space for a copy of $1"
 
     # Without the transaction, each write would make the backup start again.
     sqlite3 -bail -readonly -cmd '.timeout 30000' "$1" \
@@ -520,24 +1011,65 @@ snapshot_databases() {
     done
 }
 
-# --- Copies
+# Writes a dump of the database $1 for rsync. The last one had $2 bytes. It may take only half of the free space, because
+# a full disk would stop the site.
+stage_dump() {
+    local room
+    lock dump
+    rm -f "$STATE/outgoing.sql"
+    room=$(($(free_bytes) / 2))
+    ((room > $2)) || fail "$STATE has too little space for a dump of $1"
 
-# Copies the other server's directory $1 to $2. Further arguments are for rsync.
-fetch() {
-    local host=$OTHER vanished_files=24
-    [[ $host != *:* ]] || host=[$host]
-    rsync --archive --hard-links --acls --xattrs --protect-args --modify-window=-1 --rsh "${SSH[*]}" \
-        --timeout "$remote_timeout" "${@:3}" "$host:$1/" "$2/" || (($? == vanished_files))
+    trap 'rm -f "$STATE/outgoing.sql"' EXIT
+    db dump "$1" | (ulimit -c 0 -f $((room / 1024)) && cat >"$STATE/outgoing.sql")
+    trap - EXIT
 }
 
-# A copy has the directories of DATA as data, data1, data2 and so on. Prints the place of $1 in the last copy, or fails.
+# --- Copies
+
+other_path() { if [[ $OTHER == *:* ]]; then echo "[$OTHER]:$1"; else echo "$OTHER:$1"; fi; }
+
+# Copies the other server's path $1 into the directory $2. Further arguments are for rsync.
+fetch_path() {
+    local vanished_files=24
+    rsync --archive --hard-links --acls --xattrs --protect-args --modify-window=-1 --rsh "${SSH[*]}" \
+        --timeout "$remote_timeout" "${@:3}" "$(other_path "$1")" "$2/" || (($? == vanished_files))
+}
+
+fetch() { fetch_path "$1/" "${@:2}"; }
+
+# Fetches $2, which is the directory $1 of DATA or its snapshots, to $3. Further arguments are for rsync.
+# A container knows its files' owners only by number, and the two servers may give that number different names.
+fetch_data() {
+    local volume parent inner=()
+    if is_in_volume "$1"; then
+        fetch "${@:2}" --numeric-ids
+        return
+    fi
+
+    while IFS= read -r volume; do
+        if [[ $volume == "$1"/* ]] && ! is_in_volume "${volume%/*}"; then inner+=("${volume#"$1"}"); fi
+    done < <(known_volumes)
+    fetch "${@:2}" "${inner[@]/#/--exclude=}"
+
+    for volume in "${inner[@]}"; do
+        parent=$(realpath "$3")${volume%/*}
+        [[ -e $parent ]] || continue
+        # The application's user could swap a directory for a link, through which root would then write on this server.
+        [[ $(realpath "$parent") == "$parent" ]] || fail "$1$volume has moved behind a link during the copy: try again"
+        fetch_path "$2/.$volume" "${@:3}" --numeric-ids --relative --no-implied-dirs --ignore-missing-args
+    done
+}
+
+# A copy has the directories of DATA as data, data1, data2 and so on. Prints the place of $1 in the last copy,
+# or in the copy $2, or fails.
 copy_of() {
     # A copy from picored 0.8 has one directory, and no list.
-    local index copied=("${directories[0]}")
-    [[ -e $STATE/copy ]] || return 1
-    [[ ! -e $STATE/copy/directories ]] || mapfile -t copied <"$STATE/copy/directories"
+    local copy=$STATE/${2:-copy} index copied=("${directories[0]}")
+    [[ -e $copy ]] || return 1
+    [[ ! -e $copy/directories ]] || mapfile -t copied <"$copy/directories"
     for index in "${!copied[@]}"; do
-        if [[ ${copied[index]} == "$1" ]]; then echo "$STATE/copy/data${index#0}" && return; fi
+        if [[ ${copied[index]} == "$1" ]]; then echo "$copy/data${index#0}" && return; fi
     done
     return 1
 }
@@ -546,11 +1078,39 @@ require_other_data() {
     on_other env "STANDBY_CONFIG=$(config_checksum)" "$PROGRAM" require-data || fail "$OTHER cannot send its data"
 }
 
+# Three symlinks name copies: `copy` the last one, `good` the last without a finding, and `tried` the last that was
+# restored. This points the link $1 at the same copy as the link $2.
+link_copy() { ln -sfn "$(realpath "$STATE/$2")" "$STATE/$1"; }
+
+has_older_good_copy() { [[ -e $STATE/good && ! $STATE/good -ef $STATE/copy ]] && (($(<"$STATE/good/term") > $(own_term))); }
+
 remove_unused_copies() {
     local directory
     for directory in "$STATE"/copy.*; do
-        [[ $directory -ef $STATE/copy ]] || rm -rf "$directory"
+        [[ $directory -ef $STATE/copy || $directory -ef $STATE/good || $directory -ef $STATE/tried ]] || rm -rf "$directory"
     done
+}
+
+# The site is about to continue with older data, so the last copy has writes that may exist nowhere else.
+preserve_copy() {
+    local kept
+    kept=$STATE/newer.until-$(date --reference "$STATE/copy/term" +%FT%T)
+    [[ ! $kept/term -ef $STATE/copy/term ]] || return 0
+
+    rm -rf "$STATE/copy.kept"
+    cp --archive --link "$STATE/copy/." "$STATE/copy.kept"
+    mv --no-target-directory --backup=numbered "$STATE/copy.kept" "$kept"
+    sync --file-system "$kept"
+    echo "The copy with the later writes is saved in $kept."
+}
+
+# Both servers record the number of the copy $1, so a server that is restored from a snapshot has a lower one than the copy.
+# A new term for each copy would do that too, but failed copies could then outbid a forced takeover.
+number_copy() {
+    local serial=$((other_serial + 1))
+    # This fails on a read-only disk, whose data is still worth a copy.
+    on_other "ln -sfn $serial $STATE/serial && sync $STATE" || serial=$other_serial
+    echo "$serial" >"$1/serial"
 }
 
 # Copies the other server's directory $1 to $3, with the snapshots in $2 instead of its SQLite databases.
@@ -558,18 +1118,20 @@ copy_directory() {
     local file previous options=()
     if previous=$(copy_of "$1"); then options+=(--link-dest "$previous"); fi
 
-    ((${#sqlite_files[@]} == 0)) || fetch "$2" "$3" "${options[@]}"
+    ((${#sqlite_files[@]} == 0)) || fetch_data "$1" "$2" "$3" "${options[@]}"
     for file in "${sqlite_files[@]}"; do
         [[ $file == "$1"/* ]] || continue
         [[ -f $3${file#"$1"} ]] || fail "$OTHER sent no $file: run \`standby set-up\` there"
         options+=("--exclude=${file#"$1"}"{,-wal,-shm,-journal})
     done
-    fetch "$1" "$3" "${options[@]}"
+    fetch_data "$1" "$1" "$3" "${options[@]}"
 }
 
 # The symlink `copy` moves to the new directory only when all of that is on disk.
 copy_data() (
     require_other_data
+    ((!is_other_rolled_back)) || preserve_copy
+    update_volumes
     remove_unused_copies
     trap remove_unused_copies EXIT
     new=$(mktemp -d "$STATE/copy.XXXXXX")
@@ -582,8 +1144,10 @@ copy_data() (
     for index in "${!directories[@]}"; do
         copy_directory "${directories[index]}" "$STATE/databases${index#0}" "$new/data${index#0}"
     done
+    fetch_timer_stamps "$new"
     # The data may have vanished during the copy.
     require_other_data
+    number_copy "$new"
 
     sync --file-system "$new"
     ln -sfn "$new" "$STATE/copy"
@@ -603,27 +1167,35 @@ copy_certificates() {
     fi
 }
 
+require_newer_other() {
+    [[ $other_role == active ]] || fail "no copy was made, because $OTHER is $other_role"
+    if ((other_term >= $(own_term))) && ! is_other_behind_copy; then return; fi
+
+    fail_with_findings "no copy was made, because $OTHER has older data, as after a restore. Run \`standby take-over --force\` \
+on the server whose data the site should use."
+}
+
 # The timer runs this on both servers.
 copy() {
     require_setup
     lock data
     ask_other
     if is_active && ((other_term < $(own_term))); then
-        [[ ! -e $RUN/start-pending ]] || systemctl start "$SERVICE"
-    else
-        become_standby
-        [[ $other_role == active ]] || fail "no copy was made, because $OTHER is $other_role"
-        ((other_term >= $(highest "$(own_term)" "$(copy_term)"))) || fail "no copy was made, because $OTHER has older data"
-        if [[ ${1:-} == --if-due ]] && ! is_copy_due; then return; fi
-        copy_data
-        copy_certificates
-        # The operator should hear now, and not at a takeover, that the copy cannot be restored.
-        require_database_servers
-        flock --unlock "${locks[data]}"
-        require_stopped_application
+        start_pending_units
+        report_success
+        return
     fi
 
-    if systemctl --quiet is-active picored; then picored beat standby-copy; fi
+    become_standby
+    require_newer_other
+    if [[ ${1:-} == --if-due ]] && ! is_copy_due; then return; fi
+    copy_data
+    copy_certificates
+    review_copy
+
+    flock --unlock "${locks[data]}"
+    require_stopped_application
+    report_success
 }
 
 # --- Takeovers
@@ -635,11 +1207,11 @@ remove_staged_data() { rm -rf "${directories[@]/%/.incoming}" "$STATE/incoming";
 stage_live_data() {
     local directory previous options
     require_other_data
-    has_newer_copy || copy_data
+    if has_newer_copy; then update_volumes; else copy_data; fi
     for directory in "${directories[@]}"; do
         options=()
         if previous=$(copy_of "$directory"); then options=(--copy-dest "$previous"); fi
-        fetch "$directory" "$directory.incoming" "${options[@]}"
+        fetch_data "$directory" "$directory" "$directory.incoming" "${options[@]}"
     done
 }
 
@@ -648,22 +1220,24 @@ stage_final_writes() {
     mkdir "$STATE/incoming"
     fetch_dumps "$STATE/incoming"
     for directory in "${directories[@]}"; do
-        fetch "$directory" "$directory.incoming" --delete
+        fetch_data "$directory" "$directory" "$directory.incoming" --delete
     done
+    fetch_timer_stamps "$STATE/incoming"
     require_other_data
 }
 
 stage_last_copy() {
     local directory database copied
-    echo "Continuing from the copy of $(copy_time). Later writes remain on $OTHER."
+    echo "Continuing from the copy of $(copy_time "$chosen_copy"). Later writes remain on $OTHER."
+    if [[ $chosen_copy == copy && -e $RUN/findings ]]; then sed 's/^/Warning: /' "$RUN/findings" >&2; fi
     remove_staged_data
     for database in "${databases[@]}"; do
-        zstd --quiet --test "$STATE/copy/$(dump_name "$database").sql.zst" ||
+        zstd --quiet --test "$(dump_file "$STATE/$chosen_copy" "$database")" ||
             fail "the copy has no dump of $database. To take over without it, remove it from DATABASE in $CONFIG"
     done
-    ln -s copy "$STATE/incoming"
+    ln -s "$chosen_copy" "$STATE/incoming"
     for directory in "${directories[@]}"; do
-        copied=$(copy_of "$directory") ||
+        copied=$(copy_of "$directory" "$chosen_copy") ||
             fail "the copy has no $directory. To take over without it, remove it from DATA in $CONFIG"
         cp --archive --no-target-directory "$copied" "$directory.incoming"
     done
@@ -672,7 +1246,9 @@ stage_last_copy() {
 # The databases come first, because a restore fails more easily than a rename.
 install_staged_data() {
     local directory now
+    drop_trial_databases
     restore_databases "$STATE/incoming"
+    install_timer_stamps "$STATE/incoming"
     sync --file-system "${directories[@]/%/.incoming}"
 
     now=$(date +%FT%T)
@@ -690,21 +1266,44 @@ install_staged_data() {
 # Two running applications would each take writes that the other lacks, so even --force does not skip this.
 stop_other() {
     local remote_timeout=$((remote_timeout ? MAX_STOP_SECONDS : 0))
-    echo "Stopping $SERVICE on $OTHER. If this is interrupted, run \`standby take-over\` on either server."
+    echo "Stopping ${units[*]} on $OTHER. If this is interrupted, run \`standby take-over\` on either server."
+    [[ $other_role != active ]] || other_role=stopping
     on_other "$PROGRAM" become-standby ||
         fail "$OTHER answers, but cannot stop $SERVICE. Switch that server off, and run \`standby take-over --force\`"
-    [[ $other_role != active ]] || other_role=stopped
+    [[ $other_role != stopping ]] || other_role=stopped
+}
+
+# Somebody who forces a takeover has given up on the other server, and a way back must not turn round again.
+is_planned() { [[ -z $force && -z ${STANDBY_WAY_BACK:-} ]]; }
+
+wait_for_other_jobs() {
+    if is_planned && ! has_other_old_script; then on_other "$PROGRAM" wait-for-jobs; fi
+}
+
+# The way back is a whole takeover, so it brings along what the application or its workers have written here.
+go_back() {
+    local remote_timeout=$((remote_timeout ? MAX_START_SECONDS + MAX_ANSWER_SECONDS : 0))
+    echo "The takeover has failed, so $OTHER starts $SERVICE again." >&2
+    flock --unlock "${locks[takeover]}"
+    on_other env STANDBY_WAY_BACK=yes "$PROGRAM" take-over
 }
 
 # If a takeover fails after it has stopped the application, the other server's data is still complete.
 clean_up_takeover() {
     set +e
-    remove_staged_data
-    if [[ $other_role == stopped ]] && ! is_active; then
-        echo "The takeover has failed, so $OTHER starts $SERVICE again." >&2
-        flock --unlock "${locks[takeover]}"
-        remote_timeout=$((MAX_CHECK_SECONDS + MAX_ANSWER_SECONDS)) on_other "$PROGRAM" take-over
+    if [[ -L $STATE/incoming && $chosen_copy == copy ]] && has_older_good_copy; then
+        echo "To continue from the last good copy, of $(copy_time good), run \`standby take-over --force --last-good\`." >&2
     fi
+    remove_staged_data
+    if [[ $other_role == stopped ]] && ! is_active; then go_back; fi
+    disconnect
+}
+
+# Ctrl-C makes ssh and rsync fail, which --force would otherwise take for a broken server.
+interrupt_takeover() {
+    echo "Interrupted. This server is $(own_state | cut -d : -f 1)." >&2
+    [[ $other_role != stopping ]] || other_role=stopped
+    exit 130
 }
 
 use_own_data() {
@@ -723,6 +1322,13 @@ use_last_copy() {
     install_staged_data
 }
 
+use_good_copy() {
+    has_older_good_copy || fail "this server has no good copy that is older than its last one: leave out --last-good"
+    chosen_copy=good
+    preserve_copy
+    use_last_copy
+}
+
 require_force() {
     [[ -z $force ]] || return 0
     has_newer_copy || fail "$1. To continue with this server's older data instead, add --force"
@@ -732,6 +1338,7 @@ require_force() {
 # Even with --force, no write is given up while the other server can still send it.
 use_other_data() {
     become_standby
+    ((!is_other_rolled_back)) || preserve_copy
     [[ -n $force ]] || require_stopped_application
     echo "Fetching the latest data from $OTHER.${force:+ A step that hangs is given up after $remote_timeout s.}"
     attempt copy_certificates
@@ -745,7 +1352,10 @@ use_other_data() {
     fi
 
     preserve_databases
+    wait_for_other_jobs
     stop_other
+    # cron may have started another one in between.
+    wait_for_other_jobs
     attempt stage_final_writes
     if ((!has_succeeded)); then
         require_force "could not fetch the last writes from $OTHER"
@@ -754,8 +1364,30 @@ use_other_data() {
     install_staged_data
 }
 
+# If this server was restored from a snapshot in which it was the standby, only the other's copy has the latest writes.
+require_no_newer_copy_there() {
+    local term
+    [[ $other_role == standby && -z $force ]] || return 0
+    term=$(on_other "cat $STATE/copy/term 2>/dev/null || echo 0" | tail -n 1)
+    ((term <= $(highest "$(own_term)" "$(copy_term)" "$other_term"))) ||
+        fail "the copy on $OTHER has the latest writes. Run \`standby take-over --force\` on the server whose data the site should use"
+}
+
+start_or_go_back() {
+    remove_staged_data
+    attempt start_application
+    ((!has_succeeded)) || return 0
+
+    if [[ $other_role == stopped ]] && is_planned; then
+        go_back || fail "the way back has failed too: see \`standby status\`"
+        fail "the application did not work here, and runs on $OTHER again. See \`journalctl -u $SERVICE\`"
+    fi
+    fail "this server is active, but the application does not work. Correct that, or take over on $OTHER again"
+}
+
 take_over() {
-    local force=${1:-}
+    # These are not local, because the cleanup needs them.
+    force=${1:-} chosen_copy=copy
     require_setup
     lock takeover --nonblock || fail "a takeover or a setup is already running"
     check_state >/dev/null || fail "DNS would not follow, because picored does not check $APP here"
@@ -767,6 +1399,7 @@ take_over() {
         [[ -n $force ]] || fail "$OTHER does not answer. If it is dead, switch it off and run \`standby take-over --force\`"
     else
         require_idle_other
+        require_no_newer_copy_there
     fi
 
     # A copy from a broken server can hang for ever.
@@ -776,11 +1409,14 @@ take_over() {
     fi
     remove_staged_data
     trap clean_up_takeover EXIT
+    trap interrupt_takeover INT
 
-    if ((other_term > $(own_term) && other_term >= $(copy_term))); then
+    if [[ ${2:-} == --last-good ]]; then
+        use_good_copy
+    elif ((other_term > $(own_term))) && ! is_other_behind_copy; then
         use_other_data
     elif has_newer_copy; then
-        require_force "$OTHER has lost its data"
+        require_force "$OTHER has lost its data, or its latest writes"
         use_last_copy
     else
         use_own_data
@@ -788,32 +1424,31 @@ take_over() {
 
     is_active || stop_stray_web_server
     become_active
-    if ! systemctl start "$SERVICE" || ! wait_for_check up; then
-        fail "this server is active, but its check fails: see \`picored why $APP\`, or take over on $OTHER again"
-    fi
+    start_or_go_back
     echo "$HOSTNAME is active. Visitors follow within the TTL of $SITE."
     [[ $other_role == unreachable ]] || on_other systemctl start --no-block standby-copy || true
 }
 
-status() {
-    require_setup
-    ask_other
-    echo "$HERE (this server): $(own_state | cut -d : -f 1)"
-    echo "$OTHER: $other_role"
-    if has_newer_copy; then echo "last copy: $(copy_time)"; fi
-}
-
 # --- Checks of one server
 
+# Files come and go while the application runs, which is no failure.
+find_in_data() { find "${directories[@]}" "$@" 2>/dev/null || true; }
+
 check_server() {
-    local program directory mount
+    local program unit directory mount
     for program in rsync jq ${sqlite_files[0]:+sqlite3} ${databases[0]:+zstd}; do
         command -v "$program" >/dev/null || fail "install $program"
     done
-    systemctl cat "$SERVICE" >/dev/null || fail "install the application, or correct SERVICE in $CONFIG"
+    for unit in "${units[@]}" $(timer_services); do
+        systemctl cat "$unit" >/dev/null || fail "install $unit, or correct SERVICE in $CONFIG"
+    done
     [[ -z $CERTIFICATES ]] || systemctl cat "${WEB_SERVER:-}" >/dev/null ||
         fail "install the web server, or correct WEB_SERVER in $CONFIG"
     require_database_servers
+    # Without its input, a restore would succeed and leave no database.
+    if is_database_in_container && [[ $(in_database_container cat <<<probe) != probe ]]; then
+        fail "DATABASE_COMMAND in $CONFIG must pass input and output unchanged: use \`compose exec -T\` or \`exec -i\`"
+    fi
 
     if is_in_data "$STATE" || is_in_data "$CONFIG"; then
         fail "DATA must not include $STATE or $CONFIG: name the application's own directories"
@@ -829,16 +1464,17 @@ check_server() {
     on_other true || fail "root cannot log in to $OTHER: make \`sudo ssh $OTHER true\` work without a prompt"
 }
 
+is_sqlite_file() {
+    local header
+    LC_ALL=C read -r -d '' -n 15 header 2>/dev/null <"$1" && [[ $header == 'SQLite format 3' ]]
+}
+
 # An unlisted database can be a backup or a visitor's upload, so only an empty list is refused.
 check_databases_are_listed() {
-    local file name header
+    local file name
     while IFS= read -r -d '' file; do
         name=${file#"${directories[0]}"/}
-        if [[ $file == */@(ibdata1|global/pg_control) ]]; then
-            warn "${file@Q} belongs to a database server. A copy of its files may not start after a forced takeover."
-        fi
-        LC_ALL=C read -r -d '' -n 15 header 2>/dev/null <"$file" || continue
-        [[ $header == 'SQLite format 3' ]] || continue
+        is_sqlite_file "$file" || continue
         [[ -n ${sqlite_files[*]} ]] || fail "${name@Q} is a SQLite database: add it to SQLITE in $CONFIG"
         if [[ " ${sqlite_files[*]} " == *" $file "* ]]; then
             check_journal_mode "$file"
@@ -849,34 +1485,98 @@ check_databases_are_listed() {
 }
 
 # Byte 18 of a SQLite database is 2 if it has a write-ahead log.
+has_write_ahead_log() { [[ $(od -A n -t u1 -j 18 -N 1 "$1" 2>/dev/null) == *' 2' ]]; }
+
 check_journal_mode() {
-    (($(od -A n -t u1 -j 18 -N 1 "$1") != 2)) || return 0
+    ! has_write_ahead_log "$1" || return 0
     warn "each copy blocks the application's writes to $1, because it has no write-ahead log (WAL). To turn that on:
   sudo sqlite3 -cmd '.timeout 30000' ${1@Q} 'PRAGMA journal_mode = WAL'"
 }
 
-# The kinds of database server that run here, also in containers. A server whose directory is in DATA is copied with that.
+find_sqlite_problems() {
+    local file times
+    for file in "${sqlite_files[@]}"; do
+        has_write_ahead_log "$file" || notice "journal $file" "each copy blocks writes to $file. Turn on its write-ahead log."
+    done
+
+    find_in_data -type f -mtime -7 -size +1 -print0 | while IFS= read -r -d '' file; do
+        if [[ " ${sqlite_files[*]} " == *" $file "* ]] || ! is_sqlite_file "$file"; then continue; fi
+        # An upload or a nightly backup is written only once, right after its creation.
+        times=$(stat -c '%Y %W' "$file" 2>/dev/null) || continue
+        [[ -s $file-wal ]] || ((${times% *} - ${times#* } > 60)) || continue
+        notice "sqlite $file" "the SQLite database $file is in use, so its copy may be unreadable. Add it to SQLITE."
+    done
+}
+
+# The directory in /proc of each process of a database server, also in containers.
+database_processes() { { grep -slxE 'mariadbd|mysqld|postgres|postmaster|mongod' /proc/[0-9]*/comm || true; } | sed 's|/comm$||'; }
+
 running_database_servers() {
-    local file
-    { grep -slxE 'mariadbd|mysqld|postgres|postmaster|mongod' /proc/[0-9]*/comm || true; } | while read -r file; do
-        is_in_data "$(readlink "${file%comm}cwd")" || cat "$file" 2>/dev/null || true
+    local process
+    for process in $(database_processes); do
+        cat "$process/comm" 2>/dev/null || true
     done | sed -E 's/^(mariadb|mysql)d$/\1/; s/^post(gres|master)$/postgresql/; s/^mongod$/mongodb/' | sort -u
+}
+
+# The directories in DATA in which a database server runs. A container knows them under another path, so inodes are compared.
+live_database_directories() {
+    local processes process file open
+    processes=$(database_processes)
+    [[ -n $processes ]] || return 0
+
+    find_in_data \( -name postmaster.pid -o -name ibdata1 -o -name mongod.lock \) -print0 | while IFS= read -r -d '' file; do
+        for process in $processes; do
+            for open in "$process/cwd/${file##*/}" "$process"/fd/*; do
+                if [[ $open -ef $file ]]; then echo "${file%/*}" && break 2; fi
+            done
+        done
+    done
+}
+
+describe_live_database() {
+    echo "a database server runs in $1, so its copy may not start." \
+        "Keep it out of DATA, and set DATABASE, for a container also DATABASE_COMMAND."
+}
+
+find_live_database_files() {
+    local directory
+    live_database_directories | while IFS= read -r directory; do fault "$(describe_live_database "$directory")"; done
+}
+
+# A standby that already copies such files must still get its upgrade, because a doubtful copy is better than none.
+refuse_live_database_files() {
+    local directory
+    while IFS= read -r directory; do
+        is_already_copied "$directory" || fail "$(describe_live_database "$directory") See \`picored help standby\`"
+    done < <(live_database_directories)
+}
+
+is_already_copied() {
+    local marked
+    is_active || return 1
+    # picored 0.8 kept no list.
+    [[ -e $STATE/marked ]] || return 0
+    while IFS= read -r marked; do
+        [[ $1/ != "$marked"/* ]] || return 0
+    done <"$STATE/marked"
+    return 1
 }
 
 # Each database of those servers, in the form that DATABASE takes, or only the kind if root cannot list them.
 local_databases() {
     local kind
     for kind in $(running_database_servers); do
-        db list "$kind:" 2>/dev/null | sed "s/^/$kind:/" || echo "$kind"
+        db list "$kind:" 2>/dev/null | sed "/^$TRIAL_DATABASE$/d; s/^/$kind:/" || echo "$kind"
     done
 }
 
 check_databases() {
     local database conversions found
-    if [[ -z ${DATABASE[*]:-} && -n $(running_database_servers) ]]; then
+    if [[ -z ${DATABASE[*]:-} && -n $(running_database_servers) && -z $(live_database_directories) ]]; then
         found=$(local_databases | paste -s -d ' ')
         fail "a database server runs here, and a takeover would leave its data behind. Found: ${found:-no databases}
 Name the application's database in $CONFIG, as DATABASE=mariadb:NAME, mysql:NAME or postgresql:NAME.
+If it runs in a container, also set DATABASE_COMMAND: see \`picored help standby\`.
 If the application does not need it copied, set DATABASE=none."
     fi
     for database in "${databases[@]}"; do
@@ -887,18 +1587,401 @@ $conversions"
     done
 }
 
-compare_servers() {
-    local database here there owner
+# For a missing name, rsync falls back to the owner's number, which can belong to somebody else there.
+inspect_owners() {
+    local directory volume kind owner skipped=()
+    while IFS= read -r volume; do skipped+=(-path "$volume" -prune -o); done < <(known_volumes)
+    for directory in "${directories[@]}"; do
+        if is_in_volume "$directory"; then skipped+=(-path "$directory" -prune -o); fi
+    done
+
+    find_in_data "${skipped[@]}" -printf 'user %u\ngroup %g\n' | sort -u | while read -r kind owner; do
+        [[ $owner == +([0-9]) ]] || fact "$kind" "$owner"
+    done
+}
+
+# --- Code and settings that no copy has, and that both servers therefore need alike
+#
+# Each measure_KIND prints a version or a checksum, or nothing if this server lacks the thing.
+
+# Only such files are compared, because logs and caches differ between two healthy servers.
+readonly CODE_FILES='.*(\.(py|php|rb|pl|[cm]?js|ts|jar|dll|sh|env|conf|cfg|ini|toml|ya?ml)|/(\.env[^/]*|password|secret|package\.json))'
+
+is_from_package() { [[ $1 == /@(usr|bin|sbin|lib)/* && $1 != /usr/local/* ]]; }
+
+working_directory() {
+    local directory
+    directory=$(unit_property "$1" WorkingDirectory)
+    directory=${directory#[!/]}
+    [[ $directory == ?(/|/etc|/home|/root|/run|/tmp|/usr|/var) ]] || echo "$directory"
+}
+
+# The working directory, environment files and program of the service $1, and the scripts and configs in its arguments.
+service_paths() {
+    local command program
+    working_directory "$1"
+    unit_property "$1" EnvironmentFiles | sed 's/ (ignore_errors=.*//'
+
+    command=$(unit_property "$1" ExecStart)
+    sed -n 's/^{ path=\([^;]*\) ;.*/\1/p' <<<"$command" | while IFS= read -r program; do
+        # A program in a virtual environment of Python is only a launcher for the packages there.
+        if [[ -e ${program%/bin/*}/pyvenv.cfg ]]; then echo "${program%/bin/*}"; else type -P "$program" || true; fi
+    done
+    tr ' =' '\n' <<<"$command" | grep -xE "/$CODE_FILES" || true
+}
+
+uncopied_paths() {
+    local service path
+    for service in $(all_services); do service_paths "$service"; done | sort -u | while IFS= read -r path; do
+        [[ -e $path && $path != /run/* ]] || continue
+        is_in_data "$(realpath "$path")" || echo "$path"
+    done
+}
+
+# The existing targets of the links that lead out of DATA, apart from places that hold nothing lasting.
+outward_targets() {
+    local target
+    { find_in_data -type l -print0 | xargs -0 --no-run-if-empty realpath --canonicalize-existing --quiet --zero || true; } |
+        sort -zu | while IFS= read -r -d '' target; do
+        if is_in_data "$target" || [[ -n $CERTIFICATES && $target/ == "$CERTIFICATES"/* ]]; then continue; fi
+        [[ $target/ == /@(dev|proc|run|sys|tmp|var/cache|var/log)/* ]] || echo "${target//[[:cntrl:]]/?}"
+    done
+}
+
+packages_of() {
+    if command -v dpkg-query >/dev/null; then
+        # A directory that several packages share says nothing about the application.
+        { dpkg-query --search "$@" 2>/dev/null || true; } | sed -nE 's/^([^ ,:]+)(:[^ ,]+)?: .*/\1/p'
+    elif command -v rpm >/dev/null; then
+        { rpm --query --queryformat 'package %{NAME}\n' --file "$@" 2>/dev/null || true; } | sed -n 's/^package //p'
+    fi | sort -u
+}
+
+inspect_code() {
+    local unit path package packaged=("${directories[@]}")
+    for unit in $(all_services) "${timers[@]}"; do fact unit "$unit"; done
+
+    while IFS= read -r path; do
+        if is_from_package "$path"; then packaged+=("$path"); else fact path "$path"; fi
+    done < <(uncopied_paths)
+
+    while IFS= read -r path; do
+        if is_from_package "$path"; then
+            packaged+=("$path")
+            continue
+        fi
+        notice "outside $path" "a link leads out of DATA to $path, which the copy lacks. Add its directory to DATA."
+        if [[ -f $path && $path =~ ^$CODE_FILES$ ]]; then fact path "$path"; fi
+    done < <(outward_targets)
+
+    for package in $(packages_of "${packaged[@]}"); do fact package "$package"; done
+}
+
+# Only the first two numbers count, because unattended security updates reach the two servers hours apart.
+measure_package() {
+    if command -v dpkg-query >/dev/null; then
+        dpkg-query --show --showformat '${db:Status-Status} ${Version}\n' "$1" 2>/dev/null || true
+    else
+        rpm --query --queryformat 'installed %{VERSION}\n' "$1" 2>/dev/null || true
+    fi | sed -nE '1s/^installed ([0-9]+:)?([0-9]+(\.[0-9]+)?).*/\2/p'
+}
+
+measure_path() {
+    local directory root skipped=(-name '.?*' -o -name '*.until-*' -o -name '*.incoming')
+    [[ -e $1 ]] || return 0
+    if [[ ! -d $1 ]]; then
+        [[ ! -f $1 ]] || checksum <"$1"
+        return
+    fi
+
+    root=$(realpath "$1")
+    for directory in cache tmp node_modules; do skipped+=(-o -name "$directory"); done
+    for directory in "${directories[@]}"; do skipped+=(-o -path ".${directory#"$root"}"); done
+
+    # The name of a .dist-info has the version of a Python package, which saves reading all its files.
+    { env --chdir "$root" find . -xdev -regextype posix-extended -name '*.dist-info' -print -prune \
+        -o -type d \( "${skipped[@]}" -o -path '*/site-packages/*' \) -prune \
+        -o -type f -regex "$CODE_FILES" -exec cksum {} + 2>/dev/null || true; } | LC_ALL=C sort | checksum
+}
+
+# Limits such as MemoryMax may differ, because a standby is often the smaller server.
+measure_unit() {
+    local text
+    text=$(systemctl cat "$1" 2>/dev/null) || return 0
+    sed -nE -e ':join' -e '/\\$/{N; b join}' \
+        -e '/^\s*(Environment(File)?|ExecStart(Pre)?|WorkingDirectory|User|OnCalendar)\s*=/p' <<<"$text" | checksum
+}
+
+measure_services() { echo "${units[*]}"; }
+measure_user() { getent -- passwd "$1" | cut -d : -f 1 || true; }
+measure_group() { getent -- group "$1" | cut -d : -f 1 || true; }
+
+# Runs on the standby, for a fact from the active server.
+compare_fact() {
+    local kind=$1 name=$2 there=$3 here text
+    # A later release may know more kinds.
+    declare -F "measure_$kind" >/dev/null || return 0
+    here=$("measure_$kind" "$name")
+    [[ $here != "$there" ]] || return 0
+
+    case $kind in
+    path) text="$name differs between the servers, and is not copied. Put it into DATA, or update it on $HOSTNAME." ;;
+    unit) text="$name differs between the servers. Make \`systemctl cat $name\` the same on both." ;;
+    package) text="the package $name is ${there:-missing} on $OTHER, but ${here:-missing} on $HOSTNAME. Install the same version." ;;
+    image) text="$HOSTNAME lacks the image ${name#* } as $OTHER has it. Pull or load the same image on both." ;;
+    cron) text="the cron jobs with \`standby is-active\` differ between the servers. Install the same ones on both." ;;
+    services) text="SERVICE in $CONFIG differs between the servers." ;;
+    user | group) text="the $kind $name owns files in DATA, but is missing on $HOSTNAME. Create it there." ;;
+    esac
+    # Both values are in the key, so that an accepted difference does not hide the next one. Their order survives a takeover.
+    notice "$kind $name $(printf '%s\n' "$here" "$there" | LC_ALL=C sort | checksum)" "$text"
+}
+
+# --- Trial restores
+#
+# They go to a scratch database, which no worker knows. The standby's own database stays as it is, because after a forced
+# takeover it has writes that exist nowhere else.
+
+drop_trial_databases() {
+    local database
+    for database in "${databases[@]}"; do db drop "${database%%:*}:$TRIAL_DATABASE"; done
+}
+
+restore_on_trial() (
+    trap drop_trial_databases EXIT
+    for database in "${databases[@]}"; do
+        zstd --decompress --stdout "$(dump_file "$STATE/copy" "$database")" | LC_ALL=C db rename_for_trial "$database" |
+            db restore "${database%%:*}:$TRIAL_DATABASE"
+    done
+)
+
+# A migration may need an extension or a collation that the standby lacks, which should not wait for tomorrow's trial.
+schema_checksum() {
+    local database
+    for database in "${databases[@]}"; do
+        database_version "$database"
+        zstd --decompress --stdout "$(dump_file "$STATE/copy" "$database")" | LC_ALL=C db schema "$database"
+    done | checksum
+}
+
+is_schema_tried() { [[ $(cat "$STATE/tried/schema" 2>/dev/null) == "$1" ]]; }
+is_trial_recent() { [[ -n $(find "$STATE/tried/schema" -mmin "-$TRIAL_MINUTES" 2>/dev/null) ]]; }
+
+# Restores the copy, whose schema has the checksum $1, and sets has_succeeded.
+run_trial() {
+    attempt restore_on_trial
+    if ((has_succeeded)); then
+        echo "$1" >"$STATE/copy/schema"
+        link_copy tried copy
+        return
+    fi
+
+    # No change of the schema explains this, so each copy since the last trial may have the same fault.
+    if is_schema_tried "$1" && [[ $STATE/good/term -nt $STATE/tried/term ]]; then link_copy good tried; fi
+    rm -f "$STATE/tried"
+}
+
+# A trial leaves out MySQL's views and stored programs, so the setup also restores the dump under its real name.
+restore_and_drop() {
+    local database
+    preserve_databases
+    restore_databases "$STATE/copy" >/dev/null
+    for database in "${databases[@]}"; do db drop "$database"; done
+}
+
+try_restore() {
+    local began schema
+    [[ -v locks[data] ]] || lock data
+    if is_active || ! has_newer_copy; then fail "this server's databases are newer than its copy"; fi
+
+    echo "Restoring ${databases[*]} on $HOSTNAME as a trial."
+    schema=$(schema_checksum)
+    began=$SECONDS
+    run_trial "$schema"
+    ((has_succeeded)) || fail "could not restore ${databases[*]}. Correct the error above, and try again"
+    echo "The dump took $(cat "$STATE/copy/dump-seconds") s, and the restore $((SECONDS - began)) s." \
+        "A switchover stops the site for both."
+
+    if [[ " ${databases[*]}" == *' '@(mariadb|mysql):* && -z $(find_stray_jobs) ]]; then restore_and_drop; fi
+}
+
+# --- The review after each copy: would a takeover work?
+#
+# Checks print records, which are lines with tabs between their fields:
+#
+#   fault   -    TEXT        an obstacle to a takeover
+#   notice  KEY  TEXT        the same, but it may be intended, so `set-up` accepts it with a warning
+#   fact    KIND NAME VALUE  something on the active server, for the standby to compare with its own
+#
+# The findings are the texts of all faults, and of the notices whose keys are not accepted.
+
+# A visitor can choose the name of an upload, and must not be able to forge a record with it.
+record() {
+    local IFS=$'\t' fields=("${@//[[:cntrl:]]/ }")
+    printf '%s\n' "${fields[*]}"
+}
+
+fault() { record fault - "$1"; }
+notice() { record notice "$1" "$2"; }
+fact() { record fact "$1" "$2" "$("measure_$1" "$2" </dev/null)"; }
+
+# Runs a check with which `set-up` refuses, and turns its refusal into a fault. Sets has_succeeded.
+as_fault() {
+    local is_reviewing=yes text
+    text=$(
+        attempt "$1"
+        echo "$has_succeeded"
+    )
+    has_succeeded=${text: -1} text=${text%%?($'\n')?}
+    ((has_succeeded)) || fault "$HOSTNAME: ${text:-a check has failed: run \`standby set-up\` to see why}"
+}
+
+# Runs on the active server.
+inspect() {
+    as_fault check_server
+    as_fault check_databases
+    find_live_database_files
+    find_sqlite_problems
+    find_stray_jobs
+
+    fact services SERVICE
+    fact cron jobs
+    inspect_owners
+    inspect_code
+    inspect_containers
+}
+
+compare_database_versions() {
+    local database here there
     for database in "${databases[@]}"; do
         here=$(database_version "$database")
         there=$(on_other "$PROGRAM" database-version "$database")
-        [[ $here == "$there" ]] || warn "this server has $here, and $OTHER has $there. The way back may fail to restore."
+        [[ $here == "$there" ]] ||
+            fault "$OTHER has $there, but $HOSTNAME has $here, so a takeover may fail to restore. Upgrade the older one."
     done
-    # rsync falls back to the owner's number, which can belong to somebody else there.
-    while read -r database owner; do
-        [[ $owner == +([0-9]) ]] || on_other getent "$database" "${owner@Q}" >/dev/null ||
-            warn "the ${database/passwd/user} $owner owns files in DATA, but is missing on $OTHER. Create it there."
-    done < <(find "${directories[@]}" -printf 'passwd %u\ngroup %g\n' | sort -u)
+}
+
+# Prints the faults and notices of both servers.
+inspect_both() {
+    local type fields
+    as_fault check_server
+    ((has_succeeded)) || return 0
+    compare_database_versions
+    find_stray_jobs
+
+    if has_other_old_script; then
+        warn "$OTHER has an older script, so its code is not compared. See \`picored help standby\` for the upgrade."
+        return
+    fi
+    on_other nice "$PROGRAM" inspect | while IFS=$'\t' read -r -a fields; do
+        type=${fields[0]:-}
+        case $type in
+        fact) compare_fact "${fields[1]}" "${fields[2]}" "${fields[3]:-}" </dev/null ;;
+        fault | notice) record "${fields[@]}" ;;
+        esac
+    done
+}
+
+# Warns of the records $1, and accepts their notices. The other server needs the list when it becomes the standby.
+accept_notices() {
+    local keys
+    awk -F '\t' 'NF && !seen[$3]++ { print "Warning: " $3 }' <<<"$1" >&2
+    keys=$(awk -F '\t' '$1 == "notice" { print $2 }' <<<"$1")
+    echo "$keys" >"$STATE/accepted"
+    send_file "$STATE/accepted" 600 <<<"$keys"
+}
+
+findings_in() {
+    local type key text
+    while IFS=$'\t' read -r type key text; do
+        if [[ $type == fault ]]; then
+            echo "$text"
+        elif [[ $type == notice ]] && ! grep -qsxF -e "$key" "$STATE/accepted"; then
+            echo "$text To apply or accept a change, run \`standby set-up\`."
+        fi
+    done <<<"$1" | uniq
+}
+
+beat() { if systemctl --quiet is-active picored; then picored beat standby-copy "$@"; fi; }
+
+report_success() {
+    rm -f "$RUN/findings" "$RUN/failing-since"
+    beat
+}
+
+# A deploy reaches one server before the other, so picored hears only of findings that last.
+fail_with_findings() {
+    echo "$1" >"$RUN/findings"
+    [[ -s $RUN/failing-since ]] || uptime_seconds >"$RUN/failing-since"
+    if (($(uptime_seconds) - $(<"$RUN/failing-since") >= GRACE_SECONDS)); then beat --fail --reason "${1%%$'\n'*}"; fi
+    fail "$1"
+}
+
+review_copy() {
+    local records findings schema
+    records=$(inspect_both)
+    # An upgrade without `set-up` must not raise an alarm about what the operator has always known.
+    if [[ ! -e $STATE/accepted ]]; then
+        has_other_old_script || accept_notices "$records"
+        records=$(sed '/^notice/d' <<<"$records")
+    fi
+    findings=$(findings_in "$records")
+    [[ -z $findings ]] || fail_with_findings "$findings"
+
+    if ((${#databases[@]} > 0)); then
+        schema=$(schema_checksum)
+        if ! is_schema_tried "$schema" || ! is_trial_recent; then require_trial "$schema"; fi
+    fi
+    link_copy good copy
+    remove_unused_copies
+}
+
+require_trial() {
+    # The daily trial of a large database would otherwise make the beat late.
+    if is_schema_tried "$1" && [[ $(check_state 2>/dev/null) != up ]]; then beat; fi
+
+    run_trial "$1"
+    ((has_succeeded)) ||
+        fail_with_findings "$HOSTNAME cannot restore ${databases[*]}. Run \`standby copy\` there, and correct the error that it shows."
+}
+
+# The standby's part of the setup.
+prove_copy() {
+    local records
+    lock data
+    ask_other
+    require_newer_other
+    update_volumes
+    records=$(inspect_both)
+    accept_notices "$records"
+
+    copy_data
+    copy_certificates
+    ((${#databases[@]} == 0)) || try_restore
+    if [[ -n $(findings_in "$records") ]]; then
+        findings_in "$records" | tee "$RUN/findings" | sed '1i picored will report that standby-copy fails, because:' >&2
+        return
+    fi
+
+    link_copy good copy
+    flock --unlock "${locks[data]}"
+    require_stopped_application
+    report_success
+}
+
+status() {
+    local remote_timeout=$MAX_ANSWER_SECONDS
+    require_setup
+    ask_other
+    echo "$HERE (this server): $(own_state | cut -d : -f 1)"
+    echo "$OTHER: $other_role"
+    if has_newer_copy; then echo "last copy: $(copy_time)"; fi
+    if [[ -e $RUN/findings ]] && has_older_good_copy; then echo "last good copy: $(copy_time good), in $STATE/good"; fi
+
+    {
+        cat "$RUN/findings" || true
+        [[ $other_role != standby ]] || on_other cat "$RUN/findings" || true
+    } 2>/dev/null | sed 's/^/problem: /'
 }
 
 # --- Setup
@@ -911,13 +1994,16 @@ try_check() {
 
     echo "Stopping $SERVICE until picored's check notices, for at most $MAX_CHECK_SECONDS s."
     echo "The site is down meanwhile, so expect an alert and its all-clear."
-    trap 'systemctl start "$SERVICE"' EXIT
+    trap 'control_units start; disconnect' EXIT
     systemctl stop "$SERVICE"
     if wait_for_check down; then has_failed=yes; fi
     if systemctl --quiet is-active "$SERVICE"; then triggers=$(systemctl show --value --property TriggeredBy "$SERVICE"); fi
-    systemctl start "$SERVICE"
-    trap - EXIT
+    attempt require_database_servers 2>/dev/null
+    control_units start
+    trap disconnect EXIT
 
+    ((has_succeeded)) || fail "the database stops together with $SERVICE, but a switchover dumps it after that." \
+        "Let $SERVICE start and stop only the application: see \`picored help standby\`"
     [[ -z $triggers ]] || fail "$triggers has started $SERVICE again. Let the application listen by itself," \
         "and run \`systemctl disable --now $triggers\` on both servers"
     [[ -n $has_failed ]] ||
@@ -931,14 +2017,27 @@ write_file() {
     mv "$1.new" "$1"
 }
 
-# Replaces the other server's file $1, with the mode $2. It is renamed into place, because bash may be reading the old one.
-send_file() { "${SSH[@]}" "$OTHER" "cat >$1.new && chmod $2 $1.new && sync $1.new && mv $1.new $1"; }
+install_start_conditions() {
+    local services service file command
+    services=$(all_services)
+    for service in $services; do
+        command="$PROGRAM may-start"
+        [[ $service == "$SERVICE" ]] || command+=" $service"
+        write_file "$UNITS/$service.d/standby.conf" \
+            '[Unit]' 'Wants=network-online.target' 'After=network-online.target' \
+            '[Service]' "ExecCondition=+$command"
+    done
+
+    # A worker that has left SERVICE could otherwise not start on the standby, and no takeover would start it either.
+    for file in "$UNITS"/*.service.d/standby.conf; do
+        service=$(basename "${file%.d/*}")
+        if ! has_line "$services" "$service" && grep -qF "may-start $service" "$file"; then rm "$file"; fi
+    done
+}
 
 install_files() {
     local unit
-    write_file "$UNITS/$SERVICE.d/standby.conf" \
-        '[Unit]' 'Wants=network-online.target' 'After=network-online.target' \
-        '[Service]' "ExecCondition=+$PROGRAM may-start"
+    install_start_conditions
     write_file "$UNITS/standby-copy.service" \
         '[Service]' 'Type=oneshot' "ExecStart=$PROGRAM copy --if-due" 'SyslogLevel=notice' 'LogLevelMax=notice'
     write_file "$UNITS/standby-copy.timer" \
@@ -967,21 +2066,9 @@ install_files() {
 
     dirname --zero "${directories[@]}" | xargs -0 mkdir -p
     systemctl daemon-reload
-    systemctl --quiet enable "$SERVICE"
+    control_units --quiet enable
     systemctl --quiet enable --now standby-copy.timer
     if systemctl --quiet is-active picored; then picored reload >/dev/null; fi
-}
-
-# Runs on the standby, and does to its databases exactly what a takeover would do.
-try_restore() {
-    local began
-    lock data
-    if is_active || ! has_newer_copy; then fail "this server's databases are newer than its copy"; fi
-    preserve_databases
-    began=$SECONDS
-    restore_databases "$STATE/copy"
-    echo "The dump took $(cat "$STATE/copy/dump-seconds") s, and the restore $((SECONDS - began)) s." \
-        "A switchover stops the site for both."
 }
 
 # A package's files are the same on both servers, so only a few links to them are listed.
@@ -1014,6 +2101,9 @@ list_contents() {
         local_databases | while read -r item; do
             [[ " ${databases[*]/#mysql:/mariadb:} " == *" ${item/#mysql:/mariadb:} "* ]] || echo "  the database $item"
         done
+        uncopied_paths | while IFS= read -r item; do
+            is_from_package "$item" || echo "  $item, which the application needs. Put it into DATA, or change it on both servers"
+        done
         list_outward_links
     } | sed '1i In particular, the copy lacks:'
 }
@@ -1029,6 +2119,7 @@ set_up() {
     elif [[ $(dns_addresses | grep -xF -e "$HERE" -e "$OTHER" | sort -u) == "$OTHER" ]]; then
         fail "$SITE leads to $OTHER: run this there, because that server has the data"
     fi
+    refuse_live_database_files
     require_data
     check_databases
     check_databases_are_listed
@@ -1038,26 +2129,29 @@ set_up() {
     send_file "$PROGRAM" 755 <"$PROGRAM"
     sed -e "s/^HERE=.*/HERE=$OTHER/" -e "s/^OTHER=.*/OTHER=$HERE/" "$CONFIG" | send_file "$CONFIG" 644
     on_other "$PROGRAM" check-server
-    compare_servers
 
     if ! is_active; then
         try_check
         become_active
     fi
+    touch "$ACTIVE_FLAG"
     mark_data
     install_files
     on_other "$PROGRAM" install-files
     on_other "$PROGRAM" become-standby
-    on_other "$PROGRAM" copy
-    ((${#databases[@]} == 0)) || on_other "$PROGRAM" try-restore
+    # A unit that is new in SERVICE may have run only there. An application that is stopped on purpose stays stopped.
+    if systemctl --quiet is-active "$SERVICE"; then control_units start; fi
+    on_other "$PROGRAM" prove-copy
     list_contents
 }
 
 case $* in
-set-up | status | take-over | 'take-over --force' | copy | is-active) ;;
+set-up | status | take-over | 'take-over --force' | 'take-over --force --last-good' | copy) ;;
+is-active) if may_run_jobs; then exit 0; else exit 1; fi ;;
 # For systemd and the other server.
 may-start | become-standby | require-data | snapshot-databases | check-server | install-files) ;;
 'copy --if-due' | try-restore | 'dump '* | 'database-version '*) ;;
+revision | inspect | list-volumes | wait-for-jobs | prove-copy | 'may-start '* | 'stage-dump '*) ;;
 help | --help | -h) usage && exit ;;
 *) usage >&2 && exit 2 ;;
 esac
@@ -1066,4 +2160,5 @@ esac
 cd /
 read_config
 (umask 077 && mkdir -p "$STATE" "$RUN")
+trap disconnect EXIT
 "${1//-/_}" "${@:2}"

@@ -4,9 +4,11 @@
 Usage: PICORED=target/debug/picored tests/site/standby.py radicale|isso [TRIAL...]
 
 Each run has the setup, the join and a switchover. The trials add faults.
+With PICORED_RECIPES=source, the script comes from examples/recipes, so that a change of it needs no new build.
 """
 
 import argparse
+import os
 import re
 import subprocess
 from collections.abc import Iterator
@@ -27,15 +29,19 @@ INSTALL, SET_UP, STATUS = PAGE["Set it up"].blocks("sh")
 STATE = "/var/lib/standby"
 UNBLOCK = "nft delete table inet test"
 
+PRINT = "cat /mnt/recipes/" if os.environ.get("PICORED_RECIPES") == "source" else "picored help "
+INSTALL, UPGRADE = (it.replace("picored help ", PRINT) for it in [INSTALL, UPGRADE])
+
 
 def block(packets: str) -> str:
     chain = "add table inet test; add chain inet test in { type filter hook input priority 0; }"
     return f"nft '{chain}; add rule inet test in {packets} drop'"
 
 
-def refuses(server: Machine, command: str, reason: str) -> None:
+def refuses(server: Machine, command: str, *reasons: str) -> None:
     result = server.attempt(command, USER)
-    assert result.returncode != 0 and reason in result.stdout, f"{command} should fail with `{reason}`:\n{result.stdout}"
+    for reason in reasons:
+        assert result.returncode != 0 and reason in result.stdout, f"{command} should fail with `{reason}`:\n{result.stdout}"
 
 
 @contextmanager
@@ -131,6 +137,11 @@ def mistakes(site: Site) -> None:
     refuses(server, "sudo standby copy", "set-up")
     for settings, reason in [
         ({"SERVICE": "nothing"}, "correct SERVICE"),
+        ({"SERVICE": f"({site.service} nothing.timer)"}, "install nothing.timer"),
+        ({"SERVICE": f"(report.timer {site.service})"}, "must begin with the service"),
+        ({"SERVICE": '"shop worker"'}, "in parentheses"),
+        ({"DATABASE_COMMAND": "(env)"}, "needs a database"),
+        ({"DATABASE_COMMAND": "(false)", "DATABASE": "postgresql:shop"}, "correct DATABASE_COMMAND"),
         ({"APP": "nothing"}, "correct APP"),
         ({"DATA": "/srv/nothing"}, "missing or empty"),
         ({"DATA": "/tmp"}, "mount point"),
@@ -157,9 +168,8 @@ def mistakes(site: Site) -> None:
     refuses(server, SET_UP, f"passes without {site.service}")
     refuses(site.standby, SET_UP, "that server has the data")
 
-    # A database server whose directory is in DATA needs no dump, so the setup gets as far as before.
-    server.run("cp /bin/sleep /srv/postgres")
-    for directory, reason in [("/srv", "DATABASE=none"), ("$DATA", "passes without")]:
+    server.run(f"cp /bin/sleep /srv/postgres; touch {site.application.data}/postmaster.pid")
+    for directory, reason in [("/srv", "DATABASE=none"), ("$DATA", "Keep it out of DATA")]:
         server.run(f". /etc/standby.conf; systemd-run --unit database --working-directory {directory} /srv/postgres 600")
         refuses(server, SET_UP, reason)
         server.run("systemctl stop database")
@@ -177,7 +187,7 @@ def mistakes(site: Site) -> None:
     site.verify("the refused setups")
 
 
-def join(site: Site) -> None:
+def join(site: Site) -> str:
     output = site.active.run(SET_UP, USER)
     report(f"set-up says:\n{output}")
     site.writer.start(site.standby)
@@ -187,6 +197,7 @@ def join(site: Site) -> None:
     wait_for("the status is OK", lambda: site.active.succeeds(STATUS))
     refuses(site.standby, SET_UP, "not active")
     site.verify("the setup and the join")
+    return output
 
 
 def install_released_script(site: Site) -> None:
@@ -204,7 +215,7 @@ def upgrade(site: Site) -> None:
     site.verify("a switchover from the released script to this one")
 
     site.active.run(UPGRADE, USER)
-    site.standby.run(f"picored help standby.sh | cmp /usr/local/bin/standby; test -e {STATE}/copy/data/.standby-marker")
+    site.standby.run(f"{PRINT}standby.sh | cmp /usr/local/bin/standby; test -e {STATE}/copy/data/.standby-marker")
     site.take_over()
     site.verify("the upgrade, and the way back")
 
@@ -238,6 +249,21 @@ def more_data(site: Site) -> None:
     site.active.write("/etc/standby.conf", config)
     site.active.run(SET_UP, USER)
     site.verify("a second directory, there and back")
+
+
+def live_database(site: Site) -> None:
+    """A database server starts to keep its files in DATA, after the setup."""
+    directory = f"{site.application.data}/database"
+    site.active.run(f"mkdir {directory}; touch {directory}/postmaster.pid; cp /bin/sleep /srv/postgres")
+    site.standby.run("standby copy")
+
+    site.active.run(f"systemd-run --unit database --working-directory {directory} /srv/postgres 600")
+    assert "Keep it out of DATA" in site.active.run(SET_UP, USER)
+    site.active.run(f"touch {directory}/later")
+    refuses(site.standby, "sudo standby copy", "Keep it out of DATA")
+    site.standby.run(f"test -e {STATE}/copy/data/database/later")
+    site.active.run(f"systemctl stop database; rm -r {directory}")
+    site.verify("the files of a running database, which are copied and reported")
 
 
 def restarts(site: Site) -> None:
@@ -400,8 +426,11 @@ def lost_volume(site: Site) -> None:
     old, data = site.active, site.application.data
     site.standby.run("standby copy")
     good = site.copied()
-    old.run(f"systemctl stop {site.service}; mv {data} /srv/volume; mkdir {data}")
-    old.run(f"cd {data}; touch fresh {site.application.databases}")
+    old.run(f"systemctl stop {site.service}; find {data} -mindepth 1 -delete; touch {data}/fresh")
+    refuses(site.standby, "sudo standby copy", "is a volume missing?")
+
+    old.run(f"mv {data} /srv/volume; mkdir {data}")
+    old.run(f"cd {data}; touch -d yesterday fresh {site.application.databases}")
 
     refuses(site.standby, "sudo standby copy", "is a volume missing?")
     refuses(old, SET_UP, "is a volume missing?")
@@ -448,7 +477,7 @@ def stray_process(site: Site) -> None:
     site.verify("a process on the standby that systemd did not start")
 
 
-CHANGES = [upgrade, more_data, renewal]
+CHANGES = [upgrade, more_data, live_database, renewal]
 FAULTS = [restarts, split, failed_copies, interruptions, death, outage, replacement]
 DAMAGE = [lost_volume, broken_server, stray_process]
 TRIALS = {it.__name__: it for it in CHANGES + FAULTS + DAMAGE}

@@ -1,0 +1,136 @@
+# --- Code and settings that no copy has, and that both servers therefore need alike
+#
+# Each measure_KIND prints a version or a checksum, or nothing if this server lacks the thing.
+
+# Only such files are compared, because logs and caches differ between two healthy servers.
+readonly CODE_FILES='.*(\.(py|php|rb|pl|[cm]?js|ts|jar|dll|sh|env|conf|cfg|ini|toml|ya?ml)|/(\.env[^/]*|password|secret|package\.json))'
+
+is_from_package() { [[ $1 == /@(usr|bin|sbin|lib)/* && $1 != /usr/local/* ]]; }
+
+working_directory() {
+    local directory
+    directory=$(unit_property "$1" WorkingDirectory)
+    directory=${directory#[!/]}
+    [[ $directory == ?(/|/etc|/home|/root|/run|/tmp|/usr|/var) ]] || echo "$directory"
+}
+
+# The working directory, environment files and program of the service $1, and the scripts and configs in its arguments.
+service_paths() {
+    local command program
+    working_directory "$1"
+    unit_property "$1" EnvironmentFiles | sed 's/ (ignore_errors=.*//'
+
+    command=$(unit_property "$1" ExecStart)
+    sed -n 's/^{ path=\([^;]*\) ;.*/\1/p' <<<"$command" | while IFS= read -r program; do
+        # A program in a virtual environment of Python is only a launcher for the packages there.
+        if [[ -e ${program%/bin/*}/pyvenv.cfg ]]; then echo "${program%/bin/*}"; else type -P "$program" || true; fi
+    done
+    tr ' =' '\n' <<<"$command" | grep -xE "/$CODE_FILES" || true
+}
+
+uncopied_paths() {
+    local service path
+    for service in $(all_services); do service_paths "$service"; done | sort -u | while IFS= read -r path; do
+        [[ -e $path && $path != /run/* ]] || continue
+        is_in_data "$(realpath "$path")" || echo "$path"
+    done
+}
+
+# The existing targets of the links that lead out of DATA, apart from places that hold nothing lasting.
+outward_targets() {
+    local target
+    { find_in_data -type l -print0 | xargs -0 --no-run-if-empty realpath --canonicalize-existing --quiet --zero || true; } |
+        sort -zu | while IFS= read -r -d '' target; do
+        if is_in_data "$target" || [[ -n $CERTIFICATES && $target/ == "$CERTIFICATES"/* ]]; then continue; fi
+        [[ $target/ == /@(dev|proc|run|sys|tmp|var/cache|var/log)/* ]] || echo "${target//[[:cntrl:]]/?}"
+    done
+}
+
+packages_of() {
+    if command -v dpkg-query >/dev/null; then
+        # A directory that several packages share says nothing about the application.
+        { dpkg-query --search "$@" 2>/dev/null || true; } | sed -nE 's/^([^ ,:]+)(:[^ ,]+)?: .*/\1/p'
+    elif command -v rpm >/dev/null; then
+        { rpm --query --queryformat 'package %{NAME}\n' --file "$@" 2>/dev/null || true; } | sed -n 's/^package //p'
+    fi | sort -u
+}
+
+inspect_code() {
+    local unit path package packaged=("${directories[@]}")
+    for unit in $(all_services) "${timers[@]}"; do fact unit "$unit"; done
+
+    while IFS= read -r path; do
+        if is_from_package "$path"; then packaged+=("$path"); else fact path "$path"; fi
+    done < <(uncopied_paths)
+
+    while IFS= read -r path; do
+        if is_from_package "$path"; then
+            packaged+=("$path")
+            continue
+        fi
+        notice "outside $path" "a link leads out of DATA to $path, which the copy lacks. Add its directory to DATA."
+        if [[ -f $path && $path =~ ^$CODE_FILES$ ]]; then fact path "$path"; fi
+    done < <(outward_targets)
+
+    for package in $(packages_of "${packaged[@]}"); do fact package "$package"; done
+}
+
+# Only the first two numbers count, because unattended security updates reach the two servers hours apart.
+measure_package() {
+    if command -v dpkg-query >/dev/null; then
+        dpkg-query --show --showformat '${db:Status-Status} ${Version}\n' "$1" 2>/dev/null || true
+    else
+        rpm --query --queryformat 'installed %{VERSION}\n' "$1" 2>/dev/null || true
+    fi | sed -nE '1s/^installed ([0-9]+:)?([0-9]+(\.[0-9]+)?).*/\2/p'
+}
+
+measure_path() {
+    local directory root skipped=(-name '.?*' -o -name '*.until-*' -o -name '*.incoming')
+    [[ -e $1 ]] || return 0
+    if [[ ! -d $1 ]]; then
+        [[ ! -f $1 ]] || checksum <"$1"
+        return
+    fi
+
+    root=$(realpath "$1")
+    for directory in cache tmp node_modules; do skipped+=(-o -name "$directory"); done
+    for directory in "${directories[@]}"; do skipped+=(-o -path ".${directory#"$root"}"); done
+
+    # The name of a .dist-info has the version of a Python package, which saves reading all its files.
+    { env --chdir "$root" find . -xdev -regextype posix-extended -name '*.dist-info' -print -prune \
+        -o -type d \( "${skipped[@]}" -o -path '*/site-packages/*' \) -prune \
+        -o -type f -regex "$CODE_FILES" -exec cksum {} + 2>/dev/null || true; } | LC_ALL=C sort | checksum
+}
+
+# Limits such as MemoryMax may differ, because a standby is often the smaller server.
+measure_unit() {
+    local text
+    text=$(systemctl cat "$1" 2>/dev/null) || return 0
+    sed -nE -e ':join' -e '/\\$/{N; b join}' \
+        -e '/^\s*(Environment(File)?|ExecStart(Pre)?|WorkingDirectory|User|OnCalendar)\s*=/p' <<<"$text" | checksum
+}
+
+measure_services() { echo "${units[*]}"; }
+measure_user() { getent -- passwd "$1" | cut -d : -f 1 || true; }
+measure_group() { getent -- group "$1" | cut -d : -f 1 || true; }
+
+# Runs on the standby, for a fact from the active server.
+compare_fact() {
+    local kind=$1 name=$2 there=$3 here text
+    # A later release may know more kinds.
+    declare -F "measure_$kind" >/dev/null || return 0
+    here=$("measure_$kind" "$name")
+    [[ $here != "$there" ]] || return 0
+
+    case $kind in
+    path) text="$name differs between the servers, and is not copied. Put it into DATA, or update it on $HOSTNAME." ;;
+    unit) text="$name differs between the servers. Make \`systemctl cat $name\` the same on both." ;;
+    package) text="the package $name is ${there:-missing} on $OTHER, but ${here:-missing} on $HOSTNAME. Install the same version." ;;
+    image) text="$HOSTNAME lacks the image ${name#* } as $OTHER has it. Pull or load the same image on both." ;;
+    cron) text="the cron jobs with \`standby is-active\` differ between the servers. Install the same ones on both." ;;
+    services) text="SERVICE in $CONFIG differs between the servers." ;;
+    user | group) text="the $kind $name owns files in DATA, but is missing on $HOSTNAME. Create it there." ;;
+    esac
+    # Both values are in the key, so that an accepted difference does not hide the next one. Their order survives a takeover.
+    notice "$kind $name $(printf '%s\n' "$here" "$there" | LC_ALL=C sort | checksum)" "$text"
+}

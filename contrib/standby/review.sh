@@ -1,0 +1,178 @@
+# --- The review after each copy: would a takeover work?
+#
+# Checks print records, which are lines with tabs between their fields:
+#
+#   fault   -    TEXT        an obstacle to a takeover
+#   notice  KEY  TEXT        the same, but it may be intended, so `set-up` accepts it with a warning
+#   fact    KIND NAME VALUE  something on the active server, for the standby to compare with its own
+#
+# The findings are the texts of all faults, and of the notices whose keys are not accepted.
+
+# A visitor can choose the name of an upload, and must not be able to forge a record with it.
+record() {
+    local IFS=$'\t' fields=("${@//[[:cntrl:]]/ }")
+    printf '%s\n' "${fields[*]}"
+}
+
+fault() { record fault - "$1"; }
+notice() { record notice "$1" "$2"; }
+fact() { record fact "$1" "$2" "$("measure_$1" "$2" </dev/null)"; }
+
+# Runs a check with which `set-up` refuses, and turns its refusal into a fault. Sets has_succeeded.
+as_fault() {
+    local is_reviewing=yes text
+    text=$(
+        attempt "$1"
+        echo "$has_succeeded"
+    )
+    has_succeeded=${text: -1} text=${text%%?($'\n')?}
+    ((has_succeeded)) || fault "$HOSTNAME: ${text:-a check has failed: run \`standby set-up\` to see why}"
+}
+
+# Runs on the active server.
+inspect() {
+    as_fault check_server
+    as_fault check_databases
+    find_live_database_files
+    find_sqlite_problems
+    find_stray_jobs
+
+    fact services SERVICE
+    fact cron jobs
+    inspect_owners
+    inspect_code
+    inspect_containers
+}
+
+compare_database_versions() {
+    local database here there
+    for database in "${databases[@]}"; do
+        here=$(database_version "$database")
+        there=$(on_other "$PROGRAM" database-version "$database")
+        [[ $here == "$there" ]] ||
+            fault "$OTHER has $there, but $HOSTNAME has $here, so a takeover may fail to restore. Upgrade the older one."
+    done
+}
+
+# Prints the faults and notices of both servers.
+inspect_both() {
+    local type fields
+    as_fault check_server
+    ((has_succeeded)) || return 0
+    compare_database_versions
+    find_stray_jobs
+
+    if has_other_old_script; then
+        warn "$OTHER has an older script, so its code is not compared. See \`picored help standby\` for the upgrade."
+        return
+    fi
+    on_other nice "$PROGRAM" inspect | while IFS=$'\t' read -r -a fields; do
+        type=${fields[0]:-}
+        case $type in
+        fact) compare_fact "${fields[1]}" "${fields[2]}" "${fields[3]:-}" </dev/null ;;
+        fault | notice) record "${fields[@]}" ;;
+        esac
+    done
+}
+
+# Warns of the records $1, and accepts their notices. The other server needs the list when it becomes the standby.
+accept_notices() {
+    local keys
+    awk -F '\t' 'NF && !seen[$3]++ { print "Warning: " $3 }' <<<"$1" >&2
+    keys=$(awk -F '\t' '$1 == "notice" { print $2 }' <<<"$1")
+    echo "$keys" >"$STATE/accepted"
+    send_file "$STATE/accepted" 600 <<<"$keys"
+}
+
+findings_in() {
+    local type key text
+    while IFS=$'\t' read -r type key text; do
+        if [[ $type == fault ]]; then
+            echo "$text"
+        elif [[ $type == notice ]] && ! grep -qsxF -e "$key" "$STATE/accepted"; then
+            echo "$text To apply or accept a change, run \`standby set-up\`."
+        fi
+    done <<<"$1" | uniq
+}
+
+beat() { if systemctl --quiet is-active picored; then picored beat standby-copy "$@"; fi; }
+
+report_success() {
+    rm -f "$RUN/findings" "$RUN/failing-since"
+    beat
+}
+
+# A deploy reaches one server before the other, so picored hears only of findings that last.
+fail_with_findings() {
+    echo "$1" >"$RUN/findings"
+    [[ -s $RUN/failing-since ]] || uptime_seconds >"$RUN/failing-since"
+    if (($(uptime_seconds) - $(<"$RUN/failing-since") >= GRACE_SECONDS)); then beat --fail --reason "${1%%$'\n'*}"; fi
+    fail "$1"
+}
+
+review_copy() {
+    local records findings schema
+    records=$(inspect_both)
+    # An upgrade without `set-up` must not raise an alarm about what the operator has always known.
+    if [[ ! -e $STATE/accepted ]]; then
+        has_other_old_script || accept_notices "$records"
+        records=$(sed '/^notice/d' <<<"$records")
+    fi
+    findings=$(findings_in "$records")
+    [[ -z $findings ]] || fail_with_findings "$findings"
+
+    if ((${#databases[@]} > 0)); then
+        schema=$(schema_checksum)
+        if ! is_schema_tried "$schema" || ! is_trial_recent; then require_trial "$schema"; fi
+    fi
+    link_copy good copy
+    remove_unused_copies
+}
+
+require_trial() {
+    # The daily trial of a large database would otherwise make the beat late.
+    if is_schema_tried "$1" && [[ $(check_state 2>/dev/null) != up ]]; then beat; fi
+
+    run_trial "$1"
+    ((has_succeeded)) ||
+        fail_with_findings "$HOSTNAME cannot restore ${databases[*]}. Run \`standby copy\` there, and correct the error that it shows."
+}
+
+# The standby's part of the setup.
+prove_copy() {
+    local records
+    lock data
+    ask_other
+    require_newer_other
+    update_volumes
+    records=$(inspect_both)
+    accept_notices "$records"
+
+    copy_data
+    copy_certificates
+    ((${#databases[@]} == 0)) || try_restore
+    if [[ -n $(findings_in "$records") ]]; then
+        findings_in "$records" | tee "$RUN/findings" | sed '1i picored will report that standby-copy fails, because:' >&2
+        return
+    fi
+
+    link_copy good copy
+    flock --unlock "${locks[data]}"
+    require_stopped_application
+    report_success
+}
+
+status() {
+    local remote_timeout=$MAX_ANSWER_SECONDS
+    require_setup
+    ask_other
+    echo "$HERE (this server): $(own_state | cut -d : -f 1)"
+    echo "$OTHER: $other_role"
+    if has_newer_copy; then echo "last copy: $(copy_time)"; fi
+    if [[ -e $RUN/findings ]] && has_older_good_copy; then echo "last good copy: $(copy_time good), in $STATE/good"; fi
+
+    {
+        cat "$RUN/findings" || true
+        [[ $other_role != standby ]] || on_other cat "$RUN/findings" || true
+    } 2>/dev/null | sed 's/^/problem: /'
+}
