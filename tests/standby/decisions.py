@@ -14,6 +14,7 @@ import sys
 import textwrap
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
@@ -22,6 +23,8 @@ from hosts import Host, Pair, enter_namespaces
 from situations import COPY, FORCE, SITUATIONS, START, TAKE_OVER, arrange
 
 HERE = Path(__file__).resolve().parent
+# This many pairs of hosts share the cells.
+PAIRS = 3
 
 
 @dataclass
@@ -74,6 +77,8 @@ def run_with_invariants(pair: Pair, host: Host, command: str) -> bool:
     assert not pair.had_overlap(), "the application has started while it ran on the other server"
     lost = stored - pair.stored()
     assert not lost, f"the writes {sorted(lost)} are on no disk any more"
+    if command == COPY and has_succeeded and not pair.is_cut():
+        require_complete_copy(pair, host)
     return has_succeeded
 
 
@@ -83,12 +88,11 @@ def require_complete_copy(pair: Pair, host: Host) -> None:
         assert set(other.served()) <= host.stored(), "the copy has succeeded, but lacks writes"
 
 
-def run_timers(pair: Pair) -> None:
+def run_timers(pair: Pair, hosts: list[Host]) -> None:
     """A wrong term does its harm only later, when a timer stops the wrong server or replaces the wrong copy."""
     pair.repair_link()
-    for host in pair.hosts:
-        if run_with_invariants(pair, host, COPY):
-            require_complete_copy(pair, host)
+    for host in hosts:
+        run_with_invariants(pair, host, COPY)
 
     assert not all(it.running.exists() for it in pair.hosts), "the application still runs on both servers"
 
@@ -107,11 +111,24 @@ def check(pair: Pair, cell: Cell) -> None:
     assert result == expected, f"expected {expected}, but got {result}"
 
     if column.command == COPY and not column.is_cut:
-        run_timers(pair)
+        run_timers(pair, [pair.other(host)])
     elif column.command in (TAKE_OVER, FORCE) and has_succeeded:
         served = host.served()
-        run_timers(pair)
+        run_timers(pair, pair.hosts)
         assert host.served() == served, "the timers have undone the takeover"
+
+
+def count_failures(pair: Pair, cells: list[Cell]) -> int:
+    failures = 0
+    for cell in cells:
+        arrange(pair, cell.situation)
+        try:
+            check(pair, cell)
+        except AssertionError as error:
+            failures += 1
+            print(f"FAILED {cell}: {error}\n{textwrap.indent(pair.transcript, '    ')}", flush=True)
+
+    return failures
 
 
 def main() -> None:
@@ -126,15 +143,10 @@ def main() -> None:
         cells = [it for it in cells if it.situation in arguments.situations]
 
     started = time.monotonic()
-    pair = Pair(enter_namespaces(), arguments.script)
-    failures = 0
-    for cell in cells:
-        arrange(pair, cell.situation)
-        try:
-            check(pair, cell)
-        except AssertionError as error:
-            failures += 1
-            print(f"FAILED {cell}: {error}\n{textwrap.indent(pair.transcript, '    ')}", flush=True)
+    directory = enter_namespaces()
+    with ThreadPoolExecutor() as pool:
+        pairs = [Pair(directory / str(it), arguments.script) for it in range(PAIRS)]
+        failures = sum(pool.map(count_failures, pairs, [cells[it::PAIRS] for it in range(PAIRS)]))
 
     print(f"{len(cells) - failures} of {len(cells)} cells pass, in {time.monotonic() - started:.0f} s")
     sys.exit(1 if failures else 0)

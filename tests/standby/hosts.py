@@ -1,7 +1,7 @@
 """Two light hosts for the standby's script, which can be saved and put back in milliseconds.
 
-The script, rsync and jq are real, and stand-ins/ has the other programs. Each host is an overlay of this machine's root in its
-own mount namespace. The application's data is one file, to which each write appends a digit. Needs root.
+The script, rsync and jq are real, and stand-ins/ has the other programs. Each host is an overlay of this machine's root
+in its own mount namespace. The application's data is one file, to which each write appends a digit. Needs root.
 """
 
 import os
@@ -147,6 +147,9 @@ class Pair:
     def repair_link(self) -> None:
         self.transcript += "(the link works)\n"
         (self.shared / "cut").unlink(missing_ok=True)
+
+    def is_cut(self) -> bool:
+        return (self.shared / "cut").exists()
 
     def point_dns_to(self, host: Host | None) -> None:
         (self.shared / "dns").write_text(f"{host.address} STREAM\n" if host else "")

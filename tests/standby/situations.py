@@ -1,6 +1,6 @@
 """The situations that the rows of table.txt begin in.
 
-Each is reached through the script's commands and through accidents, so the test does not know how roles and terms are stored.
+Each is reached through the script's commands and accidents, so the test does not know how roles and terms are stored.
 """
 
 from collections.abc import Callable
@@ -123,6 +123,12 @@ def restored(pair: Pair) -> None:
 def diverged(pair: Pair) -> None:
     pair.cut_link()
     pair.a.run(START)
+    pair.a.write("4")
+
+
+@after(restored)
+def accepted(pair: Pair) -> None:
+    pair.a.run(FORCE)
     pair.a.write("4")
 
 
