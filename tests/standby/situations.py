@@ -56,6 +56,11 @@ def ordinary(pair: Pair) -> None:
 
 
 @after(ordinary)
+def busy(pair: Pair) -> None:
+    pair.a.run("printf 4 > /run/request")
+
+
+@after(ordinary)
 def waiting(pair: Pair) -> None:
     pair.cut_link()
     pair.point_dns_to(None)
@@ -67,6 +72,11 @@ def waiting(pair: Pair) -> None:
 def no_copy(pair: Pair) -> None:
     empty(*pair.b.mounts)
     pair.b.run("standby become-standby")
+
+
+@after(ordinary)
+def broken(pair: Pair) -> None:
+    pair.b.run("touch /run/broken")
 
 
 @after(ordinary)
