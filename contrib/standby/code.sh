@@ -128,9 +128,15 @@ compare_fact() {
     package) text="the package $name is ${there:-missing} on $OTHER, but ${here:-missing} on $HOSTNAME. Install the same version." ;;
     image) text="$HOSTNAME lacks the image ${name#* } as $OTHER has it. Pull or load the same image on both." ;;
     cron) text="the cron jobs with \`standby is-active\` differ between the servers. Install the same ones on both." ;;
-    services) text="SERVICE in $CONFIG differs between the servers." ;;
+    services) text="SERVICE in $CONFIG differs between the servers. Run \`standby set-up\` on the active one." ;;
     user | group) text="the $kind $name owns files in DATA, but is missing on $HOSTNAME. Create it there." ;;
     esac
+
+    # A setup for another reason must not hide that the standby has nothing to start.
+    if [[ $kind == services || ($kind == @(path|image) && -z $here) ]]; then
+        fault "$text"
+        return
+    fi
     # Both values are in the key, so that an accepted difference does not hide the next one. Their order survives a takeover.
     notice "$kind $name $(printf '%s\n' "$here" "$there" | LC_ALL=C sort | checksum)" "$text"
 }

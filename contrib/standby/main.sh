@@ -1,6 +1,6 @@
 case $* in
 set-up | status | take-over | 'take-over --force' | 'take-over --force --last-good' | copy) ;;
-is-active) if may_run_jobs; then exit 0; else exit 1; fi ;;
+is-active) if ((EUID == 0)); then set -- may-run-jobs; else exec test -e "$ACTIVE_FLAG"; fi ;;
 # For systemd and the other server.
 may-start | become-standby | require-data | snapshot-databases | check-server | install-files) ;;
 'copy --if-due' | try-restore | 'dump '* | 'database-version '*) ;;

@@ -56,7 +56,7 @@ compare_database_versions() {
 
 # Prints the faults and notices of both servers.
 inspect_both() {
-    local type fields
+    local records fields
     as_fault check_server
     ((has_succeeded)) || return 0
     compare_database_versions
@@ -66,13 +66,13 @@ inspect_both() {
         warn "$OTHER has an older script, so its code is not compared. See \`picored help standby\` for the upgrade."
         return
     fi
-    on_other nice "$PROGRAM" inspect | while IFS=$'\t' read -r -a fields; do
-        type=${fields[0]:-}
-        case $type in
+    records=$(on_other nice "$PROGRAM" inspect) || fault "the checks on $OTHER have failed. Run \`standby set-up\` there to see why."
+    while IFS=$'\t' read -r -a fields; do
+        case ${fields[0]:-} in
         fact) compare_fact "${fields[1]}" "${fields[2]}" "${fields[3]:-}" </dev/null ;;
         fault | notice) record "${fields[@]}" ;;
         esac
-    done
+    done <<<"$records"
 }
 
 # Warns of the records $1, and accepts their notices. The other server needs the list when it becomes the standby.
@@ -84,15 +84,36 @@ accept_notices() {
     send_file "$STATE/accepted" 600 <<<"$keys"
 }
 
+is_accepted() { grep -qsxF -e "$1" "$STATE/accepted"; }
+
 findings_in() {
     local type key text
     while IFS=$'\t' read -r type key text; do
         if [[ $type == fault ]]; then
             echo "$text"
-        elif [[ $type == notice ]] && ! grep -qsxF -e "$key" "$STATE/accepted"; then
-            echo "$text To apply or accept a change, run \`standby set-up\`."
+        elif [[ $type == notice ]] && ! is_accepted "$key"; then
+            echo "$text If this is intended, \`standby set-up\` accepts it."
         fi
     done <<<"$1" | uniq
+}
+
+# `status` shows the accepted notices among the records $1 for as long as they apply.
+record_accepted() {
+    local type key text
+    while IFS=$'\t' read -r type key text; do
+        if [[ $type == notice ]] && is_accepted "$key"; then echo "$text"; fi
+    done <<<"$1" | uniq >"$RUN/warnings"
+}
+
+# A difference between the servers may be the very reason for a switchover, so only data that would stay behind prevents it.
+review_switchover() {
+    local records findings
+    [[ -e $STATE/accepted ]] || return 0
+    records=$(attempt inspect_both)
+
+    findings=$(findings_in "$(sed -n '/^notice\toutside /p' <<<"$records")")
+    [[ -z $findings ]] || fail "$findings To take over without that data, add --force"
+    findings_in "$records" | sed 's/^/Warning: /' >&2
 }
 
 beat() { if systemctl --quiet is-active picored; then picored beat standby-copy "$@"; fi; }
@@ -118,6 +139,7 @@ review_copy() {
         has_other_old_script || accept_notices "$records"
         records=$(sed '/^notice/d' <<<"$records")
     fi
+    record_accepted "$records"
     findings=$(findings_in "$records")
     [[ -z $findings ]] || fail_with_findings "$findings"
 
@@ -147,6 +169,7 @@ prove_copy() {
     update_volumes
     records=$(inspect_both)
     accept_notices "$records"
+    record_accepted "$records"
 
     copy_data
     copy_certificates
@@ -162,6 +185,14 @@ prove_copy() {
     report_success
 }
 
+read_on_standby() {
+    if ! is_active; then
+        cat "$1"
+    elif [[ $other_role == standby ]]; then
+        on_other cat "$1"
+    fi 2>/dev/null || true
+}
+
 status() {
     local remote_timeout=$MAX_ANSWER_SECONDS
     require_setup
@@ -171,8 +202,6 @@ status() {
     if has_newer_copy; then echo "last copy: $(copy_time)"; fi
     if [[ -e $RUN/findings ]] && has_older_good_copy; then echo "last good copy: $(copy_time good), in $STATE/good"; fi
 
-    {
-        cat "$RUN/findings" || true
-        [[ $other_role != standby ]] || on_other cat "$RUN/findings" || true
-    } 2>/dev/null | sed 's/^/problem: /'
+    read_on_standby "$RUN/findings" | sed 's/^/problem: /'
+    read_on_standby "$RUN/warnings" | sed 's/^/accepted: /'
 }

@@ -44,13 +44,20 @@ start_pending_units() {
     done
 }
 
-# The command `is-active`. A returning server's state still says active, but its jobs must wait as its application does.
+# The command `is-active` for root. A returning server's state still says active, although it may have been replaced.
 may_run_jobs() {
-    if ((EUID == 0)); then
-        is_active && [[ -e $ACTIVE_FLAG || ! -e $RUN/start-pending ]]
-    else
-        [[ -e $ACTIVE_FLAG ]]
-    fi
+    is_active || return 1
+    [[ ! -e $ACTIVE_FLAG ]] || return 0
+    [[ ! -e $RUN/start-pending ]] || return 1
+
+    ask_other 2>/dev/null
+    ((other_term < $(own_term)))
+}
+
+# The state is read afterwards, because a takeover may have begun while this server waited for the other's answer.
+raise_active_flag() {
+    touch "$ACTIVE_FLAG"
+    is_active || rm -f "$ACTIVE_FLAG"
 }
 
 check_state() {
@@ -82,11 +89,10 @@ may_start() {
     if [[ $unit == "$SERVICE" || ! -e $ACTIVE_FLAG ]]; then
         attempt require_not_replaced "$unit"
         ((has_succeeded)) || { rm -f "$ACTIVE_FLAG" && exit 1; }
-        touch "$ACTIVE_FLAG"
+        raise_active_flag
     fi
 
-    # A takeover may have begun while this server waited for the answer.
-    is_active || { rm -f "$ACTIVE_FLAG" && fail "$unit does not start on the standby"; }
+    is_active || fail "$unit does not start on the standby"
     rm -f "$pending" "$STATE/is-standby"
 }
 

@@ -20,7 +20,8 @@ disconnect() { [[ ! -S $SSH_SOCKET ]] || "${SSH[@]}" -O exit "$OTHER" 2>/dev/nul
 
 # Replaces the other server's file $1, with the mode $2. It is renamed into place, because bash may be reading the old one.
 send_file() {
-    timeout --foreground "$remote_timeout" "${SSH[@]}" "$OTHER" "cat >$1.new && chmod $2 $1.new && sync $1.new && mv $1.new $1"
+    timeout --foreground "$remote_timeout" "${SSH[@]}" "$OTHER" \
+        "umask 077 && cat >$1.new && chmod $2 $1.new && sync $1.new && mv $1.new $1"
 }
 
 # The scripts up to picored 0.9 lack this command, and several others.
@@ -56,7 +57,7 @@ become_active() {
     local latest
     latest=$(highest "$(own_term)" "$(copy_term)" "$other_term" "$(date +%s)")
     persist_state active $((latest + 1))
-    rm -f "$STATE/replaced-in-dns" "$STATE"/restoring-* "$RUN"/{pause-until,findings,failing-since}
+    rm -f "$STATE/replaced-in-dns" "$STATE"/restoring-* "$RUN"/{pause-until,findings,warnings,failing-since}
     touch "$RUN/took-over" "$ACTIVE_FLAG"
 }
 

@@ -85,7 +85,7 @@ go_back() {
     local remote_timeout=$((remote_timeout ? MAX_START_SECONDS + MAX_ANSWER_SECONDS : 0))
     echo "The takeover has failed, so $OTHER starts $SERVICE again." >&2
     flock --unlock "${locks[takeover]}"
-    on_other env STANDBY_WAY_BACK=yes "$PROGRAM" take-over
+    on_other env STANDBY_WAY_BACK=yes "$PROGRAM" take-over "$@"
 }
 
 # If a takeover fails after it has stopped the application, the other server's data is still complete.
@@ -140,6 +140,7 @@ use_other_data() {
     become_standby
     ((!is_other_rolled_back)) || preserve_copy
     [[ -n $force ]] || require_stopped_application
+    if is_planned && [[ $other_role == active ]]; then review_switchover; fi
     echo "Fetching the latest data from $OTHER.${force:+ A step that hangs is given up after $remote_timeout s.}"
     attempt copy_certificates
     ((has_succeeded)) || [[ -n $force ]] || fail "could not update the certificates. To take over anyway, add --force"
@@ -179,7 +180,9 @@ start_or_go_back() {
     ((!has_succeeded)) || return 0
 
     if [[ $other_role == stopped ]] && is_planned; then
-        go_back || fail "the way back has failed too: see \`standby status\`"
+        # If the application has failed because its database died, this server cannot send its data either.
+        go_back || { is_active && go_back --force; } ||
+            fail "the way back has failed too. Correct the error above, and run \`standby take-over --force\` on $OTHER"
         fail "the application did not work here, and runs on $OTHER again. See \`journalctl -u $SERVICE\`"
     fi
     fail "this server is active, but the application does not work. Correct that, or take over on $OTHER again"

@@ -194,7 +194,8 @@ disconnect() { [[ ! -S $SSH_SOCKET ]] || "${SSH[@]}" -O exit "$OTHER" 2>/dev/nul
 
 # Replaces the other server's file $1, with the mode $2. It is renamed into place, because bash may be reading the old one.
 send_file() {
-    timeout --foreground "$remote_timeout" "${SSH[@]}" "$OTHER" "cat >$1.new && chmod $2 $1.new && sync $1.new && mv $1.new $1"
+    timeout --foreground "$remote_timeout" "${SSH[@]}" "$OTHER" \
+        "umask 077 && cat >$1.new && chmod $2 $1.new && sync $1.new && mv $1.new $1"
 }
 
 # The scripts up to picored 0.9 lack this command, and several others.
@@ -230,7 +231,7 @@ become_active() {
     local latest
     latest=$(highest "$(own_term)" "$(copy_term)" "$other_term" "$(date +%s)")
     persist_state active $((latest + 1))
-    rm -f "$STATE/replaced-in-dns" "$STATE"/restoring-* "$RUN"/{pause-until,findings,failing-since}
+    rm -f "$STATE/replaced-in-dns" "$STATE"/restoring-* "$RUN"/{pause-until,findings,warnings,failing-since}
     touch "$RUN/took-over" "$ACTIVE_FLAG"
 }
 
@@ -309,13 +310,20 @@ start_pending_units() {
     done
 }
 
-# The command `is-active`. A returning server's state still says active, but its jobs must wait as its application does.
+# The command `is-active` for root. A returning server's state still says active, although it may have been replaced.
 may_run_jobs() {
-    if ((EUID == 0)); then
-        is_active && [[ -e $ACTIVE_FLAG || ! -e $RUN/start-pending ]]
-    else
-        [[ -e $ACTIVE_FLAG ]]
-    fi
+    is_active || return 1
+    [[ ! -e $ACTIVE_FLAG ]] || return 0
+    [[ ! -e $RUN/start-pending ]] || return 1
+
+    ask_other 2>/dev/null
+    ((other_term < $(own_term)))
+}
+
+# The state is read afterwards, because a takeover may have begun while this server waited for the other's answer.
+raise_active_flag() {
+    touch "$ACTIVE_FLAG"
+    is_active || rm -f "$ACTIVE_FLAG"
 }
 
 check_state() {
@@ -347,11 +355,10 @@ may_start() {
     if [[ $unit == "$SERVICE" || ! -e $ACTIVE_FLAG ]]; then
         attempt require_not_replaced "$unit"
         ((has_succeeded)) || { rm -f "$ACTIVE_FLAG" && exit 1; }
-        touch "$ACTIVE_FLAG"
+        raise_active_flag
     fi
 
-    # A takeover may have begun while this server waited for the answer.
-    is_active || { rm -f "$ACTIVE_FLAG" && fail "$unit does not start on the standby"; }
+    is_active || fail "$unit does not start on the standby"
     rm -f "$pending" "$STATE/is-standby"
 }
 
@@ -1181,6 +1188,7 @@ copy() {
     lock data
     ask_other
     if is_active && ((other_term < $(own_term))); then
+        [[ $other_role == unreachable ]] || raise_active_flag
         start_pending_units
         report_success
         return
@@ -1285,7 +1293,7 @@ go_back() {
     local remote_timeout=$((remote_timeout ? MAX_START_SECONDS + MAX_ANSWER_SECONDS : 0))
     echo "The takeover has failed, so $OTHER starts $SERVICE again." >&2
     flock --unlock "${locks[takeover]}"
-    on_other env STANDBY_WAY_BACK=yes "$PROGRAM" take-over
+    on_other env STANDBY_WAY_BACK=yes "$PROGRAM" take-over "$@"
 }
 
 # If a takeover fails after it has stopped the application, the other server's data is still complete.
@@ -1340,6 +1348,7 @@ use_other_data() {
     become_standby
     ((!is_other_rolled_back)) || preserve_copy
     [[ -n $force ]] || require_stopped_application
+    if is_planned && [[ $other_role == active ]]; then review_switchover; fi
     echo "Fetching the latest data from $OTHER.${force:+ A step that hangs is given up after $remote_timeout s.}"
     attempt copy_certificates
     ((has_succeeded)) || [[ -n $force ]] || fail "could not update the certificates. To take over anyway, add --force"
@@ -1379,7 +1388,9 @@ start_or_go_back() {
     ((!has_succeeded)) || return 0
 
     if [[ $other_role == stopped ]] && is_planned; then
-        go_back || fail "the way back has failed too: see \`standby status\`"
+        # If the application has failed because its database died, this server cannot send its data either.
+        go_back || { is_active && go_back --force; } ||
+            fail "the way back has failed too. Correct the error above, and run \`standby take-over --force\` on $OTHER"
         fail "the application did not work here, and runs on $OTHER again. See \`journalctl -u $SERVICE\`"
     fi
     fail "this server is active, but the application does not work. Correct that, or take over on $OTHER again"
@@ -1730,9 +1741,15 @@ compare_fact() {
     package) text="the package $name is ${there:-missing} on $OTHER, but ${here:-missing} on $HOSTNAME. Install the same version." ;;
     image) text="$HOSTNAME lacks the image ${name#* } as $OTHER has it. Pull or load the same image on both." ;;
     cron) text="the cron jobs with \`standby is-active\` differ between the servers. Install the same ones on both." ;;
-    services) text="SERVICE in $CONFIG differs between the servers." ;;
+    services) text="SERVICE in $CONFIG differs between the servers. Run \`standby set-up\` on the active one." ;;
     user | group) text="the $kind $name owns files in DATA, but is missing on $HOSTNAME. Create it there." ;;
     esac
+
+    # A setup for another reason must not hide that the standby has nothing to start.
+    if [[ $kind == services || ($kind == @(path|image) && -z $here) ]]; then
+        fault "$text"
+        return
+    fi
     # Both values are in the key, so that an accepted difference does not hide the next one. Their order survives a takeover.
     notice "$kind $name $(printf '%s\n' "$here" "$there" | LC_ALL=C sort | checksum)" "$text"
 }
@@ -1863,7 +1880,7 @@ compare_database_versions() {
 
 # Prints the faults and notices of both servers.
 inspect_both() {
-    local type fields
+    local records fields
     as_fault check_server
     ((has_succeeded)) || return 0
     compare_database_versions
@@ -1873,13 +1890,13 @@ inspect_both() {
         warn "$OTHER has an older script, so its code is not compared. See \`picored help standby\` for the upgrade."
         return
     fi
-    on_other nice "$PROGRAM" inspect | while IFS=$'\t' read -r -a fields; do
-        type=${fields[0]:-}
-        case $type in
+    records=$(on_other nice "$PROGRAM" inspect) || fault "the checks on $OTHER have failed. Run \`standby set-up\` there to see why."
+    while IFS=$'\t' read -r -a fields; do
+        case ${fields[0]:-} in
         fact) compare_fact "${fields[1]}" "${fields[2]}" "${fields[3]:-}" </dev/null ;;
         fault | notice) record "${fields[@]}" ;;
         esac
-    done
+    done <<<"$records"
 }
 
 # Warns of the records $1, and accepts their notices. The other server needs the list when it becomes the standby.
@@ -1891,15 +1908,36 @@ accept_notices() {
     send_file "$STATE/accepted" 600 <<<"$keys"
 }
 
+is_accepted() { grep -qsxF -e "$1" "$STATE/accepted"; }
+
 findings_in() {
     local type key text
     while IFS=$'\t' read -r type key text; do
         if [[ $type == fault ]]; then
             echo "$text"
-        elif [[ $type == notice ]] && ! grep -qsxF -e "$key" "$STATE/accepted"; then
-            echo "$text To apply or accept a change, run \`standby set-up\`."
+        elif [[ $type == notice ]] && ! is_accepted "$key"; then
+            echo "$text If this is intended, \`standby set-up\` accepts it."
         fi
     done <<<"$1" | uniq
+}
+
+# `status` shows the accepted notices among the records $1 for as long as they apply.
+record_accepted() {
+    local type key text
+    while IFS=$'\t' read -r type key text; do
+        if [[ $type == notice ]] && is_accepted "$key"; then echo "$text"; fi
+    done <<<"$1" | uniq >"$RUN/warnings"
+}
+
+# A difference between the servers may be the very reason for a switchover, so only data that would stay behind prevents it.
+review_switchover() {
+    local records findings
+    [[ -e $STATE/accepted ]] || return 0
+    records=$(attempt inspect_both)
+
+    findings=$(findings_in "$(sed -n '/^notice\toutside /p' <<<"$records")")
+    [[ -z $findings ]] || fail "$findings To take over without that data, add --force"
+    findings_in "$records" | sed 's/^/Warning: /' >&2
 }
 
 beat() { if systemctl --quiet is-active picored; then picored beat standby-copy "$@"; fi; }
@@ -1925,6 +1963,7 @@ review_copy() {
         has_other_old_script || accept_notices "$records"
         records=$(sed '/^notice/d' <<<"$records")
     fi
+    record_accepted "$records"
     findings=$(findings_in "$records")
     [[ -z $findings ]] || fail_with_findings "$findings"
 
@@ -1954,6 +1993,7 @@ prove_copy() {
     update_volumes
     records=$(inspect_both)
     accept_notices "$records"
+    record_accepted "$records"
 
     copy_data
     copy_certificates
@@ -1969,6 +2009,14 @@ prove_copy() {
     report_success
 }
 
+read_on_standby() {
+    if ! is_active; then
+        cat "$1"
+    elif [[ $other_role == standby ]]; then
+        on_other cat "$1"
+    fi 2>/dev/null || true
+}
+
 status() {
     local remote_timeout=$MAX_ANSWER_SECONDS
     require_setup
@@ -1978,10 +2026,8 @@ status() {
     if has_newer_copy; then echo "last copy: $(copy_time)"; fi
     if [[ -e $RUN/findings ]] && has_older_good_copy; then echo "last good copy: $(copy_time good), in $STATE/good"; fi
 
-    {
-        cat "$RUN/findings" || true
-        [[ $other_role != standby ]] || on_other cat "$RUN/findings" || true
-    } 2>/dev/null | sed 's/^/problem: /'
+    read_on_standby "$RUN/findings" | sed 's/^/problem: /'
+    read_on_standby "$RUN/warnings" | sed 's/^/accepted: /'
 }
 
 # --- Setup
@@ -2127,7 +2173,7 @@ set_up() {
 
     # shellcheck disable=SC2094 # The file is written on the other server.
     send_file "$PROGRAM" 755 <"$PROGRAM"
-    sed -e "s/^HERE=.*/HERE=$OTHER/" -e "s/^OTHER=.*/OTHER=$HERE/" "$CONFIG" | send_file "$CONFIG" 644
+    sed -e "s/^HERE=.*/HERE=$OTHER/" -e "s/^OTHER=.*/OTHER=$HERE/" "$CONFIG" | send_file "$CONFIG" "$(stat -L -c %a "$CONFIG")"
     on_other "$PROGRAM" check-server
 
     if ! is_active; then
@@ -2147,7 +2193,7 @@ set_up() {
 
 case $* in
 set-up | status | take-over | 'take-over --force' | 'take-over --force --last-good' | copy) ;;
-is-active) if may_run_jobs; then exit 0; else exit 1; fi ;;
+is-active) if ((EUID == 0)); then set -- may-run-jobs; else exec test -e "$ACTIVE_FLAG"; fi ;;
 # For systemd and the other server.
 may-start | become-standby | require-data | snapshot-databases | check-server | install-files) ;;
 'copy --if-due' | try-restore | 'dump '* | 'database-version '*) ;;
