@@ -78,7 +78,9 @@ find_sqlite_problems() {
 }
 
 # The directory in /proc of each process of a database server, also in containers.
-database_processes() { { grep -slxE 'mariadbd|mysqld|postgres|postmaster|mongod' /proc/[0-9]*/comm || true; } | sed 's|/comm$||'; }
+database_processes() {
+    { grep -slxE 'mariadbd|mysqld|postgres|postmaster|mongod' /proc/[0-9]*/comm || true; } | sed 's|/comm$||'
+}
 
 running_database_servers() {
     local process

@@ -3,7 +3,8 @@
 # Each measure_KIND prints a version or a checksum, or nothing if this server lacks the thing.
 
 # Only such files are compared, because logs and caches differ between two healthy servers.
-readonly CODE_FILES='.*(\.(py|php|rb|pl|[cm]?js|ts|jar|dll|sh|env|conf|cfg|ini|toml|ya?ml)|/(\.env[^/]*|password|secret|package\.json))'
+readonly CODE_SUFFIXES='py|php|rb|pl|[cm]?js|ts|jar|dll|sh|env|conf|cfg|ini|toml|ya?ml'
+readonly CODE_FILES=".*([.]($CODE_SUFFIXES)|/([.]env[^/]*|password|secret|package[.]json))"
 
 is_from_package() { [[ $1 == /@(usr|bin|sbin|lib)/* && $1 != /usr/local/* ]]; }
 
@@ -125,7 +126,7 @@ compare_fact() {
     case $kind in
     path) text="$name differs between the servers, and is not copied. Put it into DATA, or update it on $HOSTNAME." ;;
     unit) text="$name differs between the servers. Make \`systemctl cat $name\` the same on both." ;;
-    package) text="the package $name is ${there:-missing} on $OTHER, but ${here:-missing} on $HOSTNAME. Install the same version." ;;
+    package) text="the package $name is ${there:-missing} on $OTHER, but ${here:-missing} on $HOSTNAME. Upgrade both." ;;
     image) text="$HOSTNAME lacks the image ${name#* } as $OTHER has it. Pull or load the same image on both." ;;
     cron) text="the cron jobs with \`standby is-active\` differ between the servers. Install the same ones on both." ;;
     services) text="SERVICE in $CONFIG differs between the servers. Run \`standby set-up\` on the active one." ;;

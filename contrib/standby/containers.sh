@@ -93,7 +93,8 @@ inspect_containers() {
 
 inspect_container() {
     local engine name image restart project volume
-    IFS='|' read -r engine name image restart project < <(jq -r '[.engine, .name, .image, .restart, .project] | join("|")' <<<"$1")
+    IFS='|' read -r engine name image restart project \
+        < <(jq -r '[.engine, .name, .image, .restart, .project] | join("|")' <<<"$1")
 
     # With `up --build`, a takeover builds the project's own images from the copied code.
     if [[ $(unit_property "$SERVICE" ExecStart) != *' --build'* || ${image##*/} != "$project"[-_]* ]]; then

@@ -56,7 +56,8 @@ postgresql_dump() {
 }
 
 postgresql_drop() {
-    postgresql_run --command 'SET client_min_messages = warning' --command "DROP DATABASE IF EXISTS \"$1\" WITH (FORCE)" </dev/null
+    postgresql_run --command 'SET client_min_messages = warning' \
+        --command "DROP DATABASE IF EXISTS \"$1\" WITH (FORCE)" </dev/null
 }
 
 postgresql_restore() {
@@ -72,6 +73,7 @@ postgresql_schema() { sed -nE '/^COPY .* FROM stdin;$/,/^\\\.$/d; /^(CREATE |   
 # A row cannot begin with \connect, because COPY doubles its backslashes. pg_cron refuses any database but its own, and a
 # subscription would prevent the drop.
 postgresql_rename_for_trial() {
+    local statement='CREATE|ALTER|ALTER ROLE .* IN|COMMENT ON|(GRANT|REVOKE|SECURITY LABEL) .* ON'
     sed -E '
         s/^\\connect .*/\\connect '"$TRIAL_DATABASE"'/
         /^COPY cron\.job(_run_details)? .* FROM stdin;$/,/^\\\.$/d
@@ -79,5 +81,5 @@ postgresql_rename_for_trial() {
         /^(CREATE|COMMENT ON) EXTENSION (IF NOT EXISTS )?pg_cron .*;$/d
         /^(SELECT pg_catalog.setval\(.|(GRANT|REVOKE) .* ON [A-Z]+ )cron[. ].*;$/d
         /^(CREATE|ALTER|COMMENT ON) SUBSCRIPTION .*;$/d
-        s/^(CREATE|ALTER|ALTER ROLE .* IN|COMMENT ON|(GRANT|REVOKE|SECURITY LABEL) .* ON) DATABASE [^ ]+ /\1 DATABASE '"$TRIAL_DATABASE"' /'
+        s/^('"$statement"') DATABASE [^ ]+ /\1 DATABASE '"$TRIAL_DATABASE"' /'
 }

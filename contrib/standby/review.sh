@@ -66,7 +66,8 @@ inspect_both() {
         warn "$OTHER has an older script, so its code is not compared. See \`picored help standby\` for the upgrade."
         return
     fi
-    records=$(on_other nice "$PROGRAM" inspect) || fault "the checks on $OTHER have failed. Run \`standby set-up\` there to see why."
+    records=$(on_other nice "$PROGRAM" inspect) ||
+        fault "the checks on $OTHER have failed. Run \`standby set-up\` there to see why."
     while IFS=$'\t' read -r -a fields; do
         case ${fields[0]:-} in
         fact) compare_fact "${fields[1]}" "${fields[2]}" "${fields[3]:-}" </dev/null ;;
@@ -157,7 +158,7 @@ require_trial() {
 
     run_trial "$1"
     ((has_succeeded)) ||
-        fail_with_findings "$HOSTNAME cannot restore ${databases[*]}. Run \`standby copy\` there, and correct the error that it shows."
+        fail_with_findings "$HOSTNAME cannot restore ${databases[*]}. Correct the error that \`standby copy\` shows there."
 }
 
 # The standby's part of the setup.

@@ -116,7 +116,8 @@ list_contents() {
             [[ " ${databases[*]/#mysql:/mariadb:} " == *" ${item/#mysql:/mariadb:} "* ]] || echo "  the database $item"
         done
         uncopied_paths | while IFS= read -r item; do
-            is_from_package "$item" || echo "  $item, which the application needs. Put it into DATA, or change it on both servers"
+            is_from_package "$item" ||
+                echo "  $item, which the application needs. Put it into DATA, or change it on both servers"
         done
         list_outward_links
     } | sed '1i In particular, the copy lacks:'

@@ -171,7 +171,16 @@ require_no_newer_copy_there() {
     [[ $other_role == standby && -z $force ]] || return 0
     term=$(on_other "cat $STATE/copy/term 2>/dev/null || echo 0" | tail -n 1)
     ((term <= $(highest "$(own_term)" "$(copy_term)" "$other_term"))) ||
-        fail "the copy on $OTHER has the latest writes. Run \`standby take-over --force\` on the server whose data the site should use"
+        fail "the copy on $OTHER has the latest writes." \
+            "Run \`standby take-over --force\` on the server whose data the site should use"
+}
+
+# If the application has failed because its database died, this server cannot send its data either. It stops its workers
+# itself, because the other server may be unable to log in here.
+force_way_back() {
+    is_active || return 1
+    become_standby
+    go_back --force
 }
 
 start_or_go_back() {
@@ -180,8 +189,7 @@ start_or_go_back() {
     ((!has_succeeded)) || return 0
 
     if [[ $other_role == stopped ]] && is_planned; then
-        # If the application has failed because its database died, this server cannot send its data either.
-        go_back || { is_active && go_back --force; } ||
+        go_back || force_way_back ||
             fail "the way back has failed too. Correct the error above, and run \`standby take-over --force\` on $OTHER"
         fail "the application did not work here, and runs on $OTHER again. See \`journalctl -u $SERVICE\`"
     fi

@@ -618,7 +618,8 @@ inspect_containers() {
 
 inspect_container() {
     local engine name image restart project volume
-    IFS='|' read -r engine name image restart project < <(jq -r '[.engine, .name, .image, .restart, .project] | join("|")' <<<"$1")
+    IFS='|' read -r engine name image restart project \
+        < <(jq -r '[.engine, .name, .image, .restart, .project] | join("|")' <<<"$1")
 
     # With `up --build`, a takeover builds the project's own images from the copied code.
     if [[ $(unit_property "$SERVICE" ExecStart) != *' --build'* || ${image##*/} != "$project"[-_]* ]]; then
@@ -817,7 +818,8 @@ postgresql_dump() {
 }
 
 postgresql_drop() {
-    postgresql_run --command 'SET client_min_messages = warning' --command "DROP DATABASE IF EXISTS \"$1\" WITH (FORCE)" </dev/null
+    postgresql_run --command 'SET client_min_messages = warning' \
+        --command "DROP DATABASE IF EXISTS \"$1\" WITH (FORCE)" </dev/null
 }
 
 postgresql_restore() {
@@ -833,6 +835,7 @@ postgresql_schema() { sed -nE '/^COPY .* FROM stdin;$/,/^\\\.$/d; /^(CREATE |   
 # A row cannot begin with \connect, because COPY doubles its backslashes. pg_cron refuses any database but its own, and a
 # subscription would prevent the drop.
 postgresql_rename_for_trial() {
+    local statement='CREATE|ALTER|ALTER ROLE .* IN|COMMENT ON|(GRANT|REVOKE|SECURITY LABEL) .* ON'
     sed -E '
         s/^\\connect .*/\\connect '"$TRIAL_DATABASE"'/
         /^COPY cron\.job(_run_details)? .* FROM stdin;$/,/^\\\.$/d
@@ -840,7 +843,7 @@ postgresql_rename_for_trial() {
         /^(CREATE|COMMENT ON) EXTENSION (IF NOT EXISTS )?pg_cron .*;$/d
         /^(SELECT pg_catalog.setval\(.|(GRANT|REVOKE) .* ON [A-Z]+ )cron[. ].*;$/d
         /^(CREATE|ALTER|COMMENT ON) SUBSCRIPTION .*;$/d
-        s/^(CREATE|ALTER|ALTER ROLE .* IN|COMMENT ON|(GRANT|REVOKE|SECURITY LABEL) .* ON) DATABASE [^ ]+ /\1 DATABASE '"$TRIAL_DATABASE"' /'
+        s/^('"$statement"') DATABASE [^ ]+ /\1 DATABASE '"$TRIAL_DATABASE"' /'
 }
 
 # --- Dumps
@@ -1379,7 +1382,16 @@ require_no_newer_copy_there() {
     [[ $other_role == standby && -z $force ]] || return 0
     term=$(on_other "cat $STATE/copy/term 2>/dev/null || echo 0" | tail -n 1)
     ((term <= $(highest "$(own_term)" "$(copy_term)" "$other_term"))) ||
-        fail "the copy on $OTHER has the latest writes. Run \`standby take-over --force\` on the server whose data the site should use"
+        fail "the copy on $OTHER has the latest writes." \
+            "Run \`standby take-over --force\` on the server whose data the site should use"
+}
+
+# If the application has failed because its database died, this server cannot send its data either. It stops its workers
+# itself, because the other server may be unable to log in here.
+force_way_back() {
+    is_active || return 1
+    become_standby
+    go_back --force
 }
 
 start_or_go_back() {
@@ -1388,8 +1400,7 @@ start_or_go_back() {
     ((!has_succeeded)) || return 0
 
     if [[ $other_role == stopped ]] && is_planned; then
-        # If the application has failed because its database died, this server cannot send its data either.
-        go_back || { is_active && go_back --force; } ||
+        go_back || force_way_back ||
             fail "the way back has failed too. Correct the error above, and run \`standby take-over --force\` on $OTHER"
         fail "the application did not work here, and runs on $OTHER again. See \`journalctl -u $SERVICE\`"
     fi
@@ -1520,7 +1531,9 @@ find_sqlite_problems() {
 }
 
 # The directory in /proc of each process of a database server, also in containers.
-database_processes() { { grep -slxE 'mariadbd|mysqld|postgres|postmaster|mongod' /proc/[0-9]*/comm || true; } | sed 's|/comm$||'; }
+database_processes() {
+    { grep -slxE 'mariadbd|mysqld|postgres|postmaster|mongod' /proc/[0-9]*/comm || true; } | sed 's|/comm$||'
+}
 
 running_database_servers() {
     local process
@@ -1616,7 +1629,8 @@ inspect_owners() {
 # Each measure_KIND prints a version or a checksum, or nothing if this server lacks the thing.
 
 # Only such files are compared, because logs and caches differ between two healthy servers.
-readonly CODE_FILES='.*(\.(py|php|rb|pl|[cm]?js|ts|jar|dll|sh|env|conf|cfg|ini|toml|ya?ml)|/(\.env[^/]*|password|secret|package\.json))'
+readonly CODE_SUFFIXES='py|php|rb|pl|[cm]?js|ts|jar|dll|sh|env|conf|cfg|ini|toml|ya?ml'
+readonly CODE_FILES=".*([.]($CODE_SUFFIXES)|/([.]env[^/]*|password|secret|package[.]json))"
 
 is_from_package() { [[ $1 == /@(usr|bin|sbin|lib)/* && $1 != /usr/local/* ]]; }
 
@@ -1738,7 +1752,7 @@ compare_fact() {
     case $kind in
     path) text="$name differs between the servers, and is not copied. Put it into DATA, or update it on $HOSTNAME." ;;
     unit) text="$name differs between the servers. Make \`systemctl cat $name\` the same on both." ;;
-    package) text="the package $name is ${there:-missing} on $OTHER, but ${here:-missing} on $HOSTNAME. Install the same version." ;;
+    package) text="the package $name is ${there:-missing} on $OTHER, but ${here:-missing} on $HOSTNAME. Upgrade both." ;;
     image) text="$HOSTNAME lacks the image ${name#* } as $OTHER has it. Pull or load the same image on both." ;;
     cron) text="the cron jobs with \`standby is-active\` differ between the servers. Install the same ones on both." ;;
     services) text="SERVICE in $CONFIG differs between the servers. Run \`standby set-up\` on the active one." ;;
@@ -1890,7 +1904,8 @@ inspect_both() {
         warn "$OTHER has an older script, so its code is not compared. See \`picored help standby\` for the upgrade."
         return
     fi
-    records=$(on_other nice "$PROGRAM" inspect) || fault "the checks on $OTHER have failed. Run \`standby set-up\` there to see why."
+    records=$(on_other nice "$PROGRAM" inspect) ||
+        fault "the checks on $OTHER have failed. Run \`standby set-up\` there to see why."
     while IFS=$'\t' read -r -a fields; do
         case ${fields[0]:-} in
         fact) compare_fact "${fields[1]}" "${fields[2]}" "${fields[3]:-}" </dev/null ;;
@@ -1981,7 +1996,7 @@ require_trial() {
 
     run_trial "$1"
     ((has_succeeded)) ||
-        fail_with_findings "$HOSTNAME cannot restore ${databases[*]}. Run \`standby copy\` there, and correct the error that it shows."
+        fail_with_findings "$HOSTNAME cannot restore ${databases[*]}. Correct the error that \`standby copy\` shows there."
 }
 
 # The standby's part of the setup.
@@ -2148,7 +2163,8 @@ list_contents() {
             [[ " ${databases[*]/#mysql:/mariadb:} " == *" ${item/#mysql:/mariadb:} "* ]] || echo "  the database $item"
         done
         uncopied_paths | while IFS= read -r item; do
-            is_from_package "$item" || echo "  $item, which the application needs. Put it into DATA, or change it on both servers"
+            is_from_package "$item" ||
+                echo "  $item, which the application needs. Put it into DATA, or change it on both servers"
         done
         list_outward_links
     } | sed '1i In particular, the copy lacks:'

@@ -169,7 +169,7 @@ def failures(site: DatabaseSite) -> None:
     site.database.add_ballast(site.active, site.application.name, 40)
     with full_disk(site.standby, STATE):
         refuses(site.standby, "sudo standby copy", "No space left")
-    kill_when_stalled(site, "standby copy", site.active, "--quiet")
+    kill_when_stalled(site, "standby copy", site.standby, "--quiet")
     assert site.copied() == good
     site.verify("a full disk and a kill during a copy, which left the last good copy")
 

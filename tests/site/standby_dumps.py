@@ -11,7 +11,7 @@ import argparse
 from database_servers import DatabaseServer, MariaDB, MySQL, PostgreSQL
 from internet import Internet
 from machines import USER, Machine, network, report, wait_for
-from standby import SET_UP, STATE, Site, join, refuses
+from standby import SET_UP, STATE, Site, full_disk, join, refuses
 from writers import Radicale
 
 NAME = "my_shop-2"
@@ -116,14 +116,56 @@ def round_trip(site: Site, database: DatabaseServer) -> None:
     report("a second database moved too")
 
 
+def trial_restore(site: Site, database: DatabaseServer) -> None:
+    """The standby's own database may have writes that exist nowhere else."""
+    database.sql(site.standby, "INSERT INTO orders (note) VALUES ('only here')", NAME)
+    contents = f"cd /; {database.dumper} {NAME} | grep -avE '^(--|.(un)?restrict)' | cksum"
+    before = site.standby.run(contents)
+    assert site.standby.run(f"rm -f {STATE}/tried; standby copy; test -e {STATE}/tried") == ""
+    assert site.standby.run(contents) == before
+    assert not site.standby.succeeds(f"{database.client} picored_standby_trial")
+    report("a trial restore leaves the standby's databases as they were")
+
+    if database.kind != "postgresql":
+        database.sql(site.active, "CREATE TABLE later (id INT) ENGINE=MyISAM", NAME)
+        refuses(site.standby, "sudo standby copy", "ENGINE=InnoDB")
+        database.sql(site.active, "DROP TABLE later", NAME)
+
+
+def traffic(site: Site, database: DatabaseServer, megabytes: int) -> None:
+    """Counts all bytes on the standby's link during a copy, after a minute's share of changes to 1% of the rows an hour."""
+
+    def transferred() -> int:
+        return sum(map(int, site.standby.run("cat /sys/class/net/eth0/statistics/[rt]x_bytes").split()))
+
+    site.standby.run("systemctl stop standby-copy.timer standby-copy")
+    database.add_ballast(site.active, NAME, megabytes)
+    site.standby.run("standby copy")
+    dump = f"{STATE}/copy/{database.kind}-{NAME}.sql.zst"
+
+    database.sql(site.active, "UPDATE ballast SET body = CONCAT('edited', REVERSE(body)) WHERE id % 6000 = 7", NAME)
+    before = transferred()
+    site.standby.run("standby copy")
+    sent, whole = transferred() - before, int(site.standby.run(f"stat --format %s {dump}"))
+    report(f"{database.kind} with {megabytes} MB: a copy sends {sent / 1e6:.2f} MB, and the dump has {whole / 1e6:.1f} MB")
+    assert sent < whole / 20
+    assert int(site.standby.run(f"zstdcat {dump} | grep -ao edited | wc -l")) == len(range(7, megabytes * 1000, 6000))
+
+    database.sql(site.active, "DROP TABLE ballast", NAME)
+    with full_disk(site.active, STATE):
+        assert "the whole dump is sent" in site.standby.run("standby copy")
+    assert not site.standby.succeeds(f"zstdgrep ballast {dump}")
+    report("a server with a full disk still sends its dump")
+
+
 def pause(site: Site) -> None:
     def is_copied_by(command: str) -> bool:
         before, after = site.standby.run(f"readlink {STATE}/copy; {command}; readlink {STATE}/copy").split()
         return before != after
 
     site.standby.run("systemctl stop standby-copy.timer standby-copy")
-    site.active.write("/usr/local/bin/zstd", '#!/bin/sh\nsleep 3\nexec /usr/bin/zstd "$@"\n')
-    site.active.run("chmod +x /usr/local/bin/zstd")
+    site.active.write("/usr/local/bin/nice", '#!/bin/sh\n[ "$2" != stage-dump ] || sleep 8\nexec "$@"\n')
+    site.active.run("chmod +x /usr/local/bin/nice")
     assert is_copied_by("standby copy")
     assert not is_copied_by("systemctl start standby-copy")
     wait_for("the pause ends", lambda: is_copied_by("sleep 3; systemctl start standby-copy"))
@@ -156,6 +198,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("kind", choices=servers)
     parser.add_argument("megabytes", nargs="*", type=int)
+    parser.add_argument("--traffic", type=int, default=50, metavar="MEGABYTES", help="the size for measuring a copy")
     arguments = parser.parse_args()
     database = servers[arguments.kind]
 
@@ -171,6 +214,8 @@ def main() -> None:
         database.sql(site.active, POSTGRESQL_SCHEMA if database.kind == "postgresql" else MYSQL_SCHEMA)
         refusals(site, database)
         round_trip(site, database)
+        trial_restore(site, database)
+        traffic(site, database, arguments.traffic)
         pause(site)
 
 

@@ -1,0 +1,281 @@
+#!/usr/bin/env python3
+"""Follows docs/recipes/standby.md with a shop that has PostgreSQL, a worker, a timer and a cron job, and then changes it.
+
+Usage: PICORED=target/debug/picored tests/site/standby_changes.py TRIAL...
+
+Each run begins with the setup. The copies are made by hand, so that a trial knows what the standby has seen.
+"""
+
+import argparse
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from internet import Internet
+from machines import USER, Machine, network, report, wait_for
+from shown import assert_shown
+from standby import FORCE, PAGE, SET_UP, STATE, STATUS, TAKE_OVER, Site, join, refuses
+from standby_shop import UNITS, Shop
+
+JOBS = PAGE["Workers and scheduled jobs"]
+[LAST_GOOD] = PAGE["When the application changes"].blocks("sh")
+COPY = "sudo standby copy"
+CITEXT = "/usr/share/postgresql/*/extension/citext.control"
+
+
+def sql(server: Machine, statements: str, database: str = "shop") -> str:
+    return Shop.database.sql(server, statements, database)
+
+
+def on_both(site: Site, script: str) -> None:
+    for server in site.reader.servers:
+        server.run(script)
+
+
+def journal(site: Site, name: str) -> list[str]:
+    """What the jobs of both servers have recorded."""
+    return (site.active.shared / name).read_text().splitlines()
+
+
+def force(site: Site, event: str, command: str = FORCE) -> None:
+    """Takes over from an unplugged server, which then returns."""
+    site.take_over(command)
+    site.standby.run("standby become-standby")
+    site.standby.plug_in()
+    site.left_behind |= site.missing()
+    site.verify(event)
+
+
+def set_up(site: Site) -> None:
+    site.configure(DATA="/srv/shop/uploads", DATABASE="postgresql:shop")
+    site.standby.run("echo '@yearly /bin/true' | crontab -u shop -")
+    warnings, contents = site.active.run(SET_UP, USER).split("Restoring")
+    assert all(it in warnings for it in ["shop-worker.service", "shop-report.timer", "crontabs/shop"]), warnings
+    assert "/srv/shop, which" in contents and "/etc/shop.env, which" in contents, contents
+    assert sql(site.standby, "SELECT datname FROM pg_database WHERE NOT datistemplate", "") == "postgres\n"
+
+    site.active.run("echo visit > /srv/shop/access.log")
+    site.standby.run(COPY)
+    site.active.run("echo '# new' >> /srv/shop/shop.py")
+    refuses(site.standby, COPY, "/srv/shop differs")
+    report("set-up names the jobs and the code that do not follow, and that code is compared")
+
+    site.standby.run("crontab -u shop -r")
+    site.configure(**dict(line.split("=") for line in JOBS.blocks("bash")[0].splitlines()))
+    for server in site.reader.servers:
+        server.write("/etc/cron.d/shop", JOBS.blocks("crontab")[0].replace("*/5", "*"))
+    assert "Warning" not in join(site)
+    on_both(site, "systemctl stop standby-copy.timer standby-copy")
+
+
+def jobs(site: Site) -> None:
+    old, new, hold = site.active, site.standby, site.active.shared / "hold"
+    new.run("systemctl start shop-worker shop-report")
+    new.run("touch -d '2 years ago' /var/lib/systemd/timers/stamp-shop-report.timer")
+    assert not new.succeeds("systemctl is-active shop-worker shop-report.timer")
+    assert old.attempt(f"ls {STATE} || ls /run/standby", "shop").returncode != 0
+
+    hold.touch()
+    on_both(site, "systemctl start cron")
+    wait_for("the cron job runs", lambda: journal(site, "reminders"))
+    old.run("systemctl start --no-block shop-report")
+    new.run("systemd-run --unit switchover standby take-over")
+    waits = "journalctl -u switchover | grep 'Waiting.*shop-report.service and the cron job'"
+    wait_for("the switchover waits for both jobs", lambda: new.succeeds(waits))
+    site.verify("the wait for running jobs")
+    assert set(journal(site, "reminders")) == {old.name}
+
+    hold.unlink()
+    wait_for("the switchover ends", lambda: not new.succeeds("systemctl is-active switchover"))
+    site.active, site.standby = new, old
+    site.verify("a switchover with jobs")
+    assert new.succeeds("systemctl is-active shop-report.timer") and journal(site, "reports") == [old.name]
+    assert not old.succeeds("systemctl is-active shop-worker shop-report.timer")
+
+    (old.shared / "reminders").write_text("")
+    wait_for("the cron job runs again", lambda: journal(site, "reminders"))
+    orders = set(site.writer.acknowledged)
+    wait_for("each order is mailed", lambda: orders <= set(journal(site, "mails")))
+    mails = journal(site, "mails")
+    assert len(mails) == len(set(mails)) and set(journal(site, "reminders")) == {new.name}
+    report("no job ran twice, and none stopped")
+
+
+def deploy(site: Site) -> None:
+    """None of this is a reason for an alarm."""
+    sql(site.active, "ALTER TABLE orders ADD price INT DEFAULT 0; ALTER USER shop PASSWORD 'second'")
+    site.active.run(f"""
+        cd /srv/shop
+        echo second > password
+        rm .standby-marker
+        ln -s uploads media; ln -s /usr/bin/python3 python; ln -s /var/log log; ln -s /nothing lock
+        sqlite3 uploads/backup.db 'CREATE TABLE t(x)'
+        echo '@daily root /usr/bin/updatedb' > /etc/cron.d/unrelated
+        printf '[Service]\\nNice=1\\n' > {UNITS}/shop.service.d/limits.conf
+        sed -i '/^Package: python3-minimal$/,/^$/s/^Version: .*/&+security1/' /var/lib/dpkg/status
+        systemctl daemon-reload; systemctl restart shop shop-worker
+    """)
+    assert site.standby.run(COPY) == ""
+    site.active.unplug()
+    force(site, "a deploy with a migration and a new password, and a forced takeover")
+    site.active.run("rm /srv/shop/uploads/backup.db")
+
+
+def differences(site: Site) -> None:
+    release = "sed -i '/^Package: python3-minimal$/,/^$/s/^Version: /&1/' /var/lib/dpkg/status"
+    changes = {
+        "/etc/shop.env differs": "echo KEY=1 >> /etc/shop.env",
+        "shop.service differs": f"printf '[Service]\\nEnvironment=A=1\\n' > {UNITS}/shop.service.d/new.conf",
+        "package python3-minimal": release,
+        "cron jobs with": "echo '@yearly shop /usr/local/bin/standby is-active && true' > /etc/cron.d/new",
+        "user clerk": "useradd clerk; install -o clerk /dev/null /srv/shop/note",
+    }
+    script = "\n".join([*changes.values(), "systemctl daemon-reload"])
+    site.active.run(script)
+    refuses(site.standby, COPY, *changes)
+    site.standby.run(script)
+    site.standby.run(COPY)
+    report("changes on one server are reported, until the other has them too")
+
+    site.active.run(f"""
+        echo ADDRESS=own >> /etc/shop.env
+        echo '@yearly shop true' > /etc/cron.d/unguarded
+        cp {UNITS}/shop-{{worker,other}}.service; systemctl enable shop-other
+        sqlite3 /srv/shop/queue.db 'CREATE TABLE t(x)'; touch -d '2 minutes' /srv/shop/queue.db
+    """)
+    refuses(site.standby, COPY, "shop.env", "cron.d/unguarded", "shop-other.service", "queue.db")
+    site.active.run(f"rm /srv/shop/queue.db; {SET_UP}")
+    on_both(site, "systemctl stop standby-copy.timer standby-copy")
+    site.take_over()
+    site.standby.run(COPY)
+    assert "accepted: /etc/shop.env" in site.active.run("standby status")
+    site.active.run("echo KEY=2 >> /etc/shop.env")
+    refuses(site.standby, COPY, "shop.env")
+    on_both(site, "echo KEY=2 > /etc/shop.env")
+    report("an accepted difference survives a switchover, but does not hide the next one")
+
+
+def link(site: Site) -> None:
+    active, standby = site.active, site.standby
+    on_both(site, COPY)
+    active.run("mv /srv/shop/uploads /srv/photos; ln -s /srv/photos /srv/shop/uploads; touch /srv/shop/later")
+    refuses(standby, COPY, "/srv/photos")
+    standby.run(f"test -e {STATE}/good/data/uploads/photo -a -e {STATE}/copy/data/later")
+    assert_shown("docs/recipes/standby.md", "sudo standby status", standby.run("standby status"))
+    assert "/srv/photos" in active.run("standby status")
+    assert standby.succeeds(STATUS), "a finding must last before it raises an alarm"
+
+    standby.run("echo $(($(cat /run/standby/failing-since) - 150)) > /run/standby/failing-since")
+    refuses(standby, COPY, "/srv/photos")
+    wait_for("the status objects", lambda: not active.succeeds(STATUS), 30)
+    assert "/srv/photos" in standby.attempt("picored why standby-copy").stdout
+    refuses(standby, TAKE_OVER, "without that data")
+
+    active.run("rm /srv/shop/uploads; mv /srv/photos /srv/shop/uploads")
+    on_both(site, COPY)
+    wait_for("the status is OK", lambda: active.succeeds(STATUS))
+    report("uploads behind a link raise an alarm, and stay in the last good copy")
+
+
+def trial_restores(site: Site) -> None:
+    def is_tried_by_next_copy() -> bool:
+        site.standby.run(COPY)
+        return site.standby.succeeds(f"test {STATE}/tried -ef {STATE}/copy")
+
+    site.standby.run(COPY)
+    site.writer.wait_for_writes()
+    assert not is_tried_by_next_copy()
+    site.standby.run(f"touch -d '25 hours ago' {STATE}/tried/schema")
+    assert is_tried_by_next_copy()
+
+    site.standby.run(f"rm {CITEXT}")
+    sql(site.active, "CREATE EXTENSION citext")
+    for _ in range(2):
+        refuses(site.standby, COPY, "cannot restore")
+    assert "trial" not in sql(site.standby, "SELECT datname FROM pg_database", "")
+
+    site.active.unplug()
+    refuses(site.standby, FORCE, "--last-good")
+    force(site, "a takeover from the last good copy", LAST_GOOD)
+    site.active.run(f"zstdgrep citext {STATE}/newer.until-*/*.sql.zst")
+
+
+@contextmanager
+def environment(server: Machine, setting: str) -> Iterator[None]:
+    server.run(f"echo {setting} >> /etc/shop.env")
+    yield
+    server.run("sed -i '$d' /etc/shop.env")
+
+
+def way_back(site: Site) -> None:
+    with environment(site.standby, "FRONT_PAGE=500"):
+        refuses(site.standby, TAKE_OVER, "its check fails", f"runs on {site.active.ipv4} again")
+    site.verify("a switchover to a server that takes writes but fails its check")
+
+    with environment(site.standby, "DELAY=crash"), environment(site.active, "DELAY=crash"):
+        output = site.standby.attempt(TAKE_OVER).stdout
+    assert output.count("The takeover has failed") == 1 and "failed too" in output, output
+    site.active.run("systemctl start shop")
+    site.verify("a failure on both servers, which went back only once")
+
+    drop_in = f"{UNITS}/shop.service.d/fatal.conf"
+    site.standby.write(drop_in, f"[Service]\nExecStartPre=+systemctl stop {Shop.database.unit}\nExecStartPre=false\n")
+    refuses(site.standby, f"sudo systemctl daemon-reload; {TAKE_OVER}", f"runs on {site.active.ipv4} again")
+    site.standby.run(f"rm {drop_in}; systemctl daemon-reload")
+    Shop.database.start(site.standby)
+    site.verify("a switchover to a server whose database dies")
+
+    with environment(site.standby, "DELAY=70"):
+        site.take_over()
+    site.verify("a slow start")
+
+
+def interrupt(site: Site) -> None:
+    """Ctrl-C comes while the application still runs on the old server, and after it has stopped there."""
+    site.standby.run(COPY)
+    for condition in ["true", "! standby is-active"]:
+        hanging = f'#!/bin/sh\nif {condition}; then touch /run/hanging; sleep 15; fi\nexec /usr/bin/rsync "$@"\n'
+        site.active.run("install /dev/stdin /usr/local/bin/rsync", stdin=hanging)
+        site.standby.run("systemd-run --collect --unit forced standby take-over --force")
+        wait_for("the takeover is under way", lambda: site.active.succeeds("rm /run/hanging"))
+        site.standby.run("kill -INT -- -$(systemctl show --value --property MainPID forced)")
+        site.active.run("rm /usr/local/bin/rsync")
+
+        wait_for("it ends", lambda: not site.standby.succeeds("systemctl is-active forced"))
+        assert not site.standby.succeeds("standby is-active")
+        site.verify("an interrupted takeover")
+
+
+def connections(site: Site) -> None:
+    """`ufw limit ssh` refuses the sixth connection within 30 s."""
+
+    def logins(server: Machine) -> int:
+        return server.run("journalctl --sync; journalctl -u ssh").count("Accepted publickey")
+
+    for server, command in [(site.active, SET_UP), (site.standby, TAKE_OVER)]:
+        on_both(site, "systemctl stop standby-copy.timer standby-copy")
+        before = {it: logins(it) for it in site.reader.servers}
+        server.run(command)
+        opened = [logins(it) - count for it, count in before.items()]
+        assert 0 < max(opened) < 6, opened
+        report(f"`{command.strip()}` has opened {opened} connections")
+    site.active, site.standby = site.standby, site.active
+
+
+TRIALS = {it.__name__: it for it in [jobs, deploy, differences, link, trial_restores, interrupt, connections, way_back]}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("trials", nargs="+", choices=TRIALS)
+    chosen = parser.parse_args().trials
+
+    with network() as lan:
+        site = Site(Internet(lan), Shop())
+        site.writer.pause = 1
+        set_up(site)
+        for name in chosen:
+            TRIALS[name](site)
+
+
+if __name__ == "__main__":
+    main()
