@@ -1295,6 +1295,8 @@ wait_for_other_jobs() {
 go_back() {
     local remote_timeout=$((remote_timeout ? MAX_START_SECONDS + MAX_ANSWER_SECONDS : 0))
     echo "The takeover has failed, so $OTHER starts $SERVICE again." >&2
+    # Otherwise the cleanup would go back a second time.
+    other_role=restarted
     flock --unlock "${locks[takeover]}"
     on_other env STANDBY_WAY_BACK=yes "$PROGRAM" take-over "$@"
 }
