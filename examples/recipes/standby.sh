@@ -860,7 +860,7 @@ dump() { db dump "$1" | zstd --quiet; }
 database_version() { db version "$1"; }
 
 require_database_servers() {
-    local database replication remedy='install and start it on this server'
+    local database replication remedy='install and start it on this server, or set DATABASE_COMMAND for a container'
     if is_database_in_container; then remedy="start its container on this server, or correct DATABASE_COMMAND in $CONFIG"; fi
     for database in "${databases[@]}"; do
         replication=$(db replication "$database") ||

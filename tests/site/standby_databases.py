@@ -44,7 +44,7 @@ class DatabaseSite(Site):
         """)
 
     def kept_directories(self) -> list[str]:
-        return [self.application.data, self.database.directory, "/home"]
+        return [self.application.data, self.database.directory, "/home", "/var/lib/dpkg/status"]
 
     def power_on(self, server: Machine, early_script: str = "") -> None:
         # A test machine's boot brings back deleted files, such as the module that mod_php has disabled.

@@ -198,7 +198,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("kind", choices=servers)
     parser.add_argument("megabytes", nargs="*", type=int)
-    parser.add_argument("--traffic", type=int, default=50, metavar="MEGABYTES", help="the size for measuring a copy")
+    parser.add_argument("--traffic", type=int, metavar="MEGABYTES", help="only measure what a copy sends")
     arguments = parser.parse_args()
     database = servers[arguments.kind]
 
@@ -212,10 +212,16 @@ def main() -> None:
         for server in site.reader.servers:
             database.install(server)
         database.sql(site.active, POSTGRESQL_SCHEMA if database.kind == "postgresql" else MYSQL_SCHEMA)
+        if arguments.traffic:
+            site.configure(DATABASE=f"{database.kind}:{NAME}")
+            site.active.run(SET_UP, USER)
+            traffic(site, database, arguments.traffic)
+            return
+
         refusals(site, database)
         round_trip(site, database)
         trial_restore(site, database)
-        traffic(site, database, arguments.traffic)
+        traffic(site, database, 50)
         pause(site)
 
 
