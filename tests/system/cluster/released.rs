@@ -381,6 +381,16 @@ async fn state_directory_of_0_7_0_opens_whole() {
 /// which had been forgotten.
 #[tokio::test]
 async fn state_directory_of_0_8_0_opens_whole() {
+    assert_incident_and_value_survive("0.8.0").await;
+}
+
+/// The same without a fourth server.
+#[tokio::test]
+async fn state_directory_of_0_9_0_opens_whole() {
+    assert_incident_and_value_survive("0.9.0").await;
+}
+
+async fn assert_incident_and_value_survive(release: &str) {
     let (site, website) = (Site::new(), Website::start(|_| Answer::Good).await);
     let url = format!("http://{}", website.address());
     let section = format!(
@@ -389,7 +399,7 @@ async fn state_directory_of_0_8_0_opens_whole() {
     );
     let setup = site.setup("web1", "127.0.0.1:0").app(&website, "192.0.2.1", APP);
     let setup = setup.handler_from("people", "builtin:notify", &section);
-    restore("0.8.0", &setup.state_dir).await;
+    restore(release, &setup.state_dir).await;
     DirBuilder::new().mode(0o700).create(setup.state_dir.join("cache")).unwrap();
     warm_cache::copy_to(&setup.state_dir.join("cache"));
 
