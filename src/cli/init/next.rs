@@ -140,7 +140,8 @@ impl Next<'_> {
         }
 
         let text = "Test the failover. To test the check too, add --stop COMMAND --start COMMAND for your application:";
-        Some(Step::new(text).command(self.picored("drill")))
+        let weekly = "With equal servers, repeat it weekly, to notice a token that can no longer write:";
+        Some(Step::new(text).command(self.picored("drill")).text(weekly).command("picored help weekly-drill"))
     }
 
     fn page(&self) -> Option<Step> {

@@ -78,7 +78,8 @@ fn seven_answers_take_over_a_site_whose_name_is_a_cname() {
     assert!(ended.shown.contains("stays behind the proxy") && !ended.shown.contains("TTL"), "{}", ended.shown);
     assert_eq!(record(dir.path()), "example.org");
     assert_eq!(written(dir.path()).handlers[0].config["zone_id"], ZONE_ID);
-    assert!(ended.result.contains("picored drill --config p.toml\n\nGood to know"), "{}", ended.result);
+    assert!(ended.result.contains("picored drill --config p.toml\n"), "{}", ended.result);
+    assert!(ended.result.contains("picored help weekly-drill\n\nGood to know"), "{}", ended.result);
     assert!(api.seen().iter().all(|request| request.starts_with("GET ")));
 }
 
