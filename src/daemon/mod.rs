@@ -105,11 +105,11 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         secrets,
     })?;
     // The node works without the journal: what it derives from its view needs no disk.
-    let (journal, stored_deliveries, stored_roles) = match state.journal() {
+    let (journal, stored_deliveries, stored_roles, stored_ports) = match state.journal() {
         Ok((journal, values)) => {
             host.persist_state(journal.clone(), &values, handlers);
             let stored_deliveries = driver::stored_deliveries(&journal, &values);
-            (Some(journal), stored_deliveries, driver::stored_roles(&values))
+            (Some(journal), stored_deliveries, driver::stored_roles(&values), driver::stored_ports(&values))
         }
         Err(error) => {
             let text = "retries, dead letters and what handlers keep are lost when this process ends";
@@ -174,6 +174,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         values: state.read_json(&files::VALUES),
         deliveries: stored_deliveries,
         roles: stored_roles,
+        ports: stored_ports,
         restart_note: state.take_note(),
     };
     let settings = Settings {

@@ -22,6 +22,7 @@ use picored_core::types::rejection::Rejection;
 use picored_core::types::role::StoredRoles;
 use picored_core::types::rollout;
 use picored_core::types::snapshot::Snapshot;
+use picored_core::types::visit::WatchedPort;
 use picored_core::uptime::Segment;
 
 /// The error of a write to a full disk.
@@ -66,6 +67,8 @@ pub struct Disk {
     pub deliveries: BTreeMap<DeliveryId, StoredDelivery>,
     /// The roles of handlers.
     pub roles: StoredRoles,
+    /// The ports that its node watches.
+    pub ports: Vec<WatchedPort>,
     /// The cluster-wide values.
     pub values: values::Store,
     /// The open turns.

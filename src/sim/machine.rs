@@ -135,6 +135,8 @@ pub(crate) struct Machine {
     pub(crate) has_crashed: bool,
     /// Whether its applications are out of reach for all others.
     pub(crate) is_hidden: bool,
+    /// Whether only its daemon was ended. Otherwise its applications end with the daemon.
+    pub(crate) outlives_daemon: bool,
     /// Whether its uplink has failed.
     pub(crate) is_offline: bool,
     /// Whether its last verdict on its own applications was `down`, even if that was before a restart.
@@ -197,6 +199,7 @@ impl Machine {
             is_broken: false,
             has_crashed: false,
             is_hidden: false,
+            outlives_daemon: false,
             is_offline: false,
             calls_app_down: false,
             leaves: false,
@@ -249,7 +252,7 @@ impl Machine {
 
     /// Whether other nodes can reach its applications.
     pub(crate) fn is_reached(&self) -> bool {
-        self.is_up() && self.serves() && !self.is_hidden && !self.is_offline
+        (self.is_up() || self.outlives_daemon) && self.serves() && !self.is_hidden && !self.is_offline
     }
 
     /// Whether a program runs on it, even if it stands still.

@@ -1,4 +1,4 @@
-//! Ports close and open on three to six servers, while another server restarts, dies or cannot connect anywhere.
+//! Ports close and open on three to six servers, while another server restarts, dies or cannot connect anywhere, or all reload.
 
 use picored_core::types::visit::Reply;
 use picored_sim::{Simulation, System, node_name, published};
@@ -32,11 +32,12 @@ fn each_closed_port_has_one_alert_and_no_open_one_has_any() {
 
             let closure = simulation.close_port(closed);
             simulation.run(before);
-            match simulation.rng().random_range(0..4) {
+            match simulation.rng().random_range(0..5) {
                 0 => simulation.start(other),
                 // The last two servers of a site have no third one to compare with.
                 1 if count > 3 => simulation.power_off(other),
                 2 => block_outgoing(&mut simulation, other),
+                3 => (0..count).for_each(|machine| simulation.node_mut(machine).repeat_visits()),
                 _ => {}
             }
             simulation.run(after);

@@ -138,7 +138,7 @@ fn no_storm_of_two_servers_serves_fewer_visits_than_a_fixed_record() {
         |share: fn(&picored_sim::Served) -> f64| shares.iter().map(share).sum::<f64>() * 100.0 / shares.len() as f64;
     let worst = shares.iter().map(|it| (it.picored - it.fixed) * 100.0).fold(f64::INFINITY, f64::min);
     println!(
-        "served {:.1}%, fixed record {:.1}%, worst difference {worst:+.1} points",
+        "served {:.3}%, fixed record {:.3}%, worst difference {worst:+.1} points",
         mean(|it| it.picored),
         mean(|it| it.fixed)
     );

@@ -74,11 +74,14 @@ fn two_servers_that_are_apart_never_empty_the_record_and_it_ends_at_the_survivor
 }
 
 #[test]
+#[expect(clippy::print_stdout, reason = "`--nocapture` shows the figures")]
 fn no_late_request_or_stale_listing_empties_the_record_of_three_servers() {
+    let mut lost = 0.0;
     storms(8, |seed| {
         let mut simulation = settled(seed, System::Picored, perhaps_with_backups(seed, without_holds()), 3);
         use_slow_provider(&mut simulation, api_with_edits(seed));
         simulation.moods = Mood::ALL.to_vec();
+        simulation.admit_visitors();
 
         let mut troubles = Troubles::without_disk_loss();
         for _ in 0..30 {
@@ -90,8 +93,10 @@ fn no_late_request_or_stale_listing_empties_the_record_of_three_servers() {
             let pause = simulation.rng().random_range(1..25);
             simulation.run(secs(pause));
         }
+        lost += simulation.lost_visits();
         assert_eq!(simulation.report().empty_records, 0, "{}", what_was_done(&simulation));
     });
+    println!("late requests: the visits of {lost:.0} s are lost");
 }
 
 #[test]

@@ -66,6 +66,8 @@ pub struct AppHealth {
     pub is_unconfirmed: bool,
     /// Whether its member is down, and it counts as up because its site still answers.
     pub is_answering: bool,
+    /// Whether its daemon is away after a passed check, and no test visit shows what has become of its site.
+    pub may_serve: bool,
     /// The address family over which most of its observers do not reach it, while they do over the other.
     pub unreached_family: Option<Family>,
     /// Its endpoints while it is up.

@@ -166,7 +166,8 @@ impl Local {
         let checks = unaddressed.iter().map(|(app, why)| (*app, &known.settings.name, why.as_str())).chain(failed);
         let checks = checks.map(|(app, member, reason)| (ShortDigest::of_sight(app, member), reason));
         let [faults, ports] = [faults, ports].map(|all| all.iter().map(|(subject, text)| (*subject, text.as_str())));
-        Reasons::new(faults.chain(checks).chain(ports))
+        let sites = known.away_sites.iter().map(|(subject, site)| (*subject, site.as_str()));
+        Reasons::new(faults.chain(checks).chain(sites).chain(ports))
     }
 
     /// Why the last check of this node's `app` failed, in full, while it is down.

@@ -362,7 +362,7 @@ pub(crate) enum Doubt {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum AddressState {
     Answering,
-    /// Some have not answered since the last start or reload.
+    /// Some have never answered, or are closed on purpose.
     Unwatched,
     Unknown,
     /// One has answered, and no longer does.

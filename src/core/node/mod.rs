@@ -136,7 +136,7 @@ impl Node {
             rollouts: Rollouts::new(rng()),
             turns: Turns::new(&known, stored.turns, rng()),
             jobs: Jobs::new(rng()),
-            visits: Visits::default(),
+            visits: Visits::new(stored.ports),
             next_look: now.at,
             next_review: now.at,
             announced_drills: Vec::new(),

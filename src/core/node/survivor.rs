@@ -1,4 +1,5 @@
-//! Connects the owners while one of two servers is missing, and the other one may act alone.
+//! Connects the owners while one of two servers is missing, and the other one may act alone. The site of a missing
+//! member is also asked in a larger cluster, while no member is healthy.
 
 use super::Node;
 use super::effect::Effect;
@@ -36,14 +37,32 @@ impl Node {
         silent.map(|(name, _)| name).or_else(|| self.unseen().pop_first())
     }
 
+    fn visit_missing(&mut self, now: Now) {
+        let names = || self.dispatcher.records.published_names(&self.known);
+        let sites = self.visits.ask_missing(&self.known, now.at, self.publisher.away(), names);
+        for effect in self.visits.out.take() {
+            self.carry_out(now, effect);
+        }
+
+        if sites != self.known.away_sites {
+            self.known.away_sites = sites;
+            self.publisher.look_again();
+            self.carry_out(now, Effect::Announce);
+        }
+    }
+
     /// Asks for the sites of the missing member, and acts on a change of their answers.
     pub(super) fn watch_absent(&mut self, now: Now) {
         let absent = self.absent_member().cloned();
         let stopped = self.stopped_peer().filter(|_| self.known.may_act_alone()).cloned();
-        if absent != self.known.absent || stopped != self.known.stopped_peer {
+        let has_changed = absent != self.known.absent || stopped != self.known.stopped_peer;
+        if has_changed {
             (self.known.absent, self.known.stopped_peer) = (absent, stopped);
             self.dispatcher(now, |it, cx| it.guards.follow_absence(cx, &mut it.scheduler.out));
-        } else if self.known.missing_peer().is_none() {
+        }
+
+        self.visit_missing(now);
+        if !has_changed && self.known.missing_peer().is_none() {
             return;
         }
 
@@ -52,16 +71,15 @@ impl Node {
             self.publisher.look_again();
         }
 
-        let mut answering =
-            self.visits.ask_absent(&self.known, now.at, || self.dispatcher.records.published_names(&self.known));
-        self.visits.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
+        let mut answering = self.visits.answering(&self.known);
         answering.retain(|_| self.known.safeguards.has(Safeguard::SiteAnswers));
-        let lacked_ipv4 = std::mem::replace(&mut self.known.lacks_ipv4, self.visits.lacks_ipv4());
+        let lacks_ipv4 = self.visits.lacks_ipv4(&self.known);
+        let lacked_ipv4 = std::mem::replace(&mut self.known.lacks_ipv4, lacks_ipv4);
         if lacked_ipv4 && !self.known.lacks_ipv4 {
             self.carry_out(now, Effect::Reconcile(answering.iter().cloned().collect()));
         }
 
-        let recognised = self.visits.recognised(now.at);
+        let recognised = self.visits.recognised(&self.known, now.at);
         if recognised != self.known.recognised {
             self.known.recognised = recognised;
             self.publisher.look_again();

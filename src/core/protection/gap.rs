@@ -62,6 +62,8 @@ pub(super) enum Gap<'a> {
     Gate(&'a NodeName, Gate),
     FewObservers(&'a NodeName),
     NoPublisher,
+    /// The application only reports on the copy of a standby.
+    StandbyCopy,
     OneServer(&'a NodeName),
     /// The survivor has `two_node = "hold"`.
     Hold {
@@ -73,6 +75,8 @@ pub(super) enum Gap<'a> {
     Held(&'a NodeName),
     /// The other one of two servers is silent, but its site answers.
     OnlySite(&'a NodeName),
+    /// The check of a standby's copy fails on this server.
+    FailedCopy(&'a NodeName),
     /// The survivor of two servers does not report its rule.
     OlderRelease(&'a NodeName),
     /// No run of a publisher has succeeded yet.
@@ -95,9 +99,10 @@ fn describe(handler: &Option<HandlerName>) -> String {
 impl Gap<'_> {
     pub(super) const fn state(&self) -> Protection {
         match self {
-            Self::NoPublisher | Self::OneServer(_) | Self::Hold { .. } => Protection::ByChoice,
+            Self::NoPublisher | Self::StandbyCopy | Self::OneServer(_) | Self::Hold { .. } => Protection::ByChoice,
             Self::Planned(..) | Self::Held(_) => Protection::PlannedWork,
             Self::OnlySite(_)
+            | Self::FailedCopy(_)
             | Self::OlderRelease(_)
             | Self::Unconfirmed(_)
             | Self::Unproven(_)
@@ -130,6 +135,7 @@ impl Gap<'_> {
     pub(super) fn kind(&self, known: &Known, app: &AppName) -> Option<(ProblemKind, String)> {
         Some(match self {
             _ if self.has_own_notice() => return None,
+            Self::StandbyCopy => return None,
             Self::Unproven(_) | Self::Doubt(Doubt::Unresolved(_) | Doubt::Drill | Doubt::BlindCheck) => return None,
             Self::LastMajority { .. } => (ProblemKind::LastMajority, known.settings.cluster.to_string()),
             Self::NoWriter { handler: Some(handler), is_only_one: true, .. } => {
@@ -204,6 +210,9 @@ impl Gap<'_> {
                     "if visitors cannot reach {server}, it stays {place}, because fewer than two servers observe it"
                 )
             }
+            Self::StandbyCopy => {
+                return "the check of the standby's copy: `sudo standby status` has the details".to_owned();
+            }
             Self::NoPublisher => "no handler publishes it".to_owned(),
             Self::OneServer(server) => format!("only {server} has it"),
             Self::Hold { server, survivor } => {
@@ -214,6 +223,7 @@ impl Gap<'_> {
             Self::Planned(server, Absence::Starting) => format!("{server} is starting"),
             Self::Planned(server, Absence::Maintenance) => format!("{server} is in maintenance"),
             Self::Held(server) => format!("an operator holds {server}"),
+            Self::FailedCopy(server) => format!("the check of the standby's copy fails on {server}"),
             Self::OnlySite(server) => format!("picored on {server} does not answer"),
             Self::OlderRelease(server) => format!("the release of {server} does not say whether it may act alone"),
             Self::Unconfirmed(handler) => format!("no run of {} has succeeded yet", describe(handler)),
@@ -263,6 +273,7 @@ impl Gap<'_> {
             Self::Doubt(Doubt::Difference(_)) => {
                 "Unless that is on purpose, correct it, and repeat `picored drill`.".to_owned()
             }
+            Self::FailedCopy(server) => format!("`sudo standby status` on {server} says why."),
             Self::NoSpare(_) | Self::Gate(..) => "Repair the other servers.".to_owned(),
             Self::TwoServers { .. } => {
                 "Add a third server, which needs no site. Or set `witness = \"HOST:PORT\"` in [cluster] on both servers, \

@@ -23,6 +23,7 @@ use crate::publisher::governor::{Gate, Governor};
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::role::ProviderLocation;
 use crate::types::snapshot::Departure;
+use crate::types::standby;
 use crate::types::status::{ProblemStatus, Protection, ProtectionStatus, TurnPhase, TurnWork};
 use crate::types::text::list;
 
@@ -64,6 +65,7 @@ pub(crate) struct Answer<'a> {
     is_dns: bool,
     /// Whether the record follows a primary, which picored never promotes.
     needs_promotion: bool,
+    has_standby_recipe: bool,
 }
 
 /// Judges each application that a member has.
@@ -79,6 +81,7 @@ pub(crate) fn assess<'a>(known: &'a Known, facts: &Facts<'a>) -> Vec<Answer<'a>>
             gap: question.gap(),
             is_dns: publishers.iter().any(|it| it.is_dns),
             needs_promotion: facts.governor.follows_primary(app),
+            has_standby_recipe: known.has_standby_recipe(),
         }
     });
     answers.collect()
@@ -116,7 +119,9 @@ impl<'a> Question<'_, 'a> {
     fn gap(&self) -> Option<Gap<'a>> {
         let Self { known, facts, app, publishers, .. } = *self;
         let has_unseen = facts.unseen.iter().any(|name| known.has_claimed(name, app));
-        if !facts.has_quorum {
+        if publishers.is_empty() && app.as_str() == standby::COPY_APP {
+            return Some(Gap::StandbyCopy);
+        } else if !facts.has_quorum {
             return Some(Gap::NoMajority);
         } else if publishers.is_empty() {
             return Some(Gap::NoPublisher);
@@ -140,7 +145,21 @@ impl<'a> Question<'_, 'a> {
         let missed = publishers.iter().find(|it| it.misses_runs).map(|it| Gap::MissedRuns(it.name.clone()));
         let unproven = publishers.iter().find(|it| it.is_unproven).map(|it| Gap::Unproven(it.name.clone()));
         let doubt = (facts.doubt)(app).map(Gap::Doubt);
-        [lasting, planned, missed, unconfirmed, unproven, self.provider_gap(), doubt].into_iter().flatten().min()
+        [lasting, planned, missed, unconfirmed, unproven, self.provider_gap(), self.copy_gap(), doubt]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    /// Would a takeover find a usable copy?
+    fn copy_gap(&self) -> Option<Gap<'a>> {
+        if !self.facts.governor.follows_primary(self.app) {
+            return None;
+        }
+
+        let copy = self.known.view.apps().find(|app| app.as_str() == standby::COPY_APP)?;
+        let (server, _) = self.known.view.claims(copy).iter().find(|(_, claim)| claim.standing.fails_check())?;
+        Some(Gap::FailedCopy(server))
     }
 
     /// A server that is away on purpose, as a whole or with this application.
@@ -317,7 +336,11 @@ impl Answer<'_> {
         match &self.gap {
             Some(gap) => gap.text(if self.is_dns { "in DNS" } else { "published" }),
             None if self.needs_promotion => {
-                let limit = "if the primary fails, a person or another tool must promote a standby";
+                let limit = if self.has_standby_recipe {
+                    "if the active server dies, run `sudo standby take-over --force` on the standby"
+                } else {
+                    "if the primary fails, a person or another tool must promote a standby"
+                };
                 format!("protected, but not automatically: {limit}")
             }
             None => "protected against the failure of any one server".to_owned(),
@@ -367,7 +390,10 @@ pub(crate) fn news(known: &Known, facts: &Facts<'_>, answers: &[Answer<'_>]) -> 
         Some(Unprotected { app, text, remedy, failed_servers, handler })
     });
     let unsettled = answers.iter().filter(|it| !is_settled(it)).map(|it| it.app.clone());
-    let by_choice = answers.iter().filter(|it| it.state() == Protection::ByChoice).map(|it| it.app.clone());
+    let by_choice = answers
+        .iter()
+        .filter(|it| it.state() == Protection::ByChoice && it.gap != Some(Gap::StandbyCopy))
+        .map(|it| it.app.clone());
     ProtectionNews {
         unprotected: unprotected.collect(),
         unsettled: unsettled.collect(),

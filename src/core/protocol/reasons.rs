@@ -9,7 +9,8 @@ const MAX_CHECKS: usize = 12;
 const MAX_TEXTS: usize = 3;
 
 /// Each reason with the checks that fail for it. A check is named by `ShortDigest::of_sight`, and the node's files and
-/// actions by `ShortDigest::of_fault`. Another member's port is named by `ShortDigest::of_port`.
+/// actions by `ShortDigest::of_fault`. Another member's port is named by `ShortDigest::of_port`, and its site by
+/// `ShortDigest::of_away_site`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reasons(pub(super) Vec<(String, Vec<ShortDigest>)>);
 

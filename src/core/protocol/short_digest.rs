@@ -90,6 +90,11 @@ impl ShortDigest {
         Self::of_bytes(["\0port", app.as_str(), member.as_str()].join("\0").as_bytes())
     }
 
+    /// The digest of an application's site on a member whose daemon is away.
+    pub(crate) fn of_away_site(app: &AppName, member: &NodeName) -> Self {
+        Self::of_bytes(["\0away", app.as_str(), member.as_str()].join("\0").as_bytes())
+    }
+
     /// The digest of the incident that others cannot connect to a node's site.
     pub(crate) fn of_closed_ports(node: &NodeName) -> Self {
         Self::of_bytes(&[b"\0closed ports\0", node.as_str().as_bytes()].concat())

@@ -1,8 +1,8 @@
 //! What the governor needs to know about the cluster, and what follows from its decisions.
 //!
 //! The leader decides which members are published, and the other nodes take over its decisions. A member that is down is
-//! taken out once it does not answer a majority of the voters either, unless it is one of two and its site answers.
-//! A member that was out returns when the leader has
+//! taken out once it does not answer a majority of the voters either, unless its site answers, and it is one of two or the
+//! last that works (`away`). A member that was out returns when the leader has
 //! heard it itself, as others may be wrong about it. A failed check counts once `comparison` has confirmed it.
 
 use std::borrow::Cow;
@@ -144,31 +144,7 @@ impl Publisher {
                 _ => {}
             }
         }
-        self.await_stopped_site(known, now, app, &mut claims);
         claims
-    }
-
-    /// Keeps a failing server from replacing the stopped one of two, until the site there has been asked.
-    ///
-    /// Only the daemon may be off. The site's answer would undo the change after seconds, but resolvers would cache it.
-    fn await_stopped_site(
-        &mut self,
-        known: &Known,
-        now: Instant,
-        app: &AppName,
-        claims: &mut BTreeMap<NodeName, AppHealth>,
-    ) {
-        let has_failing = claims.values().any(|claim| claim.standing == AppCondition::CheckFailed);
-        if !has_failing || self.governor.policy(app).is_some_and(|policy| policy.mode != Mode::All) {
-            return;
-        }
-
-        for (member, claim) in claims.iter_mut().filter(|(member, _)| self.governor.is_published(app, member)) {
-            if let Some(deadline) = known.stopped_site_deadline(member).filter(|deadline| now < *deadline) {
-                claim.is_running = true;
-                self.awaits_site_until = deadline;
-            }
-        }
     }
 
     /// Marks shared failures. The leader also hides the failed checks that it has not confirmed yet.
@@ -227,6 +203,7 @@ impl Publisher {
         let (mut seen, mut awaits_recorded) = (Vec::new(), false);
         self.reunion.update(known, now);
         self.waiting.clear();
+        self.away.clear();
         for app in apps {
             let claims = known.view.claims(&app);
             self.adopt_with_policy(known, facts, time, &app, claims);
@@ -246,6 +223,9 @@ impl Publisher {
                 Role::Leads => Cow::Owned(self.app_claims(known, facts, now, &app, claims.clone())),
                 Role::Follows | Role::Waits => Cow::Borrowed(claims),
             };
+            if mode == Mode::All {
+                self.keep_away_members(known, now, &app, &mut claims);
+            }
             self.compare(known, role, time, &app, &mut claims);
             if let Some(unusable) = facts.unusable.get(&app).filter(|_| mode == Mode::Single) {
                 claims.to_mut().iter_mut().for_each(|(member, claim)| claim.is_unusable = unusable.contains(member));

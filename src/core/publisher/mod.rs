@@ -1,5 +1,6 @@
 //! Which members are published for each application. The leader decides, and the other nodes follow it.
 
+mod away;
 mod comparison;
 mod govern;
 pub mod governor;
@@ -71,7 +72,9 @@ pub(crate) struct Publisher {
     unconfirmed: BTreeMap<NodeName, Instant>,
     /// Members that are down, and that a majority has given up.
     given_up: BTreeSet<NodeName>,
-    /// Until when the stopped one of two servers stays in place of this failing one, without an answer of its site.
+    /// The published members whose daemons are away, each with an application that is healthy nowhere.
+    away: BTreeSet<(NodeName, AppName)>,
+    /// Until when no failing member is added beside a stopped one, whose site has not been asked yet.
     awaits_site_until: Instant,
     /// Members that may return once they are heard.
     unheard: BTreeMap<NodeName, Unheard>,

@@ -19,6 +19,7 @@ pub mod role;
 pub mod rollout;
 pub mod site_names;
 pub mod snapshot;
+pub mod standby;
 pub mod status;
 pub mod tag;
 pub mod text;

@@ -2,10 +2,12 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use serde::{Deserialize, Serialize};
 use url::Url;
 
 use crate::config::{App, HttpCheck, TcpCheck, Trust};
 use crate::types::address::Family;
+use crate::types::name::{AppName, NodeName};
 
 /// One task for the shell.
 #[derive(Clone, Debug)]
@@ -88,6 +90,32 @@ pub enum Connection {
     Silent,
     /// The host has no known address of that family.
     NoAddress,
+}
+
+/// A port of another member that should accept connections. A node persists these, because after a restart it could not tell a
+/// port that has just closed from one that has always admitted only a CDN.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WatchedPort {
+    /// The application.
+    pub app: AppName,
+    /// The member that publishes the address.
+    pub member: NodeName,
+    /// The address and the port.
+    pub address: SocketAddr,
+    /// What the node has last found there.
+    pub state: PortState,
+}
+
+/// Whether a [`WatchedPort`] accepts connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum PortState {
+    /// It does, or has not failed for long.
+    Open,
+    /// Connections keep failing, but the watcher's own network may be the cause.
+    Unreached,
+    /// Connections keep failing, although the watcher's network works.
+    Closed,
 }
 
 /// Where a visitor arrives who follows the redirects among the site's names, at one address.

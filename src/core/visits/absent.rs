@@ -1,4 +1,5 @@
-//! The survivor of two servers asks for the other one's site. If that answers, only the link or the daemon is broken.
+//! Asks for the site of a missing member. If that answers, only the link or the daemon is broken. The survivor of two servers
+//! always asks, and any node does while no member is healthy.
 //!
 //! The questions begin with the suspicion, and nothing waits for them, so a death leaves DNS no later. An answer counts for as
 //! long as it takes to find a dead member, which bridges a lost request. Each address and URL has a visit of its own, so that a
@@ -17,9 +18,9 @@ use super::addresses::Addresses;
 use super::ipv4::OwnIpv4;
 use super::{Visited, plan};
 use crate::cluster::known::Known;
+use crate::cluster::known::away::AwaySite;
 use crate::config::{App, Mode};
 use crate::membership::FORGET_AFTER;
-use crate::protocol::node_state::AppState;
 use crate::types::address::Family;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
@@ -38,14 +39,19 @@ struct Answer {
     target: Target,
     /// Whether a healthy server has shown the same page.
     is_site_page: bool,
+    /// Whether the page is known to be another site's.
+    is_foreign: bool,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Absent {
-    /// When the next round is due. `None` while no member is missing.
-    due: Option<Instant>,
+    member: NodeName,
+    /// When the next round is due.
+    due: Instant,
     /// Since when the member has been missing.
-    since: Option<Instant>,
+    since: Instant,
+    /// Since when each site has been asked without an answer that still counts.
+    silent_since: BTreeMap<AppName, Instant>,
     running: BTreeMap<u64, (AppName, Target)>,
     /// The last answer of each site over each family.
     answers: BTreeMap<(AppName, Family), Answer>,
@@ -61,14 +67,8 @@ fn period(known: &Known) -> Duration {
 /// The addresses at which `member` has served `app`, unless its last check failed.
 fn addresses(known: &Known, app: &App, member: &NodeName) -> Vec<IpAddr> {
     let mut addresses = match known.node_states.get(member) {
-        Some(state) => {
-            // A stop shows as maintenance, but without the term of an operator's order.
-            let is_only_stopped = known.stopped_peer.is_some()
-                && state.is_stopping
-                && state.turn.is_none_or(|turn| !turn.has_failed)
-                && known.check_failure(&app.name, member).is_none();
-            let report = state.app(&app.name);
-            let report = report.filter(|it| it.state == AppState::Up || is_only_stopped && it.maintenance.is_none());
+        Some(_) => {
+            let report = known.last_passing_report(&app.name, member);
             let report = report.filter(|it| it.selection.as_ref().is_none_or(|it| it.mode != Mode::Primary));
             report.map(|it| it.publish.clone()).unwrap_or_default()
         }
@@ -83,6 +83,14 @@ fn addresses(known: &Known, app: &App, member: &NodeName) -> Vec<IpAddr> {
 /// What the visits for `app` have found while the other server was there.
 fn earlier<'a>(visited: &'a [Visited], app: &AppName) -> Option<&'a Addresses> {
     visited.iter().find(|it| it.app == *app)?.addresses.as_ref()
+}
+
+/// Whether this node has got the home page of `app` from `member` while that was there.
+pub(super) fn has_reached(known: &Known, visited: &[Visited], member: &NodeName, app: &AppName) -> bool {
+    let Some(earlier) = earlier(visited, app) else { return false };
+    let Some(report) = known.last_passing_report(app, member) else { return false };
+
+    earlier.healthy_path().is_some() && report.publish.iter().any(|address| earlier.has_answered(address))
 }
 
 /// Whether `app` should answer over IPv4. It need not if this node has only ever reached `addresses` over IPv6, as behind a NAT.
@@ -104,32 +112,40 @@ impl Answer {
             return None;
         }
 
-        Some(Self { at, target, is_site_page: earlier.is_some_and(|it| it.is_site_page(page)) })
+        let is_site_page = earlier.is_some_and(|it| it.is_site_page(page));
+        let is_foreign = !is_site_page && earlier.is_some_and(Addresses::has_uniform_page);
+        Some(Self { at, target, is_site_page, is_foreign })
     }
 }
 
 impl Absent {
-    /// Forgets the answers that are too old, or all if no member is missing.
-    pub(super) fn update(&mut self, known: &Known, now: Instant) {
-        let Some(member) = known.missing_peer() else {
-            *self = Self::default();
-            return;
-        };
+    pub(super) fn new(known: &Known, now: Instant, member: &NodeName) -> Self {
+        Self {
+            member: member.clone(),
+            due: now,
+            since: known.membership.silent_since(member).unwrap_or(now),
+            silent_since: BTreeMap::new(),
+            running: BTreeMap::new(),
+            answers: BTreeMap::new(),
+            without_ipv4: BTreeSet::new(),
+            own_ipv4: OwnIpv4::default(),
+        }
+    }
 
-        self.due.get_or_insert(now);
-        self.since.get_or_insert(known.membership.silent_since(member).unwrap_or(now));
+    /// Forgets the answers that are too old.
+    pub(super) fn expire(&mut self, known: &Known, now: Instant) {
         self.answers.retain(|_, it| now.since(it.at) < known.failover_time());
     }
 
     pub(super) fn is_due(&self, now: Instant) -> bool {
-        self.due.is_some_and(|due| due <= now)
+        self.due <= now
     }
 
     /// Asks at once, without waiting for the visits in progress.
     pub(super) fn hurry(&mut self, now: Instant) {
         self.running.clear();
         self.own_ipv4 = OwnIpv4::default();
-        self.due = self.due.and(Some(now));
+        self.due = now;
     }
 
     /// Starts a round. Returns its questions, numbered from `first`.
@@ -141,18 +157,19 @@ impl Absent {
         visited: &[Visited],
         first: u64,
     ) -> Vec<(&'a App, Question)> {
-        self.due = Some(now + period(known));
+        self.due = now + period(known);
         let mut questions = Vec::new();
         // On one machine, no answer shows that it came from the other server.
         let is_trial = known.membership.identity().address.ip().is_loopback();
-        let Some(member) = known.missing_peer().filter(|_| known.settings.test_visits && !is_trial) else {
+        if is_trial || !known.settings.test_visits {
             return questions;
-        };
+        }
 
         let mut without_ipv4 = Vec::new();
         for app in known.settings.apps.iter().filter(|app| app.selection.mode != Mode::Primary) {
             let Some(site) = plan::site(app, &plan::names_of(app, names), false) else { continue };
-            let addresses = addresses(known, app, member);
+            let addresses = addresses(known, app, &self.member);
+            self.silent_since.entry(app.name.clone()).or_insert(now);
             for target in self.due_targets(known, now, &app.name, &addresses, &site.urls) {
                 let site = Site { urls: vec![target.1.clone()], ..site.clone() };
                 let question = Question::Addresses { site, addresses: vec![target.0], stays_local: false };
@@ -222,6 +239,7 @@ impl Absent {
     }
 
     fn record(&mut self, known: &Known, app: AppName, answer: Answer) {
+        self.silent_since.insert(app.clone(), answer.at + known.failover_time());
         let key = (app, Family::of(answer.target.0));
 
         // Only the last target is asked again. So a default site at port 443 must not displace the real one at port 80.
@@ -246,7 +264,7 @@ impl Absent {
     /// The applications for which the missing member may be added to DNS, provided that they are [answering](Self::answering).
     pub(super) fn recognised(&self, now: Instant) -> BTreeSet<AppName> {
         // A server that nobody has looked after for days may have the right title and outdated data.
-        if self.since.is_none_or(|since| now.since(since) >= FORGET_AFTER) {
+        if now.since(self.since) >= FORGET_AFTER {
             return BTreeSet::new();
         }
 
@@ -260,11 +278,28 @@ impl Absent {
         apps
     }
 
+    /// What the visits show about the site of `app`. `None` if they prove nothing.
+    pub(super) fn site(&self, known: &Known, now: Instant, app: &AppName, visited: &[Visited]) -> Option<AwaySite> {
+        if self.answering().contains(app) {
+            let is_foreign = self.answers.iter().any(|((of, _), answer)| of == app && answer.is_foreign);
+            return Some(if is_foreign { AwaySite::Gone } else { AwaySite::Answers });
+        }
+
+        // Behind a firewall that admits only a CDN, or with a login on the home page, a working site gives no answer either.
+        if !has_reached(known, visited, &self.member, app) {
+            return None;
+        }
+
+        // The survivor of two servers adds the other one again when it answers. Any other removal is final, so it waits.
+        let patience = if known.absent.is_some() { Duration::ZERO } else { known.failover_time() };
+        (now.since(*self.silent_since.get(app)?) >= patience).then_some(AwaySite::Gone)
+    }
+
     pub(super) fn lacks_ipv4(&self) -> bool {
         self.own_ipv4.is_broken()
     }
 
     pub(super) fn poll_timeout(&self, known: &Known) -> Option<Instant> {
-        self.answers.values().map(|it| it.at + known.failover_time()).chain(self.due).min()
+        self.answers.values().map(|it| it.at + known.failover_time()).chain([self.due]).min()
     }
 }

@@ -4,7 +4,7 @@
 //! same visit. A request to this node's own address passes no firewall, so its answer says little about the others.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ use crate::types::time::Instant;
 use crate::types::visit::{AddressResult, Grade, Page, Question, Reply, Site};
 
 /// A node visits this many of the members that follow it by name. So each member has that many visitors too.
-const MAX_VISITED: usize = 3;
+pub(super) const MAX_VISITED: usize = 3;
 /// An address that has never answered must fail this long for a warning.
 const NEW_PATIENCE: Duration = Duration::from_secs(10);
 /// One that has answered may be restarting, and must fail this long. So must any address for a note.
@@ -239,6 +239,40 @@ impl Addresses {
     pub(super) fn is_site_page(&self, page: &Page) -> bool {
         let others_digest = self.others_page.as_ref().and_then(|it| it.digest);
         page.digest.is_some() && [self.own_digest, others_digest].contains(&page.digest)
+    }
+
+    /// Whether healthy servers have shown the same page. Otherwise its title may have the time, or the server's name.
+    pub(super) fn has_uniform_page(&self) -> bool {
+        self.own_digest.is_some() && self.own_digest == self.others_page.as_ref().and_then(|page| page.digest)
+    }
+
+    /// Whether visits begin at this port.
+    pub(super) fn has_port(&self, port: u16) -> bool {
+        self.site.urls.iter().any(|url| url.port_or_known_default() == Some(port))
+    }
+
+    /// The other members' addresses that keep giving no response, although the site answers on a third server.
+    pub(super) fn unresponsive(&self) -> Vec<(&NodeName, SocketAddr)> {
+        let mut found = Vec::new();
+        let Some(page) = &self.others_page else { return found };
+
+        for target in self.targets.iter().filter(|target| !target.is_own) {
+            if let Some(failure) = &target.failure
+                && failure.is_reported
+                && failure.verdict == Verdict::Fault
+                && matches!(failure.reply, Reply::Silent(_) | Reply::Failed(_))
+                && self.has_answer_over(Family::of(target.address))
+            {
+                found.push((&target.member, SocketAddr::new(target.address, page.port)));
+            }
+        }
+        found
+    }
+
+    /// A web server that has never listened on IPv6 anywhere is worth a warning, but no page: browsers fall back to IPv4.
+    fn has_answer_over(&self, family: Family) -> bool {
+        let mut others = self.targets.iter().filter(|target| !target.is_own && Family::of(target.address) == family);
+        others.any(|target| target.failure.is_none() && self.answered.contains(&target.address))
     }
 
     pub(super) fn includes(&self, address: IpAddr) -> bool {

@@ -5,16 +5,17 @@
 //! node's housekeeping and use no randomness, so they cost no wake-up of their own.
 //!
 //! Between visits, `watch` connects to the addresses that have answered. With three servers or more, its findings are gossiped.
-//! With two, `absent` asks for the other one's site while it is missing. Only that answer influences a decision.
+//! `absent` asks for the site of a member that is `missing`. Only that answer influences a decision.
 
 mod absent;
 mod addresses;
 mod ipv4;
+mod missing;
 mod own_check;
 mod plan;
 mod watch;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use self::absent::Absent;
@@ -27,10 +28,10 @@ use crate::config::{App, Mode};
 use crate::node::boundary::{Notice, Output};
 use crate::node::effect::{AddressNews, Doubt, Effect, Outbox};
 use crate::protocol::node_state::ShortDigest;
-use crate::types::name::AppName;
+use crate::types::name::{AppName, NodeName};
 use crate::types::status::{Level, ProblemKind, ProblemStatus};
 use crate::types::time::{Instant, Now};
-use crate::types::visit::{Connection, Finding, Question, Visit};
+use crate::types::visit::{Connection, Finding, PortState, Question, Visit, WatchedPort};
 
 /// The pause while all is well. A visit can cost as much traffic as a minute of gossip.
 const INTERVAL: Duration = Duration::from_secs(6 * 3600);
@@ -97,9 +98,13 @@ pub(crate) struct Visits {
     /// The applications that have a published name.
     named: BTreeSet<AppName>,
     started: u64,
-    absent: Absent,
+    absent: BTreeMap<NodeName, Absent>,
     /// One of two servers reports a lost address itself, because the runner may be the one that is cut off.
     is_pair: bool,
+    /// Whether there was a start or a reload, whose config may accept the closed ports.
+    has_new_config: bool,
+    /// The watched ports, as they are on disk.
+    stored_ports: Vec<WatchedPort>,
     /// What this node gossips about the ports that it watches.
     port_reports: Vec<(ShortDigest, String)>,
     /// The ports that any member reports as closed, while their servers are in service.
@@ -110,6 +115,10 @@ pub(crate) struct Visits {
 }
 
 impl Visits {
+    pub(crate) fn new(stored_ports: Vec<WatchedPort>) -> Self {
+        Self { stored_ports, has_new_config: true, ..Self::default() }
+    }
+
     /// Follows the config and the members, and starts one visit that is due. `names` lists the published names, each with
     /// its application. Called about once a second.
     pub(crate) fn tick(
@@ -122,12 +131,20 @@ impl Visits {
         if !known.is_ready() {
             return;
         }
+        if self.has_new_config && known.has_loaded_handlers() {
+            self.has_new_config = false;
+            if known.accepts_closed_ports() {
+                self.forget_closed_ports();
+            }
+        }
+
         let revision = known.view.revision();
         let max_age = |planned| if planned == revision { MAX_PLAN_AGE } else { MIN_PLAN_AGE };
         if self.planned.is_none_or(|(at, planned)| now.at.since(at) >= max_age(planned)) {
             self.planned = Some((now.at, revision));
             self.is_pair = is_pair;
             self.plan(known, &names());
+            self.persist_ports(known);
             self.report(known, now);
         }
         self.exchange_port_reports(known, now);
@@ -156,7 +173,7 @@ impl Visits {
             if let Some(watch) = &visited.watch
                 && !self.is_pair
             {
-                reports.extend(watch.reports(&visited.app));
+                reports.extend(watch.reports(known, &visited.app));
             }
         }
         if reports != self.port_reports {
@@ -172,6 +189,36 @@ impl Visits {
         }
     }
 
+    /// Treats the ports that fail like those that have never answered.
+    fn forget_closed_ports(&mut self) {
+        if self.stored_ports.iter().any(|port| port.state != PortState::Open) {
+            self.stored_ports.retain(|port| port.state == PortState::Open);
+            self.out.output(Output::PersistPorts(self.stored_ports.clone()));
+        }
+
+        for visited in &mut self.apps {
+            if let (Some(watch), Some(addresses)) = (&mut visited.watch, &mut visited.addresses) {
+                watch.forget_closed(addresses);
+            }
+        }
+    }
+
+    fn persist_ports(&mut self, known: &Known) {
+        let mut ports = Vec::new();
+        for app in &known.settings.apps {
+            match self.apps.iter().find(|visited| visited.app == app.name).and_then(|visited| visited.watch.as_ref()) {
+                Some(watch) => ports.extend(watch.stored(&app.name)),
+                // After a start, a site may have no visits until a handler has reported its name.
+                None => ports.extend(self.stored_ports.iter().filter(|port| port.app == app.name).cloned()),
+            }
+        }
+
+        if ports != self.stored_ports {
+            self.stored_ports.clone_from(&ports);
+            self.out.output(Output::PersistPorts(ports));
+        }
+    }
+
     pub(crate) fn port_reports(&self) -> &[(ShortDigest, String)] {
         &self.port_reports
     }
@@ -180,32 +227,6 @@ impl Visits {
         self.started += 1;
         let app = App { publish: known.addresses.published(app), ..app.clone() };
         self.out.output(Output::Visit(Box::new(Visit { number: self.started, app, question })));
-    }
-
-    /// Asks for the sites of the missing one of two servers if that is due, and returns the applications that answer.
-    pub(crate) fn ask_absent(
-        &mut self,
-        known: &Known,
-        now: Instant,
-        names: impl FnOnce() -> Vec<(AppName, String)>,
-    ) -> BTreeSet<AppName> {
-        self.absent.update(known, now);
-        if self.absent.is_due(now) {
-            for (app, question) in self.absent.start(known, now, &names(), &self.apps, self.started + 1) {
-                self.start(known, app, question);
-            }
-        }
-        self.absent.answering()
-    }
-
-    /// See [`Known::recognised`].
-    pub(crate) fn recognised(&self, now: Instant) -> BTreeSet<AppName> {
-        self.absent.recognised(now)
-    }
-
-    /// See [`Known::lacks_ipv4`].
-    pub(crate) fn lacks_ipv4(&self) -> bool {
-        self.absent.lacks_ipv4()
     }
 
     /// What the notifiers need to know about the other one of two servers. `None` while there is no plan.
@@ -217,27 +238,11 @@ impl Visits {
         self.planned.map(|_| known.settings.apps.iter().filter_map(state).collect())
     }
 
-    pub(crate) fn hurry_absent(&mut self, now: Instant) {
-        self.absent.hurry(now);
-    }
-
-    /// Whether a decision may depend on the visit with this number.
-    pub(crate) fn is_awaited(&self, number: u64) -> bool {
-        self.absent.awaits(number)
-    }
-
-    pub(crate) fn poll_timeout(&self, known: &Known) -> Option<Instant> {
-        self.absent.poll_timeout(known)
-    }
-
-    /// Repeats all visits, with the config that the node has at the next tick. An address that was lost counts as closed on
-    /// purpose from now on.
+    /// Repeats all visits, with the config that the node has at the next tick.
     pub(crate) fn repeat(&mut self) {
         self.planned = None;
+        self.has_new_config = true;
         for visited in &mut self.apps {
-            if let (Some(watch), Some(addresses)) = (visited.watch.take(), &mut visited.addresses) {
-                watch.lost().for_each(|(_, address)| addresses.forget(address));
-            }
             visited.addresses.iter_mut().for_each(|it| it.schedule.hurry());
             visited.check.iter_mut().chain(&mut visited.redirect).for_each(|it| it.schedule.hurry());
         }
@@ -266,7 +271,7 @@ impl Visits {
             let mut watch = match addresses.as_mut().filter(|_| needs_watch) {
                 Some(addresses) if watch.is_none() => {
                     addresses.schedule.hurry();
-                    Some(Watch::default())
+                    Some(Watch::restore(&app.name, &self.stored_ports))
                 }
                 Some(_) => watch,
                 None => None,
@@ -282,7 +287,9 @@ impl Visits {
 
     /// Takes the result of a visit, unless its plan has changed since.
     pub(crate) fn on_finding(&mut self, known: &Known, now: Now, number: u64, finding: &Finding) {
-        self.absent.finish(known, now.at, number, finding, &self.apps);
+        for absent in self.absent.values_mut() {
+            absent.finish(known, now.at, number, finding, &self.apps);
+        }
 
         // Ten sites behind one web server need one connection, not ten.
         let asked = self.apps.iter().find_map(|it| it.watch.as_ref()?.asked_port(number));
@@ -294,24 +301,24 @@ impl Visits {
 
         for visited in &mut self.apps {
             let app = known.settings.apps.iter().find(|app| app.name == visited.app);
-            match (visited.watch.as_mut().zip(app), finding) {
-                (Some((watch, app)), Finding::Connection(it)) => watch.finish(known, app, now.at, number, *it),
-                (Some((watch, app)), Finding::Addresses(results))
-                    if visited.addresses.as_ref().is_some_and(|it| it.schedule.running == Some(number)) =>
-                {
-                    watch.record_visit(known, app, now.at, results);
-                }
-                _ => {}
+            let mut watch = visited.watch.as_mut().zip(app);
+            if let (Some((watch, app)), Finding::Connection(connection)) = (&mut watch, finding) {
+                watch.finish(known, app, now.at, number, *connection);
             }
 
             if let Some(addresses) = visited.addresses.as_mut().filter(|it| it.schedule.running == Some(number)) {
-                addresses.finish(now.at, if let Finding::Addresses(results) = finding { results } else { &[] });
+                let results = if let Finding::Addresses(results) = finding { &results[..] } else { &[] };
+                addresses.finish(now.at, results);
+                if let Some((watch, app)) = watch {
+                    watch.record_visit(known, app, now.at, results, addresses);
+                }
             } else if let Some(check) =
                 visited.check.iter_mut().chain(&mut visited.redirect).find(|it| it.schedule.running == Some(number))
             {
                 check.finish(now.at, finding);
             }
         }
+        self.persist_ports(known);
         self.report(known, now);
     }
 
@@ -331,7 +338,10 @@ impl Visits {
             }
         }
 
-        found.extend(closed.iter().map(|it| ProblemKind::UnreachableAddress.about(&it.app, it.text(), it.remedy())));
+        for port in closed {
+            let remedy = format!("{} {}", port.remedy(), known.acceptance_advice());
+            found.push(ProblemKind::UnreachableAddress.about(&port.app, port.text(), remedy));
+        }
         found
     }
 

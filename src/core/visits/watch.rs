@@ -1,10 +1,12 @@
-//! Connects to the published addresses of the members that this node visits, once they have answered a visit.
+//! Connects to the published addresses of the members that this node visits, once they have answered a visit, or have failed
+//! visits that another address has answered. The list is persisted, so neither a reload nor a restart ends a report.
 //!
 //! Gossip may take another way than the visitors, and a full visit is too expensive to repeat twice a minute. A lost address is
 //! only reported, because a firewall that blocks just this node looks the same.
 //!
 //! A failed connection counts only if a *control* connection succeeds right after it. That goes to a third server's site, so a
-//! broken uplink here or firewalls that admit only a CDN raise no alarm. Without a third site, it goes to the witness.
+//! broken uplink here raises no alarm. Without a third site, it goes to the witness. If the control fails too, the port is
+//! only *unreached*, and `cluster/known/ports.rs` compares that with what the other members find.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -13,7 +15,7 @@ use std::time::Duration;
 use super::addresses::Addresses;
 use super::{RECHECK, REPEATS, RETRY, Schedule};
 use crate::cluster::known::Known;
-use crate::cluster::known::ports::{ClosedPort, REOPENED};
+use crate::cluster::known::ports::{ClosedPort, report_text};
 use crate::cluster::view::Member;
 use crate::config::App;
 use crate::node::effect::AddressState;
@@ -22,7 +24,7 @@ use crate::types::address::Family;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::MemberState;
 use crate::types::time::Instant;
-use crate::types::visit::{AddressResult, Connection, Grade, Question};
+use crate::types::visit::{AddressResult, Connection, Grade, PortState, Question, WatchedPort};
 
 /// An address must fail for this long, because its web server may be restarting.
 const PATIENCE: Duration = Duration::from_secs(40);
@@ -35,7 +37,7 @@ const REOPENED_FOR: Duration = Duration::from_secs(300);
 #[derive(Debug, Default)]
 pub(super) struct Watch {
     ports: Vec<Port>,
-    /// Whether a visit has asked the other server since the last start or reload.
+    /// Whether a visit has asked the other server since the last start.
     has_visited: bool,
 }
 
@@ -50,8 +52,10 @@ struct Port {
     misses: u32,
     /// Since when connections have failed although this node's network works, and how many.
     failures: Option<(Instant, u32)>,
-    is_lost: bool,
-    /// When it has ceased to be lost, if that is recent.
+    /// Since when connections have failed together with their controls.
+    unreached_since: Option<Instant>,
+    state: PortState,
+    /// When it has opened again, if that is recent.
     reopened: Option<Instant>,
 }
 
@@ -63,6 +67,25 @@ fn others<'a>(known: &'a Known, app: &'a App) -> impl Iterator<Item = (&'a NodeN
 }
 
 impl Port {
+    fn new(member: &NodeName, address: SocketAddr, due: Instant) -> Self {
+        Self {
+            member: member.clone(),
+            address,
+            schedule: Schedule { due, ..Schedule::default() },
+            control: None,
+            misses: 0,
+            failures: None,
+            unreached_since: None,
+            state: PortState::Open,
+            reopened: None,
+        }
+    }
+
+    /// Whether its state is from before this node's start, and is about to be tested. It may have been repaired since.
+    fn is_outdated(&self, known: &Known, app: &AppName) -> bool {
+        self.state != PortState::Open && self.misses == 0 && known.serves(&self.member, app)
+    }
+
     /// Its member, if that says that it serves `app`. Any other failure has its own problem.
     ///
     /// A suspect counts, because a server that has lost its address is suspected again and again.
@@ -72,17 +95,19 @@ impl Port {
 
     /// Whether its member still has this address.
     fn exists(&self, known: &Known, app: &App) -> bool {
-        let member = known.view.members().get(&self.member).filter(|it| !it.is_gone());
-        member.and_then(|it| it.apps.get(&app.name)).is_some_and(|it| it.publish.contains(&self.address.ip()))
+        let Some(member) = known.view.members().get(&self.member) else {
+            // After a power cut, this node may be back before that member.
+            return !known.view.has_seen(&self.member) && known.remembered.iter().any(|(name, _)| *name == self.member);
+        };
+
+        let is_arriving = member.handlers.is_none();
+        let has_address = member.apps.get(&app.name).is_some_and(|it| it.publish.contains(&self.address.ip()));
+        !member.is_gone() && (is_arriving || has_address)
     }
 
     fn record_answer(&mut self, now: Instant, pause: Duration) {
-        if self.is_lost {
-            self.reopened = Some(now);
-        }
-
-        (self.control, self.misses, self.failures, self.is_lost) = (None, 0, None, false);
-        self.schedule = Schedule { due: now + pause, ..Schedule::default() };
+        let reopened = if self.state == PortState::Open { self.reopened } else { Some(now) };
+        *self = Self { reopened, ..Self::new(&self.member, self.address, now + pause) };
     }
 
     /// Records a connection that was not accepted, and chooses its control.
@@ -109,22 +134,67 @@ impl Port {
     }
 
     fn judge_miss(&mut self, app: &App, now: Instant, counts: bool) {
+        let detection = app.time_to_down().map_or(Duration::ZERO, |(_, hanging)| app.interval + hanging);
+        let patience = PATIENCE.max(detection);
+
         if !counts {
             self.failures = None;
-            return self.schedule.finish(now, if self.misses < REPEATS { RECHECK } else { MAX_PAUSE });
+            if now.since(*self.unreached_since.get_or_insert(now)) >= patience {
+                self.state = self.state.max(PortState::Unreached);
+            }
+            return self.schedule.finish(now, if self.state == PortState::Open { RECHECK } else { MAX_PAUSE });
         }
 
         let (since, count) = self.failures.get_or_insert((now, 0));
         *count = count.saturating_add(1);
-        let detection = app.time_to_down().map_or(Duration::ZERO, |(_, hanging)| app.interval + hanging);
-        self.is_lost |= *count >= REPEATS && now.since(*since) >= PATIENCE.max(detection);
-        self.schedule.finish(now, if self.is_lost { RECHECK } else { RETRY });
+        if *count >= REPEATS && now.since(*since) >= patience {
+            self.state = PortState::Closed;
+        }
+        self.schedule.finish(now, if self.state == PortState::Closed { RECHECK } else { RETRY });
     }
 }
 
 impl Watch {
-    /// Watches the other servers' addresses that have answered this visit.
-    pub(super) fn record_visit(&mut self, known: &Known, app: &App, now: Instant, results: &[AddressResult]) {
+    /// Continues to watch the ports of `app` among those that were `stored`.
+    pub(super) fn restore(app: &AppName, stored: &[WatchedPort]) -> Self {
+        let mut watch = Self::default();
+        for port in stored.iter().filter(|port| port.app == *app) {
+            watch.ports.push(Port { state: port.state, ..Port::new(&port.member, port.address, Instant::default()) });
+        }
+        watch
+    }
+
+    pub(super) fn stored(&self, app: &AppName) -> impl Iterator<Item = WatchedPort> {
+        self.ports.iter().map(|port| WatchedPort {
+            app: app.clone(),
+            member: port.member.clone(),
+            address: port.address,
+            state: port.state,
+        })
+    }
+
+    /// Stops watching the ports whose connections fail.
+    pub(super) fn forget_closed(&mut self, visited: &mut Addresses) {
+        for port in self.ports.extract_if(.., |port| port.state != PortState::Open || port.misses > 0) {
+            visited.forget(port.address.ip());
+        }
+    }
+
+    /// Watches the other servers' addresses that have answered this visit, or that should have.
+    pub(super) fn record_visit(
+        &mut self,
+        known: &Known,
+        app: &App,
+        now: Instant,
+        results: &[AddressResult],
+        visited: &Addresses,
+    ) {
+        for (member, address) in visited.unresponsive() {
+            if !known.accepts_closed_ports() && self.ports.iter().all(|port| port.address.ip() != address.ip()) {
+                self.ports.push(Port::new(member, address, now));
+            }
+        }
+
         for (member, address) in others(known, app) {
             let Some(result) = results.iter().find(|it| it.address == address) else { continue };
             self.has_visited = true;
@@ -132,23 +202,20 @@ impl Watch {
             let page = result.page.as_ref().filter(|_| !result.is_local && result.reply.grade() > Grade::Bad);
             let Some(page) = page else { continue };
             let pause = self.pause();
-            if let Some(port) = self.ports.iter_mut().find(|it| it.address.ip() == address) {
-                port.address.set_port(page.port);
-                port.member.clone_from(member);
-                port.record_answer(now, pause);
+            let Some(port) = self.ports.iter_mut().find(|it| it.address.ip() == address) else {
+                self.ports.push(Port::new(member, SocketAddr::new(address, page.port), now + RECHECK));
+                continue;
+            };
+
+            // An answer at port 80 must not give the all-clear for a closed port 443.
+            let watched = port.address.port();
+            if port.state == PortState::Closed && page.port != watched && visited.has_port(watched) {
                 continue;
             }
 
-            self.ports.push(Port {
-                member: member.clone(),
-                address: SocketAddr::new(address, page.port),
-                schedule: Schedule { due: now + RECHECK, ..Schedule::default() },
-                control: None,
-                misses: 0,
-                failures: None,
-                is_lost: false,
-                reopened: None,
-            });
+            port.address.set_port(page.port);
+            port.member.clone_from(member);
+            port.record_answer(now, pause);
         }
     }
 
@@ -156,7 +223,7 @@ impl Watch {
     /// port may be closed after the reboot. A lost port stays until it answers.
     pub(super) fn retain_visited(&mut self, known: &Known, app: &App, visited: &Addresses) {
         self.ports.retain(|port| {
-            let is_reported = port.is_lost || port.reopened.is_some();
+            let is_reported = port.state == PortState::Closed || port.reopened.is_some();
             is_reported || port.server(known, app).is_none() || visited.includes(port.address.ip())
         });
     }
@@ -172,6 +239,7 @@ impl Watch {
             port.reopened.take_if(|at| now.since(*at) >= REOPENED_FOR);
             if port.server(known, app).is_none() {
                 port.failures = None;
+                port.unreached_since = None;
             }
         }
 
@@ -217,39 +285,43 @@ impl Watch {
             .ports
             .iter()
             .filter(|it| it.member != failed.member && it.address.is_ipv4() == failed.address.is_ipv4());
-        let usable = others.filter(|it| it.server(known, app).is_some() || it.misses >= REPEATS);
+        let usable =
+            others.filter(|it| it.server(known, app).is_some() || it.misses >= REPEATS || it.state != PortState::Open);
         usable.min_by_key(|it| it.misses).map(|it| it.address)
     }
 
     /// A member to which connections keep failing, even if this node may be the cause.
     pub(super) fn unanswered(&self) -> Option<&NodeName> {
-        let is_unanswered = |it: &&Port| it.is_lost || it.misses >= REPEATS && it.failures.is_none();
+        let is_unanswered = |it: &&Port| it.state != PortState::Open || it.misses >= REPEATS && it.failures.is_none();
         self.ports.iter().find(is_unanswered).map(|it| &it.member)
     }
 
     /// What this node gossips about the ports of `app`.
-    pub(super) fn reports(&self, app: &AppName) -> BTreeMap<ShortDigest, String> {
+    pub(super) fn reports(&self, known: &Known, app: &AppName) -> BTreeMap<ShortDigest, String> {
+        let mut ports =
+            Vec::from_iter(self.ports.iter().filter(|it| it.state != PortState::Open || it.reopened.is_some()));
+        ports.sort_by_key(|port| port.state);
+
+        // The worst of a member's ports comes last, and stands for all.
         let mut reports = BTreeMap::new();
-        for port in &self.ports {
-            if port.is_lost {
-                reports.insert(ShortDigest::of_port(app, &port.member), port.address.to_string());
-            } else if port.reopened.is_some() {
-                reports.entry(ShortDigest::of_port(app, &port.member)).or_insert_with(|| REOPENED.to_owned());
-            }
+        for port in ports.into_iter().filter(|port| !port.is_outdated(known, app)) {
+            reports.insert(ShortDigest::of_port(app, &port.member), report_text(port.state, port.address));
         }
         reports
     }
 
-    /// The addresses that have stopped answering, each with its member.
-    pub(super) fn lost(&self) -> impl Iterator<Item = (&NodeName, IpAddr)> {
-        self.ports.iter().filter(|it| it.is_lost).map(|it| (&it.member, it.address.ip()))
-    }
-
-    /// A lost port whose member is in service.
+    /// A closed port whose member is in service.
     pub(super) fn closed_port(&self, known: &Known, app: &App) -> Option<ClosedPort> {
-        let port = self.ports.iter().find(|it| it.is_lost && it.server(known, app).is_some())?;
-        let watchers = vec![known.settings.name.clone()];
-        Some(ClosedPort { app: app.name.clone(), server: port.member.clone(), address: port.address, watchers })
+        let mut closed = self.ports.iter().filter(|port| port.state == PortState::Closed);
+        let port = closed.find(|port| port.server(known, app).is_some() && !port.is_outdated(known, &app.name))?;
+
+        Some(ClosedPort {
+            app: app.name.clone(),
+            server: port.member.clone(),
+            address: port.address,
+            watchers: vec![known.settings.name.clone()],
+            is_shared: false,
+        })
     }
 
     /// What one of two servers finds at the other's addresses.
@@ -259,7 +331,8 @@ impl Watch {
         }
 
         let count = others(known, app).count();
-        if self.lost().next().is_some() || !self.has_visited && (count > 0 || known.view.members().len() < 2) {
+        let has_closed = self.ports.iter().any(|port| port.state == PortState::Closed);
+        if has_closed || !self.has_visited && (count > 0 || known.view.members().len() < 2) {
             AddressState::Unknown
         } else if self.ports.len() == count {
             AddressState::Answering

@@ -1,4 +1,5 @@
-//! Persists deliveries and the roles of handlers: writes them to the journal when the node asks for it, and reads them at the next start.
+//! Persists deliveries, the roles of handlers and the watched ports: writes them to the journal when the node asks for it, and
+//! reads them at the next start.
 //!
 //! The loop does not wait for the disk, but log events do: the end of a delivery is logged only after its write has
 //! succeeded or failed. Later log events about the same handler wait too, to stay in order. Part of the driver.
@@ -14,12 +15,14 @@ use picored_core::types::event::DeliveryId;
 use picored_core::types::name::HandlerName;
 use picored_core::types::role::{StoredRole, StoredRoles};
 use picored_core::types::time::Wall;
+use picored_core::types::visit::WatchedPort;
 use tokio::task::JoinSet;
 
 use crate::storage::journal::{Journal, Values};
 
 const PREFIX: &str = "delivery/";
 const ROLE_PREFIX: &str = "role/";
+const PORTS_KEY: &str = "ports";
 /// How many log events may wait for the disk. Beyond that, the oldest is released early.
 const MAX_DEFERRED: usize = 1024;
 
@@ -43,6 +46,11 @@ pub fn stored_roles(values: &Values) -> StoredRoles {
         Some((key.strip_prefix(ROLE_PREFIX)?.parse().ok()?, serde_json::from_slice(value).ok()?))
     });
     roles.collect()
+}
+
+/// Reads the watched ports in the journal.
+pub fn stored_ports(values: &Values) -> Vec<WatchedPort> {
+    values.get(PORTS_KEY).and_then(|value| serde_json::from_slice(value).ok()).unwrap_or_default()
 }
 
 fn key(id: &DeliveryId) -> String {
@@ -102,6 +110,13 @@ impl DeliveryStore {
         if let Some(journal) = &self.journal {
             let value = role.map(|role| serde_json::to_vec(role).expect("plain data has a JSON form"));
             drop(journal.write(format!("{ROLE_PREFIX}{handler}"), value));
+        }
+    }
+
+    pub(super) fn persist_ports(&self, ports: &[WatchedPort]) {
+        if let Some(journal) = &self.journal {
+            let value = serde_json::to_vec(ports).expect("plain data has a JSON form");
+            drop(journal.write(PORTS_KEY.to_owned(), Some(value)));
         }
     }
 

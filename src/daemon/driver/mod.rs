@@ -46,7 +46,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::AbortHandle;
 
 use self::deliveries::{DeliveryStore, LogEvent};
-pub use self::deliveries::{stored_deliveries, stored_roles};
+pub use self::deliveries::{stored_deliveries, stored_ports, stored_roles};
 use self::handlers::Handlers;
 use self::next_start::NextStart;
 use self::reload::{Reload, Request};
@@ -460,6 +460,7 @@ impl Driver {
                 }
                 Output::Rollout(task) => self.start_task(*task),
                 Output::Keep(stored) => self.deliveries.persist(&stored),
+                Output::PersistPorts(ports) => self.deliveries.persist_ports(&ports),
                 Output::PersistRole(handler, role) => {
                     self.deliveries.persist_role(&handler, role.as_deref());
                     self.apply_role(&handler);

@@ -3,6 +3,7 @@
 use picored_core::types::status::{DrillResult, Status};
 use picored_core::types::time::Wall;
 
+use super::selection::has_standby_recipe;
 use super::when::moment;
 
 /// The line for `app`, if this server can drill it.
@@ -11,6 +12,8 @@ pub(super) fn line(status: &Status, app: &str, now: Wall) -> Option<String> {
     let time = moment(drill.time.as_deref().unwrap_or_default(), now);
 
     let text = match &drill.result {
+        // A drill cannot move such a site, and the recipe tests its copy itself.
+        DrillResult::Untested if status.primaries(app).is_some() && has_standby_recipe(status) => return None,
         DrillResult::Untested if status.primaries(app).is_some() => {
             "not yet tested; `picored drill` says how".to_owned()
         }

@@ -271,6 +271,9 @@ fn heading(status: &Status, app: &str, servers: &[Standing], receipts: &[&Receip
     match (&contents[..], &records[..]) {
         (_, []) => format!("{app}: {healthy} of {total} up{standby}"),
         ([], _) => format!("{app} ({names}): {healthy} of {total} up; no handler has confirmed the record"),
+        _ if names::is_content_unknown(status, app) => {
+            format!("{app} ({names}): {healthy} of {total} up; the record is unknown, because an update has failed")
+        }
         _ => format!("{app} ({names}): {published} of {total} in DNS{partly}{standby}{none}"),
     }
 }

@@ -32,6 +32,21 @@ pub(super) fn differing<'a>(status: &'a Status, app: &str) -> Vec<&'a NameStatus
     status.dns.iter().filter(|dns| dns.app == app && differ(dns)).flat_map(|dns| &dns.names).collect()
 }
 
+/// Whether an update of `app` has failed that was to remove a server. It may have stopped halfway, after it had deleted the
+/// record of a healthy one. Names that differ have their own [`notes`].
+pub(super) fn is_content_unknown(status: &Status, app: &str) -> bool {
+    let handlers = status.dns.iter().filter(|dns| dns.app == app && !differ(dns));
+    let failing = Vec::from_iter(handlers.flat_map(|dns| &dns.names).filter(|name| !name.up_to_date));
+    if failing.is_empty() {
+        return false;
+    }
+
+    status.members.iter().any(|member| {
+        let must_leave = member.apps.iter().any(|own| own.name == app && !own.wanted);
+        must_leave && failing.iter().any(|name| name.had(&member.name) == Some(true))
+    })
+}
+
 /// `a.example.org and b.example.org`
 pub(super) fn join(names: &[&NameStatus]) -> String {
     list(&names.iter().map(|it| &it.name).collect::<Vec<_>>(), MAX_NAMES)
@@ -139,6 +154,17 @@ www (blog.example.org, www.example.org): 1 of 4 servers in DNS, 2 partly
   blog.example.org: NOT updated; last confirmed at 11:50:00 UTC (10 min ago) with web1 and web2; may also have web3 and web4
 "
         );
+    }
+
+    #[test]
+    fn record_is_unknown_only_after_a_failed_removal() {
+        let mut status = refused();
+        status.dns[0].names.remove(0);
+        let shown = text(&status, "www", false, noon());
+        assert!(shown.contains("the record is unknown") && shown.contains("web1  perhaps in DNS"), "{shown}");
+
+        status.dns[0].names[0].published = Some(vec!["web1".into(), "web4".into()]);
+        assert!(text(&status, "www", false, noon()).contains("2 of 4 servers in DNS"));
     }
 
     #[test]

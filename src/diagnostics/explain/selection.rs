@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use picored_core::config::Spoken;
+use picored_core::types::standby;
 use picored_core::types::status::{ProblemKind, ProblemStatus, SelectionStatus, Status, state};
 use picored_core::types::text::list;
 
@@ -54,6 +55,11 @@ pub(super) fn alarms<'a>(status: &'a Status, app: Option<&'a str>) -> impl Itera
     })
 }
 
+/// Whether the site uses the recipe for a standby.
+pub(super) fn has_standby_recipe(status: &Status) -> bool {
+    status.members.iter().flat_map(|member| &member.apps).any(|app| app.name == standby::COPY_APP)
+}
+
 /// One line for each application in the primary mode that has no primary or several, of `app` or of all applications.
 pub(super) fn primary_alarms<'a>(status: &'a Status, app: Option<&'a str>) -> impl Iterator<Item = ProblemStatus> {
     let apps = status.selections.iter().map(|it| it.app.as_str()).filter(move |it| app.is_none_or(|app| *it == app));
@@ -71,6 +77,10 @@ pub(super) fn primary_alarms<'a>(status: &'a Status, app: Option<&'a str>) -> im
             0 | 1 => None,
             _ => Some(format!("{app} has more than one primary: its check passes on {}.", list(&primaries, MAX_NAMES))),
         };
+        if primaries.is_empty() && has_standby_recipe(status) {
+            return Some(ProblemKind::Primary.about(app, text?, standby::TAKE_OVER));
+        }
+
         // If only picored is stopped or unreachable on the primary, a takeover would create a second one.
         let advice = match primaries.len() {
             0 => "Check whether the last primary still accepts writes. Only if it does not, make another server",

@@ -55,6 +55,9 @@ pub(crate) struct Standing {
     /// Whether some names have it and others do not, because their updates fail.
     #[serde(skip)]
     pub(super) is_partly_published: bool,
+    /// Whether a failed update may have changed the record since it was last confirmed.
+    #[serde(skip)]
+    is_record_unknown: bool,
     /// Which refused names are wrong about it, in words.
     #[serde(skip)]
     refused: Option<String>,
@@ -192,6 +195,7 @@ impl Standing {
             agreed: member.agreed.clone(),
             since: app.and_then(|app| app.since.clone()),
             is_partly_published: false,
+            is_record_unknown: name.is_some_and(|app| names::is_content_unknown(status, app)),
             refused: None,
             is_intermittent: app.is_some_and(|app| app.intermittent),
             is_stopping: member.stopping,
@@ -262,11 +266,13 @@ impl Standing {
             && !self.is_intermittent
     }
 
-    /// `in DNS`, `partly in DNS`, `not in DNS` or `standby`; `up` or `down` unless a DNS handler has confirmed the record.
+    /// `in DNS`, `perhaps in DNS`, `partly in DNS`, `not in DNS` or `standby`.
+    /// `up` or `down` unless a DNS handler has confirmed the record.
     pub(crate) fn place(&self) -> &'static str {
         match (self.published, self.is_healthy()) {
             _ if self.is_partly_published => "partly in DNS",
             _ if self.is_on_standby() => "standby",
+            (Some(true), _) if self.is_record_unknown => "perhaps in DNS",
             (Some(true), _) => "in DNS",
             (Some(false), _) => "not in DNS",
             (None, true) => "up",

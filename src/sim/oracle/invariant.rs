@@ -76,7 +76,8 @@ pub enum Invariant {
     PrimaryStays,
     /// An address that has left DNS and gone to a stranger is never published again.
     NoStranger,
-    /// A port that stays closed on one server causes exactly one alert that names it, and a short closure causes none.
+    /// A port that stays closed on one server causes exactly one alert that names it, and no all-clear. A short closure
+    /// causes none.
     ClosedPortIsReported,
     /// Neither of two servers tells a receiver that the other's application is down because it was offline itself.
     NoFalseDeath,

@@ -56,7 +56,8 @@ impl Stranding {
         let running: Vec<_> = running.map(|(_, machine)| machine).collect();
         let has_healthy = running.iter().any(|machine| machine.is_reached());
         let is_useless = |(number, machine): (usize, &Machine)| {
-            !machine.is_there() || has_healthy && machine.is_hidden && self.unreachable.contains(&number)
+            let is_dead = !machine.is_there() && !machine.is_reached();
+            is_dead || has_healthy && machine.is_hidden && self.unreachable.contains(&number)
         };
         let stranded = records.iter().filter(|(app, _)| has_healthy || !follows_primary(app)).filter(|(_, record)| {
             // The fallback is no machine.

@@ -79,6 +79,7 @@ impl Simulation {
             Output::KeepReceipts(receipts) => self.persist(machine, |disk| disk.receipts = receipts),
             Output::KeepNotified(notified) => self.persist(machine, |disk| disk.notified = notified),
             Output::PersistFeeds(feeds) => self.persist(machine, |disk| disk.feeds = feeds),
+            Output::PersistPorts(ports) => self.persist(machine, |disk| disk.ports = ports),
             Output::PersistProven(proven) => self.persist(machine, |disk| disk.proven = proven),
             Output::Maintain(apps) => self.persist(machine, |disk| disk.maintained = apps),
             Output::Hold(held) => self.persist(machine, |disk| disk.held = held),

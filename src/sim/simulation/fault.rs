@@ -25,6 +25,16 @@ impl Simulation {
         self.end(machine, true);
     }
 
+    /// Stops or kills the daemon of a machine, whose applications go on serving visitors.
+    pub fn end_daemon_only(&mut self, machine: usize, is_crash: bool) {
+        if is_crash {
+            self.kill(machine);
+        } else {
+            self.stop(machine);
+        }
+        self.machines[machine].outlives_daemon = true;
+    }
+
     /// Destroys a machine that has `leave_on_stop`. The others may stop counting it ten seconds later.
     pub fn terminate(&mut self, machine: usize) {
         self.power_off(machine);
@@ -95,6 +105,7 @@ impl Simulation {
     pub fn power_off(&mut self, machine: usize) {
         self.fault(Some(machine), "loses power");
         self.end(machine, true);
+        self.machines[machine].outlives_daemon = false;
         self.machines[machine].was_rebooted = true;
         self.machines[machine].boots += 1;
         self.machines[machine].runs_command = false;

@@ -42,6 +42,12 @@ impl Simulation {
         let messages = &self.handlers.chat[earlier_messages..];
         let alerts = messages.iter().filter(|it| it.pages() && it.text.contains(&place)).count();
 
+        let incident = format!("port/{}", self.machines[machine].name);
+        if messages.iter().any(|message| message.incident == incident && message.state == "resolved") {
+            let text = format!("{incident} was resolved while {place} was closed");
+            self.note(None, What::Broken(Invariant::ClosedPortIsReported.broken(text)));
+        }
+
         let length = self.now.since(since);
         let expected = usize::from(length >= MAX_UNREPORTED)..=usize::from(length > MAX_RESTART);
         if !expected.contains(&alerts) {

@@ -98,6 +98,7 @@ impl Simulation {
             values: disk.values.clone(),
             deliveries: disk.deliveries.values().cloned().collect(),
             roles: disk.roles.clone(),
+            ports: disk.ports.clone(),
             restart_note: disk.restart_note.clone(),
         }
     }
@@ -136,6 +137,7 @@ impl Simulation {
         self.oracle.on_return(machine, state.since, self.now);
         state.turn(self.now, true);
         state.life += 1;
+        state.outlives_daemon = false;
         if state.leaves {
             state.returned = Some(self.now);
         }

@@ -8,6 +8,7 @@
 
 mod accuracy;
 mod addresses;
+mod away;
 mod basics;
 mod beat;
 mod certificates;

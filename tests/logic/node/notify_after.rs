@@ -68,6 +68,32 @@ fn restarts_and_reboots_of_equal_servers_page_nobody() {
 }
 
 #[test]
+fn removal_that_keeps_failing_pages_within_a_minute() {
+    let errors =
+        [RunEnd::Retry("status 503".into()), RunEnd::RetryAfter(Duration::from_secs(100), "status 429".into())];
+    for error in errors {
+        let mut net = pair(1);
+        net.kill(0);
+        net.run_ends.insert(1, error);
+        assert!(pages(&mut net, 55).contains(&"server/web1".to_owned()));
+    }
+}
+
+#[test]
+fn removal_that_fails_once_and_errors_without_a_failed_server_page_nobody() {
+    let mut net = pair(1);
+    break_provider(&mut net);
+    assert_eq!(pages(&mut net, 100), NONE);
+
+    let mut net = pair(1);
+    net.kill(0);
+    break_provider(&mut net);
+    net.run_until("the removal fails", 30_000, |net| net.node(1).status().dns[0].failure.is_some());
+    net.run_ends.clear();
+    assert_eq!(pages(&mut net, 100), NONE);
+}
+
+#[test]
 fn dead_server_pages_after_the_wait() {
     for slot in 0..2 {
         let mut net = pair(1);
@@ -127,8 +153,7 @@ fn fail_both(net: &mut Net) {
 
 #[test]
 fn trouble_waits_while_a_published_server_works() {
-    let cases: [(&str, &[u8], Fault); 5] = [
-        ("failed removal", &[], stuck),
+    let cases: [(&str, &[u8], Fault); 4] = [
         ("hold", &[], held),
         ("failed primary", &[1, 2], fail),
         ("dead primary", &[1, 2], |net| net.kill(0)),

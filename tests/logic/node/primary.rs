@@ -1,6 +1,8 @@
 //! The primary mode: the check passes on a database's primary, and fails on its replicas.
 
-use picored_core::config::Mode;
+use std::time::Duration;
+
+use picored_core::config::{App, Check, Mode, Pattern};
 use picored_core::node::Notice;
 use picored_core::protocol::node_state::{NodeState, Release};
 use picored_core::publisher::governor::Gate;
@@ -97,6 +99,31 @@ fn no_replica_replaces_a_dead_primary_until_it_is_promoted() {
         assert_eq!(net.messages(60), [all_clear]);
         net.assert_roles(2);
     }
+}
+
+#[test]
+fn site_with_the_standby_recipe_is_described_in_its_words() {
+    let mut net = site(1, |template| {
+        let check = Check::Ttl(Duration::from_secs(300));
+        template.apps.push(App { name: "standby-copy".parse().unwrap(), check, ..template.apps[0].clone() });
+        template.apps[0].selection.mode = Mode::Primary;
+        template.handlers[0].apps = vec![Pattern::new("www")];
+    });
+    (0..3).for_each(|machine| net.start(machine));
+    net.promote(0);
+    net.run(90_000);
+
+    let status = net.node(1).status();
+    assert!(status.protection[1].text.contains("standby take-over --force"), "{:?}", status.protection);
+    assert!(!status.protection[0].text.contains("protected"));
+    assert!(status.notes.iter().all(|note| note.subject != "standby-copy"));
+
+    net.run(400_000);
+    assert!(net.node(1).status().protection[1].text.contains("the check of the standby's copy fails"));
+
+    net.handlers.chat.clear();
+    net.kill(0);
+    assert!(net.messages(120)[0].contains("`sudo standby take-over --force`"));
 }
 
 #[test]

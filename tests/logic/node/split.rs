@@ -12,6 +12,7 @@ use picored_sim::published;
 
 use crate::net::{Net, chat, names, node_name, seeds, seeds_with_variants};
 use crate::survivor::{assert_no_writes, equal, said, site, split, with_backup, writes};
+use crate::visits::closed_port::accept_closed_ports;
 
 fn with_receivers(seed: u64, count: usize, has_witness: bool) -> Net {
     let mut net = Net::new(seed);
@@ -375,19 +376,19 @@ fn splits_do_not_count_as_flapping() {
 }
 
 #[test]
-fn address_that_stops_answering_is_reported_until_it_answers_or_a_reload_accepts_that() {
+fn address_that_stops_answering_is_reported_until_it_answers_or_the_operator_accepts_that() {
     for (closed, is_repaired) in [(0, true), (1, true), (0, false), (1, false)] {
         let (mut net, other) = (with_backup(2), 1 - closed);
         net.checks.broken.insert(published(closed, 0)[0]);
         net.run(100_000);
-        assert_eq!((warns(&net, other), said(&net, "can no longer connect")), (true, 1));
+        assert_eq!((warns(&net, other), said(&net, "cannot connect to")), (true, 1));
         assert_eq!(net.node(other).status().protection[0].state, "unknown");
         net.handlers.chat.clear();
 
         if is_repaired {
             net.checks.broken.clear();
         } else {
-            net.node_mut(other).repeat_visits();
+            accept_closed_ports(&mut net);
         }
         let messages = net.messages(300);
         assert!(matches!(&messages[..], [it] if it.starts_with("All clear") == is_repaired), "{messages:?}");
@@ -414,5 +415,5 @@ fn restart_failed_check_and_own_outage_are_no_lost_address() {
     net.checks.unwitnessed.insert(0);
     net.checks.broken.insert(address);
     net.run(200_000);
-    assert_eq!((warns(&net, 0), said(&net, "can no longer connect")), (false, 0));
+    assert_eq!((warns(&net, 0), said(&net, "cannot connect to")), (false, 0));
 }

@@ -112,7 +112,7 @@ fn only_a_port_that_is_closed_after_a_reboot_is_reported() {
 
         net.start(0);
         net.run(120_000);
-        assert_eq!(said(&net, "can no longer connect"), usize::from(is_closed));
+        assert_eq!(said(&net, "cannot connect to"), usize::from(is_closed));
     }
 }
 

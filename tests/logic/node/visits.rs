@@ -1,7 +1,7 @@
 //! Test visits: which addresses and checks get a warning, which only a note, and what stays quiet.
 
 mod changed_address;
-mod closed_port;
+pub(crate) mod closed_port;
 mod stranger;
 
 use std::net::IpAddr;

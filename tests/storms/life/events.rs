@@ -42,10 +42,12 @@ pub(super) enum Event {
     /// A second site is added. Its zone or its application fails, and the operator removes it from the config.
     RetiredZone,
     RetiredApp,
+    /// The application works on only one server, and somebody stops picored there for a while.
+    StoppedDaemon,
 }
 
 /// How often each event happens in a year.
-fn rates(layout: Layout) -> [(Event, usize); 13] {
+fn rates(layout: Layout) -> [(Event, usize); 14] {
     let servers = layout.size();
     [
         (Event::Restart, 12),
@@ -61,6 +63,7 @@ fn rates(layout: Layout) -> [(Event, usize); 13] {
         (Event::NeglectedHang, 1),
         (Event::RetiredZone, 1),
         (Event::RetiredApp, 1),
+        (Event::StoppedDaemon, usize::from(layout != Layout::Fleet)),
     ]
 }
 
@@ -188,6 +191,7 @@ impl Life {
                 let method = self.draw_method();
                 self.retire(event, method);
             }
+            Event::StoppedDaemon => self.stop_daemon(machine),
         }
         self.wait(20..40);
     }
@@ -197,6 +201,32 @@ impl Life {
         self.site.run(1);
         self.site.start(machine);
         self.wait(2..20);
+    }
+
+    fn stop_daemon(&mut self, machine: usize) {
+        self.await_repairs();
+        self.calm_down();
+
+        let mut others = self.site.servers.clone();
+        others.retain(|other| *other != machine);
+        for other in &others {
+            self.site.simulation.set_apps(*other, false);
+            self.site.run(7 * MINUTE);
+        }
+
+        self.site.simulation.end_daemon_only(machine, false);
+        for _ in 0..self.draw(MINUTE..4 * MINUTE) {
+            self.site.run(1);
+            if !self.site.record().contains(&machine) {
+                self.site.fail("wrong removal: the only working server has left DNS");
+            }
+        }
+
+        self.site.start(machine);
+        self.wait(20..40);
+        for other in others {
+            self.site.simulation.set_apps(other, true);
+        }
     }
 
     fn deploy(&mut self, machine: usize) {

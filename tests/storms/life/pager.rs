@@ -1,6 +1,7 @@
 //! Judges what a pager receives by what was done to the site. All times are in seconds.
 //!
-//! A person is needed if a trouble lasts, or if no visitor is served and no failover is about to end that.
+//! A person is needed if a trouble lasts, if a failed server cannot be removed, or if no visitor is served and no failover is
+//! about to end that.
 
 use std::collections::BTreeSet;
 
@@ -29,6 +30,8 @@ pub(super) struct Facts {
     pub(super) is_site_down: bool,
     /// Whether some server works, and the provider would accept it.
     pub(super) can_fail_over: bool,
+    /// Whether the record has a server in trouble, while the provider fails.
+    pub(super) is_removal_blocked: bool,
 }
 
 struct Trouble {
@@ -50,6 +53,8 @@ pub(super) struct Pager {
     last_served: u64,
     /// When the site was last down without a failover to end that.
     last_outage: Option<u64>,
+    /// When a removal was last blocked. Its retry may come a while after the provider is back.
+    last_blocked: Option<u64>,
     /// The incidents that have paged, and are not resolved.
     alerts: BTreeSet<String>,
     /// The same for all incidents, also those that page nobody.
@@ -70,6 +75,10 @@ impl Pager {
                     self.troubles.push(Trouble { incident: incident.clone(), start: now, end: now, alone_since: now });
                 }
             }
+        }
+
+        if facts.is_removal_blocked {
+            self.last_blocked = Some(now);
         }
 
         self.now = now;
@@ -111,7 +120,9 @@ impl Pager {
         let own = self.troubles.iter().filter(|it| it.incident == incident);
         let at_most: u64 = own.map(|it| it.end - it.start).map(|length| length + length.min(DETECTION)).sum();
 
-        at_most >= NOTIFY_AFTER || self.last_outage.is_some_and(|at| self.now - at <= RECOVERY)
+        at_most >= NOTIFY_AFTER
+            || self.last_outage.is_some_and(|at| self.now - at <= RECOVERY)
+            || self.last_blocked.is_some_and(|at| self.now - at <= RECOVERY)
     }
 
     /// An outage or a lasting trouble that has no alert now.

@@ -229,6 +229,7 @@ impl Site {
             troubles,
             is_site_down: record.iter().all(|it| !working.contains(it)),
             can_fail_over: !working.is_empty() && !provider_fails,
+            is_removal_blocked: provider_fails && troubled.iter().any(|machine| record.contains(machine)),
         }
     }
 }

@@ -38,6 +38,11 @@ pub(crate) struct Handlers {
 }
 
 impl Known {
+    /// Whether each handler has a component. Until then, any of them may turn out to be a notifier.
+    pub(crate) fn has_loaded_handlers(&self) -> bool {
+        self.settings.handlers.iter().all(|handler| self.handlers.components.contains_key(&handler.name))
+    }
+
     /// How `handler` is scheduled.
     pub(crate) fn mode(&self, handler: &Handler) -> Mode {
         let component = self.handlers.components.get(&handler.name);

@@ -1,5 +1,6 @@
 //! What this node knows of itself and its cluster. All owners read it, but only `peers` and `local` change it.
 
+pub(crate) mod away;
 pub(crate) mod cost;
 mod evidence;
 pub(crate) mod handlers;
@@ -35,6 +36,7 @@ use crate::types::maintenance::Term;
 use crate::types::name::{AppName, HoldName, NodeName};
 use crate::types::role::StoredRoles;
 use crate::types::snapshot::Departure;
+use crate::types::standby;
 use crate::types::status::TurnPhase;
 use crate::types::time::{Instant, Now, Wall};
 
@@ -106,6 +108,8 @@ pub(crate) struct Known {
     pub(crate) recognised: BTreeSet<AppName>,
     /// Whether a site answers there only over IPv6, and this node does not reach its witness over IPv4 either.
     pub(crate) lacks_ipv4: bool,
+    /// What this node finds at the sites of published members whose daemons are away, while no member is healthy.
+    pub(crate) away_sites: BTreeMap<ShortDigest, away::AwaySite>,
     /// Whether members from before this node's start still have time to return, before their addresses are removed.
     pub(crate) awaits_returns: bool,
 }
@@ -167,6 +171,7 @@ impl Known {
             answering: BTreeSet::new(),
             recognised: BTreeSet::new(),
             lacks_ipv4: false,
+            away_sites: BTreeMap::new(),
             awaits_returns: true,
             settings,
         }
@@ -215,6 +220,11 @@ impl Known {
     /// Whether a member has a release that elects leaders, as far as this node knows.
     pub(crate) fn can_answer(&self, name: &NodeName) -> bool {
         self.node_states.get(name).is_none_or(|node_state| node_state.release.has_leader())
+    }
+
+    /// Whether the site uses the recipe for a standby.
+    pub(crate) fn has_standby_recipe(&self) -> bool {
+        self.view.apps().any(|app| app.as_str() == standby::COPY_APP)
     }
 
     /// Whether a member has `leave_on_stop`.

@@ -3,8 +3,6 @@
 use super::Known;
 use crate::config::TwoNode;
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::Departure;
-use crate::types::time::Instant;
 
 impl Known {
     /// Whether the config lets one of two servers act without the other.
@@ -41,17 +39,5 @@ impl Known {
     /// The same for a member that was stopped.
     pub(crate) fn stopped_site_answers(&self, app: &AppName, member: &NodeName) -> bool {
         self.answering.contains(app) && self.stopped_peer.as_ref() == Some(member)
-    }
-
-    /// If `member` is the stopped one of two servers: by when it has handed its vote over, and its site has been asked.
-    pub(crate) fn stopped_site_deadline(&self, member: &NodeName) -> Option<Instant> {
-        let is_stopped = self.view.members().get(member)?.departure == Some(Departure::Stopped);
-        if !is_stopped || !self.may_act_alone() || self.view.members().values().filter(|it| !it.is_gone()).count() != 2
-        {
-            return None;
-        }
-
-        let stopped_at = self.membership.verdict(member).map_or(self.seen.at, |it| it.since);
-        Some(stopped_at + self.failover_time() * 2)
     }
 }

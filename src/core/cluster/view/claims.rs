@@ -68,6 +68,7 @@ impl Claims {
                 is_held: is_held(app_name.as_str()) || is_held(name.as_str()),
                 is_unconfirmed: false,
                 is_answering: false,
+                may_serve: false,
                 unreached_family: self.unreached.get(app_name).and_then(|families| families.get(name)).copied(),
                 endpoints: app.publish.iter().map(endpoint).collect(),
             };

@@ -7,6 +7,7 @@
 //! therefore passes the fence, with the same handlers as that of a lost majority.
 
 use super::{Incidents, wording};
+use crate::cluster::known::ports::{acceptance_advice, ignores_closed_ports};
 use crate::config::Handler;
 use crate::dispatcher::facts::Context;
 use crate::node::effect::{AddressNews, AddressState};
@@ -63,7 +64,13 @@ impl Incidents {
 
         let worst = news.iter().filter(|(app, _)| handler.sees(app)).map(|(_, state)| state).max();
         let (state, text) = match (worst, is_open) {
-            (Some(AddressState::Lost { text, remedy }), false) => ("open", format!("{text}. {remedy}")),
+            (_, false) if ignores_closed_ports(handler) => return None,
+            (_, true) if ignores_closed_ports(handler) => {
+                ("resolved", "Update: the other server's port now counts as closed on purpose.".to_owned())
+            }
+            (Some(AddressState::Lost { text, remedy }), false) => {
+                ("open", format!("{text}. {remedy} {}", acceptance_advice(handler)))
+            }
             (Some(AddressState::Answering), true) => {
                 ("resolved", format!("All clear: {own} reaches the other server's site again."))
             }

@@ -92,6 +92,8 @@ pub(super) enum Wait {
     Deferred(Subject),
     /// A record that is getting a working server.
     Successor(Scope),
+    /// A record from which a failed server cannot be removed.
+    Removal(Scope),
     /// The last notice about a lost member.
     Lost(NodeName),
     /// The servers whose failures a shared one covers.
@@ -255,7 +257,7 @@ impl<'a> Assessment<'a> {
         // A notifier may ignore planned work, so a failure among it decides the attributes.
         let failed = new.iter().find(|it| it.has_failed());
         let duration = failed.map(|it| self.duration_sentence(it)).unwrap_or_default();
-        let text = wording::conditions(self.cx.known, &new) + &duration + self.takeover_sentence(&new);
+        let text = wording::conditions(self.cx.known, &new) + &duration + &self.takeover_sentence(&new);
         Some(Self::notice(kind, "open", &text, failed.unwrap_or(&new[0]), changes))
     }
 

@@ -14,7 +14,7 @@ use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::MemberState;
 
 /// A DNS failure is worth a notice after this time. Before, a retry or another node may still make up for it.
-const LASTING_FAILURE: Duration = Duration::from_secs(10);
+pub(super) const LASTING_FAILURE: Duration = Duration::from_secs(10);
 
 /// Why something is down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

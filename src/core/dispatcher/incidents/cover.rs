@@ -1,10 +1,10 @@
 //! Whether an incident may wait for the handler's `notify_after`.
 //!
-//! It may, unless no published server works, or the one active server of the mode `single` or `primary` has failed. Only the
+//! It may, unless no published server is known to work, or the one active server of the mode `single` or `primary` has failed. Only the
 //! opening of an incident waits, so trouble that ends in time has no all-clear either.
 
 use super::assess::{Assessment, MAX_WAIT, Wait};
-use super::condition::{Cause, Condition, Health, Obstacle};
+use super::condition::{Cause, Condition, Health, LASTING_FAILURE, Obstacle};
 use super::subject::Subject;
 use super::wording;
 use crate::config::Mode;
@@ -83,6 +83,12 @@ impl Assessment<'_> {
 
     /// Whether `records` have a working server, or are just getting one, as when a backup takes over.
     fn serves_visitors(&mut self, records: &Records<'_>) -> bool {
+        // At some providers, an update deletes the healthy server's record before it edits the failed one's. If it stops
+        // there, the name has only the failed address, whatever the last receipt says.
+        if self.is_removal_failing(records) && self.waited(Wait::Removal(records.scope.clone())) >= LASTING_FAILURE {
+            return false;
+        }
+
         let (cx, app) = (self.cx, &records.scope.1);
         let members = cx.known.view.members().iter().filter(|(_, member)| member.apps.contains_key(app));
         let unseen = cx.facts.unseen.iter().map(|(name, _)| (name, None));
@@ -109,6 +115,21 @@ impl Assessment<'_> {
             is_switching |= condition.obstacle == Some(Obstacle::Pending);
         }
         has_successor && is_switching && self.waited(Wait::Successor(records.scope.clone())) < MAX_WAIT
+    }
+
+    /// Whether the last run has failed, and should have removed a failed server from `records`.
+    fn is_removal_failing(&self, records: &Records<'_>) -> bool {
+        if records.states.is_empty() || records.is_up_to_date() {
+            return false;
+        }
+
+        let known = self.cx.known;
+        let app = &records.scope.1;
+        known.view.claims(app).iter().any(|(server, claim)| {
+            claim.standing.has_failed()
+                && !self.cx.facts.governor.is_published(app, server)
+                && records.has(known, server) == Some(true)
+        })
     }
 
     /// Whether only one server is published at a time, and this one may have been it.

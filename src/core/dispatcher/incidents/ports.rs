@@ -1,4 +1,4 @@
-//! Notices about a server to whose site others can no longer connect, in a cluster of three or more.
+//! Notices about a server to whose site others cannot connect, in a cluster of three or more.
 //!
 //! Several members watch each server, and gossip what they find. The runner turns that into one incident, which outlives any
 //! watcher. Two servers cannot rely on a runner for this, and use `address` instead.
@@ -8,13 +8,13 @@ use std::time::Duration;
 use super::assess::{Assessment, Notice};
 use super::compare::{Finding, Grade};
 use super::subject::Subject;
-use crate::cluster::known::ports::ClosedPort;
+use crate::cluster::known::ports::{ClosedPort, acceptance_advice, ignores_closed_ports};
 use crate::types::name::NodeName;
 
 /// How long a notice waits for the other watchers. They also need a moment to try a server that has returned from its repair.
 const GATHER: Duration = Duration::from_secs(5);
-/// How long an incident stays open without any report. Its only watcher may be out of touch for a moment.
-const MAX_UNREPORTED: Duration = Duration::from_secs(60);
+/// How long an incident stays open without any report. A watcher with a new disk needs up to two minutes to find the port again.
+const MAX_UNREPORTED: Duration = Duration::from_secs(180);
 
 impl Assessment<'_> {
     /// The next notice about the ports of the servers that `concerns` accepts.
@@ -26,6 +26,17 @@ impl Assessment<'_> {
         known.view.members().keys().map(|server| self.port(server, &closed)).fold(None, Option::or)
     }
 
+    /// One firewall rule for all servers is one fault, so it pages once.
+    fn needs_own_incident(&self, port: &ClosedPort, closed: &[ClosedPort]) -> bool {
+        if !port.is_shared {
+            return true;
+        }
+
+        let shared = Vec::from_iter(closed.iter().filter(|other| other.app == port.app));
+        let is_reported = shared.iter().any(|other| self.is_open(&Subject::Port(other.server.clone())));
+        !is_reported && shared[0].server == port.server
+    }
+
     fn port(&mut self, server: &NodeName, closed: &[ClosedPort]) -> Option<Notice> {
         let (known, subject) = (self.cx.known, Subject::Port(server.clone()));
         let served = closed.iter().find(|it| it.server == *server && known.serves(server, &it.app));
@@ -34,15 +45,22 @@ impl Assessment<'_> {
             return None;
         }
 
-        let (finding, text) = if let Some(port) = served {
-            (Finding::Failing(Grade::Usual, GATHER), format!("{}. {}", port.text(), port.remedy()))
+        let apps = Vec::from_iter(known.view.apps().filter(|app| self.handler.sees(app)));
+        let (finding, text) = if ignores_closed_ports(self.handler) {
+            (Finding::WORKING, format!("Update: the port on {server} now counts as closed on purpose."))
+        } else if let Some(port) = served.filter(|port| self.needs_own_incident(port, closed)) {
+            let text = format!("{}. {} {}", port.text(), port.remedy(), acceptance_advice(self.handler));
+            (Finding::Failing(Grade::Usual, GATHER), text)
         } else if closed.iter().any(|it| it.server == *server) {
             (Finding::Unknown, String::new())
-        } else if known.view.apps().any(|app| self.handler.sees(app) && known.is_port_reopened(app, server)) {
+        } else if apps.iter().any(|app| known.is_port_reopened(app, server)) {
             (Finding::WORKING, format!("All clear: the site on {server} accepts connections again."))
+        } else if apps.iter().any(|app| known.is_port_in_doubt(app, server)) {
+            (Finding::Unknown, String::new())
         } else {
-            // The watchers have been reloaded or are gone.
-            let finding = if known.is_forgotten(server) { Finding::WORKING } else { Finding::Working(MAX_UNREPORTED) };
+            // The server, its address or its watchers are gone.
+            let is_gone = known.view.members()[server].is_gone();
+            let finding = if is_gone { Finding::WORKING } else { Finding::Working(MAX_UNREPORTED) };
             (finding, format!("Update: the closed port on {server} is no longer reported, but may still be closed."))
         };
         Some(self.compare([(subject, finding)])?.notice(&text))

@@ -12,26 +12,32 @@ use super::wording;
 use crate::cluster::app_health::AppCondition;
 use crate::dispatcher::facts::Context;
 use crate::types::name::AppName;
+use crate::types::standby;
 
 /// For how long a switchover may leave an application with no primary, or with two.
 const MAX_SWITCHOVER: Duration = Duration::from_secs(30);
 
 /// If only picored is stopped or unreachable on the primary, a takeover would create a second one.
-const TAKE_OVER: &str = " Check whether the last primary still accepts writes. If it does not, and no standby is \
+const TAKE_OVER: &str = "Check whether the last primary still accepts writes. If it does not, and no standby is \
                          promoted automatically, somebody must take over: picored promotes none.";
 
 impl Assessment<'_> {
     /// A sentence for the death of the only primary, to be appended to another. Empty for any other condition.
-    pub(super) fn takeover_sentence(&self, conditions: &[&Condition<'_>]) -> &'static str {
+    pub(super) fn takeover_sentence(&self, conditions: &[&Condition<'_>]) -> String {
         let governor = self.cx.facts.governor;
         let dead = conditions.iter().filter(|it| it.health == Health::Down(Cause::Unreachable));
         for (server, app) in dead.filter_map(|it| Some((it.server, it.app?))) {
             let has_primary = self.cx.known.view.claims(app).values().any(|claim| claim.standing == AppCondition::Up);
             if governor.follows_primary(app) && governor.is_published(app, server) && !has_primary {
-                return TAKE_OVER;
+                return self.takeover_advice();
             }
         }
-        ""
+        String::new()
+    }
+
+    fn takeover_advice(&self) -> String {
+        let advice = if self.cx.known.has_standby_recipe() { standby::TAKE_OVER } else { TAKE_OVER };
+        format!(" {advice}")
     }
 
     /// The next notice about the primary of `app`.
@@ -76,10 +82,10 @@ impl Assessment<'_> {
         let mut published =
             known.view.claims(app).iter().filter(|(server, _)| facts.governor.is_published(app, server));
         let Some((server, claim)) = published.find(|(_, claim)| claim.standing == AppCondition::TakenOut) else {
-            return TAKE_OVER.to_owned();
+            return self.takeover_advice();
         };
 
         let state = if claim.is_running { "is in maintenance" } else { "no longer runs picored" };
-        format!(" {server} {state}.{TAKE_OVER}")
+        format!(" {server} {state}.{}", self.takeover_advice())
     }
 }

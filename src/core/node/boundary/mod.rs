@@ -38,7 +38,7 @@ use crate::types::role::{Contact, ProviderAccess, StoredRole, Verification};
 use crate::types::rollout::{Task, TaskEnd};
 use crate::types::snapshot::Snapshot;
 use crate::types::status::{HeldStatus, LockStatus, MissingAsk, PinStatus};
-use crate::types::visit::{Finding, Visit};
+use crate::types::visit::{Finding, Visit, WatchedPort};
 
 pub use self::notice::Notice;
 pub use self::settings::{Settings, SettingsError};
@@ -322,6 +322,8 @@ pub enum Output {
     Settled(DeliveryId),
     /// Persist this role of a handler for the next start, or forget it.
     PersistRole(HandlerName, Option<Box<StoredRole>>),
+    /// Persist exactly these watched ports for the next start.
+    PersistPorts(Vec<WatchedPort>),
     /// Something that a person may want to know.
     Notice(Notice),
     /// The cluster knows that this node has stopped or left, so the process may end.

@@ -16,6 +16,7 @@ use crate::types::name::{AppName, HoldName};
 use crate::types::proven::ProvenByHandler;
 use crate::types::role::StoredRoles;
 use crate::types::time::Wall;
+use crate::types::visit::WatchedPort;
 
 /// What earlier runs of a node have persisted. The default is that of a first start.
 #[derive(Clone, Debug, Default)]
@@ -54,6 +55,8 @@ pub struct Stored {
     pub deliveries: Vec<StoredDelivery>,
     /// The roles of handlers, as [`Output::PersistRole`](super::Output::PersistRole) gave them.
     pub roles: StoredRoles,
+    /// The watched ports, as [`Output::PersistPorts`](super::Output::PersistPorts) gave them.
+    pub ports: Vec<WatchedPort>,
     /// The note of the life right before this one, as [`crate::node::Node::end_for_restart`] gave it.
     pub restart_note: Option<RestartNote>,
 }

@@ -60,7 +60,7 @@ pub enum Gate {
     Operator,
     /// There is no leader, or no majority finds that the member is down.
     Quorum,
-    /// The member is the missing one of two, and its site still answers.
+    /// The member's daemon is away, and its site still answers. It is one of two, or no other member is healthy.
     SiteAnswers,
     /// The members share the failure, so a removal would not help.
     Shared,

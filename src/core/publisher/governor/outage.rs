@@ -7,6 +7,8 @@
 //! 2. The other running members, as far as the policy would publish them.
 //! 3. The last members, although they are off.
 //!
+//! A published member whose site may have outlived its daemon stays beside them (`publisher/away.rs`).
+//!
 //! A member that refuses connections counts as off, as long as another one is known to accept them.
 //!
 //! A member that an operator has taken out may stay, but is never added. It has not failed, so it brings back no member
@@ -62,6 +64,11 @@ impl Governed {
                 && !current.iter().any(|it| endpoints.contains(it))
             {
                 endpoints.clone_from(current);
+            }
+        }
+        for (member, endpoints) in &kept {
+            if claims.get(member).is_some_and(|claim| claim.may_serve) {
+                running.insert(member.clone(), endpoints.clone());
             }
         }
         if running.is_empty() { kept } else { running }

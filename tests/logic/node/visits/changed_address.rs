@@ -37,7 +37,7 @@ fn one_of_two_is_reported_once_within_two_minutes_and_cleared_after_the_repair()
         for (is_leader, with_reboot) in [(false, false), (true, false), (false, true), (true, true)] {
             let mut net = site(seed, 2, &[1, 1 + (seed % 2) as u8], Mode::All, true);
             let machine = change_address(&mut net, is_leader, with_reboot);
-            let heard = |net: &Net| ["can no longer connect", "site again"].map(|words| said(net, words));
+            let heard = |net: &Net| ["cannot connect to", "site again"].map(|words| said(net, words));
 
             net.run(120_000);
             for _ in 0..200 {
@@ -61,7 +61,7 @@ fn one_of_three_is_reported_once_by_name() {
         run_with_problems(&mut net, 900, &[]);
 
         let alert = format!("(web{}), whose check passes", machine + 1);
-        let heard = [&alert, "can no longer connect", "a test visit fails"].map(|words| said(&net, words));
+        let heard = [&alert, "cannot connect to", "a test visit fails"].map(|words| said(&net, words));
         assert_eq!(heard, [1, 1, 0], "{seed}: {:?}", net.handlers.chat);
     }
 }
@@ -77,6 +77,6 @@ fn link_that_keeps_failing_for_moments_is_no_changed_address() {
             restore_address(&mut net, machine);
             net.run(15_000);
         }
-        assert_eq!(said(&net, "can no longer connect"), 0);
+        assert_eq!(said(&net, "cannot connect to"), 0);
     }
 }

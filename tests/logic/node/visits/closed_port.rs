@@ -1,11 +1,13 @@
 //! A port that closes among three servers or more: its one alert, and the troubles that must raise none.
 
+use std::time::Duration;
+
 use picored_core::config::App;
 use picored_core::types::status::ProblemKind::UnreachableAddress;
 use picored_sim::run_with_problems;
 
 use super::{NONE, assert_never_warned, dual_stack, refused, run, showing, silent, v4, v6};
-use crate::net::{Net, names};
+use crate::net::{Net, chat, names};
 use crate::survivor::said;
 use crate::turns::site;
 
@@ -17,8 +19,19 @@ fn servers(count: usize) -> Net {
 
 /// The incident and the state of each message about a port.
 fn alerts(net: &Net) -> Vec<String> {
-    let messages = net.handlers.chat.iter().filter(|it| it.incident.starts_with("port/"));
+    let messages =
+        net.handlers.chat.iter().filter(|it| it.incident.starts_with("port/") || it.incident.starts_with("address/"));
     messages.map(|it| format!("{} {}", it.incident, it.state)).collect()
+}
+
+pub(crate) fn accept_closed_ports(net: &mut Net) {
+    for machine in 0..net.len() {
+        let mut config = net.running_config(machine);
+        for handler in config.handlers.iter_mut().filter(|handler| handler.name == chat().name) {
+            handler.notify_ignore = vec!["unreachable-address"];
+        }
+        net.reconfigure(machine, config).unwrap();
+    }
 }
 
 fn is_protected(net: &Net, machine: usize) -> bool {
@@ -99,31 +112,77 @@ fn reboot_that_leaves_the_port_closed_gets_no_all_clear() {
 }
 
 #[test]
-fn port_that_is_still_closed_after_a_restart_of_its_watchers_becomes_a_warning() {
+fn reload_restart_or_reboot_of_the_watchers_neither_prevents_nor_ends_the_alert() {
+    let interruptions: [fn(&mut Net, usize); 3] = [
+        |net, machine| net.node_mut(machine).repeat_visits(),
+        |net, machine| {
+            net.stop_for_restart(machine);
+            net.start(machine);
+        },
+        |net, machine| {
+            net.power_off(machine);
+            net.run(200_000);
+            net.start(machine);
+        },
+    ];
+
+    for (count, incident) in [(2, "address/web1"), (3, "port/web2")] {
+        for interrupt in interruptions {
+            let mut net = servers(count);
+            net.visits.paths.extend([0, 2].map(|watcher| ((watcher, v4(1)), refused())));
+
+            for _ in 0..2 {
+                for machine in 0..count {
+                    net.run(10_000);
+                    interrupt(&mut net, machine);
+                }
+                net.run(300_000);
+                assert_eq!(alerts(&net), [format!("{incident} open")], "{:#?}", net.chat());
+            }
+
+            net.visits.paths.clear();
+            net.run(60_000);
+            assert_eq!(alerts(&net)[1..], [format!("{incident} resolved")]);
+        }
+    }
+}
+
+#[test]
+fn port_that_was_never_open_is_reported_only_if_another_one_is() {
+    for (closed, expected) in [(2..3, &["port/web3 open"][..]), (0..3, &[])] {
+        let mut net = site(1, |_| {});
+        net.checks.broken.extend(closed.map(v4));
+        assert_eq!(alerts(&run(net, 3, 400)), expected);
+    }
+}
+
+#[test]
+fn port_that_was_repaired_while_a_watcher_was_off_is_not_reported_again() {
     let mut net = servers(3);
     net.checks.broken.insert(v4(2));
     net.run(110_000);
 
-    for machine in 0..2 {
-        net.stop_for_restart(machine);
-        net.start(machine);
-        net.run(20_000);
-    }
-    run_with_problems(&mut net, 800, &[]);
-    assert_eq!(net.handlers.chat.last().unwrap().incident, "warning/unreachable-address", "{:#?}", net.chat());
+    net.power_off(1);
+    net.checks.broken.clear();
+    net.run(400_000);
+    net.visits.takes = Duration::from_secs(8);
+    net.start(1);
+    net.run(100_000);
+    assert_eq!(alerts(&net), ["port/web3 open", "port/web3 resolved"]);
 }
 
 #[test]
-fn reload_of_the_watchers_or_removal_of_the_server_ends_the_alert_without_an_all_clear() {
+fn acceptance_or_removal_of_the_server_ends_the_alert_without_an_all_clear() {
     for is_removed in [false, true] {
         let mut net = servers(3);
         net.checks.broken.insert(v4(2));
         net.run(110_000);
+        assert_eq!(said(&net, r#"set `notify_ignore = ["unreachable-address"]`"#), 1);
 
         if is_removed {
             net.leave(2);
         } else {
-            (0..2).for_each(|machine| net.node_mut(machine).repeat_visits());
+            accept_closed_ports(&mut net);
         }
         net.run(200_000);
         assert_eq!(alerts(&net), ["port/web3 open", "port/web3 resolved"]);
@@ -132,8 +191,34 @@ fn reload_of_the_watchers_or_removal_of_the_server_ends_the_alert_without_an_all
 }
 
 #[test]
-fn watcher_that_reaches_no_site_and_new_firewalls_for_a_cdn_raise_no_alarm_even_in_maintenance() {
-    for (blocked, reply) in [(1, silent()), (1, refused()), (3, silent()), (3, refused())] {
+fn port_that_closes_on_all_servers_is_one_alert_until_it_opens_or_is_accepted() {
+    for (count, is_accepted) in [(3, false), (3, true), (6, false)] {
+        let mut net = servers(count);
+        net.checks.broken.extend((0..count).map(v4));
+        net.run(180_000);
+        assert_eq!(said(&net, "closed on all other servers too"), 1);
+
+        for machine in 0..count {
+            net.stop_for_restart(machine);
+            net.start(machine);
+            net.run(100_000);
+        }
+        assert_eq!(alerts(&net), ["port/web1 open"]);
+
+        if is_accepted {
+            accept_closed_ports(&mut net);
+        } else {
+            net.checks.broken.clear();
+        }
+        net.run(200_000);
+        assert_eq!(alerts(&net), ["port/web1 open", "port/web1 resolved"]);
+        assert_eq!(showing(&net, &UnreachableAddress), NONE);
+    }
+}
+
+#[test]
+fn watchers_that_reach_no_site_raise_no_alarm_even_in_maintenance() {
+    for (blocked, reply) in [(1, silent()), (1, refused()), (2, silent()), (2, refused())] {
         let mut net = servers(3);
         for from in 0..blocked {
             net.visits.paths.extend((0..3).filter(|to| *to != from).map(|to| ((from, v4(to)), reply.clone())));

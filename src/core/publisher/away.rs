@@ -1,0 +1,82 @@
+//! A published member whose daemon is away, and whose last check passed, stays published while no member is healthy.
+//!
+//! web2 is broken, and somebody stops picored on web1, whose site goes on working. Replacing web1 by the running web2 would
+//! take down a site that a fixed record keeps half up. So test visits decide, in a cluster of any size:
+//!
+//! | the site on web1 | published |
+//! |---|---|
+//! | answers | web1, which counts as healthy |
+//! | cannot be tested, as behind a firewall that admits only a CDN | web1 and web2 |
+//! | is off, or a stranger's | web2 |
+//!
+//! This rule never adds a member. It does not apply to the modes `single` and `primary`, which have no room for both servers.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Publisher;
+use crate::cluster::app_health::{AppCondition, AppHealth};
+use crate::cluster::known::Known;
+use crate::cluster::known::away::AwaySite;
+use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::MemberState;
+use crate::types::time::Instant;
+
+impl Publisher {
+    /// The members and applications whose sites need test visits.
+    pub(crate) const fn away(&self) -> &BTreeSet<(NodeName, AppName)> {
+        &self.away
+    }
+
+    /// Applies the rule to the `claims` of `app`.
+    pub(super) fn keep_away_members(
+        &mut self,
+        known: &Known,
+        now: Instant,
+        app: &AppName,
+        claims: &mut Cow<'_, BTreeMap<NodeName, AppHealth>>,
+    ) {
+        if claims.iter().any(|(name, claim)| claim.standing == AppCondition::Up && !is_away(known, name)) {
+            return;
+        }
+
+        for name in self.governor.published(app) {
+            if !is_away(known, name) || known.last_passing_report(app, name).is_none() {
+                continue;
+            }
+
+            self.away.insert((name.clone(), app.clone()));
+            let Some(claim) = claims.to_mut().get_mut(name).filter(|claim| !claim.is_running) else { continue };
+            match known.away_site(app, name) {
+                Some(AwaySite::Answers) => {
+                    claim.standing = AppCondition::Up;
+                    claim.is_answering = true;
+                }
+                Some(AwaySite::Gone) => {}
+                None => {
+                    claim.may_serve = true;
+
+                    // A stop has no suspicion during which the site is asked. Its answer would remove the failing members
+                    // again after seconds, but resolvers would cache them.
+                    let deadline = first_visit_deadline(known, now, name);
+                    if claim.standing == AppCondition::TakenOut && now < deadline {
+                        claim.is_running = true;
+                        self.awaits_site_until = self.awaits_site_until.max(deadline);
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Whether a member is suspected, down or stopped, and still belongs to the cluster.
+fn is_away(known: &Known, name: &NodeName) -> bool {
+    let Some(member) = known.view.members().get(name) else { return false };
+    member.state == MemberState::Suspect || !member.state.is_active() && !member.is_gone()
+}
+
+/// By when the site of a stopped member has been asked.
+fn first_visit_deadline(known: &Known, now: Instant, name: &NodeName) -> Instant {
+    let stopped_at = known.membership.verdict(name).map_or(now, |verdict| verdict.since);
+    stopped_at + known.failover_time() * 2
+}
