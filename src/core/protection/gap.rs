@@ -62,8 +62,8 @@ pub(super) enum Gap<'a> {
     Gate(&'a NodeName, Gate),
     FewObservers(&'a NodeName),
     NoPublisher,
-    /// The application only reports on the copy of a standby.
-    StandbyCopy,
+    /// The application only reports on a standby.
+    StandbyCheck(StandbyCheck),
     OneServer(&'a NodeName),
     /// The survivor has `two_node = "hold"`.
     Hold {
@@ -77,6 +77,8 @@ pub(super) enum Gap<'a> {
     OnlySite(&'a NodeName),
     /// The check of a standby's copy fails on this server.
     FailedCopy(&'a NodeName),
+    /// The same for its saved pages.
+    FailedPages(&'a NodeName),
     /// The survivor of two servers does not report its rule.
     OlderRelease(&'a NodeName),
     /// No run of a publisher has succeeded yet.
@@ -92,6 +94,24 @@ pub(super) enum Gap<'a> {
     Doubt(Doubt),
 }
 
+/// An application that the standby's recipes add, and that has no visitors.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum StandbyCheck {
+    Copy,
+    Pages,
+    Primary,
+}
+
+impl StandbyCheck {
+    const fn text(self) -> &'static str {
+        match self {
+            Self::Copy => "the check of the standby's copy: `sudo standby status` has the details",
+            Self::Pages => "the check of the saved pages: `sudo standby-pages status` has the details",
+            Self::Primary => "the check that passes only on the server that accepts writes",
+        }
+    }
+}
+
 fn describe(handler: &Option<HandlerName>) -> String {
     handler.as_ref().map_or_else(|| "its publisher".to_owned(), |name| format!("the handler {name}"))
 }
@@ -99,10 +119,11 @@ fn describe(handler: &Option<HandlerName>) -> String {
 impl Gap<'_> {
     pub(super) const fn state(&self) -> Protection {
         match self {
-            Self::NoPublisher | Self::StandbyCopy | Self::OneServer(_) | Self::Hold { .. } => Protection::ByChoice,
+            Self::NoPublisher | Self::StandbyCheck(_) | Self::OneServer(_) | Self::Hold { .. } => Protection::ByChoice,
             Self::Planned(..) | Self::Held(_) => Protection::PlannedWork,
             Self::OnlySite(_)
             | Self::FailedCopy(_)
+            | Self::FailedPages(_)
             | Self::OlderRelease(_)
             | Self::Unconfirmed(_)
             | Self::Unproven(_)
@@ -135,7 +156,7 @@ impl Gap<'_> {
     pub(super) fn kind(&self, known: &Known, app: &AppName) -> Option<(ProblemKind, String)> {
         Some(match self {
             _ if self.has_own_notice() => return None,
-            Self::StandbyCopy => return None,
+            Self::StandbyCheck(_) => return None,
             Self::Unproven(_) | Self::Doubt(Doubt::Unresolved(_) | Doubt::Drill | Doubt::BlindCheck) => return None,
             Self::LastMajority { .. } => (ProblemKind::LastMajority, known.settings.cluster.to_string()),
             Self::NoWriter { handler: Some(handler), is_only_one: true, .. } => {
@@ -210,9 +231,7 @@ impl Gap<'_> {
                     "if visitors cannot reach {server}, it stays {place}, because fewer than two servers observe it"
                 )
             }
-            Self::StandbyCopy => {
-                return "the check of the standby's copy: `sudo standby status` has the details".to_owned();
-            }
+            Self::StandbyCheck(check) => return check.text().to_owned(),
             Self::NoPublisher => "no handler publishes it".to_owned(),
             Self::OneServer(server) => format!("only {server} has it"),
             Self::Hold { server, survivor } => {
@@ -224,6 +243,7 @@ impl Gap<'_> {
             Self::Planned(server, Absence::Maintenance) => format!("{server} is in maintenance"),
             Self::Held(server) => format!("an operator holds {server}"),
             Self::FailedCopy(server) => format!("the check of the standby's copy fails on {server}"),
+            Self::FailedPages(server) => format!("the check of the saved pages fails on {server}"),
             Self::OnlySite(server) => format!("picored on {server} does not answer"),
             Self::OlderRelease(server) => format!("the release of {server} does not say whether it may act alone"),
             Self::Unconfirmed(handler) => format!("no run of {} has succeeded yet", describe(handler)),
@@ -274,6 +294,7 @@ impl Gap<'_> {
                 "Unless that is on purpose, correct it, and repeat `picored drill`.".to_owned()
             }
             Self::FailedCopy(server) => format!("`sudo standby status` on {server} says why."),
+            Self::FailedPages(server) => format!("`sudo standby-pages status` on {server} says why."),
             Self::NoSpare(_) | Self::Gate(..) => "Repair the other servers.".to_owned(),
             Self::TwoServers { .. } => {
                 "Add a third server, which needs no site. Or set `witness = \"HOST:PORT\"` in [cluster] on both servers, \

@@ -6,12 +6,14 @@
 //!
 //! The questions are first asked as if all planned work had ended. A gap that exists only until then is no fault.
 
+mod failover;
 mod gap;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use self::gap::{Absence, Gap};
+use self::failover::Failover;
+use self::gap::{Absence, Gap, StandbyCheck};
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
@@ -63,9 +65,7 @@ pub(crate) struct Answer<'a> {
     gap: Option<Gap<'a>>,
     /// Whether it is published in DNS, and not only elsewhere.
     is_dns: bool,
-    /// Whether the record follows a primary, which picored never promotes.
-    needs_promotion: bool,
-    has_standby_recipe: bool,
+    failover: Failover,
 }
 
 /// Judges each application that a member has.
@@ -80,8 +80,7 @@ pub(crate) fn assess<'a>(known: &'a Known, facts: &Facts<'a>) -> Vec<Answer<'a>>
             app,
             gap: question.gap(),
             is_dns: publishers.iter().any(|it| it.is_dns),
-            needs_promotion: facts.governor.follows_primary(app),
-            has_standby_recipe: known.has_standby_recipe(),
+            failover: Failover::of(known, facts.governor, app),
         }
     });
     answers.collect()
@@ -119,8 +118,8 @@ impl<'a> Question<'_, 'a> {
     fn gap(&self) -> Option<Gap<'a>> {
         let Self { known, facts, app, publishers, .. } = *self;
         let has_unseen = facts.unseen.iter().any(|name| known.has_claimed(name, app));
-        if publishers.is_empty() && app.as_str() == standby::COPY_APP {
-            return Some(Gap::StandbyCopy);
+        if let Some(check) = self.standby_check() {
+            return Some(Gap::StandbyCheck(check));
         } else if !facts.has_quorum {
             return Some(Gap::NoMajority);
         } else if publishers.is_empty() {
@@ -145,21 +144,35 @@ impl<'a> Question<'_, 'a> {
         let missed = publishers.iter().find(|it| it.misses_runs).map(|it| Gap::MissedRuns(it.name.clone()));
         let unproven = publishers.iter().find(|it| it.is_unproven).map(|it| Gap::Unproven(it.name.clone()));
         let doubt = (facts.doubt)(app).map(Gap::Doubt);
-        [lasting, planned, missed, unconfirmed, unproven, self.provider_gap(), self.copy_gap(), doubt]
+        [lasting, planned, missed, unconfirmed, unproven, self.provider_gap(), self.standby_gap(), doubt]
             .into_iter()
             .flatten()
             .min()
     }
 
-    /// Would a takeover find a usable copy?
-    fn copy_gap(&self) -> Option<Gap<'a>> {
-        if !self.facts.governor.follows_primary(self.app) {
+    /// Which check of the standby's recipes this application is, if any.
+    fn standby_check(&self) -> Option<StandbyCheck> {
+        if !self.publishers.is_empty() {
             return None;
         }
 
-        let copy = self.known.view.apps().find(|app| app.as_str() == standby::COPY_APP)?;
-        let (server, _) = self.known.view.claims(copy).iter().find(|(_, claim)| claim.standing.fails_check())?;
-        Some(Gap::FailedCopy(server))
+        match self.app.as_str() {
+            standby::COPY_APP => Some(StandbyCheck::Copy),
+            standby::PAGES_APP => Some(StandbyCheck::Pages),
+            _ => self.known.is_primary_check(self.app).then_some(StandbyCheck::Primary),
+        }
+    }
+
+    /// Would a takeover find a usable copy, and would readers find saved pages until then?
+    fn standby_gap(&self) -> Option<Gap<'a>> {
+        let copy = self.known.failing_server(standby::COPY_APP).map(Gap::FailedCopy);
+        let pages = self.known.failing_server(standby::PAGES_APP).map(Gap::FailedPages);
+
+        match Failover::of(self.known, self.facts.governor, self.app) {
+            Failover::Automatic | Failover::Promotion => None,
+            Failover::Takeover => copy,
+            Failover::TakeoverForWrites => copy.or(pages),
+        }
     }
 
     /// A server that is away on purpose, as a whole or with this application.
@@ -335,15 +348,7 @@ impl Answer<'_> {
     fn text(&self) -> String {
         match &self.gap {
             Some(gap) => gap.text(if self.is_dns { "in DNS" } else { "published" }),
-            None if self.needs_promotion => {
-                let limit = if self.has_standby_recipe {
-                    "if the active server dies, run `sudo standby take-over --force` on the standby"
-                } else {
-                    "if the primary fails, a person or another tool must promote a standby"
-                };
-                format!("protected, but not automatically: {limit}")
-            }
-            None => "protected against the failure of any one server".to_owned(),
+            None => self.failover.text().to_owned(),
         }
     }
 
@@ -392,7 +397,7 @@ pub(crate) fn news(known: &Known, facts: &Facts<'_>, answers: &[Answer<'_>]) -> 
     let unsettled = answers.iter().filter(|it| !is_settled(it)).map(|it| it.app.clone());
     let by_choice = answers
         .iter()
-        .filter(|it| it.state() == Protection::ByChoice && it.gap != Some(Gap::StandbyCopy))
+        .filter(|it| it.state() == Protection::ByChoice && !matches!(it.gap, Some(Gap::StandbyCheck(_))))
         .map(|it| it.app.clone());
     ProtectionNews {
         unprotected: unprotected.collect(),

@@ -1,9 +1,15 @@
 //! How picored recognises a site that uses the recipe in `docs/recipes/standby.md`.
 //!
-//! Messages can then name the recipe's commands. No decision depends on it.
+//! Reports can then name the recipe's commands, and tell saved pages from full service. No record depends on it.
 
 /// The application with which the recipe reports whether its copy is usable.
 pub const COPY_APP: &str = "standby-copy";
+
+/// The application with which `docs/recipes/readable.md` reports whether its saved pages are usable.
+pub const PAGES_APP: &str = "standby-pages";
+
+/// With saved pages, the check of `www` passes on both servers, and that of `www-primary` only where writes are accepted.
+pub const PRIMARY_SUFFIX: &str = "-primary";
 
 /// What to do when the application runs on no server. If only picored is away, a forced takeover would split the data.
 pub const TAKE_OVER: &str = "Check whether the active server still accepts writes. If it does not, and you cannot repair it, \

@@ -22,7 +22,7 @@ pub enum Cause {
     Turn,
     /// Its turn had failed.
     FailedTurn,
-    /// DNS had the fallback instead of any server.
+    /// DNS had the fallback instead of any server, or a standby that only showed saved pages.
     Fallback,
 }
 

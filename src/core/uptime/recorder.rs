@@ -177,6 +177,7 @@ impl Recording {
                 tracks.entry(Some(server.clone())).or_default();
             }
             let follows_primary = node.follows_primary(name);
+            let is_read_only = known.is_read_only(name);
             for (server, track) in tracks.iter_mut().filter_map(|(server, track)| Some((server.as_ref()?, track))) {
                 let has_visitors = || traffic.is_cached(Some(server), now.at);
                 // Visitors may still have it from a record that this node has not seen.
@@ -200,6 +201,7 @@ impl Recording {
                         continue;
                     }
                     Service::Down(it) if it.cause == Cause::Check && follows_primary && !has_visitors() => Service::Up,
+                    Service::Up if is_read_only && has_visitors() => Service::Down(Downtime::saved_pages()),
                     state => state,
                 };
                 is_site_known &= !(matches!(&state, Service::Down(it) if !it.is_serving) && may_hide_losses());

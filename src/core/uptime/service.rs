@@ -67,6 +67,11 @@ impl Service {
 }
 
 impl Downtime {
+    /// A standby that has visitors, but can accept no write.
+    pub(crate) fn saved_pages() -> Self {
+        Self { cause: Cause::Fallback, detail: "read-only saved pages".to_owned(), is_serving: false }
+    }
+
     /// The expected time from the failure until the cluster's verdict. Other servers are assumed to check as this one does.
     pub(crate) fn detection_time(&self, known: &Known, server: &NodeName, app: &AppName) -> Duration {
         match (self.cause, known.settings.apps.iter().find(|it| it.name == *app)) {

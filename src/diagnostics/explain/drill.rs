@@ -3,7 +3,7 @@
 use picored_core::types::status::{DrillResult, Status};
 use picored_core::types::time::Wall;
 
-use super::selection::has_standby_recipe;
+use super::selection::has_standby;
 use super::when::moment;
 
 /// The line for `app`, if this server can drill it.
@@ -13,7 +13,7 @@ pub(super) fn line(status: &Status, app: &str, now: Wall) -> Option<String> {
 
     let text = match &drill.result {
         // A drill cannot move such a site, and the recipe tests its copy itself.
-        DrillResult::Untested if status.primaries(app).is_some() && has_standby_recipe(status) => return None,
+        DrillResult::Untested if has_standby(status, app) => return None,
         DrillResult::Untested if status.primaries(app).is_some() => {
             "not yet tested; `picored drill` says how".to_owned()
         }

@@ -55,8 +55,14 @@ pub(super) fn alarms<'a>(status: &'a Status, app: Option<&'a str>) -> impl Itera
     })
 }
 
+/// Whether `app` is moved by the recipe for a standby, with or without saved pages.
+pub(super) fn has_standby(status: &Status, app: &str) -> bool {
+    let primary_check = format!("{app}{}", standby::PRIMARY_SUFFIX);
+    has_standby_recipe(status) && (status.primaries(app).is_some() || status.primaries(&primary_check).is_some())
+}
+
 /// Whether the site uses the recipe for a standby.
-pub(super) fn has_standby_recipe(status: &Status) -> bool {
+fn has_standby_recipe(status: &Status) -> bool {
     status.members.iter().flat_map(|member| &member.apps).any(|app| app.name == standby::COPY_APP)
 }
 

@@ -57,6 +57,7 @@ mod removed_config;
 mod roles;
 mod rollouts;
 mod runner;
+mod saved_pages;
 #[path = "../seeds.rs"]
 mod seeds;
 mod served;

@@ -8,6 +8,7 @@ mod observers;
 mod pair;
 pub(crate) mod ports;
 mod published;
+mod standby;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -36,7 +37,6 @@ use crate::types::maintenance::Term;
 use crate::types::name::{AppName, HoldName, NodeName};
 use crate::types::role::StoredRoles;
 use crate::types::snapshot::Departure;
-use crate::types::standby;
 use crate::types::status::TurnPhase;
 use crate::types::time::{Instant, Now, Wall};
 
@@ -220,11 +220,6 @@ impl Known {
     /// Whether a member has a release that elects leaders, as far as this node knows.
     pub(crate) fn can_answer(&self, name: &NodeName) -> bool {
         self.node_states.get(name).is_none_or(|node_state| node_state.release.has_leader())
-    }
-
-    /// Whether the site uses the recipe for a standby.
-    pub(crate) fn has_standby_recipe(&self) -> bool {
-        self.view.apps().any(|app| app.as_str() == standby::COPY_APP)
     }
 
     /// Whether a member has `leave_on_stop`.

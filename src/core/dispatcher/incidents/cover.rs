@@ -83,6 +83,11 @@ impl Assessment<'_> {
 
     /// Whether `records` have a working server, or are just getting one, as when a backup takes over.
     fn serves_visitors(&mut self, records: &Records<'_>) -> bool {
+        // The standby passes its check with saved pages, while all writes wait for a person.
+        if self.cx.known.is_read_only(&records.scope.1) {
+            return false;
+        }
+
         // At some providers, an update deletes the healthy server's record before it edits the failed one's. If it stops
         // there, the name has only the failed address, whatever the last receipt says.
         if self.is_removal_failing(records) && self.waited(Wait::Removal(records.scope.clone())) >= LASTING_FAILURE {

@@ -27,6 +27,10 @@ impl Assessment<'_> {
         let governor = self.cx.facts.governor;
         let dead = conditions.iter().filter(|it| it.health == Health::Down(Cause::Unreachable));
         for (server, app) in dead.filter_map(|it| Some((it.server, it.app?))) {
+            if self.cx.known.is_read_only(app) {
+                return format!(" The standby can only show saved pages.{}", self.takeover_advice());
+            }
+
             let has_primary = self.cx.known.view.claims(app).values().any(|claim| claim.standing == AppCondition::Up);
             if governor.follows_primary(app) && governor.is_published(app, server) && !has_primary {
                 return self.takeover_advice();

@@ -1,0 +1,103 @@
+//! A standby that shows saved pages passes its check, but no report takes that for full service.
+
+use std::time::Duration;
+
+use picored_core::config::{App, Check, Handler, Mode, Pattern};
+
+use crate::net::{Net, chat, seeds};
+
+const CHECKS: [&str; 3] = ["standby-copy", "standby-pages", "www-primary"];
+
+/// web1 is active. The pager sees only the published application.
+fn site(seed: u64) -> Net {
+    let mut net = Net::new(seed);
+    net.configure(|template| {
+        for name in CHECKS {
+            let check = Check::Ttl(Duration::from_secs(3600));
+            template.apps.push(App { name: name.parse().unwrap(), check, rise: 1, ..template.apps[0].clone() });
+        }
+        template.apps[3].selection.mode = Mode::Primary;
+        template.priorities = vec![1, 2];
+        template.handlers.push(Handler { notify_after: Duration::from_secs(300), ..chat() });
+        for handler in &mut template.handlers {
+            handler.apps = vec![Pattern::new("www")];
+        }
+    });
+    net.set_witness(true);
+
+    for machine in 0..2 {
+        net.start(machine);
+        for app in CHECKS {
+            beat(&mut net, machine, app, machine == 0 || app != "www-primary");
+        }
+    }
+    net.run(180_000);
+    net.handlers.chat.clear();
+    net
+}
+
+fn beat(net: &mut Net, machine: usize, app: &str, passes: bool) {
+    let now = net.now();
+    let result = if passes { Ok(()) } else { Err("failed".to_owned()) };
+    net.node_mut(machine).beat(now, &app.parse().unwrap(), &result).unwrap();
+    net.flush(machine);
+}
+
+fn protection(net: &Net, app: &str) -> String {
+    net.node(1).status().protection.into_iter().find(|answer| answer.app == app).unwrap().text
+}
+
+fn lost_seconds(net: &Net, machine: usize) -> u64 {
+    let www = net.uptime(machine).apps.into_iter().find(|app| app.name == "www").unwrap();
+    www.site.unwrap().total.failed_ms / 1000
+}
+
+#[test]
+fn status_promises_only_reading_and_only_with_good_pages() {
+    let mut net = site(1);
+    assert!(protection(&net, "www").starts_with("protected for readers only"), "{}", protection(&net, "www"));
+    for app in CHECKS {
+        assert!(!protection(&net, app).contains("protected"), "{app}");
+    }
+
+    beat(&mut net, 1, "standby-pages", false);
+    net.run(10_000);
+    assert_eq!(protection(&net, "www"), "not known to be protected: the check of the saved pages fails on web2");
+}
+
+#[test]
+fn dead_active_server_pages_at_once() {
+    for seed in seeds(3) {
+        let mut net = site(seed);
+        net.kill(0);
+
+        let messages = net.messages(90).join("\n");
+        assert!(messages.contains("only show saved pages") && messages.contains("take-over --force"), "{messages}");
+    }
+}
+
+#[test]
+fn time_until_the_takeover_counts_as_lost() {
+    for seed in seeds(3) {
+        let mut net = site(seed);
+        net.kill(0);
+        net.run(600_000);
+        beat(&mut net, 1, "www-primary", true);
+        net.run(600_000);
+
+        let lost = lost_seconds(&net, 1);
+        assert!(lost.abs_diff(600) < 15, "{lost} s");
+    }
+}
+
+#[test]
+fn failure_of_the_standby_costs_nothing_and_may_wait() {
+    for seed in seeds(3) {
+        let mut net = site(seed);
+        net.kill(1);
+        net.run(200_000);
+
+        assert!(net.handlers.chat.iter().all(|message| !message.pages()));
+        assert_eq!(lost_seconds(&net, 0), 0);
+    }
+}
