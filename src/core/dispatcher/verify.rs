@@ -335,7 +335,11 @@ impl Verifiers {
         }
         if !handler.dry_run && self.token(name).is_some() && self.lacks_write(known, name) {
             let text = format!("{name} has not written with this server's token yet");
-            let remedy = "To test that, run `picored drill` on a published server.";
+            let remedy = if known.has_standby_recipe() {
+                "To test that, switch over and back with `sudo standby take-over`."
+            } else {
+                "To test that, run `picored drill` on a published server."
+            };
             found.push(ProblemKind::Unverified.about(name, text, remedy));
         }
         found

@@ -52,6 +52,8 @@ pub(super) struct Absent {
     since: Instant,
     /// Since when each site has been asked without an answer that still counts.
     silent_since: BTreeMap<AppName, Instant>,
+    /// The applications that have answered at some time since the member has been missing.
+    reached: BTreeSet<AppName>,
     running: BTreeMap<u64, (AppName, Target)>,
     /// The last answer of each site over each family.
     answers: BTreeMap<(AppName, Family), Answer>,
@@ -125,6 +127,7 @@ impl Absent {
             due: now,
             since: known.membership.silent_since(member).unwrap_or(now),
             silent_since: BTreeMap::new(),
+            reached: BTreeSet::new(),
             running: BTreeMap::new(),
             answers: BTreeMap::new(),
             without_ipv4: BTreeSet::new(),
@@ -240,6 +243,7 @@ impl Absent {
 
     fn record(&mut self, known: &Known, app: AppName, answer: Answer) {
         self.silent_since.insert(app.clone(), answer.at + known.failover_time());
+        self.reached.insert(app.clone());
         let key = (app, Family::of(answer.target.0));
 
         // Only the last target is asked again. So a default site at port 443 must not displace the real one at port 80.
@@ -286,7 +290,7 @@ impl Absent {
         }
 
         // Behind a firewall that admits only a CDN, or with a login on the home page, a working site gives no answer either.
-        if !has_reached(known, visited, &self.member, app) {
+        if !self.reached.contains(app) && !has_reached(known, visited, &self.member, app) {
             return None;
         }
 

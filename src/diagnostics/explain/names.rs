@@ -41,6 +41,11 @@ pub(super) fn is_content_unknown(status: &Status, app: &str) -> bool {
         return false;
     }
 
+    // After a power cut, no receipt names the server that has not returned, although the record may have its address.
+    if status.unseen_by_app.contains_key(app) {
+        return true;
+    }
+
     status.members.iter().any(|member| {
         let must_leave = member.apps.iter().any(|own| own.name == app && !own.wanted);
         must_leave && failing.iter().any(|name| name.had(&member.name) == Some(true))
@@ -165,6 +170,9 @@ www (blog.example.org, www.example.org): 1 of 4 servers in DNS, 2 partly
 
         status.dns[0].names[0].published = Some(vec!["web1".into(), "web4".into()]);
         assert!(text(&status, "www", false, noon()).contains("2 of 4 servers in DNS"));
+
+        status.unseen_by_app.insert("www".into(), vec!["web5".into()]);
+        assert!(text(&status, "www", false, noon()).contains("the record is unknown"));
     }
 
     #[test]

@@ -58,7 +58,7 @@ fn node_without_the_application_follows_the_visits_of_the_others() {
 }
 
 #[test]
-fn server_stays_through_a_restart_of_the_others() {
+fn server_stays_through_a_restart_of_the_others_until_its_site_is_off() {
     for is_crash in [false, true] {
         let mut net = servers(3, Mode::All);
         net.end_daemon_only(0, is_crash);
@@ -70,6 +70,9 @@ fn server_stays_through_a_restart_of_the_others() {
 
         net.run(120_000);
         assert_eq!(net.record(), names([0]), "{}", net.trace());
+
+        net.power_off(0);
+        net.run_until("the others replace it", 20_000, |net| net.record() == names([1, 2]));
     }
 }
 
