@@ -56,9 +56,22 @@ packages_of() {
     fi | sort -u
 }
 
+# Only root can create these, and many applications do not start without their log. systemd creates each LogsDirectory itself.
+log_paths() {
+    local service user name managed
+    managed=$(for service in $(all_services); do unit_property "$service" LogsDirectory; done | tr ' ' '\n')
+
+    for user in $(application_users); do
+        find /var/log -mindepth 1 -maxdepth 1 -user "$user" \( -type d -o -name '*.log' \) -printf '%f\n' 2>/dev/null || true
+    done | while IFS= read -r name; do
+        has_line "$managed" "$name" || is_in_data "/var/log/$name" || echo "/var/log/$name"
+    done
+}
+
 inspect_code() {
     local unit path package packaged=("${directories[@]}")
     for unit in $(all_services) "${timers[@]}"; do fact unit "$unit"; done
+    while IFS= read -r path; do fact log "$path"; done < <(log_paths)
 
     while IFS= read -r path; do
         if is_from_package "$path"; then packaged+=("$path"); else fact path "$path"; fi
@@ -111,6 +124,7 @@ measure_unit() {
         -e '/^\s*(Environment(File)?|ExecStart(Pre)?|WorkingDirectory|User|OnCalendar)\s*=/p' <<<"$text" | checksum
 }
 
+measure_log() { stat --dereference --format %U -- "$1" 2>/dev/null || true; }
 measure_services() { echo "${units[*]}"; }
 measure_user() { getent -- passwd "$1" | cut -d : -f 1 || true; }
 measure_group() { getent -- group "$1" | cut -d : -f 1 || true; }
@@ -128,6 +142,7 @@ compare_fact() {
     unit) text="$name differs between the servers. Make \`systemctl cat $name\` the same on both." ;;
     package) text="the package $name is ${there:-missing} on $OTHER, but ${here:-missing} on $HOSTNAME. Upgrade both." ;;
     image) text="$HOSTNAME lacks the image ${name#* } as $OTHER has it. Pull or load the same image on both." ;;
+    log) text="$HOSTNAME lacks $name with the owner $there, so the application may not start. Create it there." ;;
     cron) text="the cron jobs with \`standby is-active\` differ between the servers. Install the same ones on both." ;;
     services) text="SERVICE in $CONFIG differs between the servers. Run \`standby set-up\` on the active one." ;;
     user | group) text="the $kind $name owns files in DATA, but is missing on $HOSTNAME. Create it there." ;;

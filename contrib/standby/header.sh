@@ -28,7 +28,7 @@ readonly TIMER_STAMPS=/var/lib/systemd/timers TRIAL_DATABASE=picored_standby_tri
 readonly MARKER=.standby-marker APACHE_GUARD=/etc/apache2/conf-enabled/picored-standby.conf
 readonly MAX_CHECK_SECONDS=60 MAX_ANSWER_SECONDS=20 MAX_STOP_SECONDS=100 MAX_LISTED_LINKS=3
 readonly MAX_START_SECONDS=180 MAX_JOB_SECONDS=60 TRIAL_MINUTES=1440
-# How long a finding must last for an alert. After five minutes without a beat, picored would send one without the reason.
+# How long a finding must last for an alert.
 readonly GRACE_SECONDS=150
 # The pause after a dump is at least this many times as long as the dump.
 readonly PAUSE_FACTOR=4

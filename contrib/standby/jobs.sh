@@ -96,6 +96,17 @@ find_unguarded_cron_jobs() {
     done
 }
 
+# cron's default PATH lacks this program's directory, so the guard would stop the job on both servers.
+find_broken_cron_guards() {
+    local file command
+    cron_jobs | while IFS=$'\t' read -r file _ _ command; do
+        [[ $command == *[!/]'standby is-active'* && $command != *sudo* ]] || continue
+        if grep -qsE "^\s*PATH\s*=.*${PROGRAM%/*}" "$file" /etc/environment; then continue; fi
+        notice "guard $file $(checksum <<<"$command")" \
+            "cron may not find \`standby\` for a job in $file on $HOSTNAME. Write \`$PROGRAM is-active\`."
+    done
+}
+
 find_unlisted_units() {
     local users=$1 listed link unit service
     [[ -n $users ]] || return 0
@@ -120,4 +131,5 @@ find_stray_jobs() {
     users=$(application_users)
     find_unlisted_units "$users"
     find_unguarded_cron_jobs "$users"
+    find_broken_cron_guards
 }

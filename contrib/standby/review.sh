@@ -54,6 +54,14 @@ compare_database_versions() {
     done
 }
 
+# The other checks cannot know every reason for which the application does not start here.
+find_failed_start() {
+    local time
+    [[ -e $STATE/failed-start ]] || return 0
+    time=$(date --reference "$STATE/failed-start" '+%F %T %Z')
+    notice "start $time" "the application did not work on $HOSTNAME at $time. Correct that, and switch over again."
+}
+
 # Prints the faults and notices of both servers.
 inspect_both() {
     local records fields
@@ -61,6 +69,7 @@ inspect_both() {
     ((has_succeeded)) || return 0
     compare_database_versions
     find_stray_jobs
+    find_failed_start
 
     if has_other_old_script; then
         warn "$OTHER has an older script, so its code is not compared. See \`picored help standby\` for the upgrade."
@@ -128,7 +137,12 @@ report_success() {
 fail_with_findings() {
     echo "$1" >"$RUN/findings"
     [[ -s $RUN/failing-since ]] || uptime_seconds >"$RUN/failing-since"
-    if (($(uptime_seconds) - $(<"$RUN/failing-since") >= GRACE_SECONDS)); then beat --fail --reason "${1%%$'\n'*}"; fi
+    if (($(uptime_seconds) - $(<"$RUN/failing-since") >= GRACE_SECONDS)); then
+        beat --fail --reason "${1%%$'\n'*}"
+    elif [[ $(APP=standby-copy check_state 2>/dev/null) == up ]]; then
+        # With slow copies the last beat would expire first, and the alert would lack the reason.
+        beat
+    fi
     fail "$1"
 }
 

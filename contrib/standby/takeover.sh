@@ -187,10 +187,12 @@ force_way_back() {
 
 start_or_go_back() {
     remove_staged_data
+    rm -f "$STATE/failed-start"
     attempt start_application
     ((!has_succeeded)) || return 0
 
     if [[ $other_role == stopped ]] && is_planned; then
+        touch "$STATE/failed-start" || true
         go_back || force_way_back ||
             fail "the way back has failed too. Correct the error above, and run \`standby take-over --force\` on $OTHER"
         fail "the application did not work here, and runs on $OTHER again. See \`journalctl -u $SERVICE\`"

@@ -28,7 +28,7 @@ readonly TIMER_STAMPS=/var/lib/systemd/timers TRIAL_DATABASE=picored_standby_tri
 readonly MARKER=.standby-marker APACHE_GUARD=/etc/apache2/conf-enabled/picored-standby.conf
 readonly MAX_CHECK_SECONDS=60 MAX_ANSWER_SECONDS=20 MAX_STOP_SECONDS=100 MAX_LISTED_LINKS=3
 readonly MAX_START_SECONDS=180 MAX_JOB_SECONDS=60 TRIAL_MINUTES=1440
-# How long a finding must last for an alert. After five minutes without a beat, picored would send one without the reason.
+# How long a finding must last for an alert.
 readonly GRACE_SECONDS=150
 # The pause after a dump is at least this many times as long as the dump.
 readonly PAUSE_FACTOR=4
@@ -497,6 +497,17 @@ find_unguarded_cron_jobs() {
     done
 }
 
+# cron's default PATH lacks this program's directory, so the guard would stop the job on both servers.
+find_broken_cron_guards() {
+    local file command
+    cron_jobs | while IFS=$'\t' read -r file _ _ command; do
+        [[ $command == *[!/]'standby is-active'* && $command != *sudo* ]] || continue
+        if grep -qsE "^\s*PATH\s*=.*${PROGRAM%/*}" "$file" /etc/environment; then continue; fi
+        notice "guard $file $(checksum <<<"$command")" \
+            "cron may not find \`standby\` for a job in $file on $HOSTNAME. Write \`$PROGRAM is-active\`."
+    done
+}
+
 find_unlisted_units() {
     local users=$1 listed link unit service
     [[ -n $users ]] || return 0
@@ -521,6 +532,7 @@ find_stray_jobs() {
     users=$(application_users)
     find_unlisted_units "$users"
     find_unguarded_cron_jobs "$users"
+    find_broken_cron_guards
 }
 
 # --- Containers
@@ -1398,10 +1410,12 @@ force_way_back() {
 
 start_or_go_back() {
     remove_staged_data
+    rm -f "$STATE/failed-start"
     attempt start_application
     ((!has_succeeded)) || return 0
 
     if [[ $other_role == stopped ]] && is_planned; then
+        touch "$STATE/failed-start" || true
         go_back || force_way_back ||
             fail "the way back has failed too. Correct the error above, and run \`standby take-over --force\` on $OTHER"
         fail "the application did not work here, and runs on $OTHER again. See \`journalctl -u $SERVICE\`"
@@ -1684,9 +1698,22 @@ packages_of() {
     fi | sort -u
 }
 
+# Only root can create these, and many applications do not start without their log. systemd creates each LogsDirectory itself.
+log_paths() {
+    local service user name managed
+    managed=$(for service in $(all_services); do unit_property "$service" LogsDirectory; done | tr ' ' '\n')
+
+    for user in $(application_users); do
+        find /var/log -mindepth 1 -maxdepth 1 -user "$user" \( -type d -o -name '*.log' \) -printf '%f\n' 2>/dev/null || true
+    done | while IFS= read -r name; do
+        has_line "$managed" "$name" || is_in_data "/var/log/$name" || echo "/var/log/$name"
+    done
+}
+
 inspect_code() {
     local unit path package packaged=("${directories[@]}")
     for unit in $(all_services) "${timers[@]}"; do fact unit "$unit"; done
+    while IFS= read -r path; do fact log "$path"; done < <(log_paths)
 
     while IFS= read -r path; do
         if is_from_package "$path"; then packaged+=("$path"); else fact path "$path"; fi
@@ -1739,6 +1766,7 @@ measure_unit() {
         -e '/^\s*(Environment(File)?|ExecStart(Pre)?|WorkingDirectory|User|OnCalendar)\s*=/p' <<<"$text" | checksum
 }
 
+measure_log() { stat --dereference --format %U -- "$1" 2>/dev/null || true; }
 measure_services() { echo "${units[*]}"; }
 measure_user() { getent -- passwd "$1" | cut -d : -f 1 || true; }
 measure_group() { getent -- group "$1" | cut -d : -f 1 || true; }
@@ -1756,6 +1784,7 @@ compare_fact() {
     unit) text="$name differs between the servers. Make \`systemctl cat $name\` the same on both." ;;
     package) text="the package $name is ${there:-missing} on $OTHER, but ${here:-missing} on $HOSTNAME. Upgrade both." ;;
     image) text="$HOSTNAME lacks the image ${name#* } as $OTHER has it. Pull or load the same image on both." ;;
+    log) text="$HOSTNAME lacks $name with the owner $there, so the application may not start. Create it there." ;;
     cron) text="the cron jobs with \`standby is-active\` differ between the servers. Install the same ones on both." ;;
     services) text="SERVICE in $CONFIG differs between the servers. Run \`standby set-up\` on the active one." ;;
     user | group) text="the $kind $name owns files in DATA, but is missing on $HOSTNAME. Create it there." ;;
@@ -1894,6 +1923,14 @@ compare_database_versions() {
     done
 }
 
+# The other checks cannot know every reason for which the application does not start here.
+find_failed_start() {
+    local time
+    [[ -e $STATE/failed-start ]] || return 0
+    time=$(date --reference "$STATE/failed-start" '+%F %T %Z')
+    notice "start $time" "the application did not work on $HOSTNAME at $time. Correct that, and switch over again."
+}
+
 # Prints the faults and notices of both servers.
 inspect_both() {
     local records fields
@@ -1901,6 +1938,7 @@ inspect_both() {
     ((has_succeeded)) || return 0
     compare_database_versions
     find_stray_jobs
+    find_failed_start
 
     if has_other_old_script; then
         warn "$OTHER has an older script, so its code is not compared. See \`picored help standby\` for the upgrade."
@@ -1968,7 +2006,12 @@ report_success() {
 fail_with_findings() {
     echo "$1" >"$RUN/findings"
     [[ -s $RUN/failing-since ]] || uptime_seconds >"$RUN/failing-since"
-    if (($(uptime_seconds) - $(<"$RUN/failing-since") >= GRACE_SECONDS)); then beat --fail --reason "${1%%$'\n'*}"; fi
+    if (($(uptime_seconds) - $(<"$RUN/failing-since") >= GRACE_SECONDS)); then
+        beat --fail --reason "${1%%$'\n'*}"
+    elif [[ $(APP=standby-copy check_state 2>/dev/null) == up ]]; then
+        # With slow copies the last beat would expire first, and the alert would lack the reason.
+        beat
+    fi
     fail "$1"
 }
 

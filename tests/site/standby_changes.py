@@ -110,10 +110,11 @@ def deploy(site: Site) -> None:
         ln -s uploads media; ln -s /usr/bin/python3 python; ln -s /var/log log; ln -s /nothing lock
         sqlite3 uploads/backup.db 'CREATE TABLE t(x)'
         echo '@daily root /usr/bin/updatedb' > /etc/cron.d/unrelated
-        printf '[Service]\\nNice=1\\n' > {UNITS}/shop.service.d/limits.conf
+        printf '[Service]\\nNice=1\\nLogsDirectory=managed\\n' > {UNITS}/shop.service.d/limits.conf
         sed -i '/^Package: python3-minimal$/,/^$/s/^Version: .*/&+security1/' /var/lib/dpkg/status
         systemctl daemon-reload; systemctl restart shop shop-worker
     """)
+    on_both(site, r"printf 'PATH=/usr/local/bin\n@yearly shop standby is-active && true\n' > /etc/cron.d/own-path")
     assert site.standby.run(COPY) == ""
     site.active.unplug()
     force(site, "a deploy with a migration and a new password, and a forced takeover")
@@ -127,6 +128,7 @@ def differences(site: Site) -> None:
         "shop.service differs": f"printf '[Service]\\nEnvironment=A=1\\n' > {UNITS}/shop.service.d/new.conf",
         "package python3-minimal": release,
         "cron jobs with": "echo '@yearly shop /usr/local/bin/standby is-active && true' > /etc/cron.d/new",
+        "lacks /var/log/shop": "install -d -o shop /var/log/shop",
         "user clerk": "useradd clerk; install -o clerk /dev/null /srv/shop/note",
     }
     script = "\n".join([*changes.values(), "systemctl daemon-reload"])
@@ -138,11 +140,12 @@ def differences(site: Site) -> None:
 
     site.active.run(f"""
         echo ADDRESS=own >> /etc/shop.env
+        echo '@yearly shop standby is-active && true' > /etc/cron.d/bare
         echo '@yearly shop true' > /etc/cron.d/unguarded
         cp {UNITS}/shop-{{worker,other}}.service; systemctl enable shop-other
         sqlite3 /srv/shop/queue.db 'CREATE TABLE t(x)'; touch -d '2 minutes' /srv/shop/queue.db
     """)
-    refuses(site.standby, COPY, "shop.env", "cron.d/unguarded", "shop-other.service", "queue.db")
+    refuses(site.standby, COPY, "shop.env", "cron.d/unguarded", "cron.d/bare", "shop-other.service", "queue.db")
     site.active.run(f"rm /srv/shop/queue.db; {SET_UP}")
     on_both(site, "systemctl stop standby-copy.timer standby-copy")
     site.take_over()
@@ -210,6 +213,7 @@ def way_back(site: Site) -> None:
     with environment(site.standby, "FRONT_PAGE=500"):
         refuses(site.standby, TAKE_OVER, "its check fails", f"runs on {site.active.ipv4} again")
     site.verify("a switchover to a server that takes writes but fails its check")
+    refuses(site.standby, COPY, "did not work on")
 
     with environment(site.standby, "DELAY=crash"), environment(site.active, "DELAY=crash"):
         output = site.standby.attempt(TAKE_OVER).stdout
@@ -227,6 +231,8 @@ def way_back(site: Site) -> None:
     with environment(site.standby, "DELAY=70"):
         site.take_over()
     site.verify("a slow start")
+    site.take_over()
+    site.standby.run(COPY)
 
 
 def interrupt(site: Site) -> None:
