@@ -24,6 +24,7 @@ readonly ACTIVE_FLAG=$RUN-active
 readonly SSH_SOCKET=$RUN/ssh.$$
 readonly SSH=(ssh -o BatchMode=yes -o ConnectTimeout=5 -o ServerAliveInterval=5
     -o ControlMaster=auto -o ControlPersist=30 -o "ControlPath=$SSH_SOCKET")
+readonly PAGES_PROGRAM=/usr/local/bin/standby-pages PAGES_SETTINGS=/etc/standby-pages.json
 readonly TIMER_STAMPS=/var/lib/systemd/timers TRIAL_DATABASE=picored_standby_trial
 readonly MARKER=.standby-marker APACHE_GUARD=/etc/apache2/conf-enabled/picored-standby.conf
 readonly MAX_CHECK_SECONDS=60 MAX_ANSWER_SECONDS=20 MAX_STOP_SECONDS=100 MAX_LISTED_LINKS=3

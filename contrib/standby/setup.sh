@@ -144,6 +144,7 @@ set_up() {
     send_file "$PROGRAM" 755 <"$PROGRAM"
     sed -e "s/^HERE=.*/HERE=$OTHER/" -e "s/^OTHER=.*/OTHER=$HERE/" "$CONFIG" | send_file "$CONFIG" "$(stat -L -c %a "$CONFIG")"
     on_other "$PROGRAM" check-server
+    [[ ! -e $PAGES_SETTINGS ]] || "$PAGES_PROGRAM" install-other
 
     if ! is_active; then
         try_check

@@ -52,6 +52,12 @@ ask_other() {
 # A takeover on a restored server is the operator's decision for its data, so a higher term wins even then.
 is_other_behind_copy() { ((other_term < $(copy_term) || (other_term == $(copy_term) && is_other_rolled_back))); }
 
+# Saved pages are served on the application's port, so they must follow each change of role. A failure stops no takeover.
+update_saved_pages() {
+    [[ ! -e $PAGES_SETTINGS ]] || timeout --foreground "$MAX_ANSWER_SECONDS" "$PAGES_PROGRAM" follow-role ||
+        warn "the saved pages do not follow this server's role: see \`standby-pages status\`"
+}
+
 # The time orders two takeovers that know nothing of each other. All others are ordered even if a clock is wrong.
 become_active() {
     local latest
@@ -59,6 +65,7 @@ become_active() {
     persist_state active $((latest + 1))
     rm -f "$STATE/replaced-in-dns" "$STATE"/restoring-* "$RUN"/{pause-until,findings,warnings,failing-since}
     touch "$RUN/took-over" "$ACTIVE_FLAG"
+    update_saved_pages
 }
 
 # The state comes first, so that nothing can start the application again. With a read-only disk it lasts only until the
@@ -72,6 +79,7 @@ become_standby() {
     mapfile -t jobs < <(timer_services)
     systemctl stop "${units[@]}" "${jobs[@]}"
     stop_stray_web_server
+    update_saved_pages
 }
 
 # Holds the lock $1 until the script ends. Further arguments are for flock.

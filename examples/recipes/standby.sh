@@ -24,6 +24,7 @@ readonly ACTIVE_FLAG=$RUN-active
 readonly SSH_SOCKET=$RUN/ssh.$$
 readonly SSH=(ssh -o BatchMode=yes -o ConnectTimeout=5 -o ServerAliveInterval=5
     -o ControlMaster=auto -o ControlPersist=30 -o "ControlPath=$SSH_SOCKET")
+readonly PAGES_PROGRAM=/usr/local/bin/standby-pages PAGES_SETTINGS=/etc/standby-pages.json
 readonly TIMER_STAMPS=/var/lib/systemd/timers TRIAL_DATABASE=picored_standby_trial
 readonly MARKER=.standby-marker APACHE_GUARD=/etc/apache2/conf-enabled/picored-standby.conf
 readonly MAX_CHECK_SECONDS=60 MAX_ANSWER_SECONDS=20 MAX_STOP_SECONDS=100 MAX_LISTED_LINKS=3
@@ -87,6 +88,8 @@ read_config() {
     for key in SITE APP HERE OTHER; do
         [[ ${!key:-} =~ ^[[:alnum:]][[:alnum:]@:._-]*$ ]] || fail "set $key in $CONFIG to one name or address"
     done
+    # With saved pages, the check of APP also passes on the standby.
+    [[ ! -e $PAGES_SETTINGS ]] || APP+=-primary
     CERTIFICATES=${CERTIFICATES:-}
     read_units
     read_directories
@@ -226,6 +229,12 @@ ask_other() {
 # A takeover on a restored server is the operator's decision for its data, so a higher term wins even then.
 is_other_behind_copy() { ((other_term < $(copy_term) || (other_term == $(copy_term) && is_other_rolled_back))); }
 
+# Saved pages are served on the application's port, so they must follow each change of role. A failure stops no takeover.
+update_saved_pages() {
+    [[ ! -e $PAGES_SETTINGS ]] || timeout --foreground "$MAX_ANSWER_SECONDS" "$PAGES_PROGRAM" follow-role ||
+        warn "the saved pages do not follow this server's role: see \`standby-pages status\`"
+}
+
 # The time orders two takeovers that know nothing of each other. All others are ordered even if a clock is wrong.
 become_active() {
     local latest
@@ -233,6 +242,7 @@ become_active() {
     persist_state active $((latest + 1))
     rm -f "$STATE/replaced-in-dns" "$STATE"/restoring-* "$RUN"/{pause-until,findings,warnings,failing-since}
     touch "$RUN/took-over" "$ACTIVE_FLAG"
+    update_saved_pages
 }
 
 # The state comes first, so that nothing can start the application again. With a read-only disk it lasts only until the
@@ -246,6 +256,7 @@ become_standby() {
     mapfile -t jobs < <(timer_services)
     systemctl stop "${units[@]}" "${jobs[@]}"
     stop_stray_web_server
+    update_saved_pages
 }
 
 # Holds the lock $1 until the script ends. Further arguments are for flock.
@@ -2193,6 +2204,7 @@ set_up() {
     send_file "$PROGRAM" 755 <"$PROGRAM"
     sed -e "s/^HERE=.*/HERE=$OTHER/" -e "s/^OTHER=.*/OTHER=$HERE/" "$CONFIG" | send_file "$CONFIG" "$(stat -L -c %a "$CONFIG")"
     on_other "$PROGRAM" check-server
+    [[ ! -e $PAGES_SETTINGS ]] || "$PAGES_PROGRAM" install-other
 
     if ! is_active; then
         try_check

@@ -170,7 +170,7 @@ impl Page<'_> {
             topic if self.topics.contains(&topic) => format!("[help\u{a0}{topic}{anchor}]"),
             _ if path.starts_with(RECIPES) && Path::new(&*path).is_file() => {
                 // A script would be longer than its page.
-                if Path::new(file).extension().is_none_or(|extension| extension != "sh") {
+                if Path::new(file).extension().is_none_or(|extension| extension != "sh" && extension != "py") {
                     self.recipe_files.insert(path.to_string());
                 }
                 format!("[help\u{a0}{}]", &path[RECIPES.len() + 1..])

@@ -1,0 +1,124 @@
+"""Finds URLs in pages, styles and sitemaps, and decides which of them the crawler may request."""
+
+import fnmatch
+import html
+import re
+from contextlib import suppress
+from html.parser import HTMLParser
+from urllib.parse import quote, unquote, urljoin, urlsplit
+
+from common import NAME
+
+MAX_URL_LENGTH = 1000
+MAX_ROBOTS_RULES = 2000
+MAX_CRAWL_DELAY = 30
+
+# Logins are useless on a copy, programs must get no outdated data, and a session in a URL would be shared by all visitors.
+SKIPPED_URLS = re.compile(
+    r"/(log_?in|log_?out|sign_?in|sign_?out|wp-login\.php|feed)/?(\?|$)|^/(wp-json|api/v\d+)/"
+    r"|[?&;](rest_route|feed|replytocom|_wpnonce|jsessionid|phpsessid)=",
+    re.IGNORECASE,
+)
+STYLE_URLS = re.compile(r"""(?:url\(\s{0,9}|@import\s{0,9}(?=["']))(?:"([^"]{1,999})"|'([^']{1,999})'|([^\s"')]{1,999}))""")
+SITEMAP_URLS = re.compile(r"<loc>\s*(?:<!\[CDATA\[)?([^<\]\s]+)")
+
+
+def local_url(site: str, base: str, link: str) -> str | None:
+    """The path and query that a browser would request for a link on the page `base`, unless it leaves the site."""
+    try:
+        parts = urlsplit(urljoin(urljoin(f"https://{site}/", base), link.strip()))
+    except ValueError:
+        return None
+    if parts.scheme not in ("http", "https") or parts.netloc.lower() not in (site, f"{site}:443"):
+        return None
+
+    url = quote(parts.path or "/", safe="%/:@!$&'()*+,;=[]|")
+    if parts.query:
+        url += "?" + quote(parts.query, safe="%/:@!$&()*+,;=[]|?{}^`")
+    return url if len(url) <= MAX_URL_LENGTH and not url.startswith("//") else None
+
+
+def style_links(text: str) -> list[str]:
+    return ["".join(groups) for groups in STYLE_URLS.findall(text)]
+
+
+def sitemap_links(text: str) -> list[str]:
+    return [html.unescape(link) for link in SITEMAP_URLS.findall(text)]
+
+
+class Document(HTMLParser):
+    """The links of an HTML page. Its assets are the files that a browser loads to show it."""
+
+    def __init__(self, text: str) -> None:
+        super().__init__()
+        self.base = ""
+        self.robots = ""
+        self.pages: list[str] = []
+        self.assets: list[str] = []
+        # The parser raises this for a malformed declaration, which a visitor's comment may contain.
+        with suppress(AssertionError):
+            self.feed(text)
+
+    def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
+        values = {name: value or "" for name, value in attrs}
+        target = values.get("href", "")
+        relations = set(values.get("rel", "").lower().split())
+        self.assets += style_links(values.get("style", ""))
+
+        if tag == "base":
+            self.base = target
+        elif tag == "meta" and values.get("name", "").lower() in ("robots", NAME):
+            self.robots += values.get("content", "").lower()
+        elif tag == "a" and "nofollow" not in relations:
+            self.pages.append(target)
+        elif tag == "link" and relations & {"stylesheet", "icon", "preload", "modulepreload"}:
+            self.assets.append(target)
+        elif tag in ("img", "script", "source"):
+            self.assets += [values.get("src", ""), values.get("data-src", "")]
+            self.assets += [choice.split()[0] for choice in values.get("srcset", "").split(",") if choice.strip()]
+
+    def handle_data(self, data: str) -> None:
+        if self.cdata_elem == "style":
+            self.assets += style_links(data)
+
+
+class Robots:
+    """The rules of a robots.txt, as in RFC 9309. Python's own parser ignores wildcards, and would save too much."""
+
+    def __init__(self, text: str) -> None:
+        self.sitemaps: list[str] = []
+        groups: dict[str, list[tuple[str, str]]] = {}
+        agents: set[str] = set()
+        has_rules = False
+        for line in text.splitlines():
+            key, _, value = line.partition("#")[0].partition(":")
+            key = key.strip().lower()
+            value = value.strip()
+            if key == "sitemap":
+                self.sitemaps.append(value)
+            elif key == "user-agent":
+                if has_rules:
+                    agents.clear()
+                has_rules = False
+                agents |= {value.lower()} & {NAME, "*"}
+            elif key in ("allow", "disallow", "crawl-delay"):
+                has_rules = True
+                for agent in agents:
+                    groups.setdefault(agent, []).append((key, value))
+
+        lines = groups.get(NAME, groups.get("*", []))
+        delays = [float(value) for key, value in lines if key == "crawl-delay" and re.fullmatch(r"\d+(\.\d+)?", value)]
+        self.delay = min(max(delays, default=0), MAX_CRAWL_DELAY)
+        self.rules = [(unquote(value), key == "allow") for key, value in lines if value and key != "crawl-delay"]
+        # A rule beyond the limit might forbid any page.
+        if len(self.rules) > MAX_ROBOTS_RULES:
+            self.rules = [("/", False)]
+
+    def allows(self, url: str) -> bool:
+        matches = [(0, True)]
+        for rule, is_allowed in self.rules:
+            pattern = rule.replace("[", "[[]").replace("?", "[?]")
+            pattern = pattern[:-1] if pattern.endswith("$") else pattern + "*"
+            if fnmatch.fnmatchcase(unquote(url), pattern):
+                matches.append((len(rule), is_allowed))
+        return max(matches)[1]

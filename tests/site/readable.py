@@ -1,0 +1,316 @@
+#!/usr/bin/env python3
+"""Follows docs/recipes/readable.md with a real application, and measures what visitors get in each event.
+
+Usage: PICORED=target/debug/picored tests/site/readable.py wordpress|gitea TRIAL...
+
+Each run sets up the standby, turns saved pages on, and runs the trials in the given order.
+"""
+
+import argparse
+import re
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from internet import Internet
+from machines import USER, Machine, network, report, wait_for
+from pages import sections
+from readable_sites import SECRET, TTL, Blog, Forge, ReadableSite, Visitor, ask
+from reader import served_certificate
+from standby import FORCE, PRINT, SET_UP, STATUS, TAKE_OVER, UNBLOCK, block, refuses
+from terminal import talk
+
+PAGE = sections("docs/recipes/readable.md")
+INSTALL, ON = PAGE["Turn it on"].blocks("sh")[0].replace("picored help ", PRINT).strip().rsplit("\n", 1)
+[CRAWL] = PAGE["What is saved"].blocks("sh")
+[OFF] = PAGE["Turn it off"].blocks("sh")
+CONFIRMED_ON = f"{ON} --no-special-rights"
+REVIEW = "systemctl start standby-pages-review"
+PROVIDER_LAG = 120
+TRACES = """
+    find /etc /run /var/lib /usr/local/bin -name '*standby-pages*' 2> /dev/null || true
+    grep -h standby-pages /etc/passwd /etc/group || true
+    cat /etc/standby.conf /etc/picored.toml /etc/picored.d/*
+"""
+# Shows a page in a frame, and prints what the browser has loaded for it.
+FRAME = """<iframe src="https://www.example.org%s" width=1000 height=2000 onload="
+    const page = this.contentDocument, styles = [...page.querySelectorAll('link[rel=stylesheet]')];
+    const pictures = [...page.images].filter(it => it.checkVisibility());
+    document.body.textContent = `${pictures.filter(it => it.naturalWidth).length} of ${pictures.length} pictures, `
+        + `${styles.filter(it => it.sheet?.cssRules.length).length} of ${styles.length} styles, `
+        + page.querySelector('p[role=status]').innerText"></iframe>"""
+
+
+def wait_until_well(site: ReadableSite) -> None:
+    site.internet.wait_for_record(site.active)
+    for server in site.reader.servers:
+        server.run("systemctl start standby-copy")
+    deadline = time.monotonic() + 180
+    while not site.active.succeeds(STATUS):
+        assert time.monotonic() < deadline, site.active.attempt("picored status").stdout
+        time.sleep(2)
+
+
+def wait_for_crawl(site: ReadableSite) -> None:
+    """Waits for the crawl that the recipe starts by itself."""
+    for _ in range(60):
+        status = site.standby.attempt("standby-pages status").stdout
+        if "saved:" in status and "is running" not in status:
+            return report(status)
+        time.sleep(5)
+    raise AssertionError(status)
+
+
+def set_up_standby(site: ReadableSite) -> None:
+    # The visitor of these trials writes instead.
+    site.writer.pause = 3600
+    site.active.run(SET_UP, USER)
+    site.reader.join()
+    wait_until_well(site)
+
+
+def turn_on(site: ReadableSite) -> None:
+    site.active.run(INSTALL, USER)
+    report("".join(talk(site.active.command(f"{ON} {site.flags}"), {"like any stranger's": "yes"})))
+    wait_for_crawl(site)
+    wait_until_well(site)
+    for url in site.private:
+        assert SECRET in ask(site.standby, f"GET {url}", site.login).text, f"the owner cannot read {url} at the standby"
+    assert not site.standby.succeeds(f"grep -r {SECRET} /var/lib/standby-pages")
+
+
+@contextmanager
+def measured(site: ReadableSite, event: str, extra_seconds: int = 15) -> Iterator[None]:
+    """Watches an event until no resolver has the standby's address any more."""
+    visitor = Visitor(site)
+    time.sleep(4)
+    yield
+    wait_for("the application answers", lambda: site.active.ipv4 in visitor.samples[-2].writes)
+    wait_for("the record stays", lambda: all(it.record == [site.active.ipv4] for it in visitor.samples[-TTL // 2 :]), 400)
+    visitor.stop()
+
+    reads, refused = visitor.score()
+    plain_reads, plain_refused = visitor.score_without_pages()
+    report(
+        f"{event}, over {2 * len(visitor.samples)} s: {reads:.1%} of reads served, writes refused for {refused:.0f} s; "
+        f"without saved pages {plain_reads:.1%} and {plain_refused:.0f} s"
+    )
+    verify_writes(site, visitor)
+    assert reads >= plain_reads - 0.001 and refused <= plain_refused + extra_seconds
+
+
+def verify_writes(site: ReadableSite, visitor: Visitor) -> None:
+    stored = site.comments()
+    assert visitor.acknowledged and visitor.acknowledged <= stored.keys(), visitor.acknowledged - stored.keys()
+    assert max(stored.values()) == 1, stored.most_common(3)
+    assert not visitor.leaks, visitor.leaks
+    report(f"0 of {len(visitor.acknowledged)} writes lost or doubled, and no private page shown")
+
+
+def restart(site: ReadableSite) -> None:
+    with measured(site, "a restart of 10 s"):
+        site.active.run(f"systemctl stop {site.service}; sleep 10; systemctl start {site.service}")
+
+
+def reboot(site: ReadableSite) -> None:
+    with measured(site, "a reboot of 60 s"):
+        site.active.run(f"systemctl stop picored {site.service} {site.database.unit}")
+        site.power_off(site.active)
+        time.sleep(60)
+        site.power_on(site.active)
+
+
+def switchover(site: ReadableSite) -> None:
+    with measured(site, "a switchover"):
+        site.take_over()
+    site.active.run("test ! -e /var/lib/standby-pages/pages")
+    wait_for_crawl(site)
+    wait_until_well(site)
+
+
+def split(site: ReadableSite) -> None:
+    with measured(site, "a split of 2 minutes", extra_seconds=120):
+        site.active.run(block(f"ip saddr {site.standby.ipv4}"))
+        time.sleep(120)
+        site.active.run(UNBLOCK)
+
+
+def hang(site: ReadableSite) -> None:
+    site.active.run(f"systemctl kill --signal STOP {site.service}")
+    site.internet.wait_for_record(site.standby)
+    assert ask(site.standby, "GET /").way() == "saved"
+    assert site.comment(site.standby, "refused").status == 503
+    site.active.run(f"systemctl kill --signal CONT {site.service}")
+    wait_until_well(site)
+    report("a hanging application led to saved pages")
+
+
+def browse(site: ReadableSite) -> None:
+    computer = site.reader.computer
+    computer.write("/root/frame.html", FRAME % next(iter(site.public)))
+    flags = "--headless --no-sandbox --disable-dev-shm-usage --ignore-certificate-errors --user-data-dir=browser"
+    flags += " --disable-web-security --disable-site-isolation-trials --virtual-time-budget=20000"
+    shown = computer.run(f"timeout 100 chromium {flags} --dump-dom frame.html 2> /dev/null")
+    found = re.search(r">([1-9]\d*) of \1 pictures, ([1-9]\d*) of \2 styles, This is a saved copy", shown)
+    assert found, shown
+    report(f"Chromium shows a saved page with its {found[1]} pictures and {found[2]} style sheets")
+
+
+def death(site: ReadableSite) -> None:
+    site.power_off(site.active)
+    visitor = Visitor(site)
+    end = time.monotonic() + 600
+    site.internet.wait_for_record(site.standby)
+    assert "This is a saved copy" in (site.internet.visit(site.standby) or "")
+    browse(site)
+    time.sleep(end - time.monotonic())
+    visitor.stop()
+
+    reads = visitor.score()[0]
+    report(
+        f"a death of 10 minutes: {reads:.1%} of reads served, {visitor.score(PROVIDER_LAG)[0]:.1%} with a lag of "
+        f"{PROVIDER_LAG} s, and {visitor.score_without_pages()[0]:.1%} with a fixed record"
+    )
+    assert reads >= 0.9 and not visitor.acknowledged and not visitor.leaks
+    site.power_on(site.active)
+    site.internet.wait_for_record(site.active)
+
+
+def outage(site: ReadableSite) -> None:
+    """After a forced takeover, the old server returns with its application still running."""
+    old = site.active
+    site.standby.run("standby copy")
+    old.run(f"{REVIEW}; systemctl stop standby-copy.timer")
+    old.unplug()
+    site.take_over(FORCE)
+    site.internet.wait_for_record(site.active)
+
+    old.plug_in()
+    for _ in range(40):
+        assert site.internet.record() == [site.active.ipv4], "the old server is back in DNS"
+        time.sleep(1)
+    old.run("systemctl start standby-copy.timer")
+    wait_until_well(site)
+    report("the old server stayed out of DNS after a forced takeover")
+
+
+def way_back(site: ReadableSite) -> None:
+    drop_in = f"/run/systemd/system/{site.service}.service.d/broken.conf"
+    site.standby.write(drop_in, "[Service]\nRestart=no\nExecStartPre=false\n")
+    site.standby.run("systemctl daemon-reload")
+    visitor = Visitor(site)
+    refuses(site.standby, TAKE_OVER, f"runs on {site.active.ipv4} again")
+    site.standby.run(f"rm {drop_in}; systemctl daemon-reload")
+    wait_until_well(site)
+    wait_for("the standby passes writes on", lambda: site.standby.ipv4 in visitor.samples[-2].writes)
+    visitor.stop()
+    verify_writes(site, visitor)
+
+
+def renewal(site: ReadableSite) -> None:
+    old = served_certificate(site.active)
+    site.active.run("systemctl start certbot.service")
+    site.standby.run(f"standby copy; {REVIEW}")
+    wait_for("both serve a new one", lambda: old != served_certificate(site.active) == served_certificate(site.standby), 20)
+    report("a renewed certificate reached the standby")
+
+
+def replacement(site: ReadableSite) -> None:
+    assert "saved pages" not in site.active.run(SET_UP, USER)
+    site.standby.run("""
+        standby-pages uninstall
+        systemctl disable --now picored standby-copy.timer standby-copy
+        rm -r /etc/picored* /etc/standby.conf /var/lib/{picored,standby} /run/standby /usr/local/bin/{standby*,picored}
+    """)
+    site.active.run(SET_UP, USER)
+    site.reader.join()
+    wait_until_well(site)
+    assert ask(site.standby, "GET /").way() == "passed"
+    report("`standby set-up` turned saved pages on for a replaced server")
+
+
+def standby_reboot(site: ReadableSite) -> None:
+    site.active.run(f"systemctl stop {site.service}")
+    site.power_off(site.standby)
+    site.power_on(site.standby)
+    wait_for("the pages are back", lambda: ask(site.standby, "GET /").way() == "saved", 30)
+    site.active.run(f"systemctl start {site.service}")
+    wait_until_well(site)
+    report("the saved pages survived a power cut")
+
+
+def wait_for_reason(server: Machine, reason: str) -> None:
+    wait_for(f"picored says `{reason}`", lambda: reason in server.attempt("picored status --json").stdout, 20)
+
+
+def alerts(site: ReadableSite) -> None:
+    site.active.run(CRAWL, USER)
+    site.standby.run(f"""
+        cd /var/lib/standby-pages
+        touch --date yesterday standby-since
+        aged=$(jq '.oldest_check -= 5 * 3600' crawl/report.json); echo "$aged" > crawl/report.json
+        {REVIEW}
+    """)
+    wait_for_reason(site.active, "hours old. Run `standby-pages crawl`")
+    site.standby.run(f"{block('tcp sport 443')}; rm /var/lib/standby-pages/pages/*; {REVIEW}; {UNBLOCK}")
+    wait_for_reason(site.active, "no pages are saved")
+
+    site.active.write("/etc/nginx/snippets/office.conf", "allow 203.0.113.0/28;\n")
+    site.active.run(REVIEW)
+    site.standby.run(f'{REVIEW}; test -z "$(ls /var/lib/standby-pages/pages)"')
+    wait_for_reason(site.standby, "office.conf:1 trusts")
+    assert ask(site.standby, "GET /").status == 503
+    refuses(site.active, CONFIRMED_ON, "office.conf:1 trusts")
+    site.active.run(f"sudo rm /etc/nginx/snippets/office.conf; {CONFIRMED_ON}", USER)
+    wait_until_well(site)
+    report("old pages, missing pages and a new allow list were reported")
+
+
+def mistakes(site: ReadableSite) -> None:
+    """Runs while saved pages are off."""
+    for server in site.reader.servers:
+        server.run(INSTALL, USER)
+    refuses(site.standby, CONFIRMED_ON, "on the active server")
+    refuses(site.active, ON, "add --no-special-rights")
+    refuses(site.active, CRAWL, "saved pages are off")
+    for line, reason in [("priority = 2", "remove `priority`"), ('check.http = "http://127.0.0.1/"', "plain HTTPS check")]:
+        site.standby.write("/etc/picored.d/mistake.toml", f'[[app]]\nname = "www"\n{line}\n')
+        refuses(site.active, CONFIRMED_ON, reason)
+    site.standby.run("rm /etc/picored.d/mistake.toml")
+    refuses(site.active, f"{CONFIRMED_ON} --port 8099", "web server", "off on both servers")
+    site.active.run("rm /usr/local/bin/standby-pages")
+
+
+EVENTS = [restart, reboot, switchover, split, hang, death, outage]
+CHANGES = [way_back, renewal, replacement, standby_reboot, alerts]
+TRIALS = {it.__name__: it for it in EVENTS + CHANGES}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("application", choices=["wordpress", "gitea"])
+    parser.add_argument("trials", nargs="+", choices=["mistakes", *TRIALS])
+    arguments = parser.parse_args()
+
+    with network() as lan:
+        site = Blog(Internet(lan)) if arguments.application == "wordpress" else Forge(Internet(lan))
+        set_up_standby(site)
+        before = [server.run(TRACES) for server in site.reader.servers]
+        if "mistakes" in arguments.trials:
+            mistakes(site)
+            assert [server.run(TRACES) for server in site.reader.servers] == before
+
+        turn_on(site)
+        for name in arguments.trials:
+            if name in TRIALS:
+                TRIALS[name](site)
+
+        site.standby.run(OFF, USER)
+        after = [server.run(TRACES) for server in site.reader.servers]
+        assert after == before, after
+        wait_until_well(site)
+        report("`off` left no trace")
+
+
+if __name__ == "__main__":
+    main()

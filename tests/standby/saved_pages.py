@@ -1,0 +1,355 @@
+#!/usr/bin/env python3
+"""Tests what standby-pages saves and serves, with the real nginx in front of a small site. Needs root.
+
+Usage: tests/standby/saved_pages.py [--script FILE] [TEST...]
+
+The standby is 127.0.0.1, and the active server is 127.0.0.2. tests/site/readable.py tests the setup, with real applications.
+"""
+
+import argparse
+import gzip
+import http.client
+import os
+import ssl
+import subprocess
+import sys
+import threading
+import time
+import tomllib
+import types
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from typing import Any
+
+from hosts import empty, enter_namespaces
+
+SITE = "www.example.org"
+EXPECTED_BODY = 'costs $5; "ok" \\ }'
+script: Any = types.ModuleType("standby_pages")
+TESTS: dict[str, Callable[[], None]] = {}
+
+
+@dataclass
+class Page:
+    """With the status 0, the site closes the connection instead of answering."""
+
+    body: str = ""
+    status: int = 200
+    headers: dict[str, str] = field(default_factory=dict)
+    seconds: float = 0
+
+
+pages: dict[str, Page] = {}
+# The request line, the headers and the size of the body.
+requests: list[tuple[str, dict[str, str], int]] = []
+tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+
+
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self) -> None:
+        size = len(self.rfile.read(int(self.headers.get("Content-Length", 0))))
+        requests.append((f"{self.command} {self.path}", dict(self.headers), size))
+        page = Page("private") if "Cookie" in self.headers else pages.get(self.path, Page(status=404))
+        time.sleep(page.seconds)
+        if not page.status:
+            return
+        if self.headers.get("If-None-Match", "none") == page.headers.get("ETag"):
+            page = Page(status=304)
+
+        self.send_response_only(page.status)
+        for name, value in ({"Content-Type": "text/html", "Content-Length": str(len(page.body))} | page.headers).items():
+            self.send_header(name, value)
+        self.end_headers()
+        self.wfile.write(page.body.encode("latin-1"))
+
+    do_POST = do_PUT = do_GET
+
+
+class Server(ThreadingHTTPServer):
+    def handle_error(self, *_: object) -> None:
+        """Several tests make a client hang up."""
+
+
+def ask(line: str, headers: dict[str, str] | None = None, body: str | None = None, is_https: bool = True) -> Page:
+    connection = http.client.HTTPConnection("127.0.0.1", timeout=15)
+    if is_https:
+        context = ssl.create_default_context(cafile="site.crt")
+        context.check_hostname = False
+        connection = http.client.HTTPSConnection("127.0.0.1", context=context, timeout=15)
+    method, url = line.split()
+    connection.request(method, url, body, {"Host": SITE, **(headers or {})})
+    response = connection.getresponse()
+    return Page(response.read().decode("latin-1"), response.status, dict(response.headers))
+
+
+def saved(url: str) -> Page:
+    return ask(f"GET {url}", {"Standby-Pages": "passed"})
+
+
+def saved_urls() -> set[str]:
+    return {url for url in pages if saved(url).status != 503}
+
+
+def requested() -> list[str]:
+    return [line for line, headers, _ in requests if headers["Standby-Pages"] != "probe"]
+
+
+def is_unavailable(page: Page) -> bool:
+    return page.status == 503 and "Retry-After" in page.headers
+
+
+def site(max_urls: int = 100) -> Any:
+    return script.Site(SITE, "127.0.0.2", os.path.abspath("site.crt"), max_urls)
+
+
+def crawl(seconds: float = 60, max_urls: int = 100) -> Any:
+    requests.clear()
+    return script.crawl_site(site(max_urls), seconds)
+
+
+def publish(linked: dict[str, Page]) -> None:
+    pages.update(linked)
+    pages["/"] = Page("<head></head><body>" + "".join(f'<a href="{url}">' for url in linked))
+
+
+def test(function: Callable[[], None]) -> None:
+    TESTS[function.__name__] = function
+
+
+@test
+def saved_answers_keep_their_type_and_security_headers_but_no_cookie() -> None:
+    kept = {"Content-Type": "text/plain", "Content-Security-Policy": "sandbox", "X-Content-Type-Options": "nosniff"}
+    raw = Page("<script>", headers=kept | {"Set-Cookie": "session=1", "Cache-Control": "max-age=999"})
+    publish({"/raw.html": raw, "/admin": Page("private", 302, {"Location": "/login"})})
+    crawl()
+
+    page = saved("/raw.html?utm_source=a&fbclid=b")
+    assert page.body == "<script>" and kept.items() <= page.headers.items(), page
+    assert "Set-Cookie" not in page.headers and page.headers["Cache-Control"] == "no-store"
+    assert "This is a saved copy" in saved("/").body.partition("<a ")[0]
+    page = saved("/admin")
+    assert (page.status, page.headers["Location"], page.body) == (302, "/login", "")
+
+
+@test
+def answers_to_visitors_are_never_saved() -> None:
+    crawl()
+    for url in ["/", "/draft"]:
+        assert ask(f"GET {url}", {"Cookie": "session=1", "Saved-Url": url}).body == "private"
+        assert "private" not in saved(url).body
+
+
+@test
+def crawl_follows_sitemaps_and_assets() -> None:
+    picture = Page("x" * 300_000, headers={"Content-Type": "image/png"})
+    pages["/robots.txt"] = Page(f"Sitemap: https://{SITE}/index.xml")
+    pages["/index.xml"] = Page("<sitemapindex><loc>/posts.gz</loc>")
+    pages["/posts.gz"] = Page(gzip.compress("<urlset><loc>/café?a&amp;b</loc>".encode()).decode("latin-1"))
+    expected = {
+        "/caf%C3%A9?a&b": Page('<link rel=stylesheet href="s/a.css"><img srcset="/1.png 2x"><style>p{x:url(2.png)}</style>'),
+        "/s/a.css": Page("p { background: url('3.png#x') }", headers={"Content-Type": "text/css"}),
+        **dict.fromkeys(["/1.png", "/2.png", "/s/3.png"], picture),
+    }
+    pages.update(expected)
+    crawl()
+    assert saved_urls() == {"/", *expected}
+    assert saved("/1.png").body == picture.body
+
+
+@test
+def crawl_requests_nothing_forbidden() -> None:
+    pages["/robots.txt"] = Page("User-agent: x\nDisallow: /\nUser-agent: *\nDisallow: /*?edit\nDisallow: /a\nAllow: /a/b$")
+    publish(dict.fromkeys(["/p?edit=no", "/a/b", "/a/b/no", "/no/login", "https://example.net/no"], Page("text")))
+    pages["/"].body += '<a rel="nofollow" href="/no">'
+    crawl()
+    assert "GET /a/b" in requested() and not [line for line in requested() if "no" in line], requested()
+
+
+@test
+def crawl_saves_only_complete_public_pages() -> None:
+    publish({
+        "/forbidden": Page("text", 403),
+        "/events": Page("text", headers={"Content-Type": "text/calendar"}),
+        "/meta": Page("<meta name=robots content=noarchive>"),
+        "/header": Page("text", headers={"X-Robots-Tag": "noarchive"}),
+        "/large": Page("x" * (script.MAX_FILE_BYTES + 1)),
+        "/cut": Page("text", headers={"Content-Length": "99"}),
+        "/broken": Page("text", 500),
+        "/last": Page("<![nonsense]>"),
+    })
+    crawl()
+    assert saved_urls() == {"/", "/last"}
+
+
+@test
+def crawl_is_paced_and_bounded() -> None:
+    pages["/robots.txt"] = Page("User-agent: standby-pages\nCrawl-delay: 0.2\nSitemap: /none")
+    publish({f"/{number}": Page("text") for number in range(9)})
+    began = time.monotonic()
+    assert crawl(max_urls=4).limit == "4 URLs" and time.monotonic() - began > 0.8
+    assert len(saved_urls()) == 4
+
+
+@test
+def withdrawn_pages_are_dropped_first() -> None:
+    picture = Page("png", headers={"Content-Type": "image/png", "ETag": "1"})
+    publish({"/draft": Page("<img src=/draft.png>"), "/locked": Page("private"), "/logo": picture})
+    pages["/draft.png"] = picture
+    assert crawl().urls == 5
+
+    publish({"/new": Page("text"), "/draft": Page(status=404), "/locked": Page("Password:"), "/logo": picture})
+    crawl()
+    assert requested().index("GET /draft") < requested().index("GET /new")
+    assert saved_urls() == {"/", "/new", "/locked", "/logo"} and "private" not in saved("/locked").body
+
+    pages["/"] = Page(status=302, headers={"Location": "/login"})
+    assert crawl().failure == "the home page is not public" and not saved_urls()
+
+
+@test
+def crawl_that_ends_early_drops_nothing() -> None:
+    publish({"/a": Page("text"), "/b": Page("text")})
+    oldest = crawl().ended
+    assert crawl(seconds=0).limit == "time"
+    for status in [0, 429, 503]:
+        pages.update(dict.fromkeys(pages, Page(status=status)))
+        report = crawl()
+        assert report.failure and report.oldest_check < oldest
+        assert saved_urls() == {"/", "/a", "/b"}
+
+
+@test
+def slow_requests_and_uploads_are_passed_on_unchanged() -> None:
+    publish({"/export": Page("old")})
+    crawl()
+    pages["/export"] = Page("new", seconds=2.5)
+    assert ask("GET /export").body == "new"
+
+    url = "/a%2Fb//c?d=%26"
+    pages[url] = Page(status=201, headers={"Set-Cookie": "a=1"})
+    assert ask(f"PUT {url}", {"X-Forwarded-For": "10.0.0.1", "Host": "localhost"}, "x" * 5_000_000).headers["Set-Cookie"]
+    _, headers, size = requests[-1]
+    assert (headers["X-Forwarded-For"], headers["Host"], size) == ("127.0.0.1", SITE, 5_000_000)
+    assert ask("GET /nothing").status == 404
+
+
+@test
+def write_that_may_have_arrived_is_not_repeated() -> None:
+    pages["/order"] = Page(status=0)
+    page = ask("PUT /order", body="1")
+    assert page.status == 502 and "Retry-After" not in page.headers
+    assert requested() == ["PUT /order"]
+
+
+@test
+def failing_application_leads_to_saved_pages_but_still_gets_requests() -> None:
+    crawl()
+    pages["/"] = pages["/health"] = Page("no database", 500)
+    assert ask("GET /").headers["Standby-Pages"] == "saved"
+    assert ask("POST /", body="1").body == "no database"
+
+
+@test
+def hanging_application_leads_to_saved_pages() -> None:
+    crawl()
+    pages["/"] = pages["/health"] = Page(seconds=60)
+    assert ask("GET /").headers["Standby-Pages"] == "saved"
+    assert is_unavailable(ask("POST /", body="1")) and "POST /" not in requested()
+
+
+@test
+def stranger_at_the_address_gets_no_request() -> None:
+    crawl()
+    tls.load_cert_chain("stranger.crt", "stranger.key")
+    assert crawl().failure
+    assert ask("GET /", {"Cookie": "session=1"}).headers["Standby-Pages"] == "saved"
+    for line in ["GET /nothing", "GET /a.png", "POST /", "PROPFIND /", "DELETE /"]:
+        assert is_unavailable(ask(line)), line
+    for headers in [{"Authorization": "token 1"}, {"Host": "shop.example.org"}]:
+        assert is_unavailable(ask("GET /", headers)), headers
+    assert not requests
+
+
+@test
+def only_the_published_check_passes_and_only_with_pages() -> None:
+    assert is_unavailable(ask("GET /health", {"Standby-Pages": "check"}))
+    crawl()
+    assert ask("GET /health", {"Standby-Pages": "check"}).body == EXPECTED_BODY
+    for purpose in ["primary", "crawl"]:
+        assert is_unavailable(ask("GET /", {"Standby-Pages": purpose}))
+
+
+@test
+def port_80_passes_only_acme_challenges() -> None:
+    url = "/.well-known/acme-challenge/a-b_c"
+    pages[url] = Page("proof")
+    assert ask(f"GET {url}", {"Cookie": "session=1"}, is_https=False).body == "proof"
+    assert ask("GET /a?b", is_https=False).headers["Location"] == f"https://{SITE}/a?b"
+
+
+@test
+def allow_lists_are_recognised() -> None:
+    for line in ["location /a { allow 203.0.113.0/24; }", "Require ip ::1 203.0.113", "@out not remote_ip 203.0.113.2"]:
+        assert script.grants_rights(line, "203.0.113.2"), line
+    for line in ["allow 203.0.113.20;", "allow 0.0.0.0/0;", "allow ::1; deny 203.0.113.2;", "server 203.0.113.2:80;"]:
+        assert not script.grants_rights(line, "203.0.113.2"), line
+
+
+@test
+def primary_check_is_the_operators_own() -> None:
+    check = {"http": "https://127.0.0.1/", "expect_body": EXPECTED_BODY, "auth": [{"user": "a"}], "headers": {"Host": SITE}}
+    _, primary, _ = tomllib.loads(script.drop_in_text({"name": "www", "timeout": "9s", "check": check}, 1))["app"]
+    assert primary["check"]["headers"].pop("Standby-Pages") == "primary"
+    assert primary == {"name": "www-primary", "timeout": "9s", "check": check}
+
+
+def start_servers() -> None:
+    prepare = f"""
+        mount -t tmpfs none /var/lib
+        mount -t tmpfs none /run
+        ip link set lo up
+        mkdir -p {script.PAGES} {script.CRAWL} {script.RUN}
+        for name in site stranger; do
+            openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout $name.key -out $name.crt \\
+                -subj /CN=$name -addext subjectAltName=DNS:{SITE} 2> /dev/null
+        done
+    """
+    subprocess.run(["sh", "-ec", prepare], check=True)
+    for port in (80, 443):
+        server = Server(("127.0.0.2", port), Handler)
+        if port == 443:
+            server.socket = tls.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+
+    check = script.Check("/health", 2, 200, EXPECTED_BODY)
+    config = script.nginx_config(site(), check, 443, (Path("site.crt").resolve(), Path("site.key").resolve()))
+    script.NGINX_CONFIG.write_text(config.replace("user standby-pages", "user root").replace("listen *", "listen 127.0.0.1"))
+    subprocess.run(["/usr/sbin/nginx", "-e", "stderr", "-c", script.NGINX_CONFIG], check=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--script", type=Path, default=Path(__file__).parents[2] / "examples/recipes/standby-pages.py")
+    parser.add_argument("tests", nargs="*", choices=["all", *TESTS], default="all", metavar="TEST")
+    arguments = parser.parse_args()
+    # An import would leave a __pycache__ among the recipes.
+    sys.modules[script.__name__] = script
+    exec(compile(arguments.script.read_text(), arguments.script, "exec"), vars(script))
+    script.MIN_PAUSE_SECONDS = script.RETRY_SECONDS = script.MIN_FREE_BYTES = 0
+
+    os.chdir(enter_namespaces())
+    start_servers()
+    for name in TESTS if "all" in arguments.tests else arguments.tests:
+        empty(script.PAGES, script.CRAWL, script.RUN / "probe")
+        tls.load_cert_chain("site.crt", "site.key")
+        pages.clear()
+        requests.clear()
+        publish({})
+        TESTS[name]()
+        print("ok", name, flush=True)
+
+
+if __name__ == "__main__":
+    main()
