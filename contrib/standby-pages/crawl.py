@@ -1,5 +1,6 @@
 """The crawl, which runs on the standby as an unprivileged user."""
 
+import random
 import shutil
 import time
 from collections import deque
@@ -7,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 
 from answers import REDIRECTS, Answer, Client, gunzip
-from common import HOME_LINK, LIST_WEB_SERVER, PAGES, Failure, Report, Site, read_report, write_report
+from common import HEADER, HOME_LINK, LIST_WEB_SERVER, PAGES, Failure, Report, Site, read_report, write_report
 from links import SKIPPED_URLS, Document, Robots, local_url, sitemap_links, style_links
 from store import Entry, Store, cache_file
 
@@ -19,7 +20,7 @@ MIN_FREE_BYTES = 500_000_000
 MAX_SITEMAPS = 50
 MAX_REDIRECTS = 5
 MAX_FAILURES = 10
-MAX_DELIVERY_TESTS = 30
+MAX_DELIVERY_TESTS = 200
 MIN_PAUSE_SECONDS = 0.1
 RETRY_SECONDS = 5.0
 # The last one is WordPress's, if it has no permalinks.
@@ -221,20 +222,26 @@ class Crawler:
 
 def find_delivery_problem(site: Site, store: Store) -> str:
     """A web server in front may rewrite a path, or look for a file in the standby's outdated directories."""
-    samples: dict[tuple[str, ...], str] = {}
-    for url in sorted(store.entries, key=len):
-        path = PurePosixPath(url.partition("?")[0])
-        samples.setdefault((*path.parent.parts[:2], path.suffix), url)
-
     client = Client(site, "127.0.0.1", "passed")
-    for url in list(samples.values())[:MAX_DELIVERY_TESTS]:
+    delivered_kinds = set()
+    tests = 0
+    for url in random.sample(list(store.entries), len(store.entries)):
+        path = PurePosixPath(url.partition("?")[0])
+        kind = (path.parent.parts[:2], path.suffix)
+        if kind in delivered_kinds or tests == MAX_DELIVERY_TESTS:
+            continue
+
+        tests += 1
         time.sleep(MIN_PAUSE_SECONDS)
         try:
-            status = client.get(url, {}).status
+            answer = client.get(url, {})
         except Failure as failure:
             return f"the standby does not serve HTTPS ({failure}). Check its web server"
-        if status >= 400 and status != 429:
-            return f"the standby's web server answers {url[:50]} with {status}. {LIST_WEB_SERVER}"
+        if answer.status >= 400 and answer.status != 429:
+            return f"the standby's web server answers {url[:50]} with {answer.status}. {LIST_WEB_SERVER}"
+        # If the web server has sent an old upload from its own disk, it may still lack a newer one.
+        if HEADER in answer.headers:
+            delivered_kinds.add(kind)
     return ""
 
 

@@ -19,7 +19,7 @@ from role import CRAWL_UNIT, SETTINGS, Settings, describe_server, follow_role, r
 DEFAULT_MAX_URLS = 2000
 QUESTION = """The standby saves what the site shows to its address, and passes visitors on from that address.
 If the site trusts either server's address, everybody gets those rights. The web server's config shows no such rule,
-but there may be one in an .htaccess file, the application, a plugin or a firewall.
+but there may be one in an .htaccess file, the application, a plugin, a firewall or a VPN.
 Does {site} treat both servers' addresses like any stranger's? [yes/no]: """
 
 

@@ -113,6 +113,8 @@ def update_proxy(config: Config, settings: Settings, app: Table) -> None:
         text += f"# A renewal changes this line, which causes a reload: {certificate[0].stat().st_mtime}\n"
     has_changed |= write_file(NGINX_CONFIG, text)
     if not succeeds("systemctl", "reload-or-restart" if has_changed else "start", PROXY_UNIT):
+        # Otherwise the next run would see no change, and leave nginx with its old certificate.
+        NGINX_CONFIG.unlink()
         raise Failure(f"nginx does not start on port {settings.port}: see `journalctl -u {NAME}`")
 
 

@@ -17,6 +17,7 @@ import ipaddress
 import json
 import math
 import os
+import random
 import re
 import shlex
 import shutil
@@ -445,7 +446,7 @@ MIN_FREE_BYTES = 500_000_000
 MAX_SITEMAPS = 50
 MAX_REDIRECTS = 5
 MAX_FAILURES = 10
-MAX_DELIVERY_TESTS = 30
+MAX_DELIVERY_TESTS = 200
 MIN_PAUSE_SECONDS = 0.1
 RETRY_SECONDS = 5.0
 # The last one is WordPress's, if it has no permalinks.
@@ -647,20 +648,26 @@ class Crawler:
 
 def find_delivery_problem(site: Site, store: Store) -> str:
     """A web server in front may rewrite a path, or look for a file in the standby's outdated directories."""
-    samples: dict[tuple[str, ...], str] = {}
-    for url in sorted(store.entries, key=len):
-        path = PurePosixPath(url.partition("?")[0])
-        samples.setdefault((*path.parent.parts[:2], path.suffix), url)
-
     client = Client(site, "127.0.0.1", "passed")
-    for url in list(samples.values())[:MAX_DELIVERY_TESTS]:
+    delivered_kinds = set()
+    tests = 0
+    for url in random.sample(list(store.entries), len(store.entries)):
+        path = PurePosixPath(url.partition("?")[0])
+        kind = (path.parent.parts[:2], path.suffix)
+        if kind in delivered_kinds or tests == MAX_DELIVERY_TESTS:
+            continue
+
+        tests += 1
         time.sleep(MIN_PAUSE_SECONDS)
         try:
-            status = client.get(url, {}).status
+            answer = client.get(url, {})
         except Failure as failure:
             return f"the standby does not serve HTTPS ({failure}). Check its web server"
-        if status >= 400 and status != 429:
-            return f"the standby's web server answers {url[:50]} with {status}. {LIST_WEB_SERVER}"
+        if answer.status >= 400 and answer.status != 429:
+            return f"the standby's web server answers {url[:50]} with {answer.status}. {LIST_WEB_SERVER}"
+        # If the web server has sent an old upload from its own disk, it may still lack a newer one.
+        if HEADER in answer.headers:
+            delivered_kinds.add(kind)
     return ""
 
 
@@ -1299,6 +1306,8 @@ def update_proxy(config: Config, settings: Settings, app: Table) -> None:
         text += f"# A renewal changes this line, which causes a reload: {certificate[0].stat().st_mtime}\n"
     has_changed |= write_file(NGINX_CONFIG, text)
     if not succeeds("systemctl", "reload-or-restart" if has_changed else "start", PROXY_UNIT):
+        # Otherwise the next run would see no change, and leave nginx with its old certificate.
+        NGINX_CONFIG.unlink()
         raise Failure(f"nginx does not start on port {settings.port}: see `journalctl -u {NAME}`")
 
 
@@ -1554,7 +1563,7 @@ def uninstall(config: Config) -> None:
 DEFAULT_MAX_URLS = 2000
 QUESTION = """The standby saves what the site shows to its address, and passes visitors on from that address.
 If the site trusts either server's address, everybody gets those rights. The web server's config shows no such rule,
-but there may be one in an .htaccess file, the application, a plugin or a firewall.
+but there may be one in an .htaccess file, the application, a plugin, a firewall or a VPN.
 Does {site} treat both servers' addresses like any stranger's? [yes/no]: """
 
 

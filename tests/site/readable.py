@@ -12,6 +12,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from browser import evaluate
 from internet import Internet
 from machines import USER, Machine, network, report, wait_for
 from pages import sections
@@ -19,6 +20,7 @@ from readable_sites import SECRET, TTL, Blog, Forge, ReadableSite, Visitor, ask
 from reader import served_certificate
 from standby import FORCE, PRINT, SET_UP, STATUS, TAKE_OVER, UNBLOCK, block, refuses
 from terminal import talk
+from writers import PORT
 
 PAGE = sections("docs/recipes/readable.md")
 INSTALL, ON = PAGE["Turn it on"].blocks("sh")[0].replace("picored help ", PRINT).strip().rsplit("\n", 1)
@@ -32,13 +34,18 @@ TRACES = """
     grep -h standby-pages /etc/passwd /etc/group || true
     cat /etc/standby.conf /etc/picored.toml /etc/picored.d/*
 """
-# Shows a page in a frame, and prints what the browser has loaded for it.
-FRAME = """<iframe src="https://www.example.org%s" width=1000 height=2000 onload="
-    const page = this.contentDocument, styles = [...page.querySelectorAll('link[rel=stylesheet]')];
-    const pictures = [...page.images].filter(it => it.checkVisibility());
-    document.body.textContent = `${pictures.filter(it => it.naturalWidth).length} of ${pictures.length} pictures, `
-        + `${styles.filter(it => it.sheet?.cssRules.length).length} of ${styles.length} styles, `
-        + page.querySelector('p[role=status]').innerText"></iframe>"""
+CADDYFILE = f"""www.example.org {{
+    tls /etc/letsencrypt/live/www.example.org/fullchain.pem /etc/letsencrypt/live/www.example.org/privkey.pem
+    reverse_proxy 127.0.0.1:{PORT}
+}}
+"""
+LOADED_FILES = """{
+    const styles = [...document.querySelectorAll('link[rel=stylesheet]')];
+    const pictures = [...document.images].filter(it => it.checkVisibility());
+    return `${pictures.filter(it => it.naturalWidth).length} of ${pictures.length} pictures, `
+        + `${styles.filter(it => it.sheet?.cssRules.length).length} of ${styles.length} style sheets, and: `
+        + document.elementFromPoint(100, innerHeight - 20).innerText;
+}"""
 
 
 def wait_until_well(site: ReadableSite) -> None:
@@ -64,6 +71,8 @@ def wait_for_crawl(site: ReadableSite) -> None:
 def set_up_standby(site: ReadableSite) -> None:
     # The visitor of these trials writes instead.
     site.writer.pause = 3600
+    # On a busy machine, WordPress would fail its check by chance.
+    site.active.write("/etc/picored.d/patient.toml", '[[app]]\nname = "www"\ntimeout = "6s"\nretry_interval = "2s"\n')
     site.active.run(SET_UP, USER)
     site.reader.join()
     wait_until_well(site)
@@ -74,6 +83,8 @@ def turn_on(site: ReadableSite) -> None:
     report("".join(talk(site.active.command(f"{ON} {site.flags}"), {"like any stranger's": "yes"})))
     wait_for_crawl(site)
     wait_until_well(site)
+    for url, words in site.public.items():
+        assert words in ask(site.standby, f"GET {url}", {"Standby-Pages": "passed"}).text, f"{url} is not saved"
     for url in site.private:
         assert SECRET in ask(site.standby, f"GET {url}", site.login).text, f"the owner cannot read {url} at the standby"
     assert not site.standby.succeeds(f"grep -r {SECRET} /var/lib/standby-pages")
@@ -146,14 +157,9 @@ def hang(site: ReadableSite) -> None:
 
 
 def browse(site: ReadableSite) -> None:
-    computer = site.reader.computer
-    computer.write("/root/frame.html", FRAME % next(iter(site.public)))
-    flags = "--headless --no-sandbox --disable-dev-shm-usage --ignore-certificate-errors --user-data-dir=browser"
-    flags += " --disable-web-security --disable-site-isolation-trials --virtual-time-budget=20000"
-    shown = computer.run(f"timeout 100 chromium {flags} --dump-dom frame.html 2> /dev/null")
-    found = re.search(r">([1-9]\d*) of \1 pictures, ([1-9]\d*) of \2 styles, This is a saved copy", shown)
-    assert found, shown
-    report(f"Chromium shows a saved page with its {found[1]} pictures and {found[2]} style sheets")
+    shown = evaluate(site.reader.computer, f"https://www.example.org{next(iter(site.public))}", LOADED_FILES)
+    report(f"Chromium shows {shown}")
+    assert re.match(r"([1-9]\d*) of \1 pictures, ([1-9]\d*) of \2 style sheets, and: This is a saved copy", shown)
 
 
 def death(site: ReadableSite) -> None:
@@ -239,6 +245,32 @@ def standby_reboot(site: ReadableSite) -> None:
     report("the saved pages survived a power cut")
 
 
+def verify_passing_and_saved_pages(site: ReadableSite, setup: str) -> None:
+    wait_until_well(site)
+    reply = site.comment(site.standby, setup)
+    assert (reply.status, reply.way()) == (201, "passed")
+    site.active.run(f"systemctl stop {site.service}")
+    assert "This is a saved copy" in (site.internet.visit(site.standby) or "")
+    site.active.run(f"systemctl start {site.service}")
+    wait_for("the application is back", lambda: ask(site.active, "GET /").status == 200)
+    report(f"writes are passed on, and saved pages are shown, with {setup}")
+
+
+def caddy(site: ReadableSite) -> None:
+    """Caddy replaces the nginx in front of Gitea."""
+    for server in site.reader.servers:
+        server.write("/etc/caddy/Caddyfile", CADDYFILE)
+        server.run("chmod -R a+rX /etc/letsencrypt; systemctl disable --now nginx; systemctl enable --now caddy")
+    site.configure(WEB_SERVER="caddy")
+    site.active.run(f"{SET_UP}{CONFIRMED_ON}", USER)
+    verify_passing_and_saved_pages(site, "Caddy in front")
+
+    site.configure(SERVICE=f"(caddy {site.service})")
+    assert "port 443" in site.active.run(f"{SET_UP}{CONFIRMED_ON}", USER)
+    site.take_over()
+    verify_passing_and_saved_pages(site, "Caddy first in SERVICE")
+
+
 def wait_for_reason(server: Machine, reason: str) -> None:
     wait_for(f"picored says `{reason}`", lambda: reason in server.attempt("picored status --json").stdout, 20)
 
@@ -282,7 +314,7 @@ def mistakes(site: ReadableSite) -> None:
 
 
 EVENTS = [restart, reboot, switchover, split, hang, death, outage]
-CHANGES = [way_back, renewal, replacement, standby_reboot, alerts]
+CHANGES = [way_back, renewal, replacement, standby_reboot, alerts, caddy]
 TRIALS = {it.__name__: it for it in EVENTS + CHANGES}
 
 

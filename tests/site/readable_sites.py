@@ -34,10 +34,11 @@ function post($id, $text, $more = []) {{
         'post_status' => 'publish', 'post_author' => 1]);
 }}
 $picture = wp_upload_bits('logo.png', null, file_get_contents(ABSPATH . 'wp-admin/images/wordpress-logo.png'))['url'];
-for ($n = 0; $n < {POSTS}; $n++) post(100 + $n, "<img src='$picture'> Words of post $n.");
-post(50, '{SECRET}', ['post_status' => 'private']);
-post(51, '{SECRET}', ['post_status' => 'draft']);
-post(52, '{SECRET}', ['post_password' => 'sesame']);
+// The gaps leave room for the uploads that arrive meanwhile.
+for ($n = 0; $n < {POSTS}; $n++) post(1000 + 100 * $n, "<img src='$picture'> Words of post $n.");
+post(900, '{SECRET}', ['post_status' => 'private']);
+post(901, '{SECRET}', ['post_status' => 'draft']);
+post(902, '{SECRET}', ['post_password' => 'sesame']);
 require_once ABSPATH . WPINC . '/class-phpass.php';
 echo "\\n", LOGGED_IN_COOKIE, '=', urlencode(wp_generate_auth_cookie(1, time() + 86400, 'logged_in')),
     '; wp-postpass_', COOKIEHASH, '=', urlencode((new PasswordHash(8, true))->HashPassword('sesame'));
@@ -96,8 +97,8 @@ class ReadableSite(DatabaseSite):
 class Blog(ReadableSite):
     """Debian's WordPress, whose Apache is the application."""
 
-    public = {f"/?p={100 + number}": f"Words of post {number}." for number in range(POSTS)}
-    private = ["/?p=50", "/?p=51&preview=true", "/?p=52"]
+    public = {f"/?p={1000 + 100 * number}": f"Words of post {number}." for number in range(POSTS)}
+    private = ["/?p=900", "/?p=901&preview=true", "/?p=902"]
     comments_query = "SELECT comment_content FROM wp_comments"
 
     def __init__(self, internet: Internet) -> None:
@@ -194,9 +195,9 @@ class Visitor:
 
     def pry(self, server: Machine, index: int) -> None:
         """Asks the standby for a private page right after its owner has."""
-        if server is not self.site.standby:
+        if server is not self.site.standby or index % 2:
             return
-        url = self.site.private[index % len(self.site.private)]
+        url = self.site.private[index // 2 % len(self.site.private)]
         ask(server, f"GET {url}", self.site.login)
         if SECRET in ask(server, f"GET {url}").text:
             self.leaks.append(url)
