@@ -91,6 +91,10 @@ pub(super) fn for_site(answers: &Answers, has_local_data: bool) -> Vec<Step> {
             "You switch to a standby by hand. An automatic failover needs a database that all servers share, shared \
              storage for uploads, and for HTTPS `picored help certificates`.",
         ));
+        advice.push(Step::new(
+            "Until you switch, the standby can keep a blog, a wiki or documentation readable, but no site behind a login: \
+             see `picored help readable`.",
+        ));
     }
     if answers.chat.as_ref().is_some_and(|chat| matches!(chat.service, ChatService::PagerDuty)) {
         advice.push(Step::new(format!("Your {}.", pager::ADVICE)));
