@@ -35,6 +35,13 @@ impl Node {
         self.publisher.governor().follows_primary(app)
     }
 
+    /// Whether `server` passes the check of `app` only with saved pages. The active server has none, but its two checks do not
+    /// fail at the same moment.
+    pub(crate) fn shows_saved_pages(&self, app: &AppName, server: &NodeName) -> bool {
+        let Some(primary_check) = self.known.primary_check(app) else { return false };
+        self.known.is_read_only(app) && !self.publisher.governor().is_published(primary_check, server)
+    }
+
     /// Times at which the other one of two servers has reached the provider although it was silent.
     pub(crate) fn silent_activity(&self) -> impl Iterator<Item = Instant> {
         self.dispatcher.guards.silent_activity()

@@ -11,6 +11,9 @@ pub const PAGES_APP: &str = "standby-pages";
 /// With saved pages, the check of `www` passes on both servers, and that of `www-primary` only where writes are accepted.
 pub const PRIMARY_SUFFIX: &str = "-primary";
 
+/// What a record with the standby is worth while the application runs on no server.
+pub const READ_ONLY: &str = "The standby can only show saved pages.";
+
 /// What to do when the application runs on no server. If only picored is away, a forced takeover would split the data.
 pub const TAKE_OVER: &str = "Check whether the active server still accepts writes. If it does not, and you cannot repair it, \
                              run `sudo standby take-over --force` on the standby.";

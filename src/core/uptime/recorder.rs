@@ -162,7 +162,10 @@ impl Recording {
         // A timestamp that is not between the two samples is about an earlier change, or from a wrong clock.
         let instant = |wall: Wall| Some(now.at - now.wall.since(wall)).filter(|at| *at + MAX_DRIFT >= before);
         for name in known.view.apps().chain(unseen.keys().copied()) {
-            self.apps.entry(name.clone()).or_default();
+            // Without a record, it would show 100% even while it passes nowhere. The published application has its outages.
+            if !known.is_primary_check(name) {
+                self.apps.entry(name.clone()).or_default();
+            }
         }
         for (name, App { traffic, tracks }) in &mut self.apps {
             let shares = shares.remove(name);
@@ -177,7 +180,6 @@ impl Recording {
                 tracks.entry(Some(server.clone())).or_default();
             }
             let follows_primary = node.follows_primary(name);
-            let is_read_only = known.is_read_only(name);
             for (server, track) in tracks.iter_mut().filter_map(|(server, track)| Some((server.as_ref()?, track))) {
                 let has_visitors = || traffic.is_cached(Some(server), now.at);
                 // Visitors may still have it from a record that this node has not seen.
@@ -201,7 +203,9 @@ impl Recording {
                         continue;
                     }
                     Service::Down(it) if it.cause == Cause::Check && follows_primary && !has_visitors() => Service::Up,
-                    Service::Up if is_read_only && has_visitors() => Service::Down(Downtime::saved_pages()),
+                    Service::Up if node.shows_saved_pages(name, server) && has_visitors() => {
+                        Service::Down(Downtime::saved_pages())
+                    }
                     state => state,
                 };
                 is_site_known &= !(matches!(&state, Service::Down(it) if !it.is_serving) && may_hide_losses());
@@ -295,6 +299,9 @@ impl Recording {
                     let Service::Down(down) = &change.state else { continue };
                     let overlaps = site.iter().map(|it| (it.0.max(from), it.1.min(until))).filter(|it| it.0 < it.1);
                     let visits: Duration = overlaps.map(|it| traffic.visits(server.as_ref(), it.0, it.1)).sum();
+
+                    // A standby that shows saved pages has not failed, so its visits count only against the site.
+                    let server = server.clone().filter(|_| down.cause != Cause::Fallback);
                     let dns = Some(traffic).filter(|_| server.is_some() && !site.is_empty());
                     let removal = dns.and_then(|it| it.removal(server.as_ref(), from - REMOVAL_SLACK));
 

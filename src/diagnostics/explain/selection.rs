@@ -58,12 +58,12 @@ pub(super) fn alarms<'a>(status: &'a Status, app: Option<&'a str>) -> impl Itera
 /// Whether `app` is moved by the recipe for a standby, with or without saved pages.
 pub(super) fn has_standby(status: &Status, app: &str) -> bool {
     let primary_check = format!("{app}{}", standby::PRIMARY_SUFFIX);
-    has_standby_recipe(status) && (status.primaries(app).is_some() || status.primaries(&primary_check).is_some())
+    has_app(status, standby::COPY_APP)
+        && (status.primaries(app).is_some() || status.primaries(&primary_check).is_some())
 }
 
-/// Whether the site uses the recipe for a standby.
-fn has_standby_recipe(status: &Status) -> bool {
-    status.members.iter().flat_map(|member| &member.apps).any(|app| app.name == standby::COPY_APP)
+fn has_app(status: &Status, name: &str) -> bool {
+    status.members.iter().flat_map(|member| &member.apps).any(|app| app.name == name)
 }
 
 /// One line for each application in the primary mode that has no primary or several, of `app` or of all applications.
@@ -83,8 +83,12 @@ pub(super) fn primary_alarms<'a>(status: &'a Status, app: Option<&'a str>) -> im
             0 | 1 => None,
             _ => Some(format!("{app} has more than one primary: its check passes on {}.", list(&primaries, MAX_NAMES))),
         };
-        if primaries.is_empty() && has_standby_recipe(status) {
-            return Some(ProblemKind::Primary.about(app, text?, standby::TAKE_OVER));
+        if primaries.is_empty() && has_app(status, standby::COPY_APP) {
+            let mut text = text?;
+            if app.ends_with(standby::PRIMARY_SUFFIX) && has_app(status, standby::PAGES_APP) {
+                text = format!("{text} {}", standby::READ_ONLY);
+            }
+            return Some(ProblemKind::Primary.about(app, text, standby::TAKE_OVER));
         }
 
         // If only picored is stopped or unreachable on the primary, a takeover would create a second one.

@@ -77,6 +77,16 @@ fn dead_active_server_pages_at_once() {
 }
 
 #[test]
+fn failed_application_pages_at_once() {
+    let mut net = site(1);
+    net.set_apps(0, false);
+    beat(&mut net, 0, "www-primary", false);
+
+    let messages = net.messages(60).join("\n");
+    assert!(messages.contains("only show saved pages"), "{messages}");
+}
+
+#[test]
 fn time_until_the_takeover_counts_as_lost() {
     for seed in seeds(3) {
         let mut net = site(seed);
@@ -87,6 +97,10 @@ fn time_until_the_takeover_counts_as_lost() {
 
         let lost = lost_seconds(&net, 1);
         assert!(lost.abs_diff(600) < 15, "{lost} s");
+
+        let report = net.uptime(1);
+        assert!(report.outages.iter().all(|outage| outage.server.as_deref() != Some("web2")), "{:?}", report.outages);
+        assert!(report.apps.iter().all(|app| app.name != "www-primary"));
     }
 }
 
@@ -100,4 +114,18 @@ fn failure_of_the_standby_costs_nothing_and_may_wait() {
         assert!(net.handlers.chat.iter().all(|message| !message.pages()));
         assert_eq!(lost_seconds(&net, 0), 0);
     }
+}
+
+#[test]
+fn active_server_that_passes_the_published_check_costs_nothing() {
+    let mut net = site(1);
+    beat(&mut net, 0, "www-primary", false);
+    net.run(100_000);
+    assert_eq!(lost_seconds(&net, 1), 0);
+
+    let mut config = net.running_config(0);
+    config.apps.truncate(2);
+    net.reconfigure(0, config).unwrap();
+    net.run(100_000);
+    assert_eq!(lost_seconds(&net, 1), 0);
 }

@@ -38,7 +38,13 @@ impl Known {
     pub(crate) fn is_read_only(&self, app: &AppName) -> bool {
         let Some(primary_check) = self.primary_check(app) else { return false };
 
-        for (server, claim) in self.view.claims(primary_check) {
+        // Saved pages were turned off on the active server, while the standby was away.
+        let claims = self.view.claims(primary_check);
+        if self.view.claims(app).keys().any(|server| !claims.contains_key(server) && self.serves(server, app)) {
+            return false;
+        }
+
+        for (server, claim) in claims {
             // In maintenance, or with only its daemon away, the active server still takes the writes that the standby passes on.
             let has_passed = !claim.standing.fails_check() && self.check_failure(primary_check, server).is_none();
             if has_passed && (claim.is_running || self.site_answers(app, server)) {

@@ -22,15 +22,17 @@ const TAKE_OVER: &str = "Check whether the last primary still accepts writes. If
                          promoted automatically, somebody must take over: picored promotes none.";
 
 impl Assessment<'_> {
-    /// A sentence for the death of the only primary, to be appended to another. Empty for any other condition.
+    /// A sentence for the death of the only primary, or for a failure that leaves only saved pages. Otherwise empty.
     pub(super) fn takeover_sentence(&self, conditions: &[&Condition<'_>]) -> String {
+        for condition in conditions.iter().filter(|condition| condition.has_failed()) {
+            if condition.app.is_some_and(|app| self.cx.known.is_read_only(app)) {
+                return format!(" {}{}", standby::READ_ONLY, self.takeover_advice());
+            }
+        }
+
         let governor = self.cx.facts.governor;
         let dead = conditions.iter().filter(|it| it.health == Health::Down(Cause::Unreachable));
         for (server, app) in dead.filter_map(|it| Some((it.server, it.app?))) {
-            if self.cx.known.is_read_only(app) {
-                return format!(" The standby can only show saved pages.{}", self.takeover_advice());
-            }
-
             let has_primary = self.cx.known.view.claims(app).values().any(|claim| claim.standing == AppCondition::Up);
             if governor.follows_primary(app) && governor.is_published(app, server) && !has_primary {
                 return self.takeover_advice();
@@ -83,6 +85,10 @@ impl Assessment<'_> {
     /// What to do while `app` has no primary.
     fn advice(&self, app: &AppName) -> String {
         let Context { known, facts, .. } = self.cx;
+        if known.view.apps().any(|site| known.primary_check(site) == Some(app) && known.is_read_only(site)) {
+            return format!(" {}{}", standby::READ_ONLY, self.takeover_advice());
+        }
+
         let mut published =
             known.view.claims(app).iter().filter(|(server, _)| facts.governor.is_published(app, server));
         let Some((server, claim)) = published.find(|(_, claim)| claim.standing == AppCondition::TakenOut) else {
