@@ -122,7 +122,8 @@ def grants_rights(line: str, address: str) -> bool:
 def find_special_rights(address: str) -> str:
     for place, line in web_config_lines():
         if grants_rights(line, address):
-            return f"{place} trusts {address}, and so all its visitors. Remove that, and run `standby-pages on`"
+            remedy = "Take both servers out of that rule, reload the web server, and run `standby-pages on`"
+            return f"{place} trusts {address}, and so its visitors. {remedy}"
     return ""
 
 

@@ -95,6 +95,8 @@ def check_server(config: Config, settings: Settings) -> None:
 
 def install(config: Config, settings: Settings) -> None:
     require_programs(config, settings)
+    # An allow list that the operator has just corrected would otherwise still let the crawl in.
+    succeeds("systemctl", "reload", "--", config.web_server or config.units[0])
     if not succeeds("id", NAME):
         run("useradd", "--system", "--user-group", "--home-dir=/nonexistent", "--shell=/usr/sbin/nologin", NAME)
     for name, text in UNIT_FILES.items():

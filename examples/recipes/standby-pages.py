@@ -1060,7 +1060,8 @@ def grants_rights(line: str, address: str) -> bool:
 def find_special_rights(address: str) -> str:
     for place, line in web_config_lines():
         if grants_rights(line, address):
-            return f"{place} trusts {address}, and so all its visitors. Remove that, and run `standby-pages on`"
+            remedy = "Take both servers out of that rule, reload the web server, and run `standby-pages on`"
+            return f"{place} trusts {address}, and so its visitors. {remedy}"
     return ""
 
 
@@ -1505,6 +1506,8 @@ def check_server(config: Config, settings: Settings) -> None:
 
 def install(config: Config, settings: Settings) -> None:
     require_programs(config, settings)
+    # An allow list that the operator has just corrected would otherwise still let the crawl in.
+    succeeds("systemctl", "reload", "--", config.web_server or config.units[0])
     if not succeeds("id", NAME):
         run("useradd", "--system", "--user-group", "--home-dir=/nonexistent", "--shell=/usr/sbin/nologin", NAME)
     for name, text in UNIT_FILES.items():

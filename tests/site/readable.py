@@ -229,7 +229,8 @@ def replacement(site: ReadableSite) -> None:
         rm -r /etc/picored* /etc/standby.conf /var/lib/{picored,standby} /run/standby /usr/local/bin/{standby*,picored}
     """)
     site.active.run(SET_UP, USER)
-    site.reader.join()
+    join = f"ssh {site.active.ipv4} sudo picored join-script {site.standby.ipv4} --name {site.standby.name}"
+    site.reader.computer.run(f"{join} > join.sh; sh join.sh", USER)
     wait_until_well(site)
     assert ask(site.standby, "GET /").way() == "passed"
     report("`standby set-up` turned saved pages on for a replaced server")
