@@ -19,7 +19,8 @@ MAX_SAVED_BYTES = 500_000_000
 MIN_FREE_BYTES = 500_000_000
 MAX_SITEMAPS = 50
 MAX_REDIRECTS = 5
-MAX_FAILURES = 10
+MAX_BROKEN_URLS = 10
+MAX_BROKEN_SECONDS = 7200
 MAX_DELIVERY_TESTS = 200
 MIN_PAUSE_SECONDS = 0.1
 RETRY_SECONDS = 5.0
@@ -47,7 +48,8 @@ class Crawler:
         self.visited: dict[str, Links] = {}
         self.deadline = time.monotonic() + MAX_CRAWL_SECONDS
         self.pause = 0.0
-        self.failures = 0
+        # The saved URLs that have answered with a server error, or not at all.
+        self.broken: set[str] = set()
 
     def request(self, url: str, conditions: dict[str, str]) -> Answer:
         if time.monotonic() > self.deadline:
@@ -71,9 +73,9 @@ class Crawler:
             return self.request(url, conditions)
         except Failure:
             if url in self.store.entries:
-                self.failures += 1
+                self.broken.add(url)
             # A cached home page still answers when the database is down, or when a rate limit refuses all other pages.
-            if url == "/" or self.failures > MAX_FAILURES:
+            if url == "/" or len(self.broken) > MAX_BROKEN_URLS:
                 raise
         self.request("/", {})
         return None
@@ -142,6 +144,8 @@ class Crawler:
         """Saves the URL if it is public, and drops it otherwise."""
         old = self.store.entries.get(url)
         answer = self.fetch(url, old.conditions if old else {}) if self.may_request(url) else None
+        if url in self.broken:
+            return Links()
         if old and answer and answer.status == 304:
             old.checked = time.time()
             self.store.record(old)
@@ -205,10 +209,21 @@ class Crawler:
             if url in self.store.entries:
                 size += self.store.entries[url].size
 
+        self.drop_outdated(reached)
+        return limit
+
+    def drop_outdated(self, reached: set[str]) -> None:
+        # A page that stays broken would otherwise be reported as old for ever.
+        for entry in list(self.store.entries.values()):
+            if entry.url in self.broken and time.time() - entry.checked > MAX_BROKEN_SECONDS:
+                self.store.drop(entry.url)
+        # The links of a broken page are unknown, and it still needs its pictures.
+        if self.broken & self.store.entries.keys():
+            return
+
         # The pictures of a withdrawn post still answer, but no stranger would find them.
         for url in self.store.entries.keys() - reached:
             self.store.drop(url)
-        return limit
 
     def run(self, seconds: float) -> str:
         self.robots = self.read_robots()

@@ -25,6 +25,7 @@ ADDRESS_RULES = re.compile(
     r"\b(allow|require\s+ip|remote_ip|client_ip|remote_addr|set_real_ip_from|trusted_proxies|RemoteIP\w+Proxy)\b([^;]*)",
     re.IGNORECASE,
 )
+IGNORE_NEXT_LINE = "# standby-pages: harmless"
 PROXIED_PORTS = re.compile(r"\b(?:proxy_pass|reverse_proxy|ProxyPass|server)\b.*(?:127\.0\.0\.1|localhost|\s):(\d+)")
 CA_FILES = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"]
 
@@ -102,8 +103,10 @@ def web_config_lines() -> Iterator[tuple[str, str]]:
     for file in sorted(file for directory in WEB_CONFIGS for file in Path(directory).rglob("*")):
         if UNUSED_CONFIGS.search(str(file)) or not file.is_file() or file.stat().st_size > MAX_CONFIG_BYTES:
             continue
-        for number, line in enumerate(file.read_text(errors="replace").splitlines(), 1):
-            yield f"{file}:{number}", line.partition("#")[0]
+        lines = file.read_text(errors="replace").splitlines()
+        for number, (previous, line) in enumerate(zip(["", *lines], lines, strict=False), 1):
+            if previous.strip() != IGNORE_NEXT_LINE:
+                yield f"{file}:{number}", line.partition("#")[0]
 
 
 def grants_rights(line: str, address: str) -> bool:
@@ -122,7 +125,7 @@ def grants_rights(line: str, address: str) -> bool:
 def find_special_rights(address: str) -> str:
     for place, line in web_config_lines():
         if grants_rights(line, address):
-            remedy = "Take both servers out of that rule, reload the web server, and run `standby-pages on`"
+            remedy = "Take both servers out of that rule, and run `standby-pages on`: see `picored help readable`"
             return f"{place} trusts {address}, and so its visitors. {remedy}"
     return ""
 

@@ -11,7 +11,17 @@ from common import CRAWL, HOME_LINK, NAME, PAGES, RUN, STATE, SUSPENDED, Failure
 from crawl import MAX_CRAWL_SECONDS
 from host import PROGRAM, Config, find_certificate, find_special_rights, run, succeeds
 from proxy import NGINX_CONFIG
-from role import CRAWL_UNIT, PROXY_UNIT, SETTINGS, Settings, follow_role, locked, reload_picored, update_picored
+from role import (
+    CRAWL_UNIT,
+    PROXY_UNIT,
+    SETTINGS,
+    STANDBY_SINCE,
+    Settings,
+    follow_role,
+    locked,
+    reload_picored,
+    update_picored,
+)
 
 UNITS = Path("/etc/systemd/system")
 TIMER = f"{NAME}-review.timer"
@@ -111,7 +121,10 @@ def install(config: Config, settings: Settings) -> None:
 
 def prove_standby(config: Config) -> None:
     """Waits for the first crawl, and for picored's two checks to tell the saved pages from the application."""
-    SUSPENDED.unlink(missing_ok=True)
+    if SUSPENDED.exists():
+        # The pages are missing for a known reason, which needs no further alert.
+        STANDBY_SINCE.touch()
+        SUSPENDED.unlink()
     is_proven = HOME_LINK.exists() and not read_report().delivery_problem
     follow_role(config)
     if not is_proven:

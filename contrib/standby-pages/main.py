@@ -164,7 +164,7 @@ INTERNAL_COMMANDS: dict[str, Callable[[Config], None]] = {
     "install": lambda config: install(config, Settings(**json.load(sys.stdin))),
     "install-other": install_other,
     "prove-standby": prove_standby,
-    "review": review,
+    "review": lambda config: print(review(config), end=""),
     "suspend": lambda _: suspend(sys.stdin.read()),
     "uninstall": uninstall,
 }

@@ -194,16 +194,16 @@ def find_problem(config: Config) -> str:
     return "" if is_new and not SUSPENDED.exists() else find_pages_problem()
 
 
-def review(config: Config) -> None:
+def review(config: Config) -> str:
+    """Tells picored of the problem, if there is one, and returns it."""
     problem = find_problem(config)
-    if problem:
-        print(problem)
     if is_running("picored"):
-        run("picored", "beat", NAME, *(["--fail", f"--reason={' '.join(problem.split())}"] if problem else []))
+        succeeds("picored", "beat", NAME, *(["--fail", f"--reason={' '.join(problem.split())}"] if problem else []))
+    return problem
 
 
 def describe_server(config: Config) -> str:
-    problem = find_problem(config)
+    problem = review(config)
     lines = ["active" if is_active() else "standby"]
     if not is_active():
         problem = problem or find_pages_problem()

@@ -445,7 +445,8 @@ MAX_SAVED_BYTES = 500_000_000
 MIN_FREE_BYTES = 500_000_000
 MAX_SITEMAPS = 50
 MAX_REDIRECTS = 5
-MAX_FAILURES = 10
+MAX_BROKEN_URLS = 10
+MAX_BROKEN_SECONDS = 7200
 MAX_DELIVERY_TESTS = 200
 MIN_PAUSE_SECONDS = 0.1
 RETRY_SECONDS = 5.0
@@ -473,7 +474,8 @@ class Crawler:
         self.visited: dict[str, Links] = {}
         self.deadline = time.monotonic() + MAX_CRAWL_SECONDS
         self.pause = 0.0
-        self.failures = 0
+        # The saved URLs that have answered with a server error, or not at all.
+        self.broken: set[str] = set()
 
     def request(self, url: str, conditions: dict[str, str]) -> Answer:
         if time.monotonic() > self.deadline:
@@ -497,9 +499,9 @@ class Crawler:
             return self.request(url, conditions)
         except Failure:
             if url in self.store.entries:
-                self.failures += 1
+                self.broken.add(url)
             # A cached home page still answers when the database is down, or when a rate limit refuses all other pages.
-            if url == "/" or self.failures > MAX_FAILURES:
+            if url == "/" or len(self.broken) > MAX_BROKEN_URLS:
                 raise
         self.request("/", {})
         return None
@@ -568,6 +570,8 @@ class Crawler:
         """Saves the URL if it is public, and drops it otherwise."""
         old = self.store.entries.get(url)
         answer = self.fetch(url, old.conditions if old else {}) if self.may_request(url) else None
+        if url in self.broken:
+            return Links()
         if old and answer and answer.status == 304:
             old.checked = time.time()
             self.store.record(old)
@@ -631,10 +635,21 @@ class Crawler:
             if url in self.store.entries:
                 size += self.store.entries[url].size
 
+        self.drop_outdated(reached)
+        return limit
+
+    def drop_outdated(self, reached: set[str]) -> None:
+        # A page that stays broken would otherwise be reported as old for ever.
+        for entry in list(self.store.entries.values()):
+            if entry.url in self.broken and time.time() - entry.checked > MAX_BROKEN_SECONDS:
+                self.store.drop(entry.url)
+        # The links of a broken page are unknown, and it still needs its pictures.
+        if self.broken & self.store.entries.keys():
+            return
+
         # The pictures of a withdrawn post still answer, but no stranger would find them.
         for url in self.store.entries.keys() - reached:
             self.store.drop(url)
-        return limit
 
     def run(self, seconds: float) -> str:
         self.robots = self.read_robots()
@@ -963,6 +978,7 @@ ADDRESS_RULES = re.compile(
     r"\b(allow|require\s+ip|remote_ip|client_ip|remote_addr|set_real_ip_from|trusted_proxies|RemoteIP\w+Proxy)\b([^;]*)",
     re.IGNORECASE,
 )
+IGNORE_NEXT_LINE = "# standby-pages: harmless"
 PROXIED_PORTS = re.compile(r"\b(?:proxy_pass|reverse_proxy|ProxyPass|server)\b.*(?:127\.0\.0\.1|localhost|\s):(\d+)")
 CA_FILES = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"]
 
@@ -1040,8 +1056,10 @@ def web_config_lines() -> Iterator[tuple[str, str]]:
     for file in sorted(file for directory in WEB_CONFIGS for file in Path(directory).rglob("*")):
         if UNUSED_CONFIGS.search(str(file)) or not file.is_file() or file.stat().st_size > MAX_CONFIG_BYTES:
             continue
-        for number, line in enumerate(file.read_text(errors="replace").splitlines(), 1):
-            yield f"{file}:{number}", line.partition("#")[0]
+        lines = file.read_text(errors="replace").splitlines()
+        for number, (previous, line) in enumerate(zip(["", *lines], lines, strict=False), 1):
+            if previous.strip() != IGNORE_NEXT_LINE:
+                yield f"{file}:{number}", line.partition("#")[0]
 
 
 def grants_rights(line: str, address: str) -> bool:
@@ -1060,7 +1078,7 @@ def grants_rights(line: str, address: str) -> bool:
 def find_special_rights(address: str) -> str:
     for place, line in web_config_lines():
         if grants_rights(line, address):
-            remedy = "Take both servers out of that rule, reload the web server, and run `standby-pages on`"
+            remedy = "Take both servers out of that rule, and run `standby-pages on`: see `picored help readable`"
             return f"{place} trusts {address}, and so its visitors. {remedy}"
     return ""
 
@@ -1388,16 +1406,16 @@ def find_problem(config: Config) -> str:
     return "" if is_new and not SUSPENDED.exists() else find_pages_problem()
 
 
-def review(config: Config) -> None:
+def review(config: Config) -> str:
+    """Tells picored of the problem, if there is one, and returns it."""
     problem = find_problem(config)
-    if problem:
-        print(problem)
     if is_running("picored"):
-        run("picored", "beat", NAME, *(["--fail", f"--reason={' '.join(problem.split())}"] if problem else []))
+        succeeds("picored", "beat", NAME, *(["--fail", f"--reason={' '.join(problem.split())}"] if problem else []))
+    return problem
 
 
 def describe_server(config: Config) -> str:
-    problem = find_problem(config)
+    problem = review(config)
     lines = ["active" if is_active() else "standby"]
     if not is_active():
         problem = problem or find_pages_problem()
@@ -1522,7 +1540,10 @@ def install(config: Config, settings: Settings) -> None:
 
 def prove_standby(config: Config) -> None:
     """Waits for the first crawl, and for picored's two checks to tell the saved pages from the application."""
-    SUSPENDED.unlink(missing_ok=True)
+    if SUSPENDED.exists():
+        # The pages are missing for a known reason, which needs no further alert.
+        STANDBY_SINCE.touch()
+        SUSPENDED.unlink()
     is_proven = HOME_LINK.exists() and not read_report().delivery_problem
     follow_role(config)
     if not is_proven:
@@ -1711,7 +1732,7 @@ INTERNAL_COMMANDS: dict[str, Callable[[Config], None]] = {
     "install": lambda config: install(config, Settings(**json.load(sys.stdin))),
     "install-other": install_other,
     "prove-standby": prove_standby,
-    "review": review,
+    "review": lambda config: print(review(config), end=""),
     "suspend": lambda _: suspend(sys.stdin.read()),
     "uninstall": uninstall,
 }

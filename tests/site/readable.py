@@ -294,7 +294,8 @@ def alerts(site: ReadableSite) -> None:
     wait_for_reason(site.standby, "office.conf:1 trusts")
     assert ask(site.standby, "GET /").status == 503
     refuses(site.active, CONFIRMED_ON, "office.conf:1 trusts")
-    site.active.run(f"sudo rm /etc/nginx/snippets/office.conf; {CONFIRMED_ON}", USER)
+    site.active.run("sed -i '1i # standby-pages: harmless' /etc/nginx/snippets/office.conf")
+    site.active.run(CONFIRMED_ON, USER)
     wait_until_well(site)
     report("old pages, missing pages and a new allow list were reported")
 

@@ -221,6 +221,22 @@ def crawl_that_ends_early_drops_nothing() -> None:
 
 
 @test
+def page_with_an_error_is_kept_for_some_hours() -> None:
+    publish({"/post": Page("<a href=/next>")})
+    pages["/next"] = Page("text")
+    crawl()
+    pages["/post"] = Page(status=500)
+    crawl()
+    assert saved_urls() == {"/", "/post", "/next"}
+
+    store = script.Store()
+    store.entries["/post"].checked -= script.MAX_BROKEN_SECONDS
+    store.record(store.entries["/post"])
+    crawl()
+    assert saved_urls() == {"/"}
+
+
+@test
 def slow_requests_and_uploads_are_passed_on_unchanged() -> None:
     publish({"/export": Page("old")})
     crawl()
