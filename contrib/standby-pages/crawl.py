@@ -118,9 +118,10 @@ class Crawler:
         return pages
 
     def links_of(self, url: str, answer: Answer) -> Links | None:
-        """None if the page forbids copies."""
+        """None if the page forbids copies, or needs a login."""
         if answer.status in REDIRECTS:
-            return Links(redirect=self.redirect_of(url, answer))
+            redirect = self.redirect_of(url, answer)
+            return None if any(map(SKIPPED_URLS.search, redirect)) else Links(redirect=redirect)
         if answer.kind() == "text/css":
             return Links(assets=self.local_urls(url, style_links(answer.text())))
         if "html" not in answer.kind():

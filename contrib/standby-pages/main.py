@@ -77,6 +77,14 @@ def turn_on(config: Config, arguments: argparse.Namespace) -> None:
     print_status(config)
 
 
+def require_other(config: Config) -> None:
+    """A server that returned with saved pages still on would make picored report a missing primary."""
+    try:
+        config.on_other("true")
+    except Failure as failure:
+        raise Failure(f"{config.other} does not answer. Wait for it, or add --only-here if it is gone for good") from failure
+
+
 def turn_off(config: Config) -> None:
     # The standby comes first. If only that server had APP-primary, picored would report that there is no primary.
     if not is_active():
@@ -143,7 +151,8 @@ def parse_arguments() -> argparse.Namespace:
     on.add_argument("--no-special-rights", action="store_true", help="confirm that the site trusts neither server's address")
     on.add_argument("--port", type=int, help="the application's HTTP port, if it cannot be detected")
     on.add_argument("--max-urls", type=int, metavar="N", help=f"how many URLs to save (at first {DEFAULT_MAX_URLS})")
-    commands.add_parser("off", help="turn them off on both servers, and delete them")
+    off = commands.add_parser("off", help="turn them off on both servers, and delete them")
+    off.add_argument("--only-here", action="store_true", help="leave out the other server, because it is gone for good")
     commands.add_parser("status", help="show what is saved, and exit with 1 if there is a problem")
     commands.add_parser("crawl", help="bring the saved pages up to date now, as a timer does every hour")
 
@@ -202,6 +211,9 @@ def main() -> None:
         return turn_on(config, arguments)
     if arguments.command == "off":
         with no_takeover():
+            if arguments.only_here:
+                return uninstall(config)
+            require_other(config)
             return turn_off(config)
     if arguments.command == "crawl":
         crawl_now(config)

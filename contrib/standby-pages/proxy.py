@@ -7,6 +7,7 @@ from pathlib import Path
 from common import HEADER, HOME_LINK, NAME, PAGES, RUN, SOURCE_SOCKET, STATE, STORE_SOCKET, SUSPENDED, Failure, Site
 
 NGINX_CONFIG = STATE / "nginx.conf"
+PATIENT_SECONDS = 20
 PAGE_START = "<!doctype html><meta name=viewport content=width=device-width>"
 UNAVAILABLE = (
     f"{PAGE_START}<title>Back soon</title><p>For now, only the <a href=/>public pages</a> of this site can be read. "
@@ -59,6 +60,34 @@ def http_server(other: str) -> str:
             proxy_set_header {HEADER} passed;
             proxy_set_header Cookie "";
             proxy_set_header Authorization "";
+        }}
+    }}"""
+
+
+def probe_server(name: str, seconds: int, site: str, other: str, url: str) -> str:
+    """Answers 204 if the active server answers the URL in time, and otherwise 503."""
+    return f"""server {{
+        listen unix:{RUN}/{name}.sock;
+        add_header Cache-Control "max-age=2, stale-while-revalidate={seconds + 3}" always;
+        location / {{
+            auth_request /ask;
+            auth_request_set $probed $upstream_status;
+            error_page 401 403 500 = @verdict;
+            try_files /nothing @verdict;
+        }}
+        location = /ask {{
+            set $check_url {nginx_text(url)};
+            proxy_pass https://{other}$check_url;
+            proxy_connect_timeout 2s;
+            proxy_read_timeout {seconds}s;
+            proxy_set_header Host {site};
+            proxy_set_header User-Agent {NAME};
+            proxy_set_header {HEADER} probe;
+        }}
+        # An error of the application itself is an answer. Its administrator may still be able to log in and repair it.
+        location @verdict {{
+            if ($probed ~ ^50[24]$) {{ return 503; }}
+            return 204;
         }}
     }}"""
 
@@ -143,7 +172,7 @@ http {{
             error_page 591 = @check;
             error_page 592 = @saved;
             error_page 593 = @read;
-            error_page 594 = @write;
+            error_page 594 = @patient;
             if (-f {SUSPENDED}) {{ return 590; }}
             # This server must not count as the primary, and no crawl may take its copies for the site.
             if ($http_standby_pages ~ ^(primary|crawl)$) {{ return 590; }}
@@ -159,28 +188,31 @@ http {{
             return {check.status} {nginx_text(check.body)};
         }}
         location @read {{
-            auth_request /.standby-pages-probe;
+            auth_request /.standby-pages-quick;
             proxy_pass https://{other};
             proxy_buffering off;
             proxy_intercept_errors on;
             error_page 500 502 503 504 = @saved;
             add_header {HEADER} passed always;
         }}
-        location @write {{
-            auth_request /.standby-pages-probe;
+        # No saved page can replace these requests, so they also wait for an overloaded application.
+        location @patient {{
+            auth_request /.standby-pages-patient;
             proxy_pass https://{other};
             proxy_buffering off;
-            error_page 500 502 504 = @failed_write;
+            error_page 500 502 504 = @failed;
             add_header {HEADER} passed always;
         }}
         # Retry-After would invite the client to repeat a write that may have arrived.
-        location @failed_write {{
+        location @failed {{
             error_page 590 = @unavailable;
+            if ($request_method ~ ^(GET|HEAD)$) {{ return 590; }}
             if ($upstream_connect_time !~ [0-9]) {{ return 590; }}
             return 502 "{UNCERTAIN}";
         }}
         location @saved {{
-            error_page 590 = @unavailable;
+            set $passed_to $upstream_addr;
+            error_page 500 502 503 590 = @not_saved;
             if ($request_method !~ ^(GET|HEAD)$) {{ return 590; }}
             if ($site != {site.name}) {{ return 590; }}
             # A program that logs in would take the public page for all that it has.
@@ -189,9 +221,15 @@ http {{
             proxy_cache_key $saved_url;
             proxy_pass http://unix:{RUN}/missing.sock;
             proxy_intercept_errors on;
-            error_page 500 502 503 = @unavailable;
             add_header Cache-Control no-store;
             add_header {HEADER} saved;
+        }}
+        location @not_saved {{
+            error_page 590 = @unavailable;
+            error_page 594 = @patient;
+            if ($http_standby_pages) {{ return 590; }}
+            if ($passed_to) {{ return 590; }}
+            return 594;
         }}
         # Never 404, which a search engine or a sync client would take for a deletion.
         location @unavailable {{
@@ -202,41 +240,20 @@ http {{
         }}
         # A timeout cannot tell a hanging application from a slow export. So requests get an hour, but are passed on only
         # while the page of the operator's check answers. The result of that probe is cached for a moment.
-        location = /.standby-pages-probe {{
+        location ~ ^/\\.standby-pages-(?<probe>quick|patient)$ {{
             internal;
-            proxy_pass http://unix:{RUN}/probe.sock:/;
+            proxy_pass http://unix:{RUN}/$probe.sock:/;
             proxy_pass_request_headers off;
             proxy_pass_request_body off;
             proxy_set_header Content-Length "";
             proxy_cache probe;
-            proxy_cache_key probe;
+            proxy_cache_key $probe;
         }}
     }}
 
-    server {{
-        listen unix:{RUN}/probe.sock;
-        add_header Cache-Control "max-age=2, stale-while-revalidate={check.seconds + 3}" always;
-        location / {{
-            auth_request /ask;
-            auth_request_set $probed $upstream_status;
-            error_page 401 403 500 = @verdict;
-            try_files /nothing @verdict;
-        }}
-        location = /ask {{
-            set $check_url {nginx_text(check.url)};
-            proxy_pass https://{other}$check_url;
-            proxy_connect_timeout 2s;
-            proxy_read_timeout {check.seconds}s;
-            proxy_set_header Host {site.name};
-            proxy_set_header User-Agent {NAME};
-            proxy_set_header {HEADER} probe;
-        }}
-        # An error of the application itself is an answer. Its administrator may still be able to log in and repair it.
-        location @verdict {{
-            if ($probed ~ ^50[24]$) {{ return 503; }}
-            return 204;
-        }}
-    }}
+    {probe_server("quick", check.seconds, site.name, other, check.url)}
+
+    {probe_server("patient", max(check.seconds, PATIENT_SECONDS), site.name, other, check.url)}
 
     server {{
         listen unix:{RUN}/missing.sock;

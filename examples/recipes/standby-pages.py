@@ -544,9 +544,10 @@ class Crawler:
         return pages
 
     def links_of(self, url: str, answer: Answer) -> Links | None:
-        """None if the page forbids copies."""
+        """None if the page forbids copies, or needs a login."""
         if answer.status in REDIRECTS:
-            return Links(redirect=self.redirect_of(url, answer))
+            redirect = self.redirect_of(url, answer)
+            return None if any(map(SKIPPED_URLS.search, redirect)) else Links(redirect=redirect)
         if answer.kind() == "text/css":
             return Links(assets=self.local_urls(url, style_links(answer.text())))
         if "html" not in answer.kind():
@@ -712,6 +713,7 @@ def crawl_site(site: Site, seconds: float) -> Report:
 # --- The config of the nginx that listens in the application's place on the standby.
 
 NGINX_CONFIG = STATE / "nginx.conf"
+PATIENT_SECONDS = 20
 PAGE_START = "<!doctype html><meta name=viewport content=width=device-width>"
 UNAVAILABLE = (
     f"{PAGE_START}<title>Back soon</title><p>For now, only the <a href=/>public pages</a> of this site can be read. "
@@ -764,6 +766,34 @@ def http_server(other: str) -> str:
             proxy_set_header {HEADER} passed;
             proxy_set_header Cookie "";
             proxy_set_header Authorization "";
+        }}
+    }}"""
+
+
+def probe_server(name: str, seconds: int, site: str, other: str, url: str) -> str:
+    """Answers 204 if the active server answers the URL in time, and otherwise 503."""
+    return f"""server {{
+        listen unix:{RUN}/{name}.sock;
+        add_header Cache-Control "max-age=2, stale-while-revalidate={seconds + 3}" always;
+        location / {{
+            auth_request /ask;
+            auth_request_set $probed $upstream_status;
+            error_page 401 403 500 = @verdict;
+            try_files /nothing @verdict;
+        }}
+        location = /ask {{
+            set $check_url {nginx_text(url)};
+            proxy_pass https://{other}$check_url;
+            proxy_connect_timeout 2s;
+            proxy_read_timeout {seconds}s;
+            proxy_set_header Host {site};
+            proxy_set_header User-Agent {NAME};
+            proxy_set_header {HEADER} probe;
+        }}
+        # An error of the application itself is an answer. Its administrator may still be able to log in and repair it.
+        location @verdict {{
+            if ($probed ~ ^50[24]$) {{ return 503; }}
+            return 204;
         }}
     }}"""
 
@@ -848,7 +878,7 @@ http {{
             error_page 591 = @check;
             error_page 592 = @saved;
             error_page 593 = @read;
-            error_page 594 = @write;
+            error_page 594 = @patient;
             if (-f {SUSPENDED}) {{ return 590; }}
             # This server must not count as the primary, and no crawl may take its copies for the site.
             if ($http_standby_pages ~ ^(primary|crawl)$) {{ return 590; }}
@@ -864,28 +894,31 @@ http {{
             return {check.status} {nginx_text(check.body)};
         }}
         location @read {{
-            auth_request /.standby-pages-probe;
+            auth_request /.standby-pages-quick;
             proxy_pass https://{other};
             proxy_buffering off;
             proxy_intercept_errors on;
             error_page 500 502 503 504 = @saved;
             add_header {HEADER} passed always;
         }}
-        location @write {{
-            auth_request /.standby-pages-probe;
+        # No saved page can replace these requests, so they also wait for an overloaded application.
+        location @patient {{
+            auth_request /.standby-pages-patient;
             proxy_pass https://{other};
             proxy_buffering off;
-            error_page 500 502 504 = @failed_write;
+            error_page 500 502 504 = @failed;
             add_header {HEADER} passed always;
         }}
         # Retry-After would invite the client to repeat a write that may have arrived.
-        location @failed_write {{
+        location @failed {{
             error_page 590 = @unavailable;
+            if ($request_method ~ ^(GET|HEAD)$) {{ return 590; }}
             if ($upstream_connect_time !~ [0-9]) {{ return 590; }}
             return 502 "{UNCERTAIN}";
         }}
         location @saved {{
-            error_page 590 = @unavailable;
+            set $passed_to $upstream_addr;
+            error_page 500 502 503 590 = @not_saved;
             if ($request_method !~ ^(GET|HEAD)$) {{ return 590; }}
             if ($site != {site.name}) {{ return 590; }}
             # A program that logs in would take the public page for all that it has.
@@ -894,9 +927,15 @@ http {{
             proxy_cache_key $saved_url;
             proxy_pass http://unix:{RUN}/missing.sock;
             proxy_intercept_errors on;
-            error_page 500 502 503 = @unavailable;
             add_header Cache-Control no-store;
             add_header {HEADER} saved;
+        }}
+        location @not_saved {{
+            error_page 590 = @unavailable;
+            error_page 594 = @patient;
+            if ($http_standby_pages) {{ return 590; }}
+            if ($passed_to) {{ return 590; }}
+            return 594;
         }}
         # Never 404, which a search engine or a sync client would take for a deletion.
         location @unavailable {{
@@ -907,41 +946,20 @@ http {{
         }}
         # A timeout cannot tell a hanging application from a slow export. So requests get an hour, but are passed on only
         # while the page of the operator's check answers. The result of that probe is cached for a moment.
-        location = /.standby-pages-probe {{
+        location ~ ^/\\.standby-pages-(?<probe>quick|patient)$ {{
             internal;
-            proxy_pass http://unix:{RUN}/probe.sock:/;
+            proxy_pass http://unix:{RUN}/$probe.sock:/;
             proxy_pass_request_headers off;
             proxy_pass_request_body off;
             proxy_set_header Content-Length "";
             proxy_cache probe;
-            proxy_cache_key probe;
+            proxy_cache_key $probe;
         }}
     }}
 
-    server {{
-        listen unix:{RUN}/probe.sock;
-        add_header Cache-Control "max-age=2, stale-while-revalidate={check.seconds + 3}" always;
-        location / {{
-            auth_request /ask;
-            auth_request_set $probed $upstream_status;
-            error_page 401 403 500 = @verdict;
-            try_files /nothing @verdict;
-        }}
-        location = /ask {{
-            set $check_url {nginx_text(check.url)};
-            proxy_pass https://{other}$check_url;
-            proxy_connect_timeout 2s;
-            proxy_read_timeout {check.seconds}s;
-            proxy_set_header Host {site.name};
-            proxy_set_header User-Agent {NAME};
-            proxy_set_header {HEADER} probe;
-        }}
-        # An error of the application itself is an answer. Its administrator may still be able to log in and repair it.
-        location @verdict {{
-            if ($probed ~ ^50[24]$) {{ return 503; }}
-            return 204;
-        }}
-    }}
+    {probe_server("quick", check.seconds, site.name, other, check.url)}
+
+    {probe_server("patient", max(check.seconds, PATIENT_SECONDS), site.name, other, check.url)}
 
     server {{
         listen unix:{RUN}/missing.sock;
@@ -1645,6 +1663,14 @@ def turn_on(config: Config, arguments: argparse.Namespace) -> None:
     print_status(config)
 
 
+def require_other(config: Config) -> None:
+    """A server that returned with saved pages still on would make picored report a missing primary."""
+    try:
+        config.on_other("true")
+    except Failure as failure:
+        raise Failure(f"{config.other} does not answer. Wait for it, or add --only-here if it is gone for good") from failure
+
+
 def turn_off(config: Config) -> None:
     # The standby comes first. If only that server had APP-primary, picored would report that there is no primary.
     if not is_active():
@@ -1711,7 +1737,8 @@ def parse_arguments() -> argparse.Namespace:
     on.add_argument("--no-special-rights", action="store_true", help="confirm that the site trusts neither server's address")
     on.add_argument("--port", type=int, help="the application's HTTP port, if it cannot be detected")
     on.add_argument("--max-urls", type=int, metavar="N", help=f"how many URLs to save (at first {DEFAULT_MAX_URLS})")
-    commands.add_parser("off", help="turn them off on both servers, and delete them")
+    off = commands.add_parser("off", help="turn them off on both servers, and delete them")
+    off.add_argument("--only-here", action="store_true", help="leave out the other server, because it is gone for good")
     commands.add_parser("status", help="show what is saved, and exit with 1 if there is a problem")
     commands.add_parser("crawl", help="bring the saved pages up to date now, as a timer does every hour")
 
@@ -1770,6 +1797,9 @@ def main() -> None:
         return turn_on(config, arguments)
     if arguments.command == "off":
         with no_takeover():
+            if arguments.only_here:
+                return uninstall(config)
+            require_other(config)
             return turn_off(config)
     if arguments.command == "crawl":
         crawl_now(config)

@@ -140,6 +140,7 @@ def switchover(site: ReadableSite) -> None:
 
 
 def split(site: ReadableSite) -> None:
+    # Each server takes the other for dead, and it is chance how long the standby keeps the record.
     with measured(site, "a split of 2 minutes", extra_seconds=120):
         site.active.run(block(f"ip saddr {site.standby.ipv4}"))
         time.sleep(120)
@@ -150,7 +151,6 @@ def hang(site: ReadableSite) -> None:
     site.active.run(f"systemctl kill --signal STOP {site.service}")
     site.internet.wait_for_record(site.standby)
     assert ask(site.standby, "GET /").way() == "saved"
-    assert site.comment(site.standby, "refused").status == 503
     site.active.run(f"systemctl kill --signal CONT {site.service}")
     wait_until_well(site)
     report("a hanging application led to saved pages")
@@ -339,6 +339,9 @@ def main() -> None:
             if name in TRIALS:
                 TRIALS[name](site)
 
+        site.active.run(block("tcp dport 22"))
+        refuses(site.standby, OFF, "--only-here")
+        site.active.run(UNBLOCK)
         site.standby.run(OFF, USER)
         after = [server.run(TRACES) for server in site.reader.servers]
         assert after == before, after

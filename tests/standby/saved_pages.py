@@ -122,7 +122,7 @@ def test(function: Callable[[], None]) -> None:
 def saved_answers_keep_their_type_and_security_headers_but_no_cookie() -> None:
     kept = {"Content-Type": "text/plain", "Content-Security-Policy": "sandbox", "X-Content-Type-Options": "nosniff"}
     raw = Page("<script>", headers=kept | {"Set-Cookie": "session=1", "Cache-Control": "max-age=999"})
-    publish({"/raw.html": raw, "/admin": Page("private", 302, {"Location": "/login"})})
+    publish({"/raw.html": raw, "/admin": Page("private", 302, {"Location": "/"})})
     crawl()
 
     page = saved("/raw.html?utm_source=a&fbclid=b")
@@ -130,7 +130,7 @@ def saved_answers_keep_their_type_and_security_headers_but_no_cookie() -> None:
     assert "Set-Cookie" not in page.headers and page.headers["Cache-Control"] == "no-store"
     assert "This is a saved copy" in saved("/").body.partition("<a ")[0]
     page = saved("/admin")
-    assert (page.status, page.headers["Location"], page.body) == (302, "/login", "")
+    assert (page.status, page.headers["Location"], page.body) == (302, "/", "")
 
 
 @test
@@ -252,11 +252,22 @@ def slow_requests_and_uploads_are_passed_on_unchanged() -> None:
 
 
 @test
+def overloaded_application_still_gets_writes_and_logged_in_visitors() -> None:
+    publish({"/draft": Page(status=302, headers={"Location": "/login"})})
+    crawl()
+    pages["/health"] = Page(seconds=2.2)
+    assert ask("GET /draft", {"Cookie": "session=1"}).body == "private"
+    assert ask("POST /", body="1").status == 200
+    assert is_unavailable(saved("/draft"))
+
+
+@test
 def write_that_may_have_arrived_is_not_repeated() -> None:
     pages["/order"] = Page(status=0)
     page = ask("PUT /order", body="1")
     assert page.status == 502 and "Retry-After" not in page.headers
-    assert requested() == ["PUT /order"]
+    assert is_unavailable(ask("GET /order"))
+    assert requested() == ["PUT /order", "GET /order"]
 
 
 @test
@@ -354,6 +365,7 @@ def main() -> None:
     sys.modules[script.__name__] = script
     exec(compile(arguments.script.read_text(), arguments.script, "exec"), vars(script))
     script.MIN_PAUSE_SECONDS = script.RETRY_SECONDS = script.MIN_FREE_BYTES = 0
+    script.PATIENT_SECONDS = 4
 
     os.chdir(enter_namespaces())
     start_servers()
