@@ -445,7 +445,8 @@ MAX_SAVED_BYTES = 500_000_000
 MIN_FREE_BYTES = 500_000_000
 MAX_SITEMAPS = 50
 MAX_REDIRECTS = 5
-MAX_FAILURES = 10
+MAX_BROKEN_URLS = 10
+MAX_BROKEN_SECONDS = 7200
 MAX_DELIVERY_TESTS = 200
 MIN_PAUSE_SECONDS = 0.1
 RETRY_SECONDS = 5.0
@@ -473,7 +474,8 @@ class Crawler:
         self.visited: dict[str, Links] = {}
         self.deadline = time.monotonic() + MAX_CRAWL_SECONDS
         self.pause = 0.0
-        self.failures = 0
+        # The saved URLs that have answered with a server error, or not at all.
+        self.broken: set[str] = set()
 
     def request(self, url: str, conditions: dict[str, str]) -> Answer:
         if time.monotonic() > self.deadline:
@@ -497,9 +499,9 @@ class Crawler:
             return self.request(url, conditions)
         except Failure:
             if url in self.store.entries:
-                self.failures += 1
+                self.broken.add(url)
             # A cached home page still answers when the database is down, or when a rate limit refuses all other pages.
-            if url == "/" or self.failures > MAX_FAILURES:
+            if url == "/" or len(self.broken) > MAX_BROKEN_URLS:
                 raise
         self.request("/", {})
         return None
@@ -542,9 +544,10 @@ class Crawler:
         return pages
 
     def links_of(self, url: str, answer: Answer) -> Links | None:
-        """None if the page forbids copies."""
+        """None if the page forbids copies, or needs a login."""
         if answer.status in REDIRECTS:
-            return Links(redirect=self.redirect_of(url, answer))
+            redirect = self.redirect_of(url, answer)
+            return None if any(map(SKIPPED_URLS.search, redirect)) else Links(redirect=redirect)
         if answer.kind() == "text/css":
             return Links(assets=self.local_urls(url, style_links(answer.text())))
         if "html" not in answer.kind():
@@ -568,6 +571,8 @@ class Crawler:
         """Saves the URL if it is public, and drops it otherwise."""
         old = self.store.entries.get(url)
         answer = self.fetch(url, old.conditions if old else {}) if self.may_request(url) else None
+        if url in self.broken:
+            return Links()
         if old and answer and answer.status == 304:
             old.checked = time.time()
             self.store.record(old)
@@ -631,10 +636,21 @@ class Crawler:
             if url in self.store.entries:
                 size += self.store.entries[url].size
 
+        self.drop_outdated(reached)
+        return limit
+
+    def drop_outdated(self, reached: set[str]) -> None:
+        # A page that stays broken would otherwise be reported as old for ever.
+        for entry in list(self.store.entries.values()):
+            if entry.url in self.broken and time.time() - entry.checked > MAX_BROKEN_SECONDS:
+                self.store.drop(entry.url)
+        # The links of a broken page are unknown, and it still needs its pictures.
+        if self.broken & self.store.entries.keys():
+            return
+
         # The pictures of a withdrawn post still answer, but no stranger would find them.
         for url in self.store.entries.keys() - reached:
             self.store.drop(url)
-        return limit
 
     def run(self, seconds: float) -> str:
         self.robots = self.read_robots()
@@ -697,6 +713,7 @@ def crawl_site(site: Site, seconds: float) -> Report:
 # --- The config of the nginx that listens in the application's place on the standby.
 
 NGINX_CONFIG = STATE / "nginx.conf"
+PATIENT_SECONDS = 20
 PAGE_START = "<!doctype html><meta name=viewport content=width=device-width>"
 UNAVAILABLE = (
     f"{PAGE_START}<title>Back soon</title><p>For now, only the <a href=/>public pages</a> of this site can be read. "
@@ -749,6 +766,34 @@ def http_server(other: str) -> str:
             proxy_set_header {HEADER} passed;
             proxy_set_header Cookie "";
             proxy_set_header Authorization "";
+        }}
+    }}"""
+
+
+def probe_server(name: str, seconds: int, site: str, other: str, url: str) -> str:
+    """Answers 204 if the active server answers the URL in time, and otherwise 503."""
+    return f"""server {{
+        listen unix:{RUN}/{name}.sock;
+        add_header Cache-Control "max-age=2, stale-while-revalidate={seconds + 3}" always;
+        location / {{
+            auth_request /ask;
+            auth_request_set $probed $upstream_status;
+            error_page 401 403 500 = @verdict;
+            try_files /nothing @verdict;
+        }}
+        location = /ask {{
+            set $check_url {nginx_text(url)};
+            proxy_pass https://{other}$check_url;
+            proxy_connect_timeout 2s;
+            proxy_read_timeout {seconds}s;
+            proxy_set_header Host {site};
+            proxy_set_header User-Agent {NAME};
+            proxy_set_header {HEADER} probe;
+        }}
+        # An error of the application itself is an answer. Its administrator may still be able to log in and repair it.
+        location @verdict {{
+            if ($probed ~ ^50[24]$) {{ return 503; }}
+            return 204;
         }}
     }}"""
 
@@ -833,7 +878,7 @@ http {{
             error_page 591 = @check;
             error_page 592 = @saved;
             error_page 593 = @read;
-            error_page 594 = @write;
+            error_page 594 = @patient;
             if (-f {SUSPENDED}) {{ return 590; }}
             # This server must not count as the primary, and no crawl may take its copies for the site.
             if ($http_standby_pages ~ ^(primary|crawl)$) {{ return 590; }}
@@ -849,28 +894,31 @@ http {{
             return {check.status} {nginx_text(check.body)};
         }}
         location @read {{
-            auth_request /.standby-pages-probe;
+            auth_request /.standby-pages-quick;
             proxy_pass https://{other};
             proxy_buffering off;
             proxy_intercept_errors on;
             error_page 500 502 503 504 = @saved;
             add_header {HEADER} passed always;
         }}
-        location @write {{
-            auth_request /.standby-pages-probe;
+        # No saved page can replace these requests, so they also wait for an overloaded application.
+        location @patient {{
+            auth_request /.standby-pages-patient;
             proxy_pass https://{other};
             proxy_buffering off;
-            error_page 500 502 504 = @failed_write;
+            error_page 500 502 504 = @failed;
             add_header {HEADER} passed always;
         }}
         # Retry-After would invite the client to repeat a write that may have arrived.
-        location @failed_write {{
+        location @failed {{
             error_page 590 = @unavailable;
+            if ($request_method ~ ^(GET|HEAD)$) {{ return 590; }}
             if ($upstream_connect_time !~ [0-9]) {{ return 590; }}
             return 502 "{UNCERTAIN}";
         }}
         location @saved {{
-            error_page 590 = @unavailable;
+            set $passed_to $upstream_addr;
+            error_page 500 502 503 590 = @not_saved;
             if ($request_method !~ ^(GET|HEAD)$) {{ return 590; }}
             if ($site != {site.name}) {{ return 590; }}
             # A program that logs in would take the public page for all that it has.
@@ -879,9 +927,15 @@ http {{
             proxy_cache_key $saved_url;
             proxy_pass http://unix:{RUN}/missing.sock;
             proxy_intercept_errors on;
-            error_page 500 502 503 = @unavailable;
             add_header Cache-Control no-store;
             add_header {HEADER} saved;
+        }}
+        location @not_saved {{
+            error_page 590 = @unavailable;
+            error_page 594 = @patient;
+            if ($http_standby_pages) {{ return 590; }}
+            if ($passed_to) {{ return 590; }}
+            return 594;
         }}
         # Never 404, which a search engine or a sync client would take for a deletion.
         location @unavailable {{
@@ -892,41 +946,20 @@ http {{
         }}
         # A timeout cannot tell a hanging application from a slow export. So requests get an hour, but are passed on only
         # while the page of the operator's check answers. The result of that probe is cached for a moment.
-        location = /.standby-pages-probe {{
+        location ~ ^/\\.standby-pages-(?<probe>quick|patient)$ {{
             internal;
-            proxy_pass http://unix:{RUN}/probe.sock:/;
+            proxy_pass http://unix:{RUN}/$probe.sock:/;
             proxy_pass_request_headers off;
             proxy_pass_request_body off;
             proxy_set_header Content-Length "";
             proxy_cache probe;
-            proxy_cache_key probe;
+            proxy_cache_key $probe;
         }}
     }}
 
-    server {{
-        listen unix:{RUN}/probe.sock;
-        add_header Cache-Control "max-age=2, stale-while-revalidate={check.seconds + 3}" always;
-        location / {{
-            auth_request /ask;
-            auth_request_set $probed $upstream_status;
-            error_page 401 403 500 = @verdict;
-            try_files /nothing @verdict;
-        }}
-        location = /ask {{
-            set $check_url {nginx_text(check.url)};
-            proxy_pass https://{other}$check_url;
-            proxy_connect_timeout 2s;
-            proxy_read_timeout {check.seconds}s;
-            proxy_set_header Host {site.name};
-            proxy_set_header User-Agent {NAME};
-            proxy_set_header {HEADER} probe;
-        }}
-        # An error of the application itself is an answer. Its administrator may still be able to log in and repair it.
-        location @verdict {{
-            if ($probed ~ ^50[24]$) {{ return 503; }}
-            return 204;
-        }}
-    }}
+    {probe_server("quick", check.seconds, site.name, other, check.url)}
+
+    {probe_server("patient", max(check.seconds, PATIENT_SECONDS), site.name, other, check.url)}
 
     server {{
         listen unix:{RUN}/missing.sock;
@@ -963,6 +996,7 @@ ADDRESS_RULES = re.compile(
     r"\b(allow|require\s+ip|remote_ip|client_ip|remote_addr|set_real_ip_from|trusted_proxies|RemoteIP\w+Proxy)\b([^;]*)",
     re.IGNORECASE,
 )
+IGNORE_NEXT_LINE = "# standby-pages: harmless"
 PROXIED_PORTS = re.compile(r"\b(?:proxy_pass|reverse_proxy|ProxyPass|server)\b.*(?:127\.0\.0\.1|localhost|\s):(\d+)")
 CA_FILES = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"]
 
@@ -1040,8 +1074,10 @@ def web_config_lines() -> Iterator[tuple[str, str]]:
     for file in sorted(file for directory in WEB_CONFIGS for file in Path(directory).rglob("*")):
         if UNUSED_CONFIGS.search(str(file)) or not file.is_file() or file.stat().st_size > MAX_CONFIG_BYTES:
             continue
-        for number, line in enumerate(file.read_text(errors="replace").splitlines(), 1):
-            yield f"{file}:{number}", line.partition("#")[0]
+        lines = file.read_text(errors="replace").splitlines()
+        for number, (previous, line) in enumerate(zip(["", *lines], lines, strict=False), 1):
+            if previous.strip() != IGNORE_NEXT_LINE:
+                yield f"{file}:{number}", line.partition("#")[0]
 
 
 def grants_rights(line: str, address: str) -> bool:
@@ -1060,7 +1096,8 @@ def grants_rights(line: str, address: str) -> bool:
 def find_special_rights(address: str) -> str:
     for place, line in web_config_lines():
         if grants_rights(line, address):
-            return f"{place} trusts {address}, and so all its visitors. Remove that, and run `standby-pages on`"
+            remedy = "Take both servers out of that rule, and run `standby-pages on`: see `picored help readable`"
+            return f"{place} trusts {address}, and so its visitors. {remedy}"
     return ""
 
 
@@ -1387,16 +1424,16 @@ def find_problem(config: Config) -> str:
     return "" if is_new and not SUSPENDED.exists() else find_pages_problem()
 
 
-def review(config: Config) -> None:
+def review(config: Config) -> str:
+    """Tells picored of the problem, if there is one, and returns it."""
     problem = find_problem(config)
-    if problem:
-        print(problem)
     if is_running("picored"):
-        run("picored", "beat", NAME, *(["--fail", f"--reason={' '.join(problem.split())}"] if problem else []))
+        succeeds("picored", "beat", NAME, *(["--fail", f"--reason={' '.join(problem.split())}"] if problem else []))
+    return problem
 
 
 def describe_server(config: Config) -> str:
-    problem = find_problem(config)
+    problem = review(config)
     lines = ["active" if is_active() else "standby"]
     if not is_active():
         problem = problem or find_pages_problem()
@@ -1505,6 +1542,8 @@ def check_server(config: Config, settings: Settings) -> None:
 
 def install(config: Config, settings: Settings) -> None:
     require_programs(config, settings)
+    # An allow list that the operator has just corrected would otherwise still let the crawl in.
+    succeeds("systemctl", "reload", "--", config.web_server or config.units[0])
     if not succeeds("id", NAME):
         run("useradd", "--system", "--user-group", "--home-dir=/nonexistent", "--shell=/usr/sbin/nologin", NAME)
     for name, text in UNIT_FILES.items():
@@ -1519,7 +1558,10 @@ def install(config: Config, settings: Settings) -> None:
 
 def prove_standby(config: Config) -> None:
     """Waits for the first crawl, and for picored's two checks to tell the saved pages from the application."""
-    SUSPENDED.unlink(missing_ok=True)
+    if SUSPENDED.exists():
+        # The pages are missing for a known reason, which needs no further alert.
+        STANDBY_SINCE.touch()
+        SUSPENDED.unlink()
     is_proven = HOME_LINK.exists() and not read_report().delivery_problem
     follow_role(config)
     if not is_proven:
@@ -1621,6 +1663,14 @@ def turn_on(config: Config, arguments: argparse.Namespace) -> None:
     print_status(config)
 
 
+def require_other(config: Config) -> None:
+    """A server that returned with saved pages still on would make picored report a missing primary."""
+    try:
+        config.on_other("true")
+    except Failure as failure:
+        raise Failure(f"{config.other} does not answer. Wait for it, or add --only-here if it is gone for good") from failure
+
+
 def turn_off(config: Config) -> None:
     # The standby comes first. If only that server had APP-primary, picored would report that there is no primary.
     if not is_active():
@@ -1687,7 +1737,8 @@ def parse_arguments() -> argparse.Namespace:
     on.add_argument("--no-special-rights", action="store_true", help="confirm that the site trusts neither server's address")
     on.add_argument("--port", type=int, help="the application's HTTP port, if it cannot be detected")
     on.add_argument("--max-urls", type=int, metavar="N", help=f"how many URLs to save (at first {DEFAULT_MAX_URLS})")
-    commands.add_parser("off", help="turn them off on both servers, and delete them")
+    off = commands.add_parser("off", help="turn them off on both servers, and delete them")
+    off.add_argument("--only-here", action="store_true", help="leave out the other server, because it is gone for good")
     commands.add_parser("status", help="show what is saved, and exit with 1 if there is a problem")
     commands.add_parser("crawl", help="bring the saved pages up to date now, as a timer does every hour")
 
@@ -1708,7 +1759,7 @@ INTERNAL_COMMANDS: dict[str, Callable[[Config], None]] = {
     "install": lambda config: install(config, Settings(**json.load(sys.stdin))),
     "install-other": install_other,
     "prove-standby": prove_standby,
-    "review": review,
+    "review": lambda config: print(review(config), end=""),
     "suspend": lambda _: suspend(sys.stdin.read()),
     "uninstall": uninstall,
 }
@@ -1746,6 +1797,9 @@ def main() -> None:
         return turn_on(config, arguments)
     if arguments.command == "off":
         with no_takeover():
+            if arguments.only_here:
+                return uninstall(config)
+            require_other(config)
             return turn_off(config)
     if arguments.command == "crawl":
         crawl_now(config)

@@ -140,6 +140,7 @@ def switchover(site: ReadableSite) -> None:
 
 
 def split(site: ReadableSite) -> None:
+    # Each server takes the other for dead, and it is chance how long the standby keeps the record.
     with measured(site, "a split of 2 minutes", extra_seconds=120):
         site.active.run(block(f"ip saddr {site.standby.ipv4}"))
         time.sleep(120)
@@ -150,7 +151,6 @@ def hang(site: ReadableSite) -> None:
     site.active.run(f"systemctl kill --signal STOP {site.service}")
     site.internet.wait_for_record(site.standby)
     assert ask(site.standby, "GET /").way() == "saved"
-    assert site.comment(site.standby, "refused").status == 503
     site.active.run(f"systemctl kill --signal CONT {site.service}")
     wait_until_well(site)
     report("a hanging application led to saved pages")
@@ -229,7 +229,8 @@ def replacement(site: ReadableSite) -> None:
         rm -r /etc/picored* /etc/standby.conf /var/lib/{picored,standby} /run/standby /usr/local/bin/{standby*,picored}
     """)
     site.active.run(SET_UP, USER)
-    site.reader.join()
+    join = f"ssh {site.active.ipv4} sudo picored join-script {site.standby.ipv4} --name {site.standby.name}"
+    site.reader.computer.run(f"{join} > join.sh; sh join.sh", USER)
     wait_until_well(site)
     assert ask(site.standby, "GET /").way() == "passed"
     report("`standby set-up` turned saved pages on for a replaced server")
@@ -293,7 +294,8 @@ def alerts(site: ReadableSite) -> None:
     wait_for_reason(site.standby, "office.conf:1 trusts")
     assert ask(site.standby, "GET /").status == 503
     refuses(site.active, CONFIRMED_ON, "office.conf:1 trusts")
-    site.active.run(f"sudo rm /etc/nginx/snippets/office.conf; {CONFIRMED_ON}", USER)
+    site.active.run("sed -i '1i # standby-pages: harmless' /etc/nginx/snippets/office.conf")
+    site.active.run(CONFIRMED_ON, USER)
     wait_until_well(site)
     report("old pages, missing pages and a new allow list were reported")
 
@@ -337,6 +339,9 @@ def main() -> None:
             if name in TRIALS:
                 TRIALS[name](site)
 
+        site.active.run(block("tcp dport 22"))
+        refuses(site.standby, OFF, "--only-here")
+        site.active.run(UNBLOCK)
         site.standby.run(OFF, USER)
         after = [server.run(TRACES) for server in site.reader.servers]
         assert after == before, after
