@@ -301,15 +301,13 @@ fn drop_ins(Sources { files, ignored, .. }: &Sources) -> String {
 /// Describes how quickly a failure of the application is detected.
 fn pace(app: &App) -> Option<String> {
     let (refused, hanging) = app.time_to_down()?;
-    let (name, fall, interval) = (&app.name, app.fall, Spoken(app.interval));
-    let (refused, hanging) = (Spoken(refused), Spoken(hanging));
-    let checks = if fall == 1 { "check, which takes" } else { "checks in a row, which take" };
+    // The failure may begin just before a check, or just after one.
+    let (name, longest) = (&app.name, Spoken(app.interval + hanging));
+    let time =
+        if refused.is_zero() { format!("within {longest}") } else { format!("after {} to {longest}", Spoken(refused)) };
     let limit = match app.check {
         Check::Tcp(_) => ". A `tcp` check passes while a hung program's port still accepts connections",
         _ => "",
     };
-    Some(format!(
-        "app {name}: down after {fall} bad {checks} {refused} if it refuses them and {hanging} if it hangs; \
-         the first one comes within {interval}{limit}\n"
-    ))
+    Some(format!("app {name}: a failure would be noticed {time}{limit}\n"))
 }

@@ -12,8 +12,9 @@ use crate::admin::Chosen;
 /// The exit code for an error with `--strict`. systemd takes every lower one from an `ExecCondition=` as "skip the job".
 pub(super) const STRICT_ERROR: u8 = 255;
 
-/// Exit with 0 on one healthy, published server of an application, and with 1 on all others
+/// Let a cron job run on only one server
 ///
+/// The command exits with 0 on one healthy, published server of an application, and with 1 on all others.
 /// Use this command to guard a job that is scheduled on every server, but must run on only one of them.
 ///
 /// At a terminal, it names the chosen server. Without a terminal it prints nothing, so cron sends no mail. The

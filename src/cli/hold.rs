@@ -36,6 +36,8 @@ pub(super) struct HoldArgs {
 ///
 /// Run it on the server where the hold was made; `picored status` names that server. Servers that fail are removed from DNS
 /// again.
+///
+/// To deploy a release, see `picored help deploys`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored status && picored release www")]
 pub(super) struct ReleaseArgs {

@@ -18,7 +18,7 @@ use crate::telemetry::log::add_line;
 const LOAD_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Try the notices that picored sends to people
+/// Send a test alert
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -47,7 +47,7 @@ Examples:
   picored notify test
   picored notify test people")]
 struct TestArgs {
-    /// The handler's name in the config [default: all handlers of this server that send notices]
+    /// The handler's name in the config [default: all handlers of this server that send alerts]
     name: Option<HandlerName>,
     #[command(flatten)]
     daemon: Daemon,
@@ -102,13 +102,13 @@ fn status_when_loaded(args: &TestArgs) -> anyhow::Result<Status> {
     }
 }
 
-/// The handlers of the daemon that send notices.
+/// The handlers of the daemon that send alerts.
 fn notifiers(status: &Status) -> anyhow::Result<Vec<HandlerName>> {
     let notifiers = status.handlers.iter().filter(|handler| handler.notifier);
     let names: Vec<_> = notifiers.filter_map(|handler| handler.name.parse().ok()).collect();
     match status.handlers.iter().find(|handler| handler.version.is_none()) {
         _ if !names.is_empty() => Ok(names),
         Some(handler) => bail!("the handler {} is not loaded yet: see `picored status`, then try again", handler.name),
-        None => bail!("{} has no handler that sends notices: add one, such as provider = \"slack\"", status.node),
+        None => bail!("{} has no handler that sends alerts: add one, such as provider = \"slack\"", status.node),
     }
 }

@@ -8,7 +8,7 @@ use super::common::client::Daemon;
 use super::common::output;
 use crate::admin::Redeliver;
 
-/// Try a delivery again that was given up
+/// Send a failed event to its handler again
 ///
 /// The delivery gets as many tries as a new one. `picored events` shows how it ends.
 ///

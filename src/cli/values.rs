@@ -34,7 +34,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(60);
 /// `--wait` shows the progress of a change that takes longer than this.
 const QUIET_TIME: Duration = Duration::from_secs(2);
 
-/// Set a value for the whole cluster
+/// Set a value on all servers, for example to start a deploy
 ///
 /// Every server stores the value, and runs the handlers that list its key in `values`. The handlers run even if the
 /// text is the same as before. A server that is off catches up when it is back. If two servers set the same key at
@@ -258,7 +258,17 @@ fn progress(results: &[NodeResult], shown: &[NodeResult]) -> String {
     for NodeResult { node, result } in results.iter().filter(is_news) {
         servers.entry(&result.text).or_default().push(node.as_str());
     }
-    servers.into_iter().map(|(text, names)| format!("{}: {}\n", list(&names, 3), printable(text))).collect()
+    servers.into_iter().map(|(text, names)| format!("{}: {}\n", list(&names, 3), printable(&activity(text)))).collect()
+}
+
+/// Turns a result such as `deploy: waits for ...` into `waiting for ...`, which suits any number of servers.
+fn activity(text: &str) -> String {
+    match text.split_once(": ").and_then(|(_handler, activity)| activity.split_once(' ')) {
+        Some(("waits", "for its turn")) => "waiting for a turn".into(),
+        Some(("waits", rest)) => format!("waiting {rest}"),
+        Some(("runs", "a deploy")) => "deploying".into(),
+        _ => text.into(),
+    }
 }
 
 fn describe(ValueStatus { key, value, .. }: &ValueStatus) -> String {
@@ -354,6 +364,9 @@ mod tests {
         let before = with_texts(["done", "waits", "waits"]);
         assert_eq!(progress(&before, &[]), "web1: done\nweb2 and web3: waits\n");
         assert_eq!(progress(&with_texts(["done", "done", "waits"]), &before), "web2: done\n");
+
+        let rolling = with_texts(["deploy: runs a deploy", "deploy: waits for its turn", "deploy: waits for its turn"]);
+        assert_eq!(progress(&rolling, &[]), "web1: deploying\nweb2 and web3: waiting for a turn\n");
     }
 
     #[test]

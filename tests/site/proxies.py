@@ -87,7 +87,7 @@ ANSWERS = {
     "The DNS provider": "powerdns",
     "PowerDNS's API": f"http://{SERVICES}:8081",
     "Paste it here": "a-token-for-this-test",
-    "The chat": "ntfy",
+    "should alerts go": "ntfy",
     "The topic's URL": f"http://{SERVICES}:8081/servers",
 }
 

@@ -45,7 +45,7 @@ class Reader:
         answers = {
             "The name that visitors use": "www.example.org",
             "How many servers": "2",
-            "change data": "yes" if has_data else "no",
+            "uploads or a database": "yes" if has_data else "no",
             "The DNS provider": "rfc2136",
             "name server": "ns1.example.org",
             "Paste it": self.internet.dns_token.strip(),

@@ -63,9 +63,9 @@ class Reader:
             "The DNS provider": "rfc2136",
             "name server": "ns1.example.org",
             "Paste it": token.strip(),
-            "The chat": "ntfy",
+            "should alerts go": "ntfy",
             "The topic's URL": "https://ntfy.example.org/servers",
-            "change data": "no",
+            "uploads or a database": "no",
         }
         over_ssh = f"ssh -t {self.machines['web1'].ipv4} {command} >&2"
         dialogue, _ = talk(self.machines["your computer"].command(over_ssh, USER), answers)
@@ -204,7 +204,7 @@ def follow_tutorial(internet: Internet, reader: Reader, servers: list[Machine]) 
         reader.type_next()
     assert any(web1.name not in sample for sample in samples), "web1 never left DNS"
     assert all(len(sample) >= 2 and all(sample.values()) for sample in samples), samples
-    assert "drill of web1: passed in part" in web1.run("picored status")
+    assert re.search(r"drill of web1: passed at .*; not tested", web1.run("picored status"))
     assert not internet.chat()[earlier:], internet.chat()[earlier:]
     report("step 8: the drill lost no visit, and the chat heard nothing")
 

@@ -15,7 +15,7 @@ use super::evidence::Fault;
 use super::names::{self, Comparison, Expiry, LOOKUP_INTERVAL, MAX_LISTED, spoken};
 use super::plan::{Plan, Site};
 use super::remove::is_removed;
-use super::report::{Abort, Report};
+use super::report::{Abort, Report, UNTESTED_CHECK};
 use super::turn::Turn;
 use super::visitor::Seen;
 use super::{Drill, POLL_INTERVAL, zone};
@@ -57,7 +57,7 @@ impl<'a> Failover<'a> {
         let Some(commands) = &self.drill.commands else {
             self.report.begin(DrillStep::Stop);
             self.report.skip("needs --stop and --start");
-            self.report.gap(None, "whether the check notices a dead application (add --stop and --start)");
+            self.report.gap(None, format!("{UNTESTED_CHECK} (add --stop and --start)"));
             return Ok(());
         };
         self.drain().await?;
@@ -157,7 +157,7 @@ impl<'a> Failover<'a> {
             let difference = self.look_up().await?.difference;
             let has_expired = difference.is_none() && Instant::now() >= self.expiry.end();
             if has_expired && self.turn.is_granted() {
-                self.pass_for_all(DrillStep::Drain, format!("the last answers with {server} have expired"));
+                self.pass_for_all(DrillStep::Drain, format!("DNS caches no longer hold {server}'s address"));
                 return Ok(());
             }
 
@@ -247,7 +247,7 @@ impl<'a> Failover<'a> {
                       it. Do that on every server, and run `picored reload` on each.";
         match (has_failed, broken) {
             (true, Some(Seen::Nothing(_))) if is_website && is_at_entrance => {
-                let text = format!("an application behind port {port}, because the port itself stopped answering");
+                let text = format!("{UNTESTED_CHECK} while the web server on port {port} keeps running");
                 self.report.gap(Some(app), text);
                 return Ok(&[DrillStep::Stop]);
             }

@@ -22,6 +22,8 @@ use crate::terminal::{Screen, Style, View};
 const TEXT_COLUMN: usize = 24;
 /// The maximum length of a reason in a request to the daemon, in bytes.
 const MAX_REASON: usize = 500;
+/// The beginning of each gap that a drill with the application's own stop command would close.
+pub(super) const UNTESTED_CHECK: &str = "whether the check notices a dead application";
 
 /// Why a drill ends early.
 #[derive(Debug)]
@@ -236,7 +238,7 @@ impl Report {
         let result = self.worst_step().result.max(best);
         self.untested.add(Gravity::General, "whether the other servers have the same data, files and further pages");
         self.untested
-            .add(Gravity::General, "a dead machine, the chat, other networks and resolvers, and the full load");
+            .add(Gravity::General, "a whole server failing, alerts, access from other networks, and full traffic");
 
         self.note("");
         self.printer.print(self.summary(result));
@@ -252,10 +254,17 @@ impl Report {
         Ok(if result <= Outcome::Partial { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
 
+    /// Whether DNS has followed the removal, and only the check is left to test.
+    fn has_proven_dns(&self) -> bool {
+        self.gaps.iter().all(|gap| gap.text.starts_with(UNTESTED_CHECK))
+            && self.steps.iter().any(|it| it.step == DrillStep::Dns && it.result == Outcome::Passed)
+    }
+
     fn summary(&self, result: Outcome) -> View {
         let words = match result {
             Outcome::Passed => "passed",
-            Outcome::Partial | Outcome::Skipped => "passed in part",
+            Outcome::Partial | Outcome::Skipped if self.has_proven_dns() => "passed: picored can change DNS",
+            Outcome::Partial | Outcome::Skipped => "passed the steps that it could run",
             Outcome::Interrupted => "was interrupted",
             Outcome::Refused => "was refused, and changed nothing",
             Outcome::Failed => "failed",

@@ -1,4 +1,10 @@
 //! The visits of a drill: how a site is reached, what it usually answers, and whether an address still answers so.
+//!
+//! - To get past caches, the drill requests `/` with a random query. It also requests a random path.
+//! - It follows redirects among the published names, with or without `www`.
+//! - Each server must give the same status, final path and title, apart from numbers and server names.
+//! - If `/` is the web server's welcome page, it says nothing about your application. The drill then also visits the
+//!   page that your check requests. If the check requests only the welcome page too, the drill refuses to run.
 
 use std::net::IpAddr;
 use std::sync::Arc;

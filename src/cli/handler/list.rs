@@ -147,7 +147,7 @@ fn work(handler: &HandlerStatus) -> &'static str {
     if handler.role.dry_run {
         "makes only dry runs"
     } else if handler.role.publishes {
-        "publishes, and runs"
+        "directs visitors, and runs"
     } else if handler.notifier {
         "reports incidents, and runs"
     } else {

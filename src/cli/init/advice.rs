@@ -24,8 +24,9 @@ impl Questions<'_> {
         }
 
         // A wrong yes costs a needless step, but a wrong no costs data.
-        self.ask.say("Uploads, SQLite and a database on this server are local data.")?;
-        let has_it = self.ask.confirm("--local-data", "Do visitors change data that only this server has", true)?;
+        self.ask.say("SQLite counts as a database, and so do other files that visitors change.")?;
+        let has_it =
+            self.ask.confirm("--local-data", "Does the site keep uploads or a database on this server?", true)?;
         if has_it {
             self.ask.say(
                 "picored copies no data, so a second copy of the site in DNS would lose writes.\n\
@@ -105,6 +106,12 @@ pub(super) fn for_site(answers: &Answers, has_local_data: bool) -> Vec<Step> {
         return advice;
     }
 
+    if answers.dns.is_some() && !has_local_data {
+        advice.push(Step::new(
+            "From now on, deploy to each server by its address. The site's name leads to any of them, so rsync or ssh to \
+             that name updates only one, and picored does not notice.",
+        ));
+    }
     if answers.expect == Some(3) {
         advice.push(Step::new(
             "Put the three servers in three places. If two fail together, the third has no majority, and both stay in \

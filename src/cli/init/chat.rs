@@ -213,7 +213,7 @@ impl Chat {
         let off = if matches!(service, ChatService::PagerDuty) { "" } else { "# " };
 
         [
-            "# Sends notices to the chat. Every server needs the same section. `picored notify test` sends a test message.\n"
+            "# Sends alerts to the chat. Every server needs the same section. `picored notify test` sends a test message.\n"
                 .to_owned(),
             format!("[[handler]]\nname = \"people\"\nprovider = \"{}\"\non = [\"app-*\"]\n", service.name()),
             setting(if service.usual_url().is_some() { "api" } else { "url" }, self.own_url()),

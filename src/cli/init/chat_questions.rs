@@ -24,7 +24,7 @@ impl Questions<'_> {
         }
         let which = Question {
             flag: "--chat",
-            text: &format!("The chat for notices about failures: {}, or none", ChatService::names()),
+            text: &format!("Where should alerts go? {}, or none", ChatService::names()),
             default: Some(String::new()),
             given: self.args.chat.clone(),
         };

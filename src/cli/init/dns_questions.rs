@@ -38,7 +38,7 @@ impl Questions<'_> {
 
             let Err(why) = self.read_zone(plan)? else { break };
             if !self.ask.talks() {
-                bail!("the trial at {} failed: {why}", dns.provider.title);
+                bail!("cannot read the zone at {}: {why}", dns.provider.title);
             }
             self.ask.say(&format!("it does not work: {why}"))?;
             if self.ask.confirm("--try", "Keep it all the same", false)? {
@@ -102,7 +102,7 @@ impl Questions<'_> {
         let (names, likely) = self.more(record, |text| dns::names(text, self.args.zone.as_deref()))?;
 
         let old = plan.answers.dns.as_ref().map(|dns| &dns.zone).filter(|zone| dns::zone_of(&names, zone).is_ok());
-        let mut zone = question("--zone", "The zone that has it", &self.args.zone, Some(old.unwrap_or(&likely)));
+        let mut zone = question("--zone", "The site's DNS zone", &self.args.zone, Some(old.unwrap_or(&likely)));
         // In `example.co.uk www`, the meaning of `www` depends on the zone.
         let is_clear = names.iter().all(|name| name.contains('.')) || names.contains(&likely);
         if is_clear && dns::zone_of(&names, &likely).is_ok() {

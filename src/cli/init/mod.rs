@@ -62,8 +62,8 @@ const STACK_BYTES: usize = 8 << 20;
 
 /// Set up a server: its config, the cluster's key, its DNS record, its service
 ///
-/// At a terminal, the command asks for the site's name, the number of servers, the DNS provider and a chat for notices,
-/// and whether visitors change data that only this server has.
+/// At a terminal, the command asks for the site's name, the number of servers, the DNS provider and a chat for alerts,
+/// and whether the site keeps uploads or a database on this server.
 /// It reads the zone, finds the site on this server, and shows its plan with each change to DNS. You can change any line.
 ///
 /// A script uses the flags. It can also pipe in four answers, one on each line: this server's name, its public addresses,
@@ -127,7 +127,7 @@ pub(super) struct Args {
     /// none]
     #[arg(long, value_name = "HOST:PORT")]
     witness: Option<String>,
-    /// Whether visitors change data that only this server has, such as uploads or an SQLite database. The answer changes
+    /// Whether the site keeps uploads or a database, such as SQLite, on this server. The answer changes
     /// the next steps, but not the config [default: asked on the first server at a terminal, otherwise no]
     #[arg(long, value_name = "WHETHER", num_args = 0..=1, default_missing_value = "yes")]
     local_data: Option<Choice>,
@@ -166,7 +166,7 @@ pub(super) struct Args {
     /// The file that has the provider's token, or will have it [default: beside the cluster's key]
     #[arg(long, value_name = "FILE", help_heading = "DNS record")]
     token_file: Option<PathBuf>,
-    /// The chat that gets notices: slack, discord, ntfy, telegram, matrix, teams, pagerduty, or none [default: asked at
+    /// The chat that gets alerts: slack, discord, ntfy, telegram, matrix, teams, pagerduty, or none [default: asked at
     /// a terminal, otherwise none]
     #[arg(long, value_name = "SERVICE", help_heading = "Chat")]
     chat: Option<String>,

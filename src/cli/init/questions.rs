@@ -109,7 +109,7 @@ impl Questions<'_> {
     pub(super) fn seeds(&self, answers: &Answers) -> anyhow::Result<Answers> {
         let question = Question {
             flag: "--seed",
-            text: "A server that runs picored already, by address or name (none if this is the first one)",
+            text: "The address of an existing picored server (none if this is the first)",
             default: Some(answers.seeds.join(" ")),
             given: joined(&self.args.seed),
         };
@@ -121,7 +121,11 @@ impl Questions<'_> {
         let tries = self.args.r#try.map_or(self.ask.talks(), |choice| choice == Choice::Yes);
         let answers = self.ask.ask(self.proposed(question), read, |answers| {
             let mut silent = answers.seeds.iter().filter(|_| tries).filter_map(|seed| trial::reach(seed).err());
-            silent.next().map_or(Ok(()), |why| Err(format!("{why}. Its firewall must let TCP and UDP through")))
+            match silent.next() {
+                None => Ok(()),
+                Some(why) if why.contains("cannot resolve") => Err(why),
+                Some(why) => Err(format!("{why}. Its firewall must let TCP and UDP through")),
+            }
         })?;
         self.ask.warn((answers.publish.is_empty() && answers.seeds.is_empty()).then(|| {
             let word = answers.host();
@@ -140,7 +144,8 @@ impl Questions<'_> {
                 given: None,
             };
             let read = |text: &str| {
-                let expect = text.parse().map_err(|_| format!("`{text}` is not a number of servers"))?;
+                let expect =
+                    text.parse().ok().filter(|count| *count > 0).ok_or("type a number of servers, such as 2 or 3")?;
                 answers.with(|it| (it.expect, it.witness) = (Some(expect), None))
             };
             answers = self.ask.ask(question, read, |_| Ok(()))?;

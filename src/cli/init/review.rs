@@ -282,9 +282,14 @@ fn witness(answers: &Answers) -> Option<Vec<String>> {
     let mut witness = answers.witness.clone()?;
     // The first server does not know the other one's addresses.
     if answers.dns.as_ref().is_some_and(|dns| may_be_self_hosted(dns) && dns.host_and_port() == witness) {
-        witness += ", which must run on neither of the two servers";
+        witness += " (must not be one of your two servers)";
     }
-    Some(vec![witness, format!("A server that reaches it may take the silent other one out of DNS. {RISK}")])
+    Some(vec![
+        witness,
+        format!(
+            "If the other server stops answering, this one tests its own connection there before it changes DNS. {RISK}"
+        ),
+    ])
 }
 
 fn render(plan: &Plan, lines: &[(Line, &str)]) -> String {

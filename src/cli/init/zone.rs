@@ -184,7 +184,10 @@ impl Zone {
 
         Some(match self.next(name) {
             Some(wildcard) => format!("{name} loses {} of {wildcard}, unless a server publishes that", words(&others)),
-            None => format!("{name} also keeps {}, which fails over only if a server publishes it", words(&others)),
+            None => format!(
+                "{name} also keeps {}, because picored removes only the addresses of your servers",
+                words(&others)
+            ),
         })
     }
 }

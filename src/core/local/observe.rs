@@ -12,6 +12,9 @@
 //!
 //! Observers never overrule an owner that calls its application down. An observer that never reached the application
 //! says nothing, as the fault may be its own.
+//!
+//! A restart of all servers erases the reports of observers. A server that they had taken out returns to DNS when its
+//! own check passes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -80,7 +80,7 @@ impl Listing {
             _ if self.ttl > self.current_ttl => {
                 "resolvers may still have the record with an earlier, longer TTL".into()
             }
-            (None, Some(ttl)) => format!("the record's TTL and the provider's lag are {}", Spoken(ttl)),
+            (None, Some(ttl)) => format!("the TTL plus the provider's lag is {}", Spoken(ttl)),
         }
     }
 }

@@ -251,7 +251,7 @@ impl Gap<'_> {
         let answer = match self.state() {
             Protection::ByChoice => "not protected, as configured",
             Protection::PlannedWork => "not protected for now",
-            Protection::Unknown => "not known to be protected",
+            Protection::Unknown => "possibly unprotected",
             _ => "not protected",
         };
         format!("{answer}: {reason}")

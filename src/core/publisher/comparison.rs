@@ -21,6 +21,10 @@
 //! Members that fail one after the other are removed, and return when the last one fails. Removals belong to the same
 //! failure if each came within a minute of the next. A member that was removed for an earlier failure, and has not
 //! recovered since, is not brought back by a later one.
+//!
+//! The last check before a removal takes one more `timeout` if the application hangs. If only observers see the
+//! failure, the removal waits for another `interval` plus `timeout`. With a `ttl` check, it can wait up to 30 seconds
+//! for a healthy server's next beat.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};

@@ -11,14 +11,14 @@ use crate::node::effect::TurnNews;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::turn::Turn;
 use crate::types::name::NodeName;
-use crate::types::status::{DeployStatus, TurnPhase, TurnStatus, TurnWork};
+use crate::types::status::{DeployStatus, TurnPhase, TurnStatus, TurnWork, failed_action};
 use crate::types::value_status::{ResultState, ValueResult};
 
 /// Describes a node's activity in this phase.
 fn activity(phase: TurnPhase, work: TurnWork) -> String {
     match phase {
         TurnPhase::Waiting | TurnPhase::Claiming => "waits for its turn".into(),
-        TurnPhase::Draining => "waits until its visitors are gone".into(),
+        TurnPhase::Draining => "waits for DNS caches to expire".into(),
         TurnPhase::Working if work == TurnWork::Reboot => "reboots".into(),
         TurnPhase::Working => format!("runs {}", work.noun()),
         TurnPhase::Recovering => "waits for good checks".into(),
@@ -51,7 +51,7 @@ fn drain_activity(known: &Known, facts: &Facts<'_>, left: Duration) -> String {
         }
     };
     let bound = if left.as_secs() < 60 { "at most" } else { "about" };
-    format!("waits {bound} {} until its visitors are gone{cause}{remedy}", Spoken(Duration::from_secs(seconds)))
+    format!("waits {bound} {} for DNS caches to expire{cause}{remedy}", Spoken(Duration::from_secs(seconds)))
 }
 
 /// The remedy for a turn that makes no progress.
@@ -98,10 +98,7 @@ impl Turns {
                 Some(at) => drain_activity(known, facts, at.since(known.seen.at)),
                 None => {
                     let handlers = facts.apps.values().filter_map(|app| app.listing).flat_map(|it| &it.awaited);
-                    format!(
-                        "waits until it is out of DNS and of proxies' files{}",
-                        crate::types::role::awaited(handlers)
-                    )
+                    format!("waits until its addresses are withdrawn{}", crate::types::role::awaited(handlers))
                 }
             },
             (TurnPhase::Recovering, _) => {
@@ -222,6 +219,9 @@ impl Turns {
             (TurnPhase::Failed, _) if !own.is_action() => ResultState::Blocked,
             (TurnPhase::Failed, _) if self.follow_up(known, facts, own).is_none() => {
                 let failure = own.failure.as_deref().unwrap_or_default();
+                // The result already names the release and the handler.
+                let action = failure.split_once(": ").and_then(|(_release, reason)| failed_action(reason));
+                let failure = action.map_or(failure, |(_, error)| error);
                 let text = format!("{failure}. {}", self.repair(known, facts, name, TurnWork::Action));
                 return Some(ValueResult::new(ResultState::Failed, &text));
             }

@@ -2,6 +2,10 @@
 //!
 //! The survivor cannot tell the two apart at first, so it holds the outage back. That time becomes unknown if the other server
 //! turns out to have reached the DNS provider meanwhile.
+//!
+//! With two servers, a split is unknown time if the other server turns out to have read or written the record
+//! meanwhile. It can count as an outage of that server if the DNS provider was failing, if a daemon has restarted, or
+//! after its first five minutes.
 
 use std::time::Duration;
 

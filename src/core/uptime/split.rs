@@ -3,6 +3,15 @@
 //! Such a server says so when it is back, and the recorder holds the outage back until then. The visits that DNS has sent to it
 //! are then unknown instead of lost. Its own outage stays, and so does the lower end of the site's range. That matters because
 //! the evidence is weak: one connection to a receiver says little about the rest of the time.
+//!
+//! Suppose that web3 was cut off, and web1 keeps the history. The visits stay lost in these cases:
+//!
+//! - web3 tried no alert. It needs a notifier, and waits about 40 seconds or for `notify_after`. Of several servers
+//!   that are cut off together, only one sends the alert.
+//! - Its first try could not connect, or one of its own checks was failing then. A chat on web3 itself proves nothing.
+//! - The daemon of web1 or web3 has restarted meanwhile, or is older than 0.9.0.
+//! - The split lasted over five minutes. web1 waits up to that long before it writes an unreachable server's outage to
+//!   disk. If web1 crashes while it waits, that time becomes unknown.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -7,6 +7,26 @@
 //!
 //! Any successful answer keeps the other server in DNS. Adding it takes the site's own page, because the address of a cancelled
 //! server goes to the provider's next customer.
+//!
+//! An unreachable web2 stays in DNS until its site has not answered web1 for about 6 seconds. If web1 was offline
+//! itself, it asks once more and waits about 2 seconds, so a route that returns later looks like a split. The site can
+//! never answer web1 if your firewall admits only a CDN. A stop or maintenance takes web2 out even while its site
+//! answers, as long as web1 is in DNS.
+//!
+//! web1 follows redirects among the site's own names, at the same address. If they end at another path than while web2
+//! was healthy, that is no answer, because it may be an error page. If both publish IPv4 and web1 reaches its witness
+//! over IPv4, an answer over IPv6 does not count either.
+//!
+//! Suppose that web2 is unreachable or stopped and has left DNS, and then web1's own check fails. web2 may be back
+//! behind a broken link, so web1 would like to send the visitors there. But if you have cancelled web2, its address may
+//! belong to a stranger by now. So web1 adds web2 only if all of these hold:
+//!
+//! - The home page at web2's address is the one that web1 or web2 showed in its last test visit while it was healthy.
+//!   Pages are compared by their title, or by their first 8 KiB if they have none. A blank page and a web server's
+//!   welcome page never count.
+//! - web1 has heard from web2 within the last 72 hours, and since its own start.
+//! - web2 was last healthy and in service. web1 cannot see maintenance that web2 has begun during the split.
+//! - The mode is neither `single` nor `primary`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

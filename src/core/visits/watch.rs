@@ -7,6 +7,14 @@
 //! A failed connection counts only if a *control* connection succeeds right after it. That goes to a third server's site, so a
 //! broken uplink here raises no alarm. Without a third site, it goes to the witness. If the control fails too, the port is
 //! only *unreached*, and `cluster/known/ports.rs` compares that with what the other members find.
+//!
+//! To notice a port that closes, a server connects to the addresses that have answered its visits, and to those that
+//! give no response although another server's address does. It does so every 30 seconds, or up to every minute if it
+//! watches more than two addresses. The alert is called `port/NAME`. An application with observers gets no such alert,
+//! because the observers take the address out of DNS.
+//!
+//! A server remembers these addresses across restarts. It forgets the closed ones at a reload or a start only if none
+//! of its handlers would report them: either all ignore `unreachable-address`, or none sends alerts.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};

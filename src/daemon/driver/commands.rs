@@ -123,7 +123,7 @@ impl Driver {
             let loaded = loaded.ok_or_else(|| conflict(format!("{handler} is not ready: see `picored status`")))?;
             if !loaded.description().is_notifier {
                 return Err(conflict(format!(
-                    "{handler} sends no notices: try it with `picored handler run {handler}`"
+                    "{handler} sends no alerts: try it with `picored handler run {handler}`"
                 )));
             }
             let place = self.dry_runs.clone().try_acquire_owned();

@@ -50,7 +50,7 @@ pub(super) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Pro
     found.extend(unexplained.map(|handler| absent(handler, &status.node)));
     let failed = failures(status, deliveries, false, now);
     found.extend(faults(status, !failed.is_empty()));
-    found.extend(failed);
+    found.extend(failed.into_iter().filter(|it| !super::turns::reports_failure_of(status, &it.subject)));
     let has_left =
         |name: &str| status.members.iter().any(|member| member.name == name && member.state == state::Member::Left);
     found.extend(status.operator_holds.iter().filter(|hold| !has_left(&hold.name)).map(
@@ -227,7 +227,11 @@ pub(crate) fn failures(status: &Status, deliveries: &Deliveries, all: bool, now:
     let given_up = deliveries.dead.iter().enumerate().filter(|(index, letter)| all || is_open(*index, letter));
     let given_up = given_up.map(|(_, letter)| {
         let DeliveryStatus { delivery, handler, scope, attempt, time, last, .. } = letter;
-        let last = last.as_ref().map_or_else(String::new, |last| format!(": {}: {}", last.ended_as, last.text));
+        let last = last.as_ref().map_or_else(String::new, |last| match last.ended_as.as_str() {
+            // The handler has asked for a retry, but none follows.
+            "retry" => format!(": {}", last.text),
+            outcome => format!(": {outcome}: {}", last.text),
+        });
         let tries = if *attempt == 1 { "1 try".into() } else { format!("{attempt} tries") };
         let text =
             format!("{handler} gave up{} at {} after {tries}{last}", about(handler, "on", scope), moment(time, now));
@@ -348,7 +352,7 @@ pub(crate) fn stand_ins<'a>(handler: &str, failing: impl Iterator<Item = &'a Fai
     }
     let finding = |(scope, nodes): (Option<&str>, Vec<&str>)| {
         let (scope, nodes) = (scope.map_or_else(String::new, |scope| about(handler, "for", scope)), nodes.join(", "));
-        let text = format!("{handler} fails{scope} on {nodes}, or runs there much too slowly");
+        let text = format!("the handler {handler} fails or is too slow{scope} on {nodes}");
         ProblemKind::FailedRun.about(handler, text, format!("The log of {nodes} says why."))
     };
     nodes.into_iter().map(finding).collect()
@@ -489,7 +493,7 @@ mod tests {
         let (before, after) = (dead("2026-01-31T11:49:00.000Z"), dead("2026-01-31T11:51:00.000Z"));
         assert_eq!(of(&site(), &before, noon()), []);
         assert_eq!(failures(&site(), &before, true, noon()).len(), 1, "all were wanted");
-        let text = "dns gave up on www at 11:51:00 UTC (9 min ago) after 4 tries: retry: connection refused";
+        let text = "dns gave up on www at 11:51:00 UTC (9 min ago) after 4 tries: connection refused";
         let remedy = "When the cause is repaired, run `picored redeliver dns/3`.";
         assert_eq!(of(&site(), &after, noon()), [(text.into(), remedy.into())]);
         let mut unchanged = site();
@@ -543,7 +547,7 @@ mod tests {
                 "dns cannot run on web1: there is no such file",
                 "dns asks for 1 right that it is not granted",
                 "web2 does not run dns: its config differs from that of most servers, in `ttl`",
-                "dns fails for www on web3, web4, or runs there much too slowly",
+                "the handler dns fails or is too slow for www on web3, web4",
             ]
         );
         assert!(found.iter().all(|it| !it.remedy.is_empty()));

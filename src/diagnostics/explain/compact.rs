@@ -54,8 +54,7 @@ fn rows(servers: &[(&str, &Standing)], now: Wall) -> View {
 
     let mut view = View::from(Table::indented().rows(rows));
     for (reason, names) in reasons {
-        let each = if names.len() > 1 { "each of " } else { "" };
-        view.statement(format!("{each}{}: {reason}", list(&names, names.len())));
+        view.statement(format!("{}: {reason}", list(&names, names.len())));
     }
     view
 }

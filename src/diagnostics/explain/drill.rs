@@ -19,7 +19,7 @@ pub(super) fn line(status: &Status, app: &str, now: Wall) -> Option<String> {
         }
         DrillResult::Untested => "not yet tested; `picored drill` tries a failover".to_owned(),
         DrillResult::Outdated => format!("outdated; the check or a publisher has changed since {time}"),
-        DrillResult::Partial => format!("passed in part at {time}; not tested: {}", drill.reason),
+        DrillResult::Partial => format!("passed at {time}; not tested: {}", drill.reason),
         DrillResult::Refused => format!("refused at {time}: {}", drill.reason),
         // A failure's reason is in its warning.
         result => format!("{result} at {time}"),

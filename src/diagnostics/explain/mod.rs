@@ -391,7 +391,7 @@ fn no_majority(status: &Status) -> Option<String> {
             forget(status)
         )),
         _ => Some(format!(
-            "{counts}; changes nothing, and may not know the latest changes. Check the network of this server. If you \
+            "{counts}, so it cannot change DNS. Its view may be out of date. Check the network of this server. If you \
              know that the others are switched off, it is safe to run {}. {REJOIN} Do not run it otherwise: servers that \
              run behind a broken link would write DNS too.",
             forget(status)

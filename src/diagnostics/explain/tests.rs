@@ -194,7 +194,7 @@ fn a_node_without_a_majority_says_how_many_members_it_sees() {
     status.members.iter_mut().skip(1).for_each(|member| member.state = "down".into());
     assert!(
         told(&status)
-            .starts_with("web1 sees 1 of 4 servers; changes nothing, and may not know the latest changes. Check")
+            .starts_with("web1 sees 1 of 4 servers, so it cannot change DNS. Its view may be out of date. Check")
     );
     let others = status.members.split_off(1);
     assert!(told(&status).contains("Set up the next server"), "it has never seen another one");

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use picored_core::types::status::{ProblemKind, ProblemStatus, Status, TurnPhase, TurnStatus};
+use picored_core::types::status::{ProblemKind, ProblemStatus, Status, TurnPhase, TurnStatus, TurnWork, failed_deploy};
 use picored_core::types::text::list;
 
 /// A list names this many servers.
@@ -23,6 +23,12 @@ pub(crate) fn lines(status: &Status) -> Vec<String> {
     holders.chain(reasons.into_iter().map(|(text, nodes)| format!("{}: {text}", list(&nodes, MAX_NAMES)))).collect()
 }
 
+/// Whether the failed turn of this server already reports the failure of `handler`.
+pub(super) fn reports_failure_of(status: &Status, handler: &str) -> bool {
+    let own = status.turns.iter().find(|it| it.node == status.node && it.work == TurnWork::Action);
+    own.and_then(|it| it.failure.as_ref()).is_some_and(|failure| failure.split(": ").nth(1) == Some(handler))
+}
+
 /// The turns that have failed or are stuck, each with its remedy.
 pub(super) fn findings(status: &Status) -> Vec<ProblemStatus> {
     let waiting: Vec<_> = status.turns.iter().filter(|it| it.phase == TurnPhase::Waiting).map(|it| &it.node).collect();
@@ -30,8 +36,13 @@ pub(super) fn findings(status: &Status) -> Vec<ProblemStatus> {
         0 => "No other server gets a turn".to_owned(),
         count => format!("{} {} for it", list(&waiting, MAX_NAMES), if count == 1 { "waits" } else { "wait" }),
     };
+    let keys: Vec<_> = status.deploys.iter().map(|it| it.key.as_str()).collect();
     let finding = |TurnStatus { node, work, failure, remedy, .. }: &TurnStatus| {
-        let text = format!("the turn of {node} for {} has failed: {}. {effect}", work.noun(), failure.as_ref()?);
+        let failure = failure.as_ref()?;
+        let text = match failed_deploy(failure, &keys).filter(|_| *work == TurnWork::Action) {
+            Some((release, reason)) => format!("the deploy of {release} has failed on {node}: {reason}. {effect}"),
+            None => format!("the turn of {node} for {} has failed: {failure}. {effect}", work.noun()),
+        };
         Some(ProblemKind::Turn.about(node, text, remedy.clone().unwrap_or_else(|| "A repair is under way.".into())))
     };
     let stuck = status.turns.iter().filter_map(|TurnStatus { node, work, stuck, remedy, .. }| {
@@ -49,7 +60,7 @@ pub(super) fn findings(status: &Status) -> Vec<ProblemStatus> {
 
 #[cfg(test)]
 mod tests {
-    use picored_core::types::status::TurnWork;
+    use picored_core::types::status::DeployStatus;
 
     use super::*;
 
@@ -68,8 +79,15 @@ mod tests {
         let holder =
             TurnStatus { phase: TurnPhase::Failed, text: "is down".into(), failure, remedy, ..waiting("web1") };
         let status = Status { turns: vec![holder, waiting("web2"), waiting("web3")], ..Status::default() };
-        let text = "the turn of web1 for a rolling action has failed: exit status 1. web2 and web3 wait for it";
+        let text = "the turn of web1 for a deploy has failed: exit status 1. web2 and web3 wait for it";
         assert_eq!(findings(&status), [ProblemKind::Turn.about("web1", text, "Repair it.")]);
-        assert_eq!(lines(&status), ["web1: is down (for a rolling action)", "web2 and web3: waits"]);
+        assert_eq!(lines(&status), ["web1: is down (for a deploy)", "web2 and web3: waits"]);
+
+        let deploys = vec![DeployStatus { key: "release".into(), ..DeployStatus::default() }];
+        let mut status = Status { node: "web1".into(), deploys, ..status };
+        status.turns[0].failure = Some("release v3: deploy: action `deploy`: failed: disk full".into());
+        let text = "the deploy of release v3 has failed on web1: the action `deploy` failed (disk full).";
+        assert!(findings(&status)[0].text.starts_with(text));
+        assert!(reports_failure_of(&status, "deploy") && !reports_failure_of(&status, "dns"));
     }
 }

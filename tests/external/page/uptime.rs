@@ -193,16 +193,12 @@ async fn a_deploy_is_progress_and_red_only_if_it_fails(browser: &Browser) {
         stuck: None,
         remedy: None,
     };
-    status.turns = vec![
-        turn("web2", TurnPhase::Working, "runs a rolling action"),
-        turn("web3", TurnPhase::Waiting, "waits for its turn"),
-    ];
-    report_web2_down(
-        &browser.open(status.clone(), vec![outage("web2", 20, 70, Cause::Turn, "a rolling action")]).await,
-    );
+    status.turns =
+        vec![turn("web2", TurnPhase::Working, "runs a deploy"), turn("web3", TurnPhase::Waiting, "waits for its turn")];
+    report_web2_down(&browser.open(status.clone(), vec![outage("web2", 20, 70, Cause::Turn, "a deploy")]).await);
     browser.reads("deploys", "Deploying release v2: 1 of 3 servers done").await;
-    browser.reads("deploys", "v1 · runs a rolling action").await;
-    browser.reads("events", "a turn for a rolling action").await;
+    browser.reads("deploys", "v1 · runs a deploy").await;
+    browser.reads("events", "a turn for a deploy").await;
     assert_eq!(browser.count(RED).await, 0);
     let run = json!({ "kind": "ended", "time": wall().rfc3339(), "handler": "deploy", "outcome": "superseded" });
     assert_eq!(browser.run(&format!("lately.push({run}); list(); return $('events').children.length")).await, 1);

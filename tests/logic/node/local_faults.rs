@@ -111,7 +111,7 @@ fn a_failing_file_is_one_incident_on_all_nodes_also_across_a_restart() {
             let faults: Vec<_> = faults.iter().map(|it| (it.node.as_str(), it.text.as_str(), it.is_warning)).collect();
             assert_eq!(faults, [(node_name(0).as_str(), "backends: reload failed", false)]);
         }
-        let opened = format!("A file or action fails on {0}. {0} reports: backends: reload failed", node_name(0));
+        let opened = format!("A file or action fails on {}: backends: reload failed", node_name(0));
         assert_eq!(messages(&net), [&opened]);
         net.stop_for_restart(0);
         net.start_with(0, |settings| configure(0, settings, false));

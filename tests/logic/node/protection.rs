@@ -265,7 +265,7 @@ fn a_provider_on_one_of_the_servers_is_no_protection() {
             own.as_str(),
             "not protected: if web2 dies, it stays in DNS, because the handler dns sends its updates to web2",
         ),
-        ("127.0.0.1", "not known to be protected: the handler dns sends its updates to the server that it runs on."),
+        ("127.0.0.1", "possibly unprotected: the handler dns sends its updates to the server that it runs on."),
         ("198.51.100.53", "protected against"),
         ("ns1.example.org", "protected against"),
     ] {

@@ -62,7 +62,7 @@ fn status_promises_only_reading_and_only_with_good_pages() {
 
     beat(&mut net, 1, "standby-pages", false);
     net.run(10_000);
-    assert_eq!(protection(&net, "www"), "not known to be protected: the check of the saved pages fails on web2");
+    assert_eq!(protection(&net, "www"), "possibly unprotected: the check of the saved pages fails on web2");
 }
 
 #[test]

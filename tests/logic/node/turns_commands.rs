@@ -201,7 +201,7 @@ fn a_command_waits_until_the_proxy_has_written_its_file() {
     net.run_ends.insert(3, RunEnd::Retry("reload failed".into()));
     let caller = net.run_in_turn(0, Command::Restart);
     net.run(20_000);
-    assert_eq!(net.turns.callers[caller].shown, "waits until it is out of DNS and of proxies' files");
+    assert_eq!(net.turns.callers[caller].shown, "waits until its addresses are withdrawn");
     net.run(20_000);
     assert_eq!((net.reached("Restart"), net.record()), (vec![], names(0..3)), "it serves until the next attempt");
     net.run_ends.clear();
@@ -259,10 +259,7 @@ fn an_ordinary_drain_blames_no_earlier_ttl() {
     let caller = net.run_in_turn(0, Command::Restart);
     net.run(30_000);
     let shown = &net.turns.callers[caller].shown;
-    assert!(
-        shown.ends_with("s until its visitors are gone: the record's TTL and the provider's lag are 1m"),
-        "{shown}"
-    );
+    assert!(shown.ends_with("s for DNS caches to expire: the TTL plus the provider's lag is 1m"), "{shown}");
 }
 
 #[test]

@@ -94,7 +94,7 @@ fn only_work_of_the_same_kind_repairs_a_failed_turn() {
     net.deploy_bad("v1");
     net.run(160_000);
     let broken = net.reached("v1")[0];
-    let caller = net.assert_waits(broken, "waits because its own turn for a rolling action has failed");
+    let caller = net.assert_waits(broken, "waits because its own turn for a deploy has failed");
     net.interrupt_caller(caller);
     net.deploy("v2");
     net.finish("v2", 3);

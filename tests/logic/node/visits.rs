@@ -344,10 +344,7 @@ fn check_that_is_redirected_to_another_site_is_no_protection_and_no_warning() {
     net.visits.redirects.insert(0, "login.example.net".into());
     let mut net = run(net, 3, 60);
     let note = found(&net, 0, &ProblemKind::Protection).unwrap();
-    assert_eq!(
-        note.text,
-        "www is not known to be protected: this server's check gets only a redirect to login.example.net"
-    );
+    assert_eq!(note.text, "www is possibly unprotected: this server's check gets only a redirect to login.example.net");
 
     net.visits.redirects.clear();
     net.run(35_000);

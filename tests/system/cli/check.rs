@@ -304,8 +304,7 @@ fn check_says_ok_and_what_it_saw() {
     let config = site.config(&site.good());
     let before = names(site.dir.path());
     let expected = "ok: node web1 of cluster example, 2 seeds, 1 app, 1 handler\n\
-                    app www: down after 3 bad checks in a row, which take 4s if it refuses them and 6s if it hangs; the \
-                    first one comes within 5s\n";
+                    app www: a failure would be noticed after 4s to 11s\n";
     assert_eq!(said(&["check", "--config", &config]), expected);
     assert_eq!(names(site.dir.path()), before, "it leaves no trace");
 }

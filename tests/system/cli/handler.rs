@@ -33,7 +33,7 @@ Needs attention:
 - dns asks for 1 right that it is not granted
 - web2 does not run dns: its config differs from that of most servers
   Give web2 the same [[handler]] section and component as the others.
-- dns fails for www on web2, or runs there much too slowly
+- the handler dns fails or is too slow for www on web2
   The log of web2 says why.
 
 dns: fedcba987654 (dns 0.9.0\\nforged, an older version) waits for approval: it asks for more than the one that runs

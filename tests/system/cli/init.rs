@@ -25,7 +25,7 @@ const FILES: [&str; 5] = ["init", "--out", "p.toml", "--key", "etc/key"];
 pub(super) const PLAN: &str = "the number of a line to change it";
 pub(super) const ACCEPT: (&str, &str) = (PLAN, "");
 /// The question about local data. A dialogue without it answers by flag.
-pub(super) const DATA: &str = "data that only this server has";
+pub(super) const DATA: &str = "uploads or a database on this server";
 
 /// A website, and at the same address the API of a PowerDNS that has the zone example.org and this [`KEY`].
 pub(super) struct Server {
@@ -264,14 +264,14 @@ fn a_terminal_is_asked_again_after_a_wrong_answer() {
             ("a URL, or HOST:PORT", "ping"),
             ("a URL, or HOST:PORT", &silent),
             ("a URL, or HOST:PORT", &good),
-            ("chat for notices", ""),
+            ("should alerts go", ""),
             (PLAN, "4"),
             ("This server's name", "web 1"),
             ("This server's name", "web1"),
             (PLAN, "8"),
-            ("runs picored already", "::1:7946"),
-            ("runs picored already", "No"),
-            ("runs picored already", ""),
+            ("existing picored server", "::1:7946"),
+            ("existing picored server", "No"),
+            ("existing picored server", ""),
             ACCEPT,
         ],
     );
@@ -307,10 +307,10 @@ fn a_token_is_tried_before_it_is_kept() {
             ("Paste it here", "not the key"),
             ("Keep it all the same", ""),
             ("[powerdns]", ""),
-            ("zone that has it [example.org]", ""),
+            ("DNS zone [example.org]", ""),
             ("PowerDNS's API", ""),
             ("Paste it here", KEY),
-            ("chat for notices", "none"),
+            ("should alerts go", "none"),
             (PLAN, "3"),
             ("Only show what picored would write", "yes"),
             (PLAN, "11"),
@@ -476,12 +476,12 @@ fn chat_secret_can_come_later() {
 #[test]
 fn terminal_asks_for_the_chat_and_hides_its_secret() {
     let discord = [
-        ("chat for notices", "Discord"),
+        ("should alerts go", "Discord"),
         ("webhook's URL", "hunter222"),
         ("webhook's URL", "https://discord.com/api/webhooks/1/hunter222"),
     ];
-    let ntfy = [("chat for notices", "ntfy"), ("topic's URL", "https://ntfy.sh/servers")];
-    let (chat, token) = (|name| ("chat for notices", name), ("token or key", "hunter222"));
+    let ntfy = [("should alerts go", "ntfy"), ("topic's URL", "https://ntfy.sh/servers")];
+    let (chat, token) = (|name| ("should alerts go", name), ("token or key", "hunter222"));
     let workflow = "https://a.example/triggers/manual/paths/invoke?sv=1.0&sig=hunter222";
     let room = [("room's id", "#ops:example.org"), ("room's id", "!a:example.org")];
     for (answers, file) in [

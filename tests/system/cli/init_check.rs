@@ -175,7 +175,7 @@ fn terminal_gets_each_warning_before_the_next_question() {
         ("How many servers", "2", ""),
         ("DNS provider", "hetzner", ""),
         ("Paste it here", "", "publishes 10.0.0.5 (private)"),
-        ("chat for notices", "", "resolvers may"),
+        ("should alerts go", "", "resolvers may"),
         (PLAN, "6", ""),
         ("a URL, or HOST:PORT", "https://www.example.org/", ""),
         (PLAN, "12", "a dead server stays in DNS, and `picored status` warns"),

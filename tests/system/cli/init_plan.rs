@@ -57,7 +57,7 @@ fn dialogue(name: &str) -> Vec<(&str, &str)> {
         ("DNS provider", "cloudflare"),
         ("visitors use", name),
         ("Paste it", TOKEN),
-        ("chat for", ""),
+        ("should alerts go", ""),
         (DATA, "no"),
     ]
 }
@@ -149,7 +149,7 @@ fn changed_line_overrides_its_flag_and_renews_what_depends_on_it() {
         ("[www.example.org]", "shop"),
         (PLAN, "2"),
         ("[hetzner]", "desec"),
-        ("zone that has it [example.org]", ""),
+        ("DNS zone [example.org]", ""),
         ("write that file later", ""),
         (PLAN, "5"),
         ("[203.0.113.5]", "203.0.113.6"),
@@ -173,6 +173,6 @@ fn server_with_a_copied_key_is_asked_whom_to_join() {
     picored::storage::state_dir::create_key_file(&dir.path().join("etc/key"), &[7; 32]).unwrap();
 
     let flags = ["--try=no", "--publish=203.0.113.6", "--check=none", "--expect=3", "--chat=none"];
-    talk(dir.path(), &flags, &[("runs picored already", "203.0.113.5"), ACCEPT]);
+    talk(dir.path(), &flags, &[("existing picored server", "203.0.113.5"), ACCEPT]);
     assert_eq!(written(dir.path()).cluster.seeds.len(), 1);
 }

@@ -59,7 +59,7 @@ fn terminal_proposes_the_providers_api_as_the_witness() {
         assert_eq!((ended.code, witness(dir.path()).as_deref()), (Some(0), expected), "{}", ended.shown);
         let accepted = unwrapped(ended.shown.rsplit("The plan").next().unwrap());
         assert_eq!(accepted.contains(RISK), expected.is_some(), "{accepted}");
-        assert_eq!(accepted.contains("neither of the two servers"), dns == own_server, "{accepted}");
+        assert_eq!(accepted.contains("must not be one of your two servers"), dns == own_server, "{accepted}");
         assert_eq!(ended.shown.contains("a dead one stays published"), expected.is_none(), "{}", ended.shown);
         assert!(ended.result.contains(&format!(" --witness {} ", expected.unwrap_or("none"))), "{}", ended.result);
     }

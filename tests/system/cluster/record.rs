@@ -224,7 +224,7 @@ async fn another_node_writes_the_record_if_the_provider_refuses_one() {
             failing.iter().any(|it| it.node == refused && it.scope.as_deref() == Some("www")).then_some(())
         };
         node.shows("whose runs fail", is_named).await;
-        let said = format!("dns fails for www on {refused}, or runs there much too slowly. The log of");
+        let said = format!("the handler dns fails or is too slow for www on {refused}. The log of");
         let (_, text, _) = node.told(&["why", "www"]).await;
         assert!(text.contains(&said), "{text}");
         let is_clear = async || {

@@ -64,6 +64,6 @@ async fn a_failing_reload_is_reported_once_and_fails_maintenance_and_leave() {
     let mut messages = chat.until(&site, "All clear").await;
     messages.retain(|message| message.contains("proxy"));
     let [failure, clear] = &messages[..] else { panic!("{messages:#?}") };
-    assert!(failure.starts_with("A file or action fails on proxy.") && failure.contains("reload"), "{failure}");
+    assert!(failure.starts_with("A file or action fails on proxy:") && failure.contains("reload"), "{failure}");
     assert_eq!(clear, "All clear: files and actions no longer fail on proxy.");
 }

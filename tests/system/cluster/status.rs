@@ -111,5 +111,5 @@ async fn test_message_is_sent_without_a_majority() {
     assert!(code == Some(1) && text.starts_with("people: not sent: ") && text.contains("status 503"), "{text}");
     assert!(text.contains("people: while a published server works, alerts wait 5"), "{text}");
     let (code, _, error) = node.told(&["notify", "test", "ok"]).await;
-    assert!(code == Some(1) && error.contains("ok sends no notices"), "{error}");
+    assert!(code == Some(1) && error.contains("ok sends no alerts"), "{error}");
 }

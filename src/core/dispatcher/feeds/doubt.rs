@@ -2,6 +2,11 @@
 //!
 //! Such an event has reached nobody, because no try could connect. If its member then answers without having restarted, it was
 //! only out of reach. The doubt travels with the feed, because the next runner may be that very member.
+//!
+//! If a server could not connect to your receiver, it may have been offline itself. So its next try only connects and
+//! ends as `fenced`, and an unreachable server gets one more probe. If that server answers without having restarted,
+//! its death is never sent. Without a witness, a first try that is already connecting when the uplink returns can still
+//! send it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

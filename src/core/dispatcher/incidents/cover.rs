@@ -2,6 +2,27 @@
 //!
 //! It may, unless no published server is known to work, or the one active server of the mode `single` or `primary` has failed. Only the
 //! opening of an incident waits, so trouble that ends in time has no all-clear either.
+//!
+//! The incidents `server`, `intermittent`, `shared` and `dns` add up their time over an hour, and keep it when the
+//! leader changes. A shared failure counts only while checks fail. Other incidents must last without a break, and a new
+//! leader starts their wait again.
+//!
+//! Four alerts do not wait:
+//!
+//! - Those of an application whose record was never confirmed, and all on a site without a publisher, because no
+//!   published server is known to work.
+//! - `address/NAME`, because one of two servers cannot tell whether its own port has closed too.
+//! - `majority/NAME` from a server with `leave_on_stop`. The others soon forget that server, and nobody would end a
+//!   later alert.
+//! - That of a stopped server which has not returned within `reboot_within`, because it has had its time already.
+//!
+//! The delay applies only while a published server works. The fallback does not count as a working server, and neither
+//! does a server whose port has closed. If a healthy backup server is just taking over, picored gives the DNS update 30
+//! seconds before it alerts you. A replica gets the same 30 seconds to take over if only the check of a database's
+//! primary has failed. For an application without a record, such as a backend, any healthy server counts as working.
+//!
+//! A warning normally waits ten minutes. The warning that all seeds of an autoscaling group are gone is sent at once,
+//! because no new server can join.
 
 use super::assess::{Assessment, MAX_WAIT, Wait};
 use super::condition::{Cause, Condition, Health, LASTING_FAILURE, Obstacle};

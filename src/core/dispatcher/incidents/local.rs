@@ -39,10 +39,8 @@ impl Assessment<'_> {
             };
             let (first, problem) =
                 servers.iter().find(fails).map_or((servers[0], "needs attention"), |it| (*it, "fails"));
-            format!(
-                "A file or action {problem} on {names}. {first} reports: {}",
-                known.fault(first).unwrap_or_default()
-            )
+            let source = if servers.len() > 1 { format!(". {first} reports") } else { String::new() };
+            format!("A file or action {problem} on {names}{source}: {}", known.fault(first).unwrap_or_default())
         } else if remaining.is_empty() {
             format!("All clear: files and actions no longer fail on {names}.")
         } else {

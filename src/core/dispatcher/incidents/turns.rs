@@ -10,7 +10,7 @@ use super::wording::MAX_NAMES;
 use crate::cluster::known::Known;
 use crate::node::effect::TurnNews;
 use crate::types::name::{NodeName, ValueKey};
-use crate::types::status::{TurnPhase, TurnStatus, TurnWork};
+use crate::types::status::{TurnPhase, TurnStatus, TurnWork, failed_deploy};
 use crate::types::text::list;
 
 /// Whether the turn of `server` accounts for this failure. A server that dies during other work than a reboot is news.
@@ -80,32 +80,5 @@ impl Assessment<'_> {
             None => format!("The turn of {server} for {} has failed: {failure}", work.noun()),
         };
         format!("{problem}. No other server gets a turn.{waiting} {remedy}")
-    }
-}
-
-/// The release and the reason in the failure that a server gossips, if it begins with one of the `keys` that it deploys.
-fn failed_deploy<'a>(failure: &'a str, keys: &[&str]) -> Option<(&'a str, String)> {
-    let (release, reason) = failure.split_once(": ")?;
-    release.split_once(' ').filter(|(key, _)| keys.contains(key))?;
-
-    let reason = match reason.splitn(4, ": ").collect::<Vec<_>>()[..] {
-        [_handler, action, "failed", error] if action.starts_with("action `") => {
-            format!("the {action} failed ({error})")
-        }
-        _ => reason.to_owned(),
-    };
-    Some((release, reason))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn failure_of_a_deploy_is_split_into_release_and_reason() {
-        let failure = "release v9: deploy: action `deploy`: failed: sh exited with 1: disk full";
-        let reason = "the action `deploy` failed (sh exited with 1: disk full)";
-        assert_eq!(failed_deploy(failure, &["release"]), Some(("release v9", reason.into())));
-        assert_eq!(failed_deploy("www is not healthy after 2m: timed out", &["release"]), None);
     }
 }

@@ -3,6 +3,21 @@
 //! A finding stays until a drill passes the same step, or until the settings change that this step has tested.
 //!
 //! The results are persisted with the turns, and `gossip` shares the failures. No decision reads them.
+//!
+//! If a drill on web3 finds one of these faults, `picored status` on web3 no longer calls the site protected:
+//!
+//! | What the drill found | `picored status` shows |
+//! |---|---|
+//! | A step failed. | A warning |
+//! | One server answered with a 5xx status, a 404 or a bad certificate. | A warning |
+//! | One server showed a different page, or refused the connection. | A note, because that may be deliberate |
+//! | The site redirects to a name that picored does not manage, and which therefore does not fail over. | A note, for the same reason |
+//!
+//! While web3 has the warning, the other servers do not call the site protected either.
+//!
+//! The warning or note says which drill to repeat. It stays until a drill passes the same step, or until you change
+//! what that step has tested. For `stop`, that is the check. For `remove`, `dns` and `drain`, it is a handler that
+//! publishes the site. For the other steps, either change counts.
 
 mod check_text;
 mod gossip;

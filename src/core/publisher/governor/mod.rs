@@ -109,7 +109,7 @@ impl Gate {
         match self {
             Self::NeverEmpty => "no server is healthy, and a record is never emptied",
             Self::Operator => "an operator holds it",
-            Self::Quorum => "no majority of the cluster agrees that it is down",
+            Self::Quorum => "too few servers agree that it is down",
             Self::SiteAnswers => "its site still answers, so only the link or its daemon is broken",
             Self::Shared => "several servers have failed lately, so a removal might not help",
             Self::Flap => "it failed repeatedly, and must stay healthy for a while first",

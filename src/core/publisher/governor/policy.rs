@@ -1,4 +1,10 @@
 //! Primary and backup: which of an application's healthy members are published, and which are on standby.
+//!
+//! The `single` mode keeps its server, here web1. If the checks of both web1 and web2 fail, picored does not switch
+//! from web1 to web2 as long as web1 is running. After a restart of all servers, web1 stays chosen if it returns within
+//! the failover time.
+//!
+//! The limits `budget` and `panic` do not apply in this mode, because one server replaces another.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -20,7 +20,7 @@ impl TurnWork {
     /// Its name in a sentence.
     pub const fn noun(self) -> &'static str {
         match self {
-            Self::Action => "a rolling action",
+            Self::Action => "a deploy",
             Self::Command => "a command",
             Self::Reboot => "a reboot",
         }
@@ -141,4 +141,37 @@ pub enum TurnStep {
     Succeeded,
     /// Its command has failed, for this reason.
     Failed(String),
+}
+
+/// The release and the reason in the failure that a server gossips, if it begins with one of the `keys` that it deploys.
+pub fn failed_deploy<'a>(failure: &'a str, keys: &[&str]) -> Option<(&'a str, String)> {
+    let (release, reason) = failure.split_once(": ")?;
+    release.split_once(' ').filter(|(key, _)| keys.contains(key))?;
+
+    let reason = match failed_action(reason) {
+        Some((action, error)) => format!("the {action} failed ({error})"),
+        None => reason.to_owned(),
+    };
+    Some((release, reason))
+}
+
+/// The action and its error, if `reason` is a handler's report of a failed action.
+pub(crate) fn failed_action(reason: &str) -> Option<(&str, &str)> {
+    match reason.splitn(4, ": ").collect::<Vec<_>>()[..] {
+        [_handler, action, "failed", error] if action.starts_with("action `") => Some((action, error)),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failure_of_a_deploy_is_split_into_release_and_reason() {
+        let failure = "release v9: deploy: action `deploy`: failed: sh exited with 1: disk full";
+        let reason = "the action `deploy` failed (sh exited with 1: disk full)";
+        assert_eq!(failed_deploy(failure, &["release"]), Some(("release v9", reason.into())));
+        assert_eq!(failed_deploy("www is not healthy after 2m: timed out", &["release"]), None);
+    }
 }

@@ -37,7 +37,7 @@ async fn good_site_passes_and_the_result_outlasts_a_restart() {
     let nodes = [lab.site.start(&lab.setup(1, HEALTH, "")), web2];
     until_idle(&nodes).await;
     let (_, status, _) = nodes[0].told(&["status"]).await;
-    assert!(status.contains("\n  drill of web1: passed at "), "{status}");
+    assert!(status.contains("\n  drill of web1: passed at ") && !status.contains("; not tested"), "{status}");
     assert_eq!(last_drill(&nodes[1]).await, (DrillResult::Untested, false));
 }
 
