@@ -26,7 +26,7 @@ fn main() {
     if env::var("CARGO_CFG_TARGET_OS").is_ok_and(|system| system != "linux") {
         println!(
             "cargo::error=picored runs only on Linux, and this build is for {target}. To use its command line in a \
-             container, see \"On macOS and Windows\" in docs/install.md"
+             container, see \"On macOS and Windows\" in docs/other-installs.md"
         );
         return;
     }

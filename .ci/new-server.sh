@@ -33,7 +33,7 @@ ip address add 203.0.113.5/32 dev lo
 
 # blocks LANGUAGE: the code from "One config for all servers" up to the play for a rolling change.
 blocks() {
-    sed -n '/^## One config for all/,/^### Roll a change/p' /mnt/install.md | sed -n '/^```'"$1"'/,/^```$/ { /```/!p }'
+    sed -n '/^## One config for all/,/^### Roll a change/p' /mnt/other-installs.md | sed -n '/^```'"$1"'/,/^```$/ { /```/!p }'
 }
 blocks toml > local.toml.j2
 blocks yaml > tasks.yml

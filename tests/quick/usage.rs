@@ -106,10 +106,10 @@ fn help_opens_a_section_without_its_page_unless_several_pages_have_one() {
 #[test]
 fn help_searches_the_manual_for_other_words() {
     for (words, expected) in [
-        ("Docker", "picored help setups.docker-compose"),
-        ("witnesses", "picored help two-servers.a-witness"),
+        ("Docker", "picored help layouts.docker-compose"),
+        ("witnesses", "picored help witness.a-witness"),
         ("status page", "picored help watch.open-the-status-page"),
-        ("key-rotation", "picored help operations.rotate-the-cluster-key"),
+        ("key-rotation", "picored help rare-tasks.rotate-the-cluster-key"),
         ("Two Servers", "# Two servers\n"),
         ("Handler LIST", "Usage: picored handler list"),
     ] {

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A site on Apache that had certbot before picored follows docs/recipes/certificates.md. Every renewal then works.
+"""A site on Apache that had certbot before picored follows certificates-apache.md. Every renewal then works.
 
 Usage: PICORED=target/debug/picored tests/site/apache.py apache|webroot|standby
 
@@ -15,10 +15,10 @@ from internet import Internet, wait_for_lists
 from machines import USER, Machine, network, on_each, report, wait_for
 from pages import sections
 from reader import Reader, served_certificate
-from renewals import PAGE, copy_certbots_files, renew
+from renewals import copy_certbots_files, renew
 from tutorial import prepare
 
-STEPS = PAGE["Apache with certbot"]
+STEPS = sections("docs/recipes/certificates-apache.md")["Set it up"]
 INSTALL, ADD_LIST, CHANGE_WEBROOT, _, DRY_RUN = STEPS.blocks("sh")
 
 SITE_FILE = "/etc/apache2/sites-available/000-default.conf"

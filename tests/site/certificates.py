@@ -16,6 +16,9 @@ from pages import sections
 from reader import served_certificate
 
 PAGE = sections("docs/recipes/certificates.md")
+APACHE = sections("docs/recipes/certificates-apache.md")["Set it up"]
+CADDY = sections("docs/recipes/certificates-caddy.md")["Set it up"]
+LEGO = sections("docs/recipes/certificates-lego.md")[""]
 # As long as a real token.
 CHALLENGE = "/.well-known/acme-challenge/" + "t" * 43
 
@@ -40,14 +43,15 @@ class Nginx(Recipe):
     directory = "/etc/nginx/acme"
 
     def __init__(self, client: str) -> None:
-        section = PAGE["nginx with certbot or lego"]
+        section = PAGE["nginx with certbot"]
         site, keepalive = section.blocks("nginx")
         self.site = site.replace("}", keepalive + "}")
-        self.install, self.add_list, _existing, certbot, lego, _lego_5, _dry_run = section.blocks("sh")
+        self.install, self.add_list, _existing, certbot, _dry_run = section.blocks("sh")
         if client == "certbot":
             self.first_order, self.renewal = certbot, "systemctl start certbot.service"
         else:
-            cron_line, _cron_line_5 = section.blocks("crontab")
+            lego, _lego_5 = LEGO.blocks("sh")
+            cron_line, _cron_line_5 = LEGO.blocks("crontab")
             # Without the flag, lego first sleeps for some minutes.
             self.first_order, self.renewal = lego, cron_line.split(" root ")[1].strip() + " --no-random-sleep"
             for theirs, ours in [("fullchain.pem", "crt"), ("privkey.pem", "key")]:
@@ -75,7 +79,7 @@ class Apache(Recipe):
     directory = "/etc/apache2/acme"
 
     def __init__(self) -> None:
-        self.install, self.add_list, _existing, self.first_order, _dry_run = PAGE["Apache with certbot"].blocks("sh")
+        self.install, self.add_list, _existing, self.first_order, _dry_run = APACHE.blocks("sh")
 
     def serve_port_80(self, server: Machine) -> None:
         server.run("sed -i 's/#ServerName .*/ServerName www.example.org/' /etc/apache2/sites-available/000-default.conf")
@@ -95,8 +99,8 @@ class Caddy(Recipe):
     directory = "/etc/caddy/acme"
 
     def __init__(self) -> None:
-        self.port_80, self.site = PAGE["Caddy"].blocks("caddyfile")
-        self.install, self.add_list = PAGE["Caddy"].blocks("sh")
+        self.port_80, self.site = CADDY.blocks("caddyfile")
+        self.install, self.add_list = CADDY.blocks("sh")
 
     def serve_port_80(self, server: Machine) -> None:
         server.write("/etc/caddy/Caddyfile", self.port_80)

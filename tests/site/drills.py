@@ -122,7 +122,8 @@ def drill_each(servers: list[Server]) -> None:
 
 def compare_failures_with_manual(web1: Server, web2: Server, web3: Server) -> None:
     def is_status_shown() -> bool:
-        status = as_in_manual(web1.attempt(f"{PICORED} status").stdout)
+        at_terminal = f"TERM=xterm NO_COLOR=1 script --quiet --command '{PICORED} status' /dev/null"
+        status = as_in_manual(web1.attempt(at_terminal).stdout)
         return all(is_shown(page, "sudo picored status", status) for page in ("README.md", "docs/concepts.md"))
 
     def reload_web3(text: str) -> None:

@@ -117,6 +117,8 @@ def deploys(guide: GuideSite) -> None:
 
     [config] = sections("docs/deploys.md")["Roll out a release"].blocks("toml")
     config = config.replace("/usr/local/bin", str(directory)).replace("/srv/www", str(directory))
+    # Only root can enter the test's directory.
+    config = re.sub(r"(?m)^user = .*\n", "", config)
     # Each wait must be long enough to get its line of progress.
     guide.start(f'{DNS}ttl = 10\n{config}[turns]\nhealthy_for = "5s"\n')
     for words in "maintenance run -- systemctl restart nginx", "set release v2 --wait", "set release v3 --wait":

@@ -26,7 +26,7 @@ from pages import sections
 from proxies import BOOT, PICORED, Services
 
 # The first block installs the package, which .ci/new-server.sh tests under systemd.
-_, CONFIGURE, ROLL = sections("docs/install.md")["One config for all servers"].blocks("yaml")
+_, CONFIGURE, ROLL = sections("docs/other-installs.md")["One config for all servers"].blocks("yaml")
 [SYNC] = sections("docs/handlers.md")["Configuration management"].blocks("yaml")
 NAMES = ["web1", "web2", "web3"]
 

@@ -15,7 +15,7 @@ from pages import sections
 from reader import SITE_FILE, Reader, served_certificate
 
 PAGE = sections("docs/recipes/certificates.md")
-STEPS = PAGE["nginx with certbot or lego"]
+STEPS = PAGE["nginx with certbot"]
 AUTHENTICATORS = {"nginx": "nginx", "webroot": "webroot --webroot-path /var/www/html"}
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Combines three setups of docs/setups.md, with the page's own lines: a primary and a backup, a VPN, and a CNAME.
+"""Combines three setups of docs/layouts.md, with the page's own lines: a primary and a backup, a VPN, and a CNAME.
 
 Usage: PICORED=target/debug/picored tests/site/setups.py
 
@@ -17,7 +17,7 @@ from machines import CLONE_NEWNET, ip, report, wait_for
 from pages import sections
 from proxies import NAME, NGINX, PICORED, RUN_NGINX, SERVICES, Server, run_apart
 
-PAGE = sections("docs/setups.md")
+PAGE = sections("docs/layouts.md")
 CNAME = PAGE["A provider that is not built in"]
 TOKEN = "a-token-for-this-test"
 PDNS = f"""launch=gsqlite3
@@ -92,7 +92,7 @@ def start_server(server: Server, number: int) -> subprocess.Popen[bytes]:
         '["100.64.0.2:7946"]': f'["100.64.0.{3 - number}:7946"]',
         "203.0.113.1": server.ipv4,
     }
-    setups = [PAGE["Two equal servers"], PAGE["A VPN"], CNAME] + ([PAGE["A primary and a backup"]] if number == 2 else [])
+    setups = [PAGE["Two equal servers"], PAGE["A VPN"], CNAME] + ([PAGE["Primary and backup"]] if number == 2 else [])
     for index, setup in enumerate(setups):
         [text] = setup.blocks("toml")
         for old, new in replacements.items():

@@ -3,6 +3,8 @@
 
 Usage: PICORED=target/debug/picored tests/site/tutorial.py
 
+Then it takes the next steps that the page names: a deploy, a cron job and a drill.
+
 No command is changed. The environment is made to fit the page:
 
 - The three servers and the reader's computer are copies of this machine, with real systemd, sshd, sudo and cron.
@@ -138,8 +140,8 @@ def run_cron_at_three(server: Machine) -> None:
 
 
 def try_scripted_init(internet: Internet, server: Machine) -> None:
-    """Runs the flags that docs/install.md gives for the same site, and removes the files that they have written."""
-    [block] = [it for it in sections("docs/install.md")["The first server"].blocks("sh") if "--yes" in it]
+    """Runs the flags that docs/first-server.md gives for the same site, and removes the files that they have written."""
+    [block] = [it for it in sections("docs/first-server.md")["The first server"].blocks("sh") if "--yes" in it]
     server.run("cat > dns-token", USER, stdin=internet.dns_token)
     Reader.type(server, block)
     assert CHECK in server.run("picored check && cat /etc/picored.toml")
@@ -183,32 +185,48 @@ def follow_tutorial(internet: Internet, reader: Reader, servers: list[Machine]) 
     wait_for("the all-clear", lambda: "All clear: www is up on web3" in internet.chat()[earlier:])
     report("step 5: web3 left DNS and returned, with a notice and an all-clear")
 
+    assert not reader.remaining, f"these blocks were not run: {reader.remaining}"
+
+
+def take_next_steps(internet: Internet, servers: list[Machine]) -> None:
+    web1 = servers[0]
+
+    deploy = sections("docs/deploys.md")["Roll out a release"]
+    for server in servers:
+        server.write("/usr/local/bin/deploy", deploy.blocks("sh")[0])
+        server.write("/etc/picored.d/deploy.toml", deploy.blocks("toml")[0])
+        server.run("chmod 755 /usr/local/bin/deploy && chown www-data /srv/www && picored reload")
     with visitor(internet, servers) as samples:
-        reader.type_next(2)
+        command = "sudo picored set release v2 --wait"
+        assert_shown("docs/deploys.md", command, Reader.type(web1, command))
     for server in servers:
         assert internet.visit(server) == f"v2 on {server.name}\n"
         assert any(server.name not in sample for sample in samples), f"{server.name} never left DNS"
     assert all(len(sample) >= 2 and all(sample.values()) for sample in samples), samples
     internet.wait_for_record(*servers)
-    report(f"step 6: v2 is deployed, and all {len(samples)} answers from DNS had at least two working servers")
+    report(f"v2 is deployed, and all {len(samples)} answers from DNS had at least two working servers")
 
-    reader.type_next()
+    for server in servers:
+        server.write("/usr/local/bin/backup", "#!/bin/sh\ntar -czf /var/backups/www.tar.gz -C /srv www\n")
+        server.run("chmod 755 /usr/local/bin/backup")
+        server.write("/etc/cron.d/backup", sections("docs/recipes/cron.md")[""].blocks("text")[0])
     wait_for("a server is chosen", lambda: any(server.succeeds("picored chosen www") for server in servers))
     on_each(servers, run_cron_at_three)
     ran = [server.name for server in servers if server.succeeds("tar -tzf /var/backups/www.tar.gz www/current")]
     assert len(ran) == 1, f"the job ran on {ran}"
-    report(f"step 7: cron ran the job only on {ran[0]}")
+    report(f"cron ran the job only on {ran[0]}")
 
     earlier = len(internet.chat())
     with visitor(internet, servers) as samples:
-        reader.type_next()
+        said = Reader.type(web1, "sudo picored drill --stop 'systemctl stop nginx' --start 'systemctl start nginx'")
+    for text in "connection refused", "passed: picored can change DNS", "while the web server on port 443 keeps running":
+        assert text in " ".join(said.split()), said
     assert any(web1.name not in sample for sample in samples), "web1 never left DNS"
     assert all(len(sample) >= 2 and all(sample.values()) for sample in samples), samples
     assert re.search(r"drill of web1: passed at .*; not tested", web1.run("picored status"))
     assert not internet.chat()[earlier:], internet.chat()[earlier:]
-    report("step 8: the drill lost no visit, and the chat heard nothing")
+    report("the drill lost no visit, and the chat heard nothing")
 
-    assert not reader.remaining, f"these blocks were not run: {reader.remaining}"
     web1.run("picored status --check")
 
 
@@ -219,6 +237,7 @@ def main() -> None:
         servers = [internet.boot(f"web{number}", number) for number in (1, 2, 3)]
         prepare(internet, computer, servers)
         follow_tutorial(internet, Reader(computer, servers), servers)
+        take_next_steps(internet, servers)
     report("the tutorial's commands ran as printed")
 
 

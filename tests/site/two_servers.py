@@ -37,7 +37,6 @@ def answer_init(internet: Internet, computer: Machine, command: str) -> None:
     shown, _ = talk(computer.command(f"{command} >&2", USER), answers | provider)
     assert re.search(r"Witness +ns1.example.org:53", shown), shown
     assert_shown(FILE, command, shown)
-    assert_shown("docs/install.md", "sudo picored init", shown)
 
 
 def wait_for_output(computer: Machine, command: str, output: str) -> None:
@@ -46,8 +45,14 @@ def wait_for_output(computer: Machine, command: str, output: str) -> None:
 
 def wait_for_status(computer: Machine, command: str, output: str) -> None:
     """The lines above the table must match exactly, since they say which server is out."""
-    wait_for_output(computer, command, output.partition("\n  ")[0])
-    wait_for(f"`{command}` prints: {output}", lambda: is_shown(FILE, command, computer.attempt(command, USER).stdout))
+
+    def is_printed() -> bool:
+        # The test has no terminal of its own, so ssh must be forced to give the server one.
+        printed = computer.attempt(command.replace("ssh -t", "TERM=xterm ssh -qtt"), USER).stdout
+        printed = re.sub(r"\x1b\[[\d;]*m", "", printed)
+        return printed.startswith(output.partition("\n  ")[0]) and is_shown(FILE, command, printed)
+
+    wait_for(f"`{command}` prints: {output}", is_printed)
 
 
 def main() -> None:

@@ -18,7 +18,7 @@ from pages import ROOT, sections
 MAIL = sections("docs/recipes/email.md")
 DRILL = sections("docs/recipes/weekly-drill.md")[""]
 PRIVATE = f'allow_private = ["{SERVICES}/32"]'
-PHONE = sections("docs/notices.md")["ntfy"]
+PHONE = sections("docs/chats.md")["ntfy"]
 
 
 def start_mail(internet: Internet) -> None:

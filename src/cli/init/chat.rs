@@ -252,7 +252,7 @@ mod tests {
 
     #[test]
     fn sections_match_the_docs() {
-        let blocks = include_str!("../../../docs/notices.md").split("```toml\n").skip(1);
+        let blocks = include_str!("../../../docs/chats.md").split("```toml\n").skip(1);
         let blocks: Vec<&str> = blocks.filter_map(|block| block.split("```").next()).collect();
         for service in ChatService::ALL {
             let line = format!("provider = \"{}\"", service.name());

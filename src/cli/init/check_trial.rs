@@ -23,7 +23,7 @@ const DEFAULT_TIMEOUT: u64 = 2;
 const MAX_TIMEOUT: u64 = 60;
 
 const OWN_PORT: &str = "the application's own port, such as http://127.0.0.1:8080/";
-const SEE_SECRETS: &str = "see `picored help checks.secrets-and-client-certificates`";
+const SEE_SECRETS: &str = "see `picored help other-checks.secrets-and-client-certificates`";
 
 /// Sets the timeout in `answers`.
 ///

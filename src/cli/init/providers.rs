@@ -222,7 +222,7 @@ impl Provider {
 
 /// The ways to use a provider that is not built in.
 pub(super) const OTHER_PROVIDERS: &str = "Another provider needs a CNAME, or a script from `picored handler new --dns NAME`. \
-    There are examples for IONOS, GoDaddy and netcup: see `picored help setups.a-provider-that-is-not-built-in`";
+    There are examples for IONOS, GoDaddy and netcup: see `picored help layouts.a-provider-that-is-not-built-in`";
 
 /// What to do instead of answering `name`.
 fn alternative(name: &str) -> String {

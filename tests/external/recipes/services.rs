@@ -135,7 +135,7 @@ async fn scraped() -> String {
 }
 
 fn install_deploy(server: &Server<'_>) {
-    server.install("/usr/local/bin/deploy", &block("deploy", "sh"));
+    server.install("/usr/local/bin/deploy", &block("../deploys", "sh"));
     for release in ["v1", "v2"] {
         server.install(&format!("/srv/www/releases/{release}/version"), release);
     }

@@ -41,8 +41,8 @@ fn the_events_of_handlers_are_those_of_the_code() {
 
 #[test]
 fn the_incidents_are_those_of_the_code() {
-    let kinds = table("docs/notices.md", "Incidents").into_iter().map(|it| it.split('/').next().unwrap().to_owned());
-    assert_same("docs/notices.md", "incidents", &kinds.collect(), &INCIDENT_KINDS.map(ToOwned::to_owned).into());
+    let kinds = table("docs/problems.md", "Incidents").into_iter().map(|it| it.split('/').next().unwrap().to_owned());
+    assert_same("docs/problems.md", "incidents", &kinds.collect(), &INCIDENT_KINDS.map(ToOwned::to_owned).into());
 }
 
 #[test]

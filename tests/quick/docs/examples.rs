@@ -150,8 +150,9 @@ fn config_sections(text: &str, indent: &str) -> Vec<String> {
 /// Other tests run the files against the real programs, but readers copy from the pages.
 #[test]
 fn recipes_print_the_sections_of_their_example_files() {
-    for name in "backups database deploy haproxy hosts nftables nginx nsd prometheus wireguard".split(' ') {
-        let page = pages::page(&format!("docs/recipes/{name}.md"));
+    for name in "database deploy haproxy hosts nftables nginx nsd prometheus wireguard".split(' ') {
+        let path = if name == "deploy" { "docs/deploys.md".into() } else { format!("docs/recipes/{name}.md") };
+        let page = pages::page(&path);
         let mut printed = Vec::new();
         for block in pages::blocks(&page, &["toml"]) {
             let indent = &block[..block.len() - block.trim_start().len()];
@@ -161,7 +162,7 @@ fn recipes_print_the_sections_of_their_example_files() {
 
         // The reader's config has these already.
         let mut existing = vec!["[node]", "[cluster]"];
-        if ["backups", "deploy"].contains(&name) {
+        if name == "deploy" {
             existing.push("[[app]]");
         }
         for sections in [&mut printed, &mut expected] {
@@ -169,7 +170,7 @@ fn recipes_print_the_sections_of_their_example_files() {
         }
 
         assert!(!expected.is_empty(), "{name}.toml has no sections of its own");
-        assert_eq!(printed, expected, "docs/recipes/{name}.md differs from its example file");
+        assert_eq!(printed, expected, "{path} differs from its example file");
     }
 }
 

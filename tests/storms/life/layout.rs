@@ -4,7 +4,7 @@ use picored_core::config::{Config, Seed};
 use picored_sim::Template;
 
 const INIT: &str = include_str!("init.toml");
-const SETUPS: &str = include_str!("../../../docs/setups.md");
+const SETUPS: &str = include_str!("../../../docs/layouts.md");
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Layout {

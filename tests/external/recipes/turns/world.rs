@@ -142,7 +142,7 @@ impl<'s> World<'s> {
 }
 
 fn install_site(server: &Server<'_>) {
-    let switch = block("deploy", "sh");
+    let switch = block("../deploys", "sh");
     for (name, script) in [("supervisor", SUPERVISOR), ("restart", RESTART), ("switch", &switch), ("deploy", DEPLOY)] {
         server.install(&format!("/usr/local/bin/{name}"), script);
     }
