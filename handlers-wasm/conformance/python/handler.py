@@ -49,6 +49,9 @@ async def handle(event: Event) -> Outcome:
             report("file", name, attempt(picored.put, name, text))
         for name in local.actions():
             report("action", name, attempt(picored.run, name, ["first", text]) or "ok")
+    elif probe == "output":
+        for name in local.actions():
+            report("output", name, attempt(lambda action: f"ok {picored.output(action, ['first', text])}", name))
     elif probe == "dns":
         attributes.extend(picored.dns_record("www.example.org.", ["198.51.100.9"], ttl=60, lag=30, missing=["192.0.2.2"]))
         attributes.extend(picored.dns_warning(text))

@@ -103,6 +103,10 @@ const PROBES = {
     for (const name of local.actions()) reportLocal("action", name, () => picored.run(name, ["first", text]));
   },
 
+  output(text) {
+    for (const name of local.actions()) reportLocal("output", name, () => `ok ${picored.output(name, ["first", text])}`);
+  },
+
   dns(text) {
     const record = picored.dnsRecord("www.example.org.", ["198.51.100.9"], { ttl: 60, lag: 30, missing: ["192.0.2.2"] });
     for (const [key, value] of [...record, ...picored.dnsWarning(text)]) report(key, value);

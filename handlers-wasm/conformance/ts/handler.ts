@@ -47,8 +47,8 @@ function reportHttp({ id, outcome: { tag, val } }: http.Completion) {
   else report("http", id, val.status, val.body.length, val.headers.find(([name]) => name === "x-reply")?.[1]);
 }
 
-function reportLocal(key: string, name: string, call: () => boolean | void) {
-  const { tag, val } = attempt<boolean | void, local.HostError>(call);
+function reportLocal(key: string, name: string, call: () => boolean | string | void) {
+  const { tag, val } = attempt<boolean | string | void, local.HostError>(call);
   report(key, name, tag === "ok" ? (val ?? "ok") : `${val.kind} ${val.reason}`);
 }
 
@@ -106,6 +106,10 @@ const PROBES: Record<string, (text: string, event: Event) => unknown> = {
   local(text) {
     for (const name of local.files()) reportLocal("file", name, () => local.put(name, text));
     for (const name of local.actions()) reportLocal("action", name, () => local.run(name, ["first", text]));
+  },
+
+  output(text) {
+    for (const name of local.actions()) reportLocal("output", name, () => `ok ${local.output(name, ["first", text])}`);
   },
 
   dns(text) {

@@ -48,4 +48,4 @@ observe("picored:handler/local", "put", (isNew) => {
   lastPut = isNew;
   return isNew;
 });
-observe("picored:handler/local", "run", () => true);
+for (const name of ["run", "output"]) observe("picored:handler/local", name, () => true);

@@ -13,7 +13,7 @@
 #include "system.h"
 #include "utf8.h"
 
-#define GUEST "picored:handler/guest@0.1.3#"
+#define GUEST "picored:handler/guest@0.1.4#"
 
 // How much of the stack in linear memory a script may use before it gets a RangeError. Each call also takes some of
 // the host's 512 KiB of native stack, which QuickJS cannot see. This value makes ordinary recursion end here first.

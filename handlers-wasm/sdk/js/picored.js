@@ -332,6 +332,13 @@ export const put = (name, text) => locally(`file \`${name}\``, () => local.put(n
 export const run = (name, args = []) => locally(`action \`${name}\``, () => local.run(name, args));
 
 /**
+ * Runs an action as `run` does, and returns its standard output without the white space at its end. The action's section
+ * must have `share_output = true`. A description requests it with two wants, of the kinds `action` and `output`.
+ * @type {(name: string, args?: string[]) => string}
+ */
+export const output = (name, args = []) => locally(`action \`${name}\``, () => local.output(name, args));
+
+/**
  * @template T
  * @param {string} subject
  * @param {() => T} call

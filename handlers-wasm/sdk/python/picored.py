@@ -205,6 +205,7 @@ def rehearse(
         (local, "actions", lambda: [config.get("action", "action")]),
         (local, "put", lambda file, text: True),
         (local, "run", lambda action, arguments: None),
+        (local, "output", lambda action, arguments: ""),
         (values, "keys", list),
         (values, "get", lambda key: None),
     ]
@@ -343,6 +344,17 @@ def run(name: str, arguments: Iterable[str] = ()) -> None:
     """Runs an action and waits until it ends. It fails as `put` does."""
     try:
         local.run(name, list(arguments))
+    except Err as error:
+        raise _local_failure(f"action `{name}`", error.value) from None
+
+
+def output(name: str, arguments: Iterable[str] = ()) -> str:
+    """Runs an action as `run` does, and returns its standard output without the white space at its end.
+
+    The action's section must have `share_output = true`. A description requests it with two wants, of the kinds `action`
+    and `output`."""
+    try:
+        return local.output(name, list(arguments))
     except Err as error:
         raise _local_failure(f"action `{name}`", error.value) from None
 
