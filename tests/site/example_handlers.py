@@ -47,8 +47,14 @@ def section(page: str, changes: dict[str, str]) -> str:
 
 
 def restart(site: Site) -> None:
-    command = "echo >> HOME/restarts; /usr/sbin/nginx -p HOME -e error.log -c nginx.conf"
-    changes = {'"/usr/bin/systemctl", "restart", "nginx"': f'"/bin/sh", "-c", "{command}"', "30s": "10s", "60": "8"}
+    nginx = "/usr/sbin/nginx -p HOME -e error.log -c nginx.conf"
+    changes = {
+        "/usr/sbin/nginx -t": f"echo >> HOME/restarts; {nginx} -t",
+        "/usr/bin/systemctl restart nginx": f"{{ {nginx} -s stop; sleep 1; {nginx}; }}",
+        '"/usr/bin/systemctl", "is-active", "--quiet", "nginx"': '"/usr/bin/test", "-s", "HOME/nginx.pid"',
+        "30s": "10s",
+        "60": "8",
+    }
     site.start_all(section("restart-service", changes))
 
     def restarts() -> list[int]:
@@ -70,15 +76,35 @@ def restart(site: Site) -> None:
     wait_for("nginx", lambda: site.serves(2))
     report("a stopped nginx is left alone until the maintenance ends")
 
+    site.wait_for_run(2, "healthy")
+    for number in SERVERS:
+        (site.home(number) / "health").unlink()
+    for number in SERVERS:
+        site.wait_for_run(number, "is left running")
+    assert restarts() == [1, 1, 0], restarts()
+    report("a running nginx is left alone when all servers fail at once")
+
+    for number in SERVERS:
+        site.kill_nginx(number)
+        (site.home(number) / "health").touch()
+    for number in SERVERS:
+        site.wait_for_run(number, "healthy")
+    assert restarts() == [2, 2, 1], restarts()
+    report("an nginx that has died on all servers is back")
+
     (site.home(3) / "nginx.conf").write_text("broken")
-    site.kill_nginx(3)
+    (site.home(3) / "health").unlink()
     site.wait_for_run(3, "has had its 3 restarts")
     site.kill(3)
     site.start(3)
     site.wait_for_run(3, "has had its 3 restarts")
-    assert restarts() == [1, 1, 3], restarts()
+    assert restarts() == [2, 2, 3], restarts()
     wait_for("the warning", lambda: "still fails after 3 restarts" in site.picored(1, "handler list"))
-    report("a failing command runs three times, also across a crash of the daemon\n" + site.picored(3, "handler list"))
+    report("a failing command counts too, also across a crash of the daemon\n" + site.picored(3, "handler list"))
+
+    (site.home(3) / "health").touch()
+    assert site.serves(3)
+    report("an nginx with a broken config on its disk was never stopped")
 
 
 class Hetzner(BaseHTTPRequestHandler):
