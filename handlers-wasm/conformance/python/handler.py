@@ -15,7 +15,11 @@ attributes: list[tuple[str, str]] = []
 
 
 def describe() -> Description:
-    wants = [("http", "POST {url}", "Sends the probes")]
+    wants = [
+        ("http", "POST {url}", "Sends the probes"),
+        ("action", "*", "Runs the probes"),
+        ("output", "*", "Reads their output"),
+    ]
     return picored.description("conformance", "1.2.3", "Calls every function ✓", wants, [("usual:ttl", "1-60")])
 
 
@@ -84,7 +88,7 @@ async def handle(event: Event) -> Outcome:
         raise picored.RetryAfter(90_000, text)
     else:
         raise {"retry": picored.Retry, "permanent": picored.Permanent}[probe](text)
-    return picored.outcome(probe == "local", text, attributes)
+    return picored.outcome(probe in ("local", "output"), text, attributes)
 
 
 def probe_cluster() -> None:

@@ -10,7 +10,11 @@ export const description = {
   name: "conformance",
   version: "1.2.3",
   summary: "Calls every function ✓",
-  wants: [{ kind: "http", value: "POST {url}", reason: "Sends the probes" }],
+  wants: [
+    { kind: "http", value: "POST {url}", reason: "Sends the probes" },
+    { kind: "action", value: "*", reason: "Runs the probes" },
+    { kind: "output", value: "*", reason: "Reads their output" },
+  ],
   attributes: { "usual:ttl": "1-60" },
 };
 
@@ -149,5 +153,5 @@ const PROBES = {
 export default async function (event) {
   const text = required("text");
   await PROBES[required("probe")](text, event);
-  return picored.outcome(config.probe === "local", text, reports);
+  return picored.outcome(config.probe === "local" || config.probe === "output", text, reports);
 }

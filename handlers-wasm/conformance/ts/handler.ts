@@ -17,7 +17,11 @@ export const description: Description = {
   name: "conformance",
   version: "1.2.3",
   summary: "Calls every function ✓",
-  wants: [{ kind: "http", value: "POST {url}", reason: "Sends the probes" }],
+  wants: [
+    { kind: "http", value: "POST {url}", reason: "Sends the probes" },
+    { kind: "action", value: "*", reason: "Runs the probes" },
+    { kind: "output", value: "*", reason: "Reads their output" },
+  ],
   attributes: [["usual:ttl", "1-60"]],
 };
 
@@ -156,5 +160,5 @@ const PROBES: Record<string, (text: string, event: Event) => unknown> = {
 export const handle: Handler = async (event) => {
   const [probe, text] = [required("probe"), required("text")];
   await PROBES[probe](text, event);
-  return outcome(probe === "local", text, reports);
+  return outcome(probe === "local" || probe === "output", text, reports);
 };
