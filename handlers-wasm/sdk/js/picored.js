@@ -1,4 +1,4 @@
-// The module `picored`: outcomes, failures, config, the cluster, storage, files and actions, and JSON over HTTP.
+// The module `picored`: outcomes, failures, config, the cluster, storage, files and actions, DNS, and JSON over HTTP.
 //
 // It is part of the script engine; types/picored.d.ts is generated from it. It never retries, because the host does.
 
@@ -49,6 +49,21 @@ import logging from "wasi:logging/logging";
 /**
  * A handler's default export.
  * @typedef {(event: Event) => Result | Promise<Result>} Handler
+ */
+/**
+ * An A or AAAA record. `name` is the API's name for it, either in the zone or in full. It may have more fields.
+ * @typedef {{ id?: string | number, name: string, address: string, ttl?: number }} DnsEntry
+ */
+/**
+ * A DNS provider's API. A name is one in the zone, such as `www` or `@`. Each function must throw if the API refuses.
+ * @template {DnsEntry} Entry
+ * @typedef {object} DnsProvider
+ * @property {number} [minTtl] The lowest TTL that the provider accepts, 1 by default.
+ * @property {number} [lag] The seconds until all its name servers serve a change, 60 by default.
+ * @property {(name: string) => Promise<Entry[]> | Entry[]} listRecords Returns all A and AAAA records of a name.
+ * @property {(name: string, type: "A" | "AAAA", address: string, ttl: number) => unknown} addRecord Adds one address.
+ * @property {(record: Entry) => unknown} removeRecord Removes a record of the latest listing.
+ * @property {(record: Entry, address: string) => unknown} [editRecord] Changes a record's address, and keeps its id.
  */
 
 /** @type {(reason: unknown) => string} */
@@ -117,6 +132,36 @@ export function dnsWarning(text) {
   const start = (bytes) => line.slice(0, new TextEncoder().encodeInto(line, new Uint8Array(bytes)).read);
   return [["dns-warning", start(200) === line ? line : `${start(197)}…`]];
 }
+
+/** Most handlers are not for DNS, so this module is loaded when it is needed. */
+const dnsModule = () => require("picored:engine/dns.js");
+
+/** The parts of a DNS handler that are the same for every provider: see `picored help write-a-dns-handler`. */
+export const dns = {
+  /**
+   * A handler that keeps the names in the config key `record` pointed at the healthy servers.
+   * @template {DnsEntry} Entry
+   * @param {DnsProvider<Entry>} provider
+   * @returns {(event: Event) => Promise<Outcome>}
+   */
+  handler: (provider) => dnsModule().handler(provider),
+  /**
+   * Sends `body` as JSON to a path below the config key `api`, and returns the answer's JSON, if it has any. It fails as
+   * `ensureOk` does.
+   * @type {(method: string, path: string, body?: unknown) => Promise<any>}
+   */
+  api: (method, path, body) => dnsModule().api(method, path, body),
+  /**
+   * The config key `zone`, in Punycode.
+   * @type {() => string}
+   */
+  zone: () => dnsModule().zone(),
+  /**
+   * The full name, without a final dot, for a name in the zone such as `www` or `@`.
+   * @type {(name: string) => string}
+   */
+  fullName: (name) => dnsModule().fullName(name),
+};
 
 /**
  * A description and a handler as one object, which a script can export as `guest`.
@@ -382,7 +427,8 @@ export function send(method, url, { headers = [], json } = {}) {
 
 /**
  * Returns a response of `fetch` if its status is 2xx. Otherwise it throws a failure that quotes the body: `retry` for
- * 408, 429 and 5xx, `retryAfter` if the server says when, and `permanent` for the rest.
+ * 408, 429 and 5xx, `retryAfter` if the server says when, and `permanent` for the rest. The failure has the `status`, and
+ * the start of the body as `quote`.
  * @template {AnyResponse} T
  * @param {T} response
  * @returns {T}
@@ -410,10 +456,13 @@ function statusFailure(subject, response) {
   } else if (message) {
     reason += `: ${message}`;
   }
+
+  const details = { status, quote: message };
   if ((status === 429 || status === 503) && /^\d+$/.test(seconds)) {
-    return retryAfter(Number(seconds) * 1000, reason);
+    return { ...retryAfter(Number(seconds) * 1000, reason), ...details };
   }
-  return [408, 429].includes(status) || (status >= 500 && status < 600) ? retry(reason) : permanent(reason);
+  const failure = [408, 429].includes(status) || (status >= 500 && status < 600) ? retry : permanent;
+  return { ...failure(reason), ...details };
 }
 
 /**

@@ -1,9 +1,14 @@
 """Runs the script in the next argument as a picored handler. The script can import this file as `prelude`.
 
 `urllib.request` sends through picored, `print` writes to the log, and an uncaught exception decides how the run fails.
+Before the script, the arguments `--module NAME TEXT` add a module that it can import.
+
+For `{"sdk": "prelude.py"}` in description.json, a build packs picored's own version of this file, so that fixes come with
+an upgrade. A project's copy then only serves the editor, and tells picored the project's language.
 """
 
 import base64
+import functools
 import http.client
 import io
 import json
@@ -35,6 +40,14 @@ class Failure(Exception):
     def __init__(self, result: dict[str, Any]) -> None:
         super().__init__(result["text"])
         self.result = result
+
+
+class _HostError(URLError):
+    """A request that has got no response."""
+
+    def __init__(self, kind: str, reason: str) -> None:
+        super().__init__(f"{kind}: {reason}")
+        self.kind = kind
 
 
 def required(key: str) -> str:
@@ -124,16 +137,21 @@ class _Transport(urllib.request.BaseHandler):
         url = request.full_url.partition("#")[0]
         answer = call({"http": {"method": request.get_method(), "url": url, "headers": headers, "body_base64": body}})
         if "error" in answer:
-            raise URLError(f"{answer['error']}: {answer['reason']}")
+            raise _HostError(answer["error"], answer["reason"])
         return _Response(url, answer)
 
     https_open = http_open
 
 
+@functools.cache
+def quote_of(error: HTTPError) -> str:
+    """The start of an error's body, as one line. It is cached, because a body can be read only once."""
+    return "" if error.closed else " ".join(error.read(200).decode(errors="replace").split())
+
+
 def _status_failure(error: HTTPError) -> dict[str, Any]:
-    quote = "" if error.closed else " ".join(error.read(200).decode(errors="replace").split())
     # The query is left out, because it may be confidential.
-    text = f"{error.url.partition('?')[0]}: status {error.code}: {quote}".removesuffix(": ")
+    text = f"{error.url.partition('?')[0]}: status {error.code}: {quote_of(error)}".removesuffix(": ")
 
     seconds = (error.headers.get("retry-after") or "").strip()
     if error.code in (429, 503) and seconds.isdecimal():
@@ -169,8 +187,14 @@ def failure_of(error: Exception) -> dict[str, Any]:
     if isinstance(error, HTTPError):
         return _status_failure(error)
     if isinstance(error, URLError):
-        return {"text": str(error.reason), "permanent": str(error.reason).startswith(("denied: ", "invalid: "))}
+        is_permanent = isinstance(error, _HostError) and error.kind in ("denied", "invalid")
+        return {"text": str(error.reason), "permanent": is_permanent}
     return _script_failure(error, _source)
+
+
+def _add_module(name: str, source: str) -> None:
+    module = sys.modules[name] = type(sys)(name)
+    exec(compile(source, f"{name}.py", "exec"), vars(module))
 
 
 def _execute(source: str) -> dict[str, Any] | None:
@@ -191,6 +215,10 @@ if __name__ == "__main__":
     vars(urllib.request).update(HTTPHandler=_Transport)
     # On standard output, a printed dictionary would be taken for a call.
     sys.stdout = sys.stderr
+
+    while sys.argv[1] == "--module":
+        _add_module(sys.argv[2], sys.argv[3])
+        del sys.argv[1:4]
 
     _source = sys.argv.pop(1)
     _failure = _execute(_source)

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use picored_core::config::Source;
 use serde_json::Value;
 
@@ -14,6 +14,12 @@ use super::component::Component;
 use crate::cli::common::output;
 use crate::handler::{anatomy, check_description, with_description};
 use crate::storage::config_file;
+
+/// The files that `{"sdk": NAME}` stands for. They come from this program, so an upgrade brings their fixes to a project.
+const SDK_FILES: [(&str, &str); 2] = [
+    ("prelude.py", include_str!("templates/python-script/prelude.py")),
+    ("picored_dns.py", include_str!("templates/python-script/dns/picored_dns.py")),
+];
 
 /// Store a description in a plain WASI program
 ///
@@ -67,7 +73,7 @@ pub(super) fn named_files(description: &Path) -> anyhow::Result<Vec<PathBuf>> {
     Ok(names.map(|name| description.with_file_name("").join(name)).collect())
 }
 
-/// Reads a description, and replaces each `{"file": PATH}` in its `args` with the text of that file.
+/// Reads a description, and replaces each `{"file": PATH}` and `{"sdk": NAME}` in its `args` with the text of that file.
 fn read_with_files(description: &Path) -> anyhow::Result<String> {
     let json = config_file::read_named("description", description)?;
     // The check of the description reports malformed JSON, with its line.
@@ -75,6 +81,11 @@ fn read_with_files(description: &Path) -> anyhow::Result<String> {
     let Some(Value::Array(args)) = fields.get_mut("args") else { return Ok(json) };
 
     for argument in args.iter_mut().filter(|argument| !argument.is_string()) {
+        if let Some(name) = argument["sdk"].as_str() {
+            *argument = sdk_file(name).with_context(|| format!("cannot pack {}", description.display()))?.into();
+            continue;
+        }
+
         let name = argument["file"].as_str().with_context(|| {
             format!(r#"each of the `args` in {} must be a string, or {{"file": "PATH"}}"#, description.display())
         })?;
@@ -84,4 +95,11 @@ fn read_with_files(description: &Path) -> anyhow::Result<String> {
         *argument = text.into();
     }
     Ok(fields.to_string())
+}
+
+fn sdk_file(name: &str) -> anyhow::Result<&'static str> {
+    let Some((_, text)) = SDK_FILES.iter().find(|(known, _)| *known == name) else {
+        bail!("the SDK has no file {name:?}: write {}", SDK_FILES.map(|(known, _)| known).join(" or "));
+    };
+    Ok(text)
 }

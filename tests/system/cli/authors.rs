@@ -34,8 +34,8 @@ fn new_dns_script_passes_its_cases_and_a_crash_shows_its_stack() {
     assert!(!output(folder.path(), "inspect acme/acme.js").contains("warning"));
 
     fs::write(folder.path().join("common.toml"), include_str!("../../fixtures/dns_template.toml")).unwrap();
-    assert_eq!(output(folder.path(), "test acme/acme.js common.toml"), "17 passed, 0 failed\n");
-    examples_pass_their_cases_and_end_like_the_template(folder.path());
+    assert_eq!(output(folder.path(), "test acme/acme.js common.toml"), "18 passed, 0 failed\n");
+    dns_examples_pass_their_cases(folder.path());
 
     let script = folder.path().join("acme/acme.js");
     fs::write(&script, "function inner() { null.id; }\nfunction outer() { inner(); }\nexport default outer;").unwrap();
@@ -48,16 +48,14 @@ fn new_dns_script_passes_its_cases_and_a_crash_shows_its_stack() {
     assert!(text.contains("at inner\n  log debug: at outer\n"), "{text}");
 }
 
-/// `folder` has the template as `acme`. This is no test of its own, which would compile the engine a second time.
-fn examples_pass_their_cases_and_end_like_the_template(folder: &Path) {
+/// This is no test of its own, which would compile the engine a second time.
+fn dns_examples_pass_their_cases(folder: &Path) {
     let read = |path: &str| fs::read_to_string(folder.join(path)).unwrap();
-    let template = read("acme/acme.js");
-    let (_, common) = template.split_once("// The rest is the same").unwrap();
 
     for (name, cases) in [("godaddy", 3), ("ionos", 3), ("netcup", 6)] {
         assert!(output(folder, &format!("new --dns --example {name} {name}")).contains("never run against"));
         assert_eq!(output(folder, &format!("test {name}")), format!("{cases} passed, 0 failed\n"));
-        assert!(read(&format!("{name}/{name}.js")).ends_with(common), "copy the template's end to the {name} example");
+        assert!(read(&format!("{name}/{name}.js")).contains("dns.handler("), "{name} must use the SDK's logic");
 
         let readme = read(&format!("{name}/README.md"));
         let section = readme.split_once("```toml").unwrap().1.split_once("```").unwrap().0;
@@ -80,7 +78,7 @@ fn examples_pass_their_cases_and_their_pages_grant_what_they_ask_for() {
         assert!(said(&["help", topic]).contains(&format!("--example {name}")), "{topic}");
 
         let page = fs::read_to_string(format!("{}/docs/recipes/{topic}.md", env!("CARGO_MANIFEST_DIR"))).unwrap();
-        let result = output(folder, &format!("test {name}"));
+        let result = output(folder, &format!("test {name}/{name}.js"));
         assert!(result.ends_with(", 0 failed\n") && page.contains(result.lines().last().unwrap()), "{result}");
 
         let section = page.split_once("```toml").unwrap().1.split_once("```").unwrap().0;
@@ -125,14 +123,24 @@ fn python_project_is_packed_with_its_interpreter() {
 
     fs::create_dir(folder.path().join("acme/target")).unwrap();
     fs::write(folder.path().join("acme/target/python.wasm"), module(ECHO_ARGUMENT)).unwrap();
+    for copy in ["acme/prelude.py", "acme/picored_dns.py"] {
+        fs::write(folder.path().join(copy), "# an outdated copy").unwrap();
+    }
     let text = output(folder.path(), "build acme");
     assert!(text.starts_with("built ") && !text.contains("warning"), "{text}");
-    assert!(output(folder.path(), "inspect acme/acme.wasm --script").contains("| def remove_record("));
+
+    let script = output(folder.path(), "inspect acme/acme.wasm --script");
+    assert!(["| def remove_record(", "| def publish(", "| def failure_of("].iter().all(|it| script.contains(it)));
+    assert!(!script.contains("an outdated copy"));
+
+    fs::write(folder.path().join("wrong.json"), r#"{"args": [{"sdk": "dns.py"}]}"#).unwrap();
+    let text = output(folder.path(), "describe acme/acme.wasm wrong.json");
+    assert!(text.contains("write prelude.py or picored_dns.py"), "{text}");
 
     // The missing key ends the command before it connects.
     let publish = "publish oci://127.0.0.1:1/acme:1 --key missing.key";
     let text = output(folder.path(), &format!("{publish} acme --untested"));
-    assert!(text.contains("/prelude.py\n  with the text of ") && text.contains("/handler.py\n"), "{text}");
+    assert!(text.matches("\n  with the text of ").count() == 1 && text.contains("/handler.py\n"), "{text}");
 
     let cases = "args = ['-c', { file = 'live.key' }]\n[[case]]\nname = 'runs'\nexpect.done = 'unchanged'";
     fs::write(folder.path().join("cases.toml"), cases).unwrap();

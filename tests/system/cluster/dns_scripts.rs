@@ -82,12 +82,14 @@ async fn version_that_cannot_remove_a_server_is_refused_by_upgrade_approval_roll
     let error = upgrade(&nodes[0], "told", broken.clone().into()).await.unwrap_err();
     assert!(error.contains("in a rehearsal") && error.contains("item is not defined"), "{error}");
 
-    let idle = TEMPLATE.replace("await removeRecord(record);", "");
+    let idle = TEMPLATE.replace("async removeRecord(record) {", "async removeRecord(record) { return;");
     let error = upgrade(&nodes[0], "told", idle.into()).await.unwrap_err();
     assert!(error.contains("the old version still runs") && error.contains("attempted no write"), "{error}");
 
     // This one asks for more, so it may send nothing before it is approved.
-    let greedy = broken.replace("wants: [", "wants: [{ kind: 'tag', value: '*' },").replace("accept:", "greedy:");
+    let greedy = broken.replace("wants: [", "wants: [{ kind: 'tag', value: '*' },");
+    let greedy = greedy.replace("/records`", "/records?greedy`");
+    assert!(greedy.contains("?greedy"));
     assert!(upgrade(&nodes[0], "told", greedy.clone().into()).await.unwrap().held.is_some());
     assert!(api.seen().iter().all(|request| !request.contains("greedy")));
     let (_, _, error) = nodes[0].told(&["handler", "approve", "told", &version(greedy.as_bytes())]).await;

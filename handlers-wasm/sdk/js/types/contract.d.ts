@@ -108,6 +108,10 @@ declare module "picored:handler/cluster@0.1.3" {
   export * from "picored:handler/cluster";
   export { default } from "picored:handler/cluster";
 }
+declare module "picored:handler/cluster@0.1.4" {
+  export * from "picored:handler/cluster";
+  export { default } from "picored:handler/cluster";
+}
 
 /** HTTP in one call, as a simpler alternative to `wasi:http`. The same grants and limits apply to both. */
 declare module "picored:handler/http" {
@@ -182,6 +186,10 @@ declare module "picored:handler/http@0.1.3" {
   export * from "picored:handler/http";
   export { default } from "picored:handler/http";
 }
+declare module "picored:handler/http@0.1.4" {
+  export * from "picored:handler/http";
+  export { default } from "picored:handler/http";
+}
 
 /**
  * Files and commands on the node that runs the handler. A handler knows only their names. The operator's config has
@@ -218,7 +226,14 @@ declare module "picored:handler/local" {
    * @throws An `Error` whose `payload` has the type `HostError`.
    */
   export function run(action: string, args: string[]): void;
-  const functions: { files: typeof files; actions: typeof actions; put: typeof put; run: typeof run };
+  /**
+   * Runs an action as `run` does, and returns its standard output, without the white space at its end and with
+   * secrets redacted. The action's section must have `share_output = true`, or the call is `denied` and nothing runs.
+   * More than 64 KiB are the error `limit`, because a part could be mistaken for the answer. Since 0.1.4.
+   * @throws An `Error` whose `payload` has the type `HostError`.
+   */
+  export function output(action: string, args: string[]): string;
+  const functions: { files: typeof files; actions: typeof actions; put: typeof put; run: typeof run; output: typeof output };
   export default functions;
 }
 declare module "picored:handler/local@0.1.2" {
@@ -226,6 +241,10 @@ declare module "picored:handler/local@0.1.2" {
   export { default } from "picored:handler/local";
 }
 declare module "picored:handler/local@0.1.3" {
+  export * from "picored:handler/local";
+  export { default } from "picored:handler/local";
+}
+declare module "picored:handler/local@0.1.4" {
   export * from "picored:handler/local";
   export { default } from "picored:handler/local";
 }
@@ -251,6 +270,10 @@ declare module "picored:handler/values@0.1.2" {
   export { default } from "picored:handler/values";
 }
 declare module "picored:handler/values@0.1.3" {
+  export * from "picored:handler/values";
+  export { default } from "picored:handler/values";
+}
+declare module "picored:handler/values@0.1.4" {
   export * from "picored:handler/values";
   export { default } from "picored:handler/values";
 }
@@ -457,7 +480,7 @@ declare module "picored:handler/guest" {
   export type Failure = { tag: "retry"; val: string } | { tag: "retry-after"; val: Delay } | { tag: "permanent"; val: string };
   /** A permission that a handler requests. */
   export interface Want {
-    /** `event`, `http`, `dns`, `config`, `secret`, `keyvalue`, `cluster`, `file`, `action`, `value` or `tag`. */
+    /** `event`, `http`, `dns`, `config`, `secret`, `keyvalue`, `cluster`, `file`, `action`, `output`, `value` or `tag`. */
     kind: string;
     /**
      * The format depends on the kind. `event`: a name or pattern (`app-*`). `http`: `METHOD URL`, for everything that
@@ -465,7 +488,8 @@ declare module "picored:handler/guest" {
      * key. `secret`: the scheme with which the host adds it to requests, such as `bearer`. `keyvalue`: `default`, the
      * only bucket. `cluster`: the function. `file`, `action`: the name. `value`: the key. `tag`: the key or a pattern.
      * In these four, `{key}` stands for a config value too; if it is not set, the operator may grant any name.
-     * `dns`: `SERVER ZONE NAME...`, for dynamic updates of these names.
+     * `dns`: `SERVER ZONE NAME...`, for dynamic updates of these names. `output`: the name of an action whose
+     * output the handler reads, which it must also request as an `action`. Since 0.1.4.
      */
     value: string;
     /** Shown to the operator. Without any `need:` attribute, `Optional` or `Needed if` at its start makes it optional. */
@@ -501,5 +525,8 @@ declare module "picored:handler/guest@0.1.2" {
   export * from "picored:handler/guest";
 }
 declare module "picored:handler/guest@0.1.3" {
+  export * from "picored:handler/guest";
+}
+declare module "picored:handler/guest@0.1.4" {
   export * from "picored:handler/guest";
 }

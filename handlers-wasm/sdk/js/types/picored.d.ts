@@ -67,7 +67,8 @@ export function send(method: string, url: string, { headers, json }?: {
 }): string;
 /**
  * Returns a response of `fetch` if its status is 2xx. Otherwise it throws a failure that quotes the body: `retry` for
- * 408, 429 and 5xx, `retryAfter` if the server says when, and `permanent` for the rest.
+ * 408, 429 and 5xx, `retryAfter` if the server says when, and `permanent` for the rest. The failure has the `status`, and
+ * the start of the body as `quote`.
  * @template {AnyResponse} T
  * @param {T} response
  * @returns {T}
@@ -103,6 +104,12 @@ export const invalid: (key: string, problem: string) => Failure;
  * @type {(changed: boolean, text: string, attributes?: Pairs) => Outcome}
  */
 export const outcome: (changed: boolean, text: string, attributes?: Pairs) => Outcome;
+export namespace dns {
+    function handler<Entry extends DnsEntry>(provider: DnsProvider<Entry>): (event: Event) => Promise<Outcome>;
+    let api: (method: string, path: string, body?: unknown) => Promise<any>;
+    let zone: () => string;
+    let fullName: (name: string) => string;
+}
 export function guest(describe: () => Description, handle: Handler): {
     describe: () => Description;
     handle: Handler;
@@ -196,6 +203,12 @@ export const put: (name: string, text: string) => boolean;
  */
 export const run: (name: string, args?: string[]) => void;
 /**
+ * Runs an action as `run` does, and returns its standard output without the white space at its end. The action's section
+ * must have `share_output = true`. A description requests it with two wants, of the kinds `action` and `output`.
+ * @type {(name: string, args?: string[]) => string}
+ */
+export const output: (name: string, args?: string[]) => string;
+/**
  * Percent-encodes a path segment or a query value.
  * @type {(text: string) => string}
  */
@@ -266,3 +279,41 @@ export type Result = void | string | AnyResponse | (void | string | AnyResponse)
  * A handler's default export.
  */
 export type Handler = (event: Event) => Result | Promise<Result>;
+/**
+ * An A or AAAA record. `name` is the API's name for it, either in the zone or in full. It may have more fields.
+ */
+export type DnsEntry = {
+    id?: string | number;
+    name: string;
+    address: string;
+    ttl?: number;
+};
+/**
+ * A DNS provider's API. A name is one in the zone, such as `www` or `@`. Each function must throw if the API refuses.
+ */
+export type DnsProvider<Entry extends DnsEntry> = {
+    /**
+     * The lowest TTL that the provider accepts, 1 by default.
+     */
+    minTtl?: number | undefined;
+    /**
+     * The seconds until all its name servers serve a change, 60 by default.
+     */
+    lag?: number | undefined;
+    /**
+     * Returns all A and AAAA records of a name.
+     */
+    listRecords: (name: string) => Promise<Entry[]> | Entry[];
+    /**
+     * Adds one address.
+     */
+    addRecord: (name: string, type: "A" | "AAAA", address: string, ttl: number) => unknown;
+    /**
+     * Removes a record of the latest listing.
+     */
+    removeRecord: (record: Entry) => unknown;
+    /**
+     * Changes a record's address, and keeps its id.
+     */
+    editRecord?: ((record: Entry, address: string) => unknown) | undefined;
+};

@@ -15,6 +15,11 @@ const ONE_STAYS: Addresses = &[FOREIGN, "192.0.2.2", HEALTHY];
 const NONE_STAYS: Addresses = &["192.0.2.2", "192.0.2.3"];
 
 pub(super) async fn check(writers: &Writers, writes: Writes) {
+    // An API with batches has one permission for all that a batch can do.
+    check_failovers(writers, matches!(writes, Writes::OneForEachName)).await;
+}
+
+pub(super) async fn check_failovers(writers: &Writers, can_forbid_edits: bool) {
     for (before, refuses_duplicates, forbids_edits, max_gap) in [
         (ONE_STAYS, false, false, 0),
         (ONE_STAYS, false, true, 0),
@@ -25,8 +30,7 @@ pub(super) async fn check(writers: &Writers, writes: Writes) {
         (NONE_STAYS, true, false, 0),
         (NONE_STAYS, false, true, 0),
     ] {
-        // An API with batches has one permission for all that a batch can do.
-        if forbids_edits && matches!(writes, Writes::OneForAll) {
+        if forbids_edits && !can_forbid_edits {
             continue;
         }
 

@@ -5,6 +5,7 @@
 
 use serde_json::json;
 
+use super::examples::NETCUP;
 use super::zone::Refused::{self, Changed, Duplicate, Exists, Forbidden, Invalid, Missing};
 
 /// The status and the body that the provider of the handler `name` sends.
@@ -20,6 +21,8 @@ pub(super) fn error(name: &str, refused: Refused) -> (u16, String) {
         ("dns-route53", Exists) => (400, route53("create", "it already exists")),
         ("dns-route53", Changed) => (400, route53("delete", "the values provided do not match the current values")),
         ("dns-vultr", Duplicate) => (400, json!({ "error": "Duplicate records are not allowed" }).to_string()),
+        (NETCUP, Duplicate) => (200, netcup("The record already exists.")),
+        (NETCUP, _) => (200, netcup("The records could not be updated.")),
         (_, Invalid) => (400, "refused".into()),
         (_, Duplicate) => (400, "the record already exists".into()),
         (_, Forbidden) => (403, "forbidden".into()),
@@ -35,6 +38,11 @@ fn cloudflare(code: u32, message: &str) -> String {
 
 fn hetzner(code: &str, message: &str) -> String {
     json!({ "error": { "code": code, "message": message } }).to_string()
+}
+
+/// The form is netcup's, but the messages are made up.
+fn netcup(message: &str) -> String {
+    json!({ "status": "error", "longmessage": message }).to_string()
 }
 
 fn porkbun(code: &str, message: &str) -> String {

@@ -95,9 +95,9 @@ pub(super) fn items(value: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// An imitation of an API.
-type Api = fn(&mut Zone, &Request) -> Answer;
+pub(super) type Api = fn(&mut Zone, &Request) -> Answer;
 
-/// Checks the contract for the handler `name`, which has `more` config. A script's name is its path in the repository.
+/// Checks the contract for the handler `name`, which has `more` config. An example's name is its path.
 pub(super) async fn fulfils(name: &str, more: &[(&str, &str)], writes: Writes, api: Api) {
     against(name, more, api, async |host, loaded, provider| {
         check(name, loaded, provider, writes, &mut Writers::load(host, loaded, provider).await).await;
@@ -132,7 +132,7 @@ pub(super) async fn against(
     let config = CONFIG.iter().chain(more).copied().chain([("api", origin.as_str())]);
     let config = config.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
     let http = vec![grant(&origin, &["GET", "POST", "PUT", "PATCH", "DELETE"], &["/"], &["127.0.0.1/32"])];
-    let (host, source) = match name.ends_with(".js") {
+    let (host, source) = match name.ends_with(".js") || name.ends_with(".wasm") {
         true => (script_engine::host(Limits::default()), Path::new(env!("CARGO_MANIFEST_DIR")).join(name)),
         false => (host(Limits::default()), guest(name)),
     };

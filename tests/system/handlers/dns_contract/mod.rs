@@ -9,6 +9,7 @@
 
 mod anchor;
 mod errors;
+mod examples;
 mod http;
 mod records;
 mod rfc2136;

@@ -3,10 +3,8 @@
 use serde_json::{Value, json};
 
 use super::Writes::{OneForAll, OneForEachName};
-use super::http::{Answer, Request, against, fulfils_with_ids, items, seconds, text};
-use super::writer::Writers;
+use super::http::{Answer, Request, fulfils_with_ids, items, seconds, text};
 use super::zone::{Record, Zone, full, relative};
-use super::{anchor, two_writers};
 
 const CLOUDFLARE_ZONE: &str = "023e105f4ecef8ad9ca31a8372d0c353";
 
@@ -158,66 +156,38 @@ async fn vultr() {
     .await;
 }
 
-/// The template corrects no TTL, so only a part of the contract applies to it.
-#[tokio::test]
-async fn script_template() {
-    against("handlers-wasm/templates/script/dns/notify.js", &[], template_api, async |host, loaded, provider| {
-        let mut writers = Writers::load(host, loaded, provider).await;
-        two_writers::check_short_situations(&mut writers).await;
-        anchor::check(&writers, OneForEachName).await;
-
-        // The template lists after each write, so the other situations take far more runs. `.ci/long js` sets this.
-        if std::env::var_os("PICORED_ALL_SITUATIONS").is_some() {
-            two_writers::check(&mut writers).await;
-            two_writers::check_with_ids(&mut writers).await;
-        }
-    })
-    .await;
-}
-
-fn template_api(zone: &mut Zone, request: &Request) -> Answer {
-    const FIELDS: Fields = Fields { name: "name", kind: "type", value: "content", ttl: "ttl", apex: "@" };
-    match (request.method.as_str(), &request.below("/zones/example.org/records")[..]) {
-        ("GET", []) => Ok(json!({ "records": zone.records.iter().map(|it| FIELDS.show(it)).collect::<Value>() })),
-        ("POST", []) => FIELDS.add(zone, request),
-        ("PATCH", [record]) => FIELDS.edit(zone, record, request),
-        ("DELETE", [record]) => delete(zone, record),
-        _ => request.unknown(),
-    }
-}
-
 /// What an API calls the fields of a record, and the apex.
-struct Fields {
-    name: &'static str,
-    kind: &'static str,
-    value: &'static str,
-    ttl: &'static str,
-    apex: &'static str,
+pub(super) struct Fields {
+    pub(super) name: &'static str,
+    pub(super) kind: &'static str,
+    pub(super) value: &'static str,
+    pub(super) ttl: &'static str,
+    pub(super) apex: &'static str,
 }
 
 impl Fields {
-    fn show(&self, it: &Record) -> Value {
+    pub(super) fn show(&self, it: &Record) -> Value {
         let name = if it.name.is_empty() { self.apex } else { &it.name };
         json!({ "id": it.id, self.name: name, self.kind: it.kind, self.value: it.value, self.ttl: it.ttl })
     }
 
-    fn add(&self, zone: &mut Zone, Request { json, .. }: &Request) -> Answer {
+    pub(super) fn add(&self, zone: &mut Zone, Request { json, .. }: &Request) -> Answer {
         let name = Some(text(&json[self.name])).filter(|name| *name != self.apex).unwrap_or_default();
         let record = zone.add(name, text(&json[self.kind]), text(&json[self.value]), seconds(&json[self.ttl]).unwrap());
         Ok(self.show(&record?))
     }
 
-    fn edit(&self, zone: &mut Zone, record: &str, Request { json, .. }: &Request) -> Answer {
+    pub(super) fn edit(&self, zone: &mut Zone, record: &str, Request { json, .. }: &Request) -> Answer {
         let record = self.show(&zone.edit(id(record), json[self.value].as_str(), seconds(&json[self.ttl]))?);
         assert!(json.get(self.name).is_none_or(|name| *name == record[self.name]), "{json} renames {record}");
         Ok(record)
     }
 }
 
-fn delete(zone: &mut Zone, record: &str) -> Answer {
+pub(super) fn delete(zone: &mut Zone, record: &str) -> Answer {
     zone.delete(id(record)).map(|()| Value::Null)
 }
 
-fn id(text: &str) -> u64 {
+pub(super) fn id(text: &str) -> u64 {
     text.parse().unwrap()
 }

@@ -141,29 +141,30 @@ async fn hetzner() {
 
 #[tokio::test]
 async fn powerdns() {
-    fulfils("dns-powerdns", &[], OneForAll, |zone, request| {
-        match (request.method.as_str(), &request.below("/api/v1/servers/localhost/zones/example.org.")[..]) {
-            ("GET", []) => {
-                let sets = zone.names().into_iter().flat_map(|name| {
-                    zone.sets(name).into_iter().map(move |(kind, ttl, values)| {
-                        let records: Value = values.iter().map(|value| json!({ "content": value })).collect();
-                        json!({ "name": full(name) + ".", "type": kind, "ttl": ttl, "records": records })
-                    })
-                });
-                Ok(json!({ "name": "example.org.", "rrsets": sets.collect::<Value>() }))
-            }
-            ("PATCH", []) => {
-                for set in items(&request.json["rrsets"]) {
-                    let values: Vec<_> = items(&set["records"]).map(|record| text(&record["content"])).collect();
-                    let ttl = seconds(&set["ttl"]).unwrap_or_default();
-                    zone.replace(relative(text(&set["name"])), text(&set["type"]), ttl, &values)?;
-                }
-                Ok(Value::Null)
-            }
-            _ => request.unknown(),
+    fulfils("dns-powerdns", &[], OneForAll, powerdns_api).await;
+}
+
+pub(super) fn powerdns_api(zone: &mut Zone, request: &Request) -> Answer {
+    match (request.method.as_str(), &request.below("/api/v1/servers/localhost/zones/example.org.")[..]) {
+        ("GET", []) => {
+            let sets = zone.names().into_iter().flat_map(|name| {
+                zone.sets(name).into_iter().map(move |(kind, ttl, values)| {
+                    let records: Value = values.iter().map(|value| json!({ "content": value })).collect();
+                    json!({ "name": full(name) + ".", "type": kind, "ttl": ttl, "records": records })
+                })
+            });
+            Ok(json!({ "name": "example.org.", "rrsets": sets.collect::<Value>() }))
         }
-    })
-    .await;
+        ("PATCH", []) => {
+            for set in items(&request.json["rrsets"]) {
+                let values: Vec<_> = items(&set["records"]).map(|record| text(&record["content"])).collect();
+                let ttl = seconds(&set["ttl"]).unwrap_or_default();
+                zone.replace(relative(text(&set["name"])), text(&set["type"]), ttl, &values)?;
+            }
+            Ok(Value::Null)
+        }
+        _ => request.unknown(),
+    }
 }
 
 /// A deletion must repeat the set exactly, and the listing escapes the wildcard.
