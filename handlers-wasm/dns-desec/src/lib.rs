@@ -80,7 +80,7 @@ fn list(api: &Api) -> Result<Option<Vec<Rrset>>, Failure> {
     match api.request("GET", "").send() {
         Ok(answer) => json(&answer.body, Desec::NAME).map(Some),
         // This is how deSEC demands pagination, above 500 sets.
-        Err(Failed { failure: Failure::Permanent(reason), .. }) if reason.contains(": status 400") => Ok(None),
+        Err(failed) if failed.is_refusal() && failed.status() == Some(400) => Ok(None),
         Err(failed) if failed.kind == "too-large" => Ok(None),
         Err(failed) => Err(failed.into()),
     }

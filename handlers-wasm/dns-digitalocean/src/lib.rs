@@ -46,7 +46,7 @@ impl Handler for DigitalOcean {
         cluster::publish("app", &event, |app| {
             let zone = Zone::configured(app, 60, TTLS)?;
             let path = format!("/domains/{}/records", encoded(zone.label()));
-            zone.write_records(&mut Self(Api::configured(Self::NAME, API, &path, explain)?))
+            zone.with_attempt(event.attempt).write_records(&mut Self(Api::configured(Self::NAME, API, &path, explain)?))
         })
     }
 }

@@ -87,7 +87,7 @@ fn list(api: &Api, zone: &Zone) -> Result<Vec<Rrset>, Failure> {
         match api.get::<Vec<Rrset>>(&format!("/{}", encoded(target.relative_or_at()))) {
             Ok(found) => sets.extend(found),
             // The zone was just listed, so only the name is missing.
-            Err(Failure::Permanent(reason)) if reason.contains(": status 404") => {}
+            Err(failure @ Failure::Permanent(_)) if failure.status() == Some(404) => {}
             Err(failure) => return Err(failure),
         }
     }

@@ -64,7 +64,7 @@ impl Handler for Linode {
             let not_a_number = |_| config::invalid("zone_id", format_args!("`{id}` is not a number such as 1234567"));
             let path = format!("/domains/{}", id.trim().parse::<u64>().map_err(not_a_number)?);
             let mut linode = Self { api: Api::configured(Self::NAME, API, &path, explain)?, warning: None };
-            let outcome = zone.write_records(&mut linode)?;
+            let outcome = zone.with_attempt(event.attempt).write_records(&mut linode)?;
             let Some(warning) = linode.warning else { return Ok(outcome) };
             Ok(Outcome { text: format!("{}; {warning}", outcome.text), ..outcome }.with_dns_warning(&warning))
         })

@@ -70,7 +70,7 @@ impl Handler for Ovh {
                 count: 0,
                 staying: 0,
             };
-            let written = zone.write_records(&mut ovh);
+            let written = zone.with_attempt(event.attempt).write_records(&mut ovh);
             // Also after a failure, because other names may have been written.
             let must_refresh = ovh.has_listed && !matches!(written, Err(Failure::RetryAfter(_)));
             if must_refresh && let Err(failed) = ovh.api.request("POST", "/refresh").send() {

@@ -75,7 +75,7 @@ impl Handler for Porkbun {
             let api = Api::configured(Self::NAME, API, "/dns", explain)?;
             let pace = Pace::configured(event.attempt)?;
             let mut porkbun = Self { api, api_key, zone: encoded(zone.label()), pace, warnings: Vec::new() };
-            let outcome = zone.write_records(&mut porkbun)?;
+            let outcome = zone.with_attempt(event.attempt).write_records(&mut porkbun)?;
             if porkbun.warnings.is_empty() {
                 return Ok(outcome);
             }
@@ -152,7 +152,7 @@ impl Porkbun {
             explain(&answer.body).ok_or_else(|| unlike(Self::NAME, "it has no message"))?;
         let reason = format!("Porkbun refused the request: {text}");
         let failure = if passing { Failure::Retry(reason) } else { Failure::Permanent(reason) };
-        Err(Failed { kind: "status".to_string(), failure })
+        Err(Failed::from_status(answer.status, failure))
     }
 }
 

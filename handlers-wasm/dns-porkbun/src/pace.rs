@@ -38,13 +38,14 @@ impl Pace {
     /// Sends the request when its turn has come. Other clients may share the limit, and a proxy in front of the API
     /// answers a burst with 503 and no `Retry-After`, so the request is repeated once after that status.
     pub(crate) fn send(&mut self, request: Request) -> Result<Response, Failed> {
-        let is_burst = |reason: &str| reason.contains(": status 503");
-        let answer = match self.send_once(request.clone()) {
-            Err(Failed { failure: Failure::Retry(reason), .. }) if is_burst(&reason) => self.send_once(request),
-            answer => answer,
-        };
+        let mut answer = self.send_once(request.clone());
+        if is_burst(&answer) {
+            answer = self.send_once(request);
+        }
+
+        let must_back_off = is_burst(&answer);
         match answer {
-            Err(Failed { kind, failure: Failure::Retry(reason) }) if is_burst(&reason) => {
+            Err(Failed { kind, failure: Failure::Retry(reason) }) if must_back_off => {
                 Err(Failed { kind, failure: Failure::RetryAfter(Delay { milliseconds: self.backoff_ms, reason }) })
             }
             answer => answer,
@@ -65,4 +66,9 @@ impl Pace {
         }
         answer
     }
+}
+
+fn is_burst(answer: &Result<Response, Failed>) -> bool {
+    let Err(failed) = answer else { return false };
+    failed.status() == Some(503) && matches!(failed.failure, Failure::Retry(_))
 }

@@ -44,7 +44,7 @@ impl Handler for Vultr {
         cluster::publish("app", &event, |app| {
             let zone = Zone::configured(app, 60, TTLS)?;
             let path = format!("/domains/{}/records", encoded(zone.label()));
-            zone.write_records(&mut Self(Api::configured(Self::NAME, API, &path, explain)?))
+            zone.with_attempt(event.attempt).write_records(&mut Self(Api::configured(Self::NAME, API, &path, explain)?))
         })
     }
 }

@@ -119,5 +119,5 @@ pub(crate) fn find_unusable<F: Floating>(floating: &F, servers: &[Server], deadl
 }
 
 fn is_not_found(failed: &Failed) -> bool {
-    matches!(&failed.failure, Failure::Permanent(reason) if failed.is_refusal() && reason.contains(": status 404"))
+    failed.is_refusal() && failed.status() == Some(404)
 }

@@ -4,6 +4,7 @@
 //! It never follows redirects, and leaves retries of a run to the host.
 
 mod parallel;
+mod status;
 
 use std::fmt::{Display, Write as _};
 use std::thread::sleep;
@@ -13,6 +14,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use self::parallel::{Pending, send_all, wait_any};
+use self::status::Origin;
+pub(crate) use self::status::{is_rate_limit, reason};
 use crate::bindings::picored::handler::http;
 pub use crate::bindings::picored::handler::http::Response;
 use crate::{Delay, Failure};
@@ -265,16 +268,7 @@ fn bad_status(subject: &str, response: &Response, explain: Explain, is_throttled
         _ if explained.is_some_and(|explained| explained.passing) => Failure::Retry(reason),
         _ => Failure::Permanent(reason),
     };
-    Failed { kind: "status".to_string(), failure }
-}
-
-/// Whether the server wants no further requests for now.
-pub(crate) fn is_rate_limit(failure: &Failure) -> bool {
-    match failure {
-        Failure::RetryAfter(_) => true,
-        Failure::Retry(reason) => reason.contains(": status 429") || reason.contains(THROTTLED),
-        Failure::Permanent(_) => false,
-    }
+    Failed::from_origin(Origin { subject: subject.to_string(), status, is_throttled }, failure)
 }
 
 /// Parses a `retry-after` in seconds. A date is ignored, and the usual backoff applies.

@@ -26,7 +26,7 @@ pub use self::batches::Batches;
 pub use self::records::{Entry, Records};
 pub use self::sequence::Sequence;
 pub use self::sets::RecordSets;
-use crate::http::is_rate_limit;
+use crate::http::{is_rate_limit, reason};
 use crate::rrset::Target;
 use crate::{Delay, Failure, Outcome, cluster, config, name};
 
@@ -45,6 +45,8 @@ pub struct Zone {
     pub targets: Vec<Target>,
     /// Why the other names are invalid.
     invalid: Vec<Failure>,
+    /// Which try of its event this run is.
+    attempt: u32,
 }
 
 impl Zone {
@@ -55,7 +57,14 @@ impl Zone {
         let (names, invalid) = parse_names(&zone, &config::domain("record")?)?;
         let (ttl, wanted) = (config::ttl(ttl, ttls)?, cluster::wanted(app)?);
         let target = |record| Target { zone: zone.clone(), record, ttl, wanted: wanted.clone() };
-        Ok(Self { targets: names.into_iter().map(target).collect(), name: zone, invalid })
+        Ok(Self { targets: names.into_iter().map(target).collect(), name: zone, invalid, attempt: 1 })
+    }
+
+    /// Sets the event's `attempt`. From the third on, [`write_records`](Self::write_records) adds and deletes records if an
+    /// edit still gets a temporary error, such as status 500. Without this call, it only retries the edit.
+    pub fn with_attempt(mut self, attempt: u32) -> Self {
+        self.attempt = attempt;
+        self
     }
 
     /// Replaces the configured TTL by the one that the provider would store. Without this, every run would rewrite a
@@ -118,11 +127,6 @@ fn parse_names(zone: &str, records: &str) -> Result<(Vec<String>, Vec<Failure>),
     Ok((names, invalid))
 }
 
-fn reason(failure: &Failure) -> &str {
-    let (Failure::Permanent(reason) | Failure::Retry(reason) | Failure::RetryAfter(Delay { reason, .. })) = failure;
-    reason
-}
-
 /// One failure with each reason once. It is retried if a retry may help any of the names.
 fn merge_failures(failed: &[(Option<&str>, Failure)], correct: &[&str]) -> Failure {
     let mut parts = Vec::new();
@@ -152,13 +156,14 @@ fn merge_failures(failed: &[(Option<&str>, Failure)], correct: &[&str]) -> Failu
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::http::Failed;
     use crate::record::Wanted;
 
     fn zone(records: &str) -> Zone {
         let (names, invalid) = parse_names("a.org.", records).unwrap();
         let wanted = Wanted::new([[192, 0, 2, 1].into()].into(), [].into());
         let target = |record| Target { zone: "a.org.".into(), record, ttl: 60, wanted: wanted.clone() };
-        Zone { name: "a.org.".into(), targets: names.into_iter().map(target).collect(), invalid }
+        Zone { name: "a.org.".into(), targets: names.into_iter().map(target).collect(), invalid, attempt: 1 }
     }
 
     /// Each name ends as its first label says. Returns the names that were tried, and the end of the run.
@@ -169,7 +174,7 @@ mod tests {
             match target.relative().trim_end_matches(char::is_numeric) {
                 "no" => Err(Failure::Permanent("refused".into())),
                 "busy" => Err(Failure::Retry("GET u: status 500".into())),
-                "limit" => Err(Failure::Retry("GET u: status 429".into())),
+                "limit" => Err(Failed::from_status(429, Failure::Retry("GET u: status 429".into())).into()),
                 "wait" => Err(Failure::RetryAfter(Delay { milliseconds: 7, reason: "later".into() })),
                 name => Ok(Outcome { changed: name == "new", ..Outcome::unchanged(name) }),
             }

@@ -9,15 +9,20 @@
 
 use std::net::IpAddr;
 
-use super::{Entry, Records};
-use crate::http::Failed;
+use super::{Entry, Records, Zone};
+use crate::http::{Failed, is_rate_limit, reason};
 use crate::record::Family;
 use crate::rrset::Target;
 use crate::{Failure, log};
 
-/// What a run has learnt about edits from its earlier sets.
-#[derive(Debug, Default)]
-pub(super) struct Anchors {
+/// One status 500 during a split must not cost the anchor, but an edit that never works must not block the failover.
+const MAX_EDIT_ATTEMPTS: u32 = 3;
+
+/// The edits of one run.
+#[derive(Debug)]
+pub(super) struct Anchors<'a> {
+    zone: &'a Zone,
+    /// Learnt from the run's earlier sets.
     refuses_duplicates: bool,
 }
 
@@ -29,12 +34,22 @@ struct Edit {
     holder: Option<Entry>,
 }
 
-impl Anchors {
+/// The request that has kept an anchor from getting its new address.
+enum Obstacle {
+    Edit(Failed),
+    HolderDeletion(Failed),
+}
+
+impl<'a> Anchors<'a> {
+    pub(super) fn new(zone: &'a Zone) -> Self {
+        Self { zone, refuses_duplicates: false }
+    }
+
     /// Gives a dead anchor a published address, and updates `entries`, which are the records of `target`. The caller
     /// deletes the duplicate that this may leave.
     ///
-    /// If the provider allows no edit, the anchor stays as it is, and the caller deletes it. A token without that permission
-    /// must still be able to remove a dead server.
+    /// If the provider allows no edit, or the edit keeps failing, the anchor stays as it is, and the caller deletes it. A token
+    /// without that permission must still be able to remove a dead server.
     pub(super) fn repoint(
         &mut self,
         provider: &mut impl Records,
@@ -44,18 +59,58 @@ impl Anchors {
     ) -> Result<(), Failure> {
         let Some(edit) = plan(target, family, entries) else { return Ok(()) };
 
-        match self.send(provider, target, &edit, entries) {
-            Ok(()) => {
-                entries.retain(|entry| entry.id != edit.anchor.id);
-                entries.push(Entry { value: edit.address.to_string(), ..edit.anchor });
-                Ok(())
+        let Err(obstacle) = self.send(provider, target, &edit, entries) else {
+            entries.retain(|entry| entry.id != edit.anchor.id);
+            entries.push(Entry { value: edit.address.to_string(), ..edit.anchor });
+            return Ok(());
+        };
+
+        let (Obstacle::Edit(failed) | Obstacle::HolderDeletion(failed)) = &obstacle;
+        if !matches!(failed.failure, Failure::Permanent(_)) {
+            if !self.is_out_of_attempts(target, &obstacle) {
+                return Err(failed.failure.clone());
             }
-            Err(Failed { failure: Failure::Permanent(reason), .. }) => {
-                log::warn(&format!("{} cannot be edited, so it is deleted: {reason}", edit.anchor.value));
-                Ok(())
+
+            // The edit may have been applied in spite of its error. Or another server's edit has made it fail, and that
+            // server is about to delete all records but the anchor.
+            self.list_again(provider, target, &edit, entries)?;
+            if !entries.contains(&edit.anchor) {
+                return Err(failed.failure.clone());
             }
-            Err(failed) => Err(failed.into()),
         }
+
+        log::warn(&format!("{} cannot be edited, so it is deleted: {}", edit.anchor.value, reason(&failed.failure)));
+        Ok(())
+    }
+
+    /// Whether to give up on the edit after a temporary error. A rate limit or a lost race does not show that edits are broken.
+    fn is_out_of_attempts(&self, target: &Target, obstacle: &Obstacle) -> bool {
+        let Obstacle::Edit(failed) = obstacle else { return false };
+        if is_rate_limit(&failed.failure) || names_duplicate(target, failed) {
+            return false;
+        }
+        self.zone.attempt >= MAX_EDIT_ATTEMPTS
+    }
+
+    /// Replaces the anchor's set in `entries` by what the provider lists now.
+    fn list_again(
+        &self,
+        provider: &mut impl Records,
+        target: &Target,
+        edit: &Edit,
+        entries: &mut Vec<Entry>,
+    ) -> Result<(), Failure> {
+        let mut set = self.zone.list_records(provider)?;
+        set.retain(|entry| target.is_named(&entry.name) && entry.kind == edit.anchor.kind);
+
+        // A stale listing still shows the holder that this run has deleted. Relying on it would leave the name empty.
+        if let Some(deleted) = edit.holder.as_ref().filter(|holder| !entries.contains(holder)) {
+            set.retain(|entry| entry.id != deleted.id);
+        }
+
+        entries.retain(|entry| entry.kind != edit.anchor.kind);
+        entries.extend(set);
+        Ok(())
     }
 
     fn send(
@@ -64,28 +119,31 @@ impl Anchors {
         target: &Target,
         Edit { anchor, address, holder }: &Edit,
         entries: &mut Vec<Entry>,
-    ) -> Result<(), Failed> {
-        let Some(holder) = holder else { return provider.set_address(anchor, *address).map_err(retry_duplicate) };
+    ) -> Result<(), Obstacle> {
+        let Some(holder) = holder else {
+            return retry_duplicate(target, provider.set_address(anchor, *address)).map_err(Obstacle::Edit);
+        };
 
         if !self.refuses_duplicates {
             match provider.set_address(anchor, *address) {
-                Err(failed) if may_be_duplicate(&failed) => {}
-                answer => return answer,
+                Err(failed) if may_be_duplicate(target, &failed) => {}
+                answer => return answer.map_err(Obstacle::Edit),
             }
         }
 
         // The provider allows each address only once, so the name lacks this one until the edit arrives.
-        let mut answer = provider.delete(holder);
+        let mut answer = provider.delete(holder).map_err(Obstacle::HolderDeletion);
         if answer.is_ok() {
             entries.retain(|entry| entry.id != holder.id);
-            answer = provider.set_address(anchor, *address).map_err(retry_duplicate);
+            answer = retry_duplicate(target, provider.set_address(anchor, *address)).map_err(Obstacle::Edit);
         }
         self.refuses_duplicates = answer.is_ok();
+        let Err(Obstacle::Edit(failed) | Obstacle::HolderDeletion(failed)) = &answer else { return Ok(()) };
 
         // The retry may be a while away, and until then visitors would get only the dead address. A deletion without an answer
         // may have been carried out too.
-        let is_missing = |failed: &Failed| !entries.contains(holder) || failed.kind != "status";
-        if answer.as_ref().is_err_and(|failed| is_missing(failed) && !matches!(failed.failure, Failure::Permanent(_))) {
+        let is_missing = !entries.contains(holder) || failed.kind != "status";
+        if is_missing && !matches!(failed.failure, Failure::Permanent(_)) {
             _ = provider.add(target, *address, holder.ttl);
         }
         answer
@@ -120,22 +178,35 @@ fn plan(target: &Target, family: Family, entries: &[Entry]) -> Option<Edit> {
 ///
 /// Another server has then added the address since the listing. If the run took that for a lasting refusal, it would delete
 /// the anchor, while the other server deletes the remaining record.
-pub(super) fn retry_duplicate(failed: Failed) -> Failed {
-    let Failure::Permanent(reason) = &failed.failure else { return failed };
-    let Some((_, answer)) = reason.split_once(": ") else { return failed };
-
-    // The part before the answer has the URL, and a zone's name may contain any word.
-    let answer = answer.to_ascii_lowercase();
-    if !["duplicate", "identical", "already exists"].iter().any(|word| answer.contains(word)) {
-        return failed;
+pub(super) fn retry_duplicate(target: &Target, answer: Result<(), Failed>) -> Result<(), Failed> {
+    let Err(failed) = answer else { return Ok(()) };
+    let Failure::Permanent(reason) = &failed.failure else { return Err(failed) };
+    if !names_duplicate(target, &failed) {
+        return Err(failed);
     }
-    Failed { failure: Failure::Retry(reason.clone()), ..failed }
+    Err(Failed { failure: Failure::Retry(reason.clone()), ..failed })
+}
+
+/// Whether the provider's words, or the handler's, say that the record exists already.
+fn names_duplicate(target: &Target, failed: &Failed) -> bool {
+    // These are the host's errors, for a request that it has not sent.
+    if matches!(failed.kind.as_str(), "denied" | "invalid") {
+        return false;
+    }
+
+    // The text may quote the zone's name, which may contain any word.
+    let text = failed.explanation().to_ascii_lowercase().replace(target.zone.trim_end_matches('.'), "");
+    ["duplicate", "identical", "already exists"].iter().any(|word| text.contains(word))
 }
 
 /// Whether the provider has refused the record's content. APIs have no common error for a duplicate, but they do for a
 /// missing permission.
-fn may_be_duplicate(failed: &Failed) -> bool {
-    let Failure::Permanent(reason) = &failed.failure else { return false };
-    let is_forbidden = [": status 401", ": status 403", ": status 405"].iter().any(|status| reason.contains(status));
-    failed.is_refusal() && !is_forbidden
+fn may_be_duplicate(target: &Target, failed: &Failed) -> bool {
+    if !failed.is_refusal() {
+        return false;
+    }
+    match failed.status() {
+        Some(status) => !matches!(status, 401 | 403 | 405),
+        None => names_duplicate(target, failed),
+    }
 }

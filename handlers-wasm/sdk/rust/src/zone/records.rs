@@ -82,13 +82,10 @@ struct Change<'a> {
 type Set<'a> = Vec<(&'a Entry, IpAddr)>;
 
 impl Zone {
-    /// Lists the records once, and changes those that differ.
+    /// Lists the records, and changes those that differ.
     pub fn write_records<P: Records>(&self, provider: &mut P) -> Result<Outcome, Failure> {
-        let mut entries = provider.list(self)?;
-        // A record appears on two pages if the zone changes between them.
-        entries.sort_by(|a, b| a.id.cmp(&b.id));
-        entries.dedup_by(|a, b| a.id == b.id);
-        let mut anchors = Anchors::default();
+        let entries = self.list_records(provider)?;
+        let mut anchors = Anchors::new(self);
         self.each(|target| {
             let listed = find(P::NAME, target, &entries)?;
             let mut edited: Vec<_> = listed.iter().flatten().map(|(entry, _)| (*entry).clone()).collect();
@@ -119,6 +116,14 @@ impl Zone {
             Ok(Outcome { changed, ..outcome }.with_dns_record(&target.record, foreign).with_dns_ttl(ttl))
         })
     }
+
+    pub(super) fn list_records(&self, provider: &mut impl Records) -> Result<Vec<Entry>, Failure> {
+        let mut entries = provider.list(self)?;
+        // A record appears on two pages if the zone changes between them.
+        entries.sort_by(|a, b| a.id.cmp(&b.id));
+        entries.dedup_by(|a, b| a.id == b.id);
+        Ok(entries)
+    }
 }
 
 fn send<'a>(
@@ -128,7 +133,7 @@ fn send<'a>(
     change: &Change<'a>,
 ) -> Result<(), Failed> {
     let mut request = |write: &Write<'_>| match *write {
-        Write::Add(address, ttl) => provider.add(target, address, ttl).map_err(retry_duplicate),
+        Write::Add(address, ttl) => retry_duplicate(target, provider.add(target, address, ttl)),
         Write::Delete(entry) => provider.delete(entry),
         Write::SetTtl(entry, ttl) => provider.set_ttl(entry, ttl),
     };
