@@ -106,6 +106,11 @@ impl Records for Ovh {
             ttl: ttl.filter(|ttl| *ttl > 0).unwrap_or(ZONE_TTL),
         });
         let entries: Vec<_> = entries.collect();
+        // A later listing has only one name, but the limits are for all of them.
+        if self.has_listed {
+            return Ok(entries);
+        }
+
         let staying = entries.iter().filter(|entry| !zone.targets.iter().any(|target| is_dead(target, entry)));
         (self.has_listed, self.count, self.staying) = (true, entries.len(), staying.count());
         Ok(entries)
@@ -125,7 +130,7 @@ impl Records for Ovh {
 
     fn delete(&mut self, entry: &Entry) -> Result<(), Failed> {
         self.api.request("DELETE", &format!("/record/{}", entry.id)).retry_on(404).send()?;
-        self.count -= 1;
+        self.count = self.count.saturating_sub(1);
         Ok(())
     }
 

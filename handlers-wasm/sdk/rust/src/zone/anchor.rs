@@ -100,7 +100,9 @@ impl<'a> Anchors<'a> {
         edit: &Edit,
         entries: &mut Vec<Entry>,
     ) -> Result<(), Failure> {
-        let mut set = self.zone.list_records(provider)?;
+        // Some APIs take a request for each record, so a second listing of all names could use up the run's requests.
+        let one_name = Zone { targets: vec![target.clone()], ..self.zone.clone() };
+        let mut set = one_name.list_records(provider)?;
         set.retain(|entry| target.is_named(&entry.name) && entry.kind == edit.anchor.kind);
 
         // A stale listing still shows the holder that this run has deleted. Relying on it would leave the name empty.

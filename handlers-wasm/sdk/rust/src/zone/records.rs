@@ -41,6 +41,8 @@ pub trait Records {
     const MAX_RAISED_TTL: u32 = 0;
 
     /// The records of all names of `zone`. Other names and types may be among them.
+    ///
+    /// With [`Zone::with_attempt`], a run may call it again for a single name whose edit has failed.
     fn list(&mut self, zone: &Zone) -> Result<Vec<Entry>, Failure>;
 
     /// Creates a record of the type [`Family::of`] its address.
