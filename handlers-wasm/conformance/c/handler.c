@@ -8,7 +8,10 @@ const struct picored_description picored_description = {
     .name = "conformance",
     .version = "1.2.3",
     .summary = "Calls every function ✓",
-    .wants = (const struct picored_want[]){{"http", "POST {url}", "Sends the probes"}, {0}},
+    .wants = (const struct picored_want[]){{"http", "POST {url}", "Sends the probes"},
+                                           {"action", "*", "Runs the probes"},
+                                           {"output", "*", "Reads their answers"},
+                                           {0}},
     .attributes = (const char *[][2]){{"usual:ttl", "1-60"}, {0}},
 };
 
@@ -134,7 +137,7 @@ static bool cancel(void) {
 
 static bool send(void) { return picored_send((struct picored_request){"POST", url}) != NULL; }
 
-/** The SDK keeps only the run's failure, so this probe reads the errors from the contract. */
+/** The SDK keeps only the run's failure, so this probe and the next read the errors from the contract. */
 static bool local(void) {
     contract_list_string_t names;
     contract_string_t arguments[] = {string("first"), string(text)};
@@ -155,6 +158,22 @@ static bool local(void) {
         else
             REPORT("action", "%s %s %s", picored_text(names.ptr[i]), picored_text(error.kind),
                    picored_text(error.reason));
+    }
+    return true;
+}
+
+static bool output(void) {
+    contract_list_string_t names;
+    contract_string_t arguments[] = {string("first"), string(text)};
+    picored_handler_local_actions(&names);
+    for (size_t i = 0; i < names.len; i++) {
+        const char *name = picored_text(names.ptr[i]);
+        contract_string_t answer;
+        picored_handler_local_error_t error;
+        if (picored_handler_local_output(&names.ptr[i], &(contract_list_string_t){arguments, 2}, &answer, &error))
+            REPORT("output", "%s ok %s", name, picored_text(answer));
+        else
+            REPORT("output", "%s %s %s", name, picored_text(error.kind), picored_text(error.reason));
     }
     return true;
 }
@@ -237,9 +256,10 @@ static bool run(const char *probe, const struct picored_event *event) {
         const char *name;
         bool (*run)(void);
     } PROBES[] = {
-        {"cluster", cluster}, {"instances", instances}, {"fetch", fetch},         {"parallel", parallel},
-        {"cancel", cancel},   {"send", send},           {"local", local},         {"values", values},
-        {"config", config},   {"keyvalue", keyvalue},   {"system", system_calls}, {"dns", dns},
+        {"cluster", cluster}, {"instances", instances}, {"fetch", fetch},       {"parallel", parallel},
+        {"cancel", cancel},   {"send", send},           {"local", local},       {"output", output},
+        {"values", values},   {"config", config},       {"keyvalue", keyvalue}, {"system", system_calls},
+        {"dns", dns},
     };
     for (size_t i = 0; i < sizeof PROBES / sizeof *PROBES; i++)
         if (strcmp(probe, PROBES[i].name) == 0) return PROBES[i].run();
@@ -258,6 +278,7 @@ bool picored_handle(const struct picored_event *event, struct picored_outcome *o
     url = picored_required("url");
     header = picored_required("header");
     if (!probe || !text || !url || !header || !picored_number("count", 1, 1, 8, &count)) return false;
-    *outcome = (struct picored_outcome){.changed = strcmp(probe, "local") == 0, .text = text};
+    *outcome =
+        (struct picored_outcome){.changed = strcmp(probe, "local") == 0 || strcmp(probe, "output") == 0, .text = text};
     return run(probe, event);
 }

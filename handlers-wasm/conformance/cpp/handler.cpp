@@ -87,7 +87,9 @@ Description picored::describe() {
     return {"conformance",
             "1.2.3",
             "Calls every function ✓",
-            {{"http", "POST {url}", "Sends the probes"}},
+            {{"http", "POST {url}", "Sends the probes"},
+             {"action", "*", "Runs the probes"},
+             {"output", "*", "Reads their answers"}},
             {{"usual:ttl", "1-60"}}};
 }
 
@@ -130,6 +132,10 @@ Outcome picored::handle(const Event &event) {
                 return "ok";
             });
         }
+    } else if (probe == "output") {
+        for (const auto &name : local::actions()) {
+            report_call("output", name, [&] { return "ok " + local::output(name, {"first", text}); });
+        }
     } else if (probe == "dns") {
         using std::chrono::seconds;
         Outcome outcome{false, text};
@@ -161,5 +167,5 @@ Outcome picored::handle(const Event &event) {
     } else {
         throw config::invalid("probe", "is unknown");
     }
-    return {probe == "local", text, reports};
+    return {probe == "local" || probe == "output", text, reports};
 }

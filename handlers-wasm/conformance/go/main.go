@@ -17,7 +17,11 @@ import (
 func init() {
 	picored.Register(picored.Description{
 		Name: "conformance", Version: "1.2.3", Summary: "Calls every function ✓",
-		Wants:      []picored.Want{{Kind: "http", Value: "POST {url}", Reason: "Sends the probes"}},
+		Wants: []picored.Want{
+			{Kind: "http", Value: "POST {url}", Reason: "Sends the probes"},
+			{Kind: "action", Value: "*", Reason: "Runs the probes"},
+			{Kind: "output", Value: "*", Reason: "Reads their answers"},
+		},
 		Attributes: picored.Pairs{{Key: "usual:ttl", Value: "1-60"}},
 	}, handle)
 }
@@ -65,6 +69,11 @@ func handle(ctx context.Context, event picored.Event) (picored.Outcome, error) {
 		for _, name := range picored.Actions() {
 			report("action", name, orError("ok", picored.Run(name, "first", text)))
 		}
+	case "output":
+		for _, name := range picored.Actions() {
+			answer, err := picored.Output(name, "first", text)
+			report("output", name, orError("ok "+answer, err))
+		}
 	case "dns":
 		outcome := picored.Outcome{Text: text}
 		outcome.ReportDNSRecord("www.example.org.", netip.MustParseAddr("198.51.100.9"))
@@ -109,7 +118,7 @@ func handle(ctx context.Context, event picored.Event) (picored.Outcome, error) {
 	case "permanent":
 		err = picored.Permanent(errors.New(text))
 	}
-	return picored.Outcome{Changed: probe == "local", Text: text, Attributes: attributes}, err
+	return picored.Outcome{Changed: probe == "local" || probe == "output", Text: text, Attributes: attributes}, err
 }
 
 func probeCluster() {

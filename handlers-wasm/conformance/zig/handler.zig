@@ -11,11 +11,15 @@ pub const description: picored.Description = .{
     .name = "conformance",
     .version = "1.2.3",
     .summary = "Calls every function ✓",
-    .wants = &.{.{ .kind = "http", .value = "POST {url}", .reason = "Sends the probes" }},
+    .wants = &.{
+        .{ .kind = "http", .value = "POST {url}", .reason = "Sends the probes" },
+        .{ .kind = "action", .value = "*", .reason = "Runs the probes" },
+        .{ .kind = "output", .value = "*", .reason = "Reads their answers" },
+    },
     .attributes = &.{.{ "usual:ttl", "1-60" }},
 };
 
-const Probe = enum { event, cluster, instances, fetch, parallel, cancel, send, local, dns, values, config, keyvalue, system, retry, @"retry-after", permanent };
+const Probe = enum { event, cluster, instances, fetch, parallel, cancel, send, local, output, dns, values, config, keyvalue, system, retry, @"retry-after", permanent };
 
 var reports: std.ArrayList(picored.Pair) = .empty;
 
@@ -65,6 +69,10 @@ pub fn handle(event: picored.Event) !picored.Outcome {
                 try report("action", "{s} {s}", .{ name, end });
             }
         },
+        .output => for (picored.local.actions()) |name| {
+            const end = if (picored.local.output(name, &.{ "first", text })) |answer| picored.print("ok {s}", .{answer}) else |_| hostError();
+            try report("output", "{s} {s}", .{ name, end });
+        },
         .dns => {
             var outcome: picored.Outcome = .{ .changed = false, .text = text };
             outcome.reportDnsRecord(.{ .name = "www.example.org.", .ttl = 60, .lag = 30, .foreign = &.{"198.51.100.9"}, .missing = &.{"192.0.2.2"} });
@@ -98,7 +106,7 @@ pub fn handle(event: picored.Event) !picored.Outcome {
         .@"retry-after" => return picored.fail(.{ .retry_after = .{ .milliseconds = 90_000, .reason = text } }),
         .permanent => return picored.fail(.{ .permanent = text }),
     }
-    return .{ .changed = probe == .local, .text = text, .attributes = reports.items };
+    return .{ .changed = probe == .local or probe == .output, .text = text, .attributes = reports.items };
 }
 
 fn probeCluster() !void {

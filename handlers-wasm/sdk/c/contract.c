@@ -3,60 +3,63 @@
 #include <stdlib.h>
 #include <string.h>
 
-// Imported Functions from `picored:handler/cluster@0.1.3`
+// Imported Functions from `picored:handler/cluster@0.1.4`
 
-__attribute__((__import_module__("picored:handler/cluster@0.1.3"), __import_name__("node")))
+__attribute__((__import_module__("picored:handler/cluster@0.1.4"), __import_name__("node")))
 extern void __wasm_import_picored_handler_cluster_node(uint8_t *);
 
-__attribute__((__import_module__("picored:handler/cluster@0.1.3"), __import_name__("members")))
+__attribute__((__import_module__("picored:handler/cluster@0.1.4"), __import_name__("members")))
 extern void __wasm_import_picored_handler_cluster_members(uint8_t *);
 
-__attribute__((__import_module__("picored:handler/cluster@0.1.3"), __import_name__("apps")))
+__attribute__((__import_module__("picored:handler/cluster@0.1.4"), __import_name__("apps")))
 extern void __wasm_import_picored_handler_cluster_apps(uint8_t *);
 
-__attribute__((__import_module__("picored:handler/cluster@0.1.3"), __import_name__("endpoints")))
+__attribute__((__import_module__("picored:handler/cluster@0.1.4"), __import_name__("endpoints")))
 extern void __wasm_import_picored_handler_cluster_endpoints(uint8_t *, size_t, uint8_t *);
 
-__attribute__((__import_module__("picored:handler/cluster@0.1.3"), __import_name__("revision")))
+__attribute__((__import_module__("picored:handler/cluster@0.1.4"), __import_name__("revision")))
 extern void __wasm_import_picored_handler_cluster_revision(uint8_t *);
 
-__attribute__((__import_module__("picored:handler/cluster@0.1.3"), __import_name__("instances")))
+__attribute__((__import_module__("picored:handler/cluster@0.1.4"), __import_name__("instances")))
 extern void __wasm_import_picored_handler_cluster_instances(uint8_t *, size_t, uint8_t *);
 
-// Imported Functions from `picored:handler/http@0.1.3`
+// Imported Functions from `picored:handler/http@0.1.4`
 
-__attribute__((__import_module__("picored:handler/http@0.1.3"), __import_name__("fetch")))
+__attribute__((__import_module__("picored:handler/http@0.1.4"), __import_name__("fetch")))
 extern void __wasm_import_picored_handler_http_fetch(uint8_t *, size_t, uint8_t *, size_t, uint8_t *, size_t, uint8_t *, size_t, uint8_t *);
 
-__attribute__((__import_module__("picored:handler/http@0.1.3"), __import_name__("start")))
+__attribute__((__import_module__("picored:handler/http@0.1.4"), __import_name__("start")))
 extern int32_t __wasm_import_picored_handler_http_start(uint8_t *, size_t, uint8_t *, size_t, uint8_t *, size_t, uint8_t *, size_t);
 
-__attribute__((__import_module__("picored:handler/http@0.1.3"), __import_name__("wait")))
+__attribute__((__import_module__("picored:handler/http@0.1.4"), __import_name__("wait")))
 extern void __wasm_import_picored_handler_http_wait(int32_t, uint8_t *);
 
-__attribute__((__import_module__("picored:handler/http@0.1.3"), __import_name__("cancel")))
+__attribute__((__import_module__("picored:handler/http@0.1.4"), __import_name__("cancel")))
 extern void __wasm_import_picored_handler_http_cancel(int32_t);
 
-// Imported Functions from `picored:handler/local@0.1.3`
+// Imported Functions from `picored:handler/local@0.1.4`
 
-__attribute__((__import_module__("picored:handler/local@0.1.3"), __import_name__("files")))
+__attribute__((__import_module__("picored:handler/local@0.1.4"), __import_name__("files")))
 extern void __wasm_import_picored_handler_local_files(uint8_t *);
 
-__attribute__((__import_module__("picored:handler/local@0.1.3"), __import_name__("actions")))
+__attribute__((__import_module__("picored:handler/local@0.1.4"), __import_name__("actions")))
 extern void __wasm_import_picored_handler_local_actions(uint8_t *);
 
-__attribute__((__import_module__("picored:handler/local@0.1.3"), __import_name__("put")))
+__attribute__((__import_module__("picored:handler/local@0.1.4"), __import_name__("put")))
 extern void __wasm_import_picored_handler_local_put(uint8_t *, size_t, uint8_t *, size_t, uint8_t *);
 
-__attribute__((__import_module__("picored:handler/local@0.1.3"), __import_name__("run")))
+__attribute__((__import_module__("picored:handler/local@0.1.4"), __import_name__("run")))
 extern void __wasm_import_picored_handler_local_run(uint8_t *, size_t, uint8_t *, size_t, uint8_t *);
 
-// Imported Functions from `picored:handler/values@0.1.3`
+__attribute__((__import_module__("picored:handler/local@0.1.4"), __import_name__("output")))
+extern void __wasm_import_picored_handler_local_output(uint8_t *, size_t, uint8_t *, size_t, uint8_t *);
 
-__attribute__((__import_module__("picored:handler/values@0.1.3"), __import_name__("keys")))
+// Imported Functions from `picored:handler/values@0.1.4`
+
+__attribute__((__import_module__("picored:handler/values@0.1.4"), __import_name__("keys")))
 extern void __wasm_import_picored_handler_values_keys(uint8_t *);
 
-__attribute__((__import_module__("picored:handler/values@0.1.3"), __import_name__("get")))
+__attribute__((__import_module__("picored:handler/values@0.1.4"), __import_name__("get")))
 extern void __wasm_import_picored_handler_values_get(uint8_t *, size_t, uint8_t *);
 
 // Imported Functions from `wasi:config/store@0.2.0-rc.1`
@@ -133,9 +136,9 @@ extern void __wasm_import_wasi_random_random_get_random_bytes(int64_t, uint8_t *
 __attribute__((__import_module__("wasi:random/random@0.2.12"), __import_name__("get-random-u64")))
 extern int64_t __wasm_import_wasi_random_random_get_random_u64(void);
 
-// Exported Functions from `picored:handler/guest@0.1.3`
+// Exported Functions from `picored:handler/guest@0.1.4`
 
-__attribute__((__weak__, __export_name__("cabi_post_picored:handler/guest@0.1.3#describe")))
+__attribute__((__weak__, __export_name__("cabi_post_picored:handler/guest@0.1.4#describe")))
 void __wasm_export_exports_picored_handler_guest_describe_post_return(uint8_t * arg0) {
   if ((*((size_t*) (arg0 + sizeof(void*)))) > 0) {
     free(*((uint8_t **) (arg0 + 0)));
@@ -181,7 +184,7 @@ void __wasm_export_exports_picored_handler_guest_describe_post_return(uint8_t * 
   }
 }
 
-__attribute__((__weak__, __export_name__("cabi_post_picored:handler/guest@0.1.3#handle")))
+__attribute__((__weak__, __export_name__("cabi_post_picored:handler/guest@0.1.4#handle")))
 void __wasm_export_exports_picored_handler_guest_handle_post_return(uint8_t * arg0) {
   switch ((int32_t) (int32_t) *((uint8_t*) (arg0 + 0))) {
     case 0: {
@@ -407,6 +410,14 @@ void picored_handler_local_result_bool_error_free(picored_handler_local_result_b
 
 void picored_handler_local_result_void_error_free(picored_handler_local_result_void_error_t *ptr) {
   if (!ptr->is_err) {
+  } else {
+    picored_handler_local_error_free(&ptr->val.err);
+  }
+}
+
+void picored_handler_local_result_string_error_free(picored_handler_local_result_string_error_t *ptr) {
+  if (!ptr->is_err) {
+    contract_string_free(&ptr->val.ok);
   } else {
     picored_handler_local_error_free(&ptr->val.err);
   }
@@ -914,6 +925,36 @@ bool picored_handler_local_run(contract_string_t *action, contract_list_string_t
   }
 }
 
+bool picored_handler_local_output(contract_string_t *action, contract_list_string_t *arguments, contract_string_t *ret, picored_handler_local_error_t *err) {
+  __attribute__((__aligned__(sizeof(void*))))
+  uint8_t ret_area[(5*sizeof(void*))];
+  uint8_t *ptr = (uint8_t *) &ret_area;
+  __wasm_import_picored_handler_local_output((uint8_t *) (*action).ptr, (*action).len, (uint8_t *) (*arguments).ptr, (*arguments).len, ptr);
+  picored_handler_local_result_string_error_t result;
+  switch ((int32_t) *((uint8_t*) (ptr + 0))) {
+    case 0: {
+      result.is_err = false;
+      result.val.ok = (contract_string_t) { (uint8_t*)(*((uint8_t **) (ptr + sizeof(void*)))), (*((size_t*) (ptr + (2*sizeof(void*))))) };
+      break;
+    }
+    case 1: {
+      result.is_err = true;
+      result.val.err = (picored_handler_local_error_t) {
+        (contract_string_t) (contract_string_t) { (uint8_t*)(*((uint8_t **) (ptr + sizeof(void*)))), (*((size_t*) (ptr + (2*sizeof(void*))))) },
+        (contract_string_t) (contract_string_t) { (uint8_t*)(*((uint8_t **) (ptr + (3*sizeof(void*))))), (*((size_t*) (ptr + (4*sizeof(void*))))) },
+      };
+      break;
+    }
+  }
+  if (!result.is_err) {
+    *ret = result.val.ok;
+    return 1;
+  } else {
+    *err = result.val.err;
+    return 0;
+  }
+}
+
 void picored_handler_values_keys(contract_list_string_t *ret) {
   __attribute__((__aligned__(sizeof(void*))))
   uint8_t ret_area[(2*sizeof(void*))];
@@ -1406,7 +1447,7 @@ uint64_t wasi_random_random_get_random_u64(void) {
   return (uint64_t) (ret);
 }
 
-__attribute__((__export_name__("picored:handler/guest@0.1.3#describe")))
+__attribute__((__export_name__("picored:handler/guest@0.1.4#describe")))
 uint8_t * __wasm_export_exports_picored_handler_guest_describe(void) {
   exports_picored_handler_guest_description_t ret;
   exports_picored_handler_guest_describe(&ret);
@@ -1424,7 +1465,7 @@ uint8_t * __wasm_export_exports_picored_handler_guest_describe(void) {
   return ptr;
 }
 
-__attribute__((__export_name__("picored:handler/guest@0.1.3#handle")))
+__attribute__((__export_name__("picored:handler/guest@0.1.4#handle")))
 uint8_t * __wasm_export_exports_picored_handler_guest_handle(uint8_t * arg) {
   contract_option_string_t option;
   switch ((int32_t) *((uint8_t*) (arg + (4*sizeof(void*))))) {

@@ -205,6 +205,14 @@ typedef struct {
   } val;
 } picored_handler_local_result_void_error_t;
 
+typedef struct {
+  bool is_err;
+  union {
+    contract_string_t ok;
+    picored_handler_local_error_t err;
+  } val;
+} picored_handler_local_result_string_error_t;
+
 // A value that is set.
 typedef struct picored_handler_values_value_t {
   // 1 to 256 letters, digits and `._:/+=@-`, never with `-` first.
@@ -487,14 +495,15 @@ typedef struct exports_picored_handler_guest_failure_t {
 
 // A permission that a handler requests.
 typedef struct exports_picored_handler_guest_want_t {
-  // `event`, `http`, `dns`, `config`, `secret`, `keyvalue`, `cluster`, `file`, `action`, `value` or `tag`.
+  // `event`, `http`, `dns`, `config`, `secret`, `keyvalue`, `cluster`, `file`, `action`, `output`, `value` or `tag`.
   contract_string_t   kind;
   // The format depends on the kind. `event`: a name or pattern (`app-*`). `http`: `METHOD URL`, for everything that
   // starts with the URL; `{key}` stands for a config value, and `{key=default}` for an optional one. `config`: the
   // key. `secret`: the scheme with which the host adds it to requests, such as `bearer`. `keyvalue`: `default`, the
   // only bucket. `cluster`: the function. `file`, `action`: the name. `value`: the key. `tag`: the key or a pattern.
   // In these four, `{key}` stands for a config value too; if it is not set, the operator may grant any name.
-  // `dns`: `SERVER ZONE NAME...`, for dynamic updates of these names.
+  // `dns`: `SERVER ZONE NAME...`, for dynamic updates of these names. `output`: the name of an action whose
+  // output the handler reads, which it must also request as an `action`. Since 0.1.4.
   contract_string_t   value;
   // Shown to the operator. Without any `need:` attribute, `Optional` or `Needed if` at its start makes it optional.
   contract_string_t   reason;
@@ -537,7 +546,7 @@ typedef struct {
   } val;
 } exports_picored_handler_guest_result_outcome_failure_t;
 
-// Imported Functions from `picored:handler/cluster@0.1.3`
+// Imported Functions from `picored:handler/cluster@0.1.4`
 // The node that runs the handler.
 extern void picored_handler_cluster_node(picored_handler_cluster_member_t *ret);
 // All known members, sorted by name.
@@ -554,7 +563,7 @@ extern void picored_handler_cluster_revision(contract_string_t *ret);
 // Since 0.1.3.
 extern bool picored_handler_cluster_instances(contract_string_t *app, picored_handler_cluster_list_instance_t *ret, contract_string_t *err);
 
-// Imported Functions from `picored:handler/http@0.1.3`
+// Imported Functions from `picored:handler/http@0.1.4`
 // Sends the request and waits for the whole response, whatever its status. Redirects are not followed.
 extern bool picored_handler_http_fetch(picored_handler_http_request_t *request, picored_handler_http_response_t *ret, picored_handler_http_error_t *err);
 // Begins a request without waiting for it, and returns its number, which counts from 0 in each run. Four requests
@@ -569,7 +578,7 @@ extern bool picored_handler_http_wait(uint32_t milliseconds, picored_handler_htt
 // A number that is unknown, or that `wait` has returned, is ignored. Since 0.1.2.
 extern void picored_handler_http_cancel(uint32_t id);
 
-// Imported Functions from `picored:handler/local@0.1.3`
+// Imported Functions from `picored:handler/local@0.1.4`
 // The sorted names of the files that this handler may write.
 extern void picored_handler_local_files(contract_list_string_t *ret);
 // The sorted names of the actions that this handler may run.
@@ -579,8 +588,12 @@ extern void picored_handler_local_actions(contract_list_string_t *ret);
 extern bool picored_handler_local_put(contract_string_t *file, contract_string_t *text, bool *ret, picored_handler_local_error_t *err);
 // Runs an action with these arguments and waits until it ends. Its output goes to the event log.
 extern bool picored_handler_local_run(contract_string_t *action, contract_list_string_t *arguments, picored_handler_local_error_t *err);
+// Runs an action as `run` does, and returns its standard output, without the white space at its end and with
+// secrets redacted. The action's section must have `share_output = true`, or the call is `denied` and nothing runs.
+// More than 64 KiB are the error `limit`, because a part could be mistaken for the answer. Since 0.1.4.
+extern bool picored_handler_local_output(contract_string_t *action, contract_list_string_t *arguments, contract_string_t *ret, picored_handler_local_error_t *err);
 
-// Imported Functions from `picored:handler/values@0.1.3`
+// Imported Functions from `picored:handler/values@0.1.4`
 // The sorted keys that this handler may read, whether they are set or not.
 extern void picored_handler_values_keys(contract_list_string_t *ret);
 // The value of a key; none if it is not set or not granted.
@@ -747,7 +760,7 @@ extern void wasi_random_random_get_random_bytes(uint64_t len, contract_list_u8_t
 // represented as a `u64`.
 extern uint64_t wasi_random_random_get_random_u64(void);
 
-// Exported Functions from `picored:handler/guest@0.1.3`
+// Exported Functions from `picored:handler/guest@0.1.4`
 void exports_picored_handler_guest_describe(exports_picored_handler_guest_description_t *ret);
 bool exports_picored_handler_guest_handle(exports_picored_handler_guest_event_t *event, exports_picored_handler_guest_outcome_t *ret, exports_picored_handler_guest_failure_t *err);
 
@@ -796,6 +809,8 @@ void picored_handler_local_error_free(picored_handler_local_error_t *ptr);
 void picored_handler_local_result_bool_error_free(picored_handler_local_result_bool_error_t *ptr);
 
 void picored_handler_local_result_void_error_free(picored_handler_local_result_void_error_t *ptr);
+
+void picored_handler_local_result_string_error_free(picored_handler_local_result_string_error_t *ptr);
 
 void picored_handler_values_value_free(picored_handler_values_value_t *ptr);
 

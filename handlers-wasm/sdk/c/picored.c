@@ -316,14 +316,29 @@ bool picored_put(const char *file, const char *text, bool *changed) {
     return failed_locally("file", file, error);
 }
 
-bool picored_run(const char *action, const char *const *arguments) {
+static contract_list_string_t argument_list(const char *const *arguments) {
     contract_list_string_t list = {0};
     while (arguments != NULL && arguments[list.len] != NULL) list.len++;
     list.ptr = picored_allocate(list.len, sizeof *list.ptr);
     for (size_t i = 0; i < list.len; i++) list.ptr[i] = string(arguments[i]);
+    return list;
+}
+
+bool picored_run(const char *action, const char *const *arguments) {
+    contract_list_string_t list = argument_list(arguments);
     contract_string_t name = string(action);
     picored_handler_local_error_t error;
     return picored_handler_local_run(&name, &list, &error) || failed_locally("action", action, error);
+}
+
+const char *picored_output(const char *action, const char *const *arguments) {
+    contract_list_string_t list = argument_list(arguments);
+    contract_string_t name = string(action);
+    contract_string_t output;
+    picored_handler_local_error_t error;
+    if (picored_handler_local_output(&name, &list, &output, &error)) return picored_text(output);
+    failed_locally("action", action, error);
+    return NULL;
 }
 
 static picored_handler_http_request_t lowered(struct picored_request request) {

@@ -98,6 +98,9 @@ const char *picored_action(const char *key);
 bool picored_put(const char *file, const char *text, bool *changed);
 /** Runs an action and waits until it ends. The list of `arguments` ends with NULL, or is NULL. */
 bool picored_run(const char *action, const char *const *arguments);
+/** Like `picored_run`, but returns the action's standard output, without the white space at its end.
+ * The action's section must have `share_output = true`. */
+const char *picored_output(const char *action, const char *const *arguments);
 
 /** A request. Only `method` and `url` are required. */
 struct picored_request {

@@ -151,6 +151,17 @@ void local::run(std::string_view action, const Strings &arguments) {
     abi::fail("action `" + std::string(action) + "`", error.kind, error.reason);
 }
 
+std::string local::output(std::string_view action, const Strings &arguments) {
+    std::vector<contract_string_t> views;
+    for (const auto &argument : arguments) views.push_back(lend(argument));
+    auto name = lend(action);
+    contract_list_string_t list{views.data(), views.size()};
+    contract_string_t text;
+    picored_handler_local_error_t error;
+    if (picored_handler_local_output(&name, &list, &text, &error)) return take(text);
+    abi::fail("action `" + std::string(action) + "`", error.kind, error.reason);
+}
+
 Strings values::keys() { return take(result_of(picored_handler_values_keys)); }
 
 std::optional<values::Value> values::get(std::string_view key) {

@@ -203,6 +203,9 @@ std::string action(std::string_view key);
 bool put(std::string_view file, std::string_view text);
 /// Runs an action and waits until it ends.
 void run(std::string_view action, const Strings &arguments = {});
+/// Like `run`, but returns the action's standard output, without the white space at its end.
+/// The action's section must have `share_output = true`.
+std::string output(std::string_view action, const Strings &arguments = {});
 } // namespace local
 
 /// The cluster-wide values of `picored set`.

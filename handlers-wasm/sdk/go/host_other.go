@@ -18,18 +18,19 @@ func httpStart(method, url string, headers, count uint32, body *byte, length uin
 	panic(noHost)
 }
 
-func httpWait(milliseconds, result uint32)                    { panic(noHost) }
-func httpCancel(id uint32)                                    { panic(noHost) }
-func localFiles(result uint32)                                { panic(noHost) }
-func localActions(result uint32)                              { panic(noHost) }
-func localPut(file, text string, result uint32)               { panic(noHost) }
-func localRun(action string, arguments, count, result uint32) { panic(noHost) }
-func valuesKeys(result uint32)                                { panic(noHost) }
-func valuesGet(key string, result uint32)                     { panic(noHost) }
-func configGet(key string, result uint32)                     { panic(noHost) }
-func configGetAll(result uint32)                              { panic(noHost) }
-func bucketOpen(name string, result uint32)                   { panic(noHost) }
-func bucketGet(bucket uint32, key string, result uint32)      { panic(noHost) }
+func httpWait(milliseconds, result uint32)                       { panic(noHost) }
+func httpCancel(id uint32)                                       { panic(noHost) }
+func localFiles(result uint32)                                   { panic(noHost) }
+func localActions(result uint32)                                 { panic(noHost) }
+func localPut(file, text string, result uint32)                  { panic(noHost) }
+func localRun(action string, arguments, count, result uint32)    { panic(noHost) }
+func localOutput(action string, arguments, count, result uint32) { panic(noHost) }
+func valuesKeys(result uint32)                                   { panic(noHost) }
+func valuesGet(key string, result uint32)                        { panic(noHost) }
+func configGet(key string, result uint32)                        { panic(noHost) }
+func configGetAll(result uint32)                                 { panic(noHost) }
+func bucketOpen(name string, result uint32)                      { panic(noHost) }
+func bucketGet(bucket uint32, key string, result uint32)         { panic(noHost) }
 func bucketSet(bucket uint32, key string, value *byte, length, result uint32) {
 	panic(noHost)
 }

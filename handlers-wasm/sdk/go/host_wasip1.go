@@ -2,10 +2,10 @@ package picored
 
 // The contract's functions, as the canonical ABI flattens them. A result is written to the address in the last parameter.
 
-//go:wasmexport picored:handler/guest@0.1.3#describe
+//go:wasmexport picored:handler/guest@0.1.4#describe
 func exportDescribe() uint32 { return describe() }
 
-//go:wasmexport picored:handler/guest@0.1.3#handle
+//go:wasmexport picored:handler/guest@0.1.4#handle
 func exportHandle(event uint32) uint32 { return handle(event) }
 
 // The host resizes an allocation only to transcode a string, and both sides use UTF-8.
@@ -20,49 +20,52 @@ func exportRealloc(old, _, _, size uint32) uint32 {
 	return addressOf(offset)
 }
 
-//go:wasmimport picored:handler/cluster@0.1.3 node
+//go:wasmimport picored:handler/cluster@0.1.4 node
 func clusterNode(result uint32)
 
-//go:wasmimport picored:handler/cluster@0.1.3 members
+//go:wasmimport picored:handler/cluster@0.1.4 members
 func clusterMembers(result uint32)
 
-//go:wasmimport picored:handler/cluster@0.1.3 apps
+//go:wasmimport picored:handler/cluster@0.1.4 apps
 func clusterApps(result uint32)
 
-//go:wasmimport picored:handler/cluster@0.1.3 endpoints
+//go:wasmimport picored:handler/cluster@0.1.4 endpoints
 func clusterEndpoints(app string, result uint32)
 
-//go:wasmimport picored:handler/cluster@0.1.3 instances
+//go:wasmimport picored:handler/cluster@0.1.4 instances
 func clusterInstances(app string, result uint32)
 
-//go:wasmimport picored:handler/cluster@0.1.3 revision
+//go:wasmimport picored:handler/cluster@0.1.4 revision
 func clusterRevision(result uint32)
 
-//go:wasmimport picored:handler/http@0.1.3 start
+//go:wasmimport picored:handler/http@0.1.4 start
 func httpStart(method, url string, headers, count uint32, body *byte, length uint32) uint32
 
-//go:wasmimport picored:handler/http@0.1.3 wait
+//go:wasmimport picored:handler/http@0.1.4 wait
 func httpWait(milliseconds, result uint32)
 
-//go:wasmimport picored:handler/http@0.1.3 cancel
+//go:wasmimport picored:handler/http@0.1.4 cancel
 func httpCancel(id uint32)
 
-//go:wasmimport picored:handler/local@0.1.3 files
+//go:wasmimport picored:handler/local@0.1.4 files
 func localFiles(result uint32)
 
-//go:wasmimport picored:handler/local@0.1.3 actions
+//go:wasmimport picored:handler/local@0.1.4 actions
 func localActions(result uint32)
 
-//go:wasmimport picored:handler/local@0.1.3 put
+//go:wasmimport picored:handler/local@0.1.4 put
 func localPut(file, text string, result uint32)
 
-//go:wasmimport picored:handler/local@0.1.3 run
+//go:wasmimport picored:handler/local@0.1.4 run
 func localRun(action string, arguments, count, result uint32)
 
-//go:wasmimport picored:handler/values@0.1.3 keys
+//go:wasmimport picored:handler/local@0.1.4 output
+func localOutput(action string, arguments, count, result uint32)
+
+//go:wasmimport picored:handler/values@0.1.4 keys
 func valuesKeys(result uint32)
 
-//go:wasmimport picored:handler/values@0.1.3 get
+//go:wasmimport picored:handler/values@0.1.4 get
 func valuesGet(key string, result uint32)
 
 //go:wasmimport wasi:config/store@0.2.0-rc.1 get

@@ -43,3 +43,16 @@ func Run(action string, arguments ...string) error {
 	}
 	return nil
 }
+
+// Output is like [Run], but returns the action's standard output, without the white space at its end. The action's
+// section must have share_output = true.
+func Output(action string, arguments ...string) (string, error) {
+	c := begin()
+	defer c.end()
+	address, count := lower(arguments, stringSize, (*cursor).putString)
+	localOutput(valid(action), address, count, c.address())
+	if c.failed() {
+		return "", readError(c, "action `"+action+"`")
+	}
+	return c.string(), nil
+}

@@ -4,8 +4,8 @@ const std = @import("std");
 const abi = @import("abi.zig");
 const picored = @import("picored.zig");
 
-const cluster = "picored:handler/cluster@0.1.3";
-const values = "picored:handler/values@0.1.3";
+const cluster = "picored:handler/cluster@0.1.4";
+const values = "picored:handler/values@0.1.4";
 
 pub const Member = struct {
     name: []const u8,

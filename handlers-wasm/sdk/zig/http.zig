@@ -5,7 +5,7 @@ const std = @import("std");
 const abi = @import("abi.zig");
 const picored = @import("picored.zig");
 
-const http = "picored:handler/http@0.1.3";
+const http = "picored:handler/http@0.1.4";
 /// The most characters that a failure quotes from untrusted text.
 const max_quote = 200;
 

@@ -3,7 +3,7 @@
 const abi = @import("abi.zig");
 const picored = @import("picored.zig");
 
-const local = "picored:handler/local@0.1.3";
+const local = "picored:handler/local@0.1.4";
 
 /// The names of the files that this handler may write.
 pub fn files() []const []const u8 {
@@ -37,6 +37,15 @@ pub fn put(name: []const u8, text: []const u8) picored.Error!bool {
 pub fn run(name: []const u8, arguments: []const []const u8) picored.Error!void {
     return switch (abi.call(abi.Result(void, picored.HostError), .{ .library_name = local, .name = "run" }, .{ name, arguments })) {
         .ok => {},
+        .err => |cause| picored.failWith(picored.print("action `{s}`", .{name}), cause),
+    };
+}
+
+/// Like `run`, but returns the action's standard output, without the white space at its end.
+/// The action's section must have `share_output = true`.
+pub fn output(name: []const u8, arguments: []const []const u8) picored.Error![]const u8 {
+    return switch (abi.call(abi.Result([]const u8, picored.HostError), .{ .library_name = local, .name = "output" }, .{ name, arguments })) {
+        .ok => |text| text,
         .err => |cause| picored.failWith(picored.print("action `{s}`", .{name}), cause),
     };
 }

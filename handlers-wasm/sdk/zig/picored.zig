@@ -177,11 +177,11 @@ fn logAndTrap(message: []const u8, _: ?usize) noreturn {
     @trap();
 }
 
-export fn @"picored:handler/guest@0.1.3#describe"() usize {
+export fn @"picored:handler/guest@0.1.4#describe"() usize {
     return abi.storeAll(Description, &.{handler.description});
 }
 
-export fn @"picored:handler/guest@0.1.3#handle"(event: usize) usize {
+export fn @"picored:handler/guest@0.1.4#handle"(event: usize) usize {
     const Result = abi.Result(Outcome, Failure);
     const ended: anyerror!Outcome = handler.handle(abi.load(Event, event));
     const result: Result = if (ended) |outcome| .{ .ok = outcome } else |err| .{

@@ -30,7 +30,7 @@ fn renamed(directory: &TempDir, component: &Path, names: &[(&str, &str)]) -> Han
 #[tokio::test]
 async fn a_handler_for_a_newer_contract_runs() {
     let directory = TempDir::new().unwrap();
-    let newer = [("guest@0.1.3", "guest@0.1.9"), ("cluster@0.1.3", "cluster@0.1.9")];
+    let newer = [("guest@0.1.4", "guest@0.1.9"), ("cluster@0.1.4", "cluster@0.1.9")];
     let renamed = renamed(&directory, &fixture("echo"), &newer);
     let said = done(run(&host(Limits::default()).load(&renamed).await.unwrap()).await);
     assert!(said.contains("cluster.web.revision=r1"), "{said}");
@@ -61,7 +61,7 @@ async fn only_a_call_of_a_newer_function_fails() {
     let loaded = host(Limits::default()).load(&handler(fixture("newer"))).await.unwrap();
     assert_eq!(done(loaded.run(event(), 1, snapshot()).await), "done");
     for (attempt, reason, words) in [
-        (2, StopReason::Trap, "called later of picored:handler/cluster@0.1.4, which this picored"),
+        (2, StopReason::Trap, "called later of picored:handler/cluster@0.1.5, which this picored"),
         // A list whose items take no memory in the host is paid for all the same.
         (3, StopReason::Limit, "fuel"),
     ] {
@@ -86,10 +86,10 @@ async fn a_component_that_cannot_run_is_told_what_to_change() {
         Err(error) => error,
     };
     for (old, new, words) in [
-        ("cluster@0.1.3", "cluster@0.2.0", "picored:handler/cluster@0.2.0, which handlers do not have: build it with"),
+        ("cluster@0.1.4", "cluster@0.2.0", "picored:handler/cluster@0.2.0, which handlers do not have: build it with"),
         ("wasi:cli/exit@0.2.", "wasi:cli/exit@0.3.", "which handlers do not have: build it for WASI 0.2"),
         ("wasi:config/store@", "wasi:confic/store@", "which handlers do not have: leave it out"),
-        ("guest@0.1.3", "guest@0.2.0", "it exports picored:handler/guest@0.2.0; build it with the wit folder"),
+        ("guest@0.1.4", "guest@0.2.0", "it exports picored:handler/guest@0.2.0; build it with the wit folder"),
     ] {
         let said = refusal(&renamed(&directory, &fixture("echo"), &[(old, new)])).await.to_string();
         assert!(said.contains(words), "{said}");

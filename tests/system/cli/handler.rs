@@ -66,7 +66,7 @@ fn inspect_shows_what_a_component_is_and_asks_for() {
     let component = dist("dns-powerdns");
     let text = said(&["handler", "inspect", &component]);
     for part in
-        ["exports     picored:handler/guest@0.1.3", " picored:handler/http@0.1.3", "wit-component", "dns-powerdns"]
+        ["exports     picored:handler/guest@0.1.4", " picored:handler/http@0.1.4", "wit-component", "dns-powerdns"]
     {
         assert!(text.contains(part), "{part} in {text}");
     }

@@ -13,7 +13,11 @@ picored_handler::export!(Component);
 
 impl Handler for Component {
     fn describe() -> Description {
-        let wants = [("http", "POST {url}", "Sends the probes")];
+        let wants = [
+            ("http", "POST {url}", "Sends the probes"),
+            ("action", "*", "Runs the probes"),
+            ("output", "*", "Reads their answers"),
+        ];
         Description::new(["conformance", "1.2.3", "Calls every function ✓"], wants).with_usual("ttl", &[1..=60])
     }
 
@@ -89,6 +93,14 @@ impl Handler for Component {
                     report("action", format!("{name} {end}"));
                 }
             }
+            "output" => {
+                for name in local::actions() {
+                    match local::output(&name, &["first", &text]) {
+                        Ok(answer) => report("output", format!("{name} ok {answer}")),
+                        Err(error) => report("output", format!("{name} {} {}", error.kind, error.reason)),
+                    }
+                }
+            }
             "dns" => {
                 return Ok(Outcome::unchanged(text.as_str())
                     .with_dns_record("www.example.org.", [std::net::IpAddr::from([198, 51, 100, 9])])
@@ -134,7 +146,7 @@ impl Handler for Component {
             "permanent" => return Err(Failure::Permanent(text)),
             _ => return Err(config::invalid("probe", "is unknown")),
         }
-        Ok(Outcome { changed: probe == "local", text, attributes })
+        Ok(Outcome { changed: probe == "local" || probe == "output", text, attributes })
     }
 }
 

@@ -23,8 +23,17 @@ pub fn put(file: &str, text: &str) -> Result<bool, Error> {
 
 /// Runs `action` with `arguments` and waits until it ends.
 pub fn run(action: &str, arguments: &[impl AsRef<str>]) -> Result<(), Error> {
-    let arguments: Vec<String> = arguments.iter().map(|argument| argument.as_ref().to_string()).collect();
-    local::run(action, &arguments).map_err(|error| about("action", action, error))
+    local::run(action, &owned(arguments)).map_err(|error| about("action", action, error))
+}
+
+/// Like [`run`], but returns the action's standard output, without the white space at its end.
+/// The action's section must have `share_output = true`.
+pub fn output(action: &str, arguments: &[impl AsRef<str>]) -> Result<String, Error> {
+    local::output(action, &owned(arguments)).map_err(|error| about("action", action, error))
+}
+
+fn owned(arguments: &[impl AsRef<str>]) -> Vec<String> {
+    arguments.iter().map(|argument| argument.as_ref().to_string()).collect()
 }
 
 /// `list` is the key of the handler's section that has the `granted` names.
