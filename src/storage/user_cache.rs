@@ -1,4 +1,4 @@
-//! The user's cache directory, in which the command line keeps compiled handlers.
+//! The user's cache directory, in which the command line keeps compiled handlers and the list of trusted projects.
 //!
 //! Its content is run as machine code, so it is used only if no other user can change it or any directory above it. That
 //! also keeps `sudo -E` from reading or writing in the calling user's home. Every problem means "no cache", never an error.
@@ -26,6 +26,11 @@ impl UserCache {
     pub(crate) fn open() -> io::Result<Self> {
         let base = base(|name| std::env::var_os(name)).ok_or_else(|| io::Error::other("HOME is not set"))?;
         Self::open_at(&base.join("picored"))
+    }
+
+    /// The directory that says which projects the user has created or built.
+    pub(crate) fn projects_dir(&self) -> PathBuf {
+        self.code_dir.with_file_name("projects")
     }
 
     fn open_at(path: &Path) -> io::Result<Self> {

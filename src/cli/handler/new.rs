@@ -93,6 +93,10 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
             .and_then(|()| fs::write(&path, text))
             .with_context(|| format!("cannot write {}", path.display()))?;
     }
+    if !lang.needs_no_build() {
+        super::build::trust::remember(folder);
+    }
+
     let (source, handler) = (lang.source(name), lang.handler(name));
     let steps = if lang.needs_no_build() { &[][..] } else { &[lang.setup, "picored handler build"] };
     let steps: String = steps.iter().filter(|step| !step.is_empty()).map(|step| format!("  {step}\n")).collect();

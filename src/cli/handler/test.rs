@@ -20,8 +20,13 @@ use crate::telemetry::log::{self, printable};
 /// Test a component with test cases
 ///
 /// A case gives an event, the state of the cluster and the answers of servers. It expects certain requests, files and
-/// actions, a result and a stored state. The component runs as in the daemon, but nothing is sent, written or run, and no
-/// time passes. It may do only what its `describe` asks for.
+/// actions, a result and a stored state. The component runs as in the daemon, but its requests, files and actions are
+/// only simulated, and no time passes. It may do only what its `describe` asks for.
+///
+/// A project's folder is built first.
+/// A build runs the project's own code outside the sandbox. So at a terminal, the command asks before it builds a folder
+/// that you have not created or built before. Without a terminal it does not ask. To test a stranger's handler, name its
+/// .js or .wasm file instead of its folder, because a file is never built.
 ///
 /// With --fields, each field in the servers' answers is also renamed, one at a time. Some case must fail then, unless the
 /// file lists the field as `unread`. This shows that your cases cover every field that the handler reads.

@@ -24,6 +24,7 @@ mod service;
 mod sim;
 mod status;
 pub(crate) mod terminal;
+mod trust;
 
 use std::fs;
 use std::path::Path;

@@ -61,7 +61,7 @@ fn a_missing_tool_is_named_with_its_remedy() {
             let error = build();
             assert!(error.contains(words), "{error}");
             // The next thing is missed once this one is there.
-            let tool = error.split(' ').nth(1).unwrap().to_owned();
+            let tool = error.lines().last().unwrap().split(' ').nth(1).unwrap().to_owned();
             symlink("/bin/true", tools.join(tool)).unwrap();
         }
         assert!(!names(&folder).iter().any(|name| name.to_string_lossy().ends_with(".wasm")));

@@ -6,6 +6,7 @@
 mod bundle;
 mod cargo;
 mod name;
+pub(super) mod trust;
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
@@ -17,6 +18,7 @@ use anyhow::{Context, bail};
 
 use super::language::{Language, Tool};
 use crate::cli::common::output;
+use crate::telemetry::log::printable;
 
 /// In a build command, the placeholder for the path of the component.
 const COMPONENT: &str = "{COMPONENT}";
@@ -25,6 +27,9 @@ const COMPONENT: &str = "{COMPONENT}";
 ///
 /// The command runs the build tool of the project's language, such as cargo, npm, go or make. The result is the file
 /// NAME.wasm in the project's folder. A script needs no build.
+///
+/// A build runs the project's own code outside the sandbox, with all your rights, so build only a folder that you trust.
+/// This command prints what it runs, but does not ask.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -60,14 +65,26 @@ pub(super) fn output(path: &Path) -> anyhow::Result<PathBuf> {
     })
 }
 
-/// Builds the project at `path` and returns its component. A file is returned as it is.
+/// Builds the project at `path` if the user trusts it, and returns its component. A file is returned as it is.
 pub(super) fn fresh(path: &Path) -> anyhow::Result<PathBuf> {
     if path.is_file() {
         return Ok(path.to_owned());
     }
     match Target::find(path)? {
         Target::Script(script) => Ok(script),
-        Target::Project(project) => project.build().map(|()| project.component()),
+        Target::Project(project) => {
+            trust::require(&project)?;
+            project.build()?;
+            Ok(project.component())
+        }
+    }
+}
+
+/// Asks before the first build of `folder`, for a verb that builds it later.
+pub(super) fn require_trust(folder: &Path) -> anyhow::Result<()> {
+    match Target::find(folder)? {
+        Target::Script(_) => Ok(()),
+        Target::Project(project) => trust::require(&project),
     }
 }
 
@@ -131,7 +148,17 @@ impl Project {
         self.folder.join(self.language.handler(&self.name))
     }
 
+    /// The build command, to be shown.
+    fn command_line(&self) -> String {
+        let line = self.language.build.join(" ").replace(COMPONENT, &self.language.handler(&self.name));
+        printable(&line).into_owned()
+    }
+
     fn build(&self) -> anyhow::Result<()> {
+        // This comes before the search for tools, which may already run programs from the folder.
+        output::note(&format!("building with `{}`\n", self.command_line()));
+        trust::remember(&self.folder);
+
         self.language.tools.iter().try_for_each(|tool| self.require(tool))?;
         match self.language.bundle(&self.name) {
             Some(bundle) => bundle::build(&self.folder.join(bundle), &self.component(), || self.run_build_command()),

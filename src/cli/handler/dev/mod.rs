@@ -29,6 +29,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Then it waits for a file to change, and starts again. Press Ctrl-C to end it.
 ///
 /// If you change only the cases, it skips the build. It does not watch hidden files, or files that .gitignore lists.
+///
+/// A build runs the project's own code outside the sandbox. So at a terminal, the command asks before it builds a folder
+/// that you have not created or built before.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -48,6 +51,10 @@ pub(super) struct Args {
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let mut session = Session::new(args)?;
+    if session.file.is_none() {
+        build::require_trust(&session.folder)?;
+    }
+
     let (mut seen, mut needs_build, mut is_built) = (session.scan()?, true, false);
     loop {
         let started = Instant::now();
