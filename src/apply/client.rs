@@ -82,6 +82,11 @@ impl Client {
         self.send(Request::Run { action: action.clone(), arguments: arguments.to_vec() }).await
     }
 
+    /// Like [`Self::run`], but returns the whole standard output, if the action shares it.
+    pub async fn output(&self, action: &ActionName, arguments: &[String]) -> Result<String, Error> {
+        self.send(Request::Output { action: action.clone(), arguments: arguments.to_vec() }).await
+    }
+
     /// Completes interrupted writes, and makes the reloads that are owed.
     pub async fn recover(&self) -> Result<(), Error> {
         self.send(Request::Recover {}).await

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::ffi::CString;
 use std::fs::File;
-use std::io::{self, PipeReader, Read};
-use std::os::fd::{AsFd, BorrowedFd, RawFd};
+use std::io::{self, Read};
+use std::os::fd::RawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
@@ -17,7 +17,6 @@ use std::time::{Duration, Instant};
 
 use picored_core::config::{Command, Spoken};
 use picored_core::types::name::ActionName;
-use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::{Access, AtFlags, CWD, Mode, accessat};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, chdir, geteuid, kill_process_group, setsid, umask};
@@ -25,16 +24,13 @@ use rustix::process::{Pid, Signal, chdir, geteuid, kill_process_group, setsid, u
 use super::account::{self, Credentials};
 use super::action::Redact;
 use super::lock::Lock;
+use super::output::{Capture, Output};
 use super::trust::Trust;
 use super::{Error, ErrorKind};
 use crate::sys::accounts::User;
 use crate::sys::shell;
 use crate::telemetry::log::printable;
 
-/// How much of the end of a command's output is kept, in bytes.
-const MAX_OUTPUT_LEN: usize = 4 << 10;
-/// The capacity of a pipe: one read of this size empties it.
-const PIPE_CAPACITY: usize = 64 << 10;
 /// The number of bytes in which the kernel looks for a script's interpreter.
 const MAX_SHEBANG_LEN: u64 = 256;
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -124,6 +120,15 @@ impl<'c> Runnable<'c> {
 
     /// Runs the command with `arguments` after its own, and returns the end of its output.
     pub(super) fn run(&self, arguments: &[String], lock: &Lock) -> Result<String, Error> {
+        Ok(self.execute(arguments, lock, Capture::Merged)?.into_tail(&self.redact))
+    }
+
+    /// Like [`Self::run`], but returns the whole standard output.
+    pub(super) fn output(&self, arguments: &[String], lock: &Lock) -> Result<String, Error> {
+        self.execute(arguments, lock, Capture::Separate)?.into_stdout(&self.redact)
+    }
+
+    fn execute(&self, arguments: &[String], lock: &Lock, capture: Capture) -> Result<Output, Error> {
         let program = self.command.program.display();
         let cannot_run = |error: io::Error| {
             let user = self.user.as_ref().map(|user| format!(" as {}", user.name)).unwrap_or_default();
@@ -134,15 +139,15 @@ impl<'c> Runnable<'c> {
             })
         };
         let path = &self.command.program;
-        let mut spawned = self.spawn(process::Command::new(path), arguments, lock.recorder(self.timeout)?);
+        let mut spawned = self.spawn(process::Command::new(path), arguments, capture, lock.recorder(self.timeout)?);
         if shell::is_needed(&spawned) {
-            spawned = self.spawn(shell::command(path), arguments, lock.recorder(self.timeout)?);
+            spawned = self.spawn(shell::command(path), arguments, capture, lock.recorder(self.timeout)?);
         }
 
-        let (mut child, pipe) = spawned.map_err(|error| self.inspect().err().unwrap_or_else(|| cannot_run(error)))?;
-        let mut output = Output { pipe: Some(pipe), tail: Vec::new(), is_truncated: false };
+        let (mut child, mut output) =
+            spawned.map_err(|error| self.inspect().err().unwrap_or_else(|| cannot_run(error)))?;
         let (kind, ending) = match wait(&mut child, &mut output, self.timeout).map_err(cannot_run)? {
-            Some(status) if status.success() => return Ok(output.finish(&self.redact)),
+            Some(status) if status.success() => return Ok(output),
             Some(status) => (ErrorKind::Failed, describe(status)),
             None => {
                 let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
@@ -151,7 +156,7 @@ impl<'c> Runnable<'c> {
                 (ErrorKind::Timeout, format!("was killed after its timeout of {limit} (raise `timeout` in {section})"))
             }
         };
-        let output = output.finish(&self.redact);
+        let output = output.into_tail(&self.redact);
         let separator = if output.is_empty() { "" } else { ": " };
         Err(Error::new(kind, format!("{program} {ending}{separator}{output}")))
     }
@@ -161,15 +166,16 @@ impl<'c> Runnable<'c> {
         &self,
         mut command: process::Command,
         arguments: &[String],
+        capture: Capture,
         record: impl Fn() -> io::Result<()> + Send + Sync + 'static,
-    ) -> io::Result<(Child, PipeReader)> {
-        let (reader, writer) = io::pipe()?;
+    ) -> io::Result<(Child, Output)> {
+        let output = Output::attach(&mut command, capture)?;
         command.args(&self.command.arguments).args(arguments).env_clear().env("PATH", PATH).env("LANG", "C");
         if let Some(user) = &self.user {
             command.env("HOME", &user.home).env("USER", &user.name).env("LOGNAME", &user.name);
         }
         command.envs(&self.env);
-        command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
+        command.stdin(Stdio::null());
         let credentials = self.credentials.clone();
         let directory = CString::new(self.directory.as_os_str().as_bytes())?;
         // SAFETY: the closure only makes system calls. It neither allocates nor takes a lock.
@@ -182,7 +188,7 @@ impl<'c> Runnable<'c> {
                 Ok(chdir(directory.as_c_str())?)
             });
         }
-        Ok((command.spawn()?, reader))
+        Ok((command.spawn()?, output))
     }
 }
 
@@ -215,51 +221,5 @@ fn describe(status: ExitStatus) -> String {
         (Some(code), _) => format!("exited with {code}"),
         (None, Some(signal)) => format!("was ended by signal {signal}"),
         (None, None) => status.to_string(),
-    }
-}
-
-/// Returns whether a read would not block, waiting at most `timeout`.
-pub(super) fn wait_readable(fd: BorrowedFd<'_>, timeout: Duration) -> bool {
-    let timeout = timeout.try_into().expect("timeouts are short");
-    matches!(poll(&mut [PollFd::new(&fd, PollFlags::IN)], Some(&timeout)), Ok(1..))
-}
-
-/// The end of a command's standard output and standard error.
-struct Output {
-    /// `None` once all writers have closed it.
-    pipe: Option<PipeReader>,
-    tail: Vec<u8>,
-    is_truncated: bool,
-}
-
-impl Output {
-    /// Reads once, waiting at most `timeout`.
-    fn collect(&mut self, timeout: Duration) {
-        let Some(pipe) = &mut self.pipe else { return std::thread::sleep(timeout) };
-        if !wait_readable(pipe.as_fd(), timeout) {
-            return;
-        }
-        let mut chunk = [0; PIPE_CAPACITY];
-        match pipe.read(&mut chunk) {
-            Ok(count @ 1..) => self.tail.extend_from_slice(&chunk[..count]),
-            Ok(_) | Err(_) => self.pipe = None,
-        }
-        let excess = self.tail.len().saturating_sub(MAX_OUTPUT_LEN);
-        self.tail.drain(..excess);
-        self.is_truncated |= excess > 0;
-    }
-
-    /// Reads what is left in the pipe, and returns printable lines.
-    fn finish(mut self, redact: &Redact) -> String {
-        self.collect(Duration::ZERO);
-        let text = redact(&String::from_utf8_lossy(&self.tail));
-        // The cut may be inside a secret, whose rest could not be redacted. No secret has a line break.
-        let text = match text.split_once('\n') {
-            _ if !self.is_truncated => &*text,
-            Some((_, rest)) if !rest.trim().is_empty() => rest,
-            _ => "(the last line is too long to show)",
-        };
-        let lines: Vec<_> = text.trim().lines().map(printable).collect();
-        format!("{}{}", if self.is_truncated { "..." } else { "" }, lines.join("\n"))
     }
 }

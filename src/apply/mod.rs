@@ -24,6 +24,7 @@ mod directory;
 mod file;
 mod inspect;
 mod lock;
+mod output;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod properties;
 mod protocol;
@@ -62,6 +63,8 @@ pub enum ErrorKind {
     Check,
     /// A command exceeded its timeout and was killed.
     Timeout,
+    /// A command printed more than a handler may read.
+    Limit,
     /// Anything else, including a kind that only a later release knows.
     #[serde(other)]
     Failed,
@@ -75,6 +78,7 @@ impl ErrorKind {
             Self::Shape => "shape",
             Self::Check => "check",
             Self::Timeout => "timeout",
+            Self::Limit => "limit",
             Self::Failed => "failed",
         }
     }

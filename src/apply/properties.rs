@@ -68,7 +68,7 @@ fn check(config: &Config, request: &Request) -> Option<()> {
                 check_upstream(text);
             }
         }
-        Request::Run { action, arguments } => {
+        Request::Run { action, arguments } | Request::Output { action, arguments } => {
             config.actions.get(action)?.admit(arguments, None).ok()?;
             let [value] = &arguments[..] else { panic!("the action takes one argument") };
             assert!(syntax(value).is_empty() && !value.starts_with(['-', '/']), "{value:?}");

@@ -29,6 +29,10 @@ pub(super) enum Request {
         action: ActionName,
         arguments: Vec<String>,
     },
+    Output {
+        action: ActionName,
+        arguments: Vec<String>,
+    },
     Recover {},
     Inspect {},
 }

@@ -20,6 +20,7 @@ use super::command::{self, Runnable};
 use super::file::{self, Target};
 use super::inspect::inspect;
 use super::lock::Lock;
+use super::output::wait_readable;
 use super::protocol::{MAX_MESSAGE_LEN, Request, Response};
 use super::trust::Trust;
 use super::{Error, ErrorKind};
@@ -66,7 +67,18 @@ fn handle(settings: &Settings) -> Result<Value, Error> {
         Request::Read { file: name } => {
             Target::open(&name, managed_file(&config, &name)?, caller)?.read().map(Value::from)
         }
-        Request::Run { action, arguments } => run_action(settings, &config, &action, &arguments).map(Value::from),
+        Request::Run { action, arguments } => {
+            let (runnable, lock) = admit_action(settings, &config, &action, &arguments)?;
+            runnable.run(&arguments, &lock).map(Value::from)
+        }
+        Request::Output { action, arguments } => {
+            if config.actions.get(&action).is_some_and(|it| !it.shares_output) {
+                return Err(Error::denied(format!("[action.{action}] lacks `share_output = true`")));
+            }
+
+            let (runnable, lock) = admit_action(settings, &config, &action, &arguments)?;
+            runnable.output(&arguments, &lock).map(Value::from)
+        }
         Request::Recover {} => {
             let recovered = file::recover(&config, caller, &acquire(settings, FILES_LOCK)?);
             recovered.map(Value::from).map_err(|error| redacted(error, &config, &[], settings.read_secrets))
@@ -79,12 +91,18 @@ fn managed_file<'c>(config: &'c Config, name: &FileName) -> Result<&'c ManagedFi
     config.files.get(name).ok_or_else(|| Error::denied(format!("the config has no [file.{name}]")))
 }
 
-fn run_action(settings: &Settings, config: &Config, name: &ActionName, arguments: &[String]) -> Result<String, Error> {
+/// Verifies a call of an action, and waits until no other one is in progress.
+fn admit_action<'c>(
+    settings: &Settings,
+    config: &'c Config,
+    name: &ActionName,
+    arguments: &[String],
+) -> Result<(Runnable<'c>, Lock), Error> {
     let action = config.actions.get(name).ok_or_else(|| Error::denied(format!("the config has no [action.{name}]")))?;
     action.admit(arguments, None).map_err(|error| Error::new(ErrorKind::Shape, error))?;
     let runnable = Runnable::verify(&action.command, action.user.as_deref(), action.timeout)?.of_action(name);
     let runnable = prepare(runnable, config, action, arguments, settings.read_secrets)?;
-    runnable.run(arguments, &acquire(settings, &format!("action-{name}"))?)
+    Ok((runnable, acquire(settings, &format!("action-{name}"))?))
 }
 
 /// Returns the caller's user ID, if that user may send requests.
@@ -125,7 +143,7 @@ fn read_request(input: BorrowedFd<'_>) -> Result<Request, Error> {
     let mut chunk = [0; 16 << 10];
     loop {
         let remaining = deadline.saturating_duration_since(Instant::now());
-        if !command::wait_readable(input, remaining) {
+        if !wait_readable(input, remaining) {
             let reason = format!("the request did not arrive within {} s", MAX_REQUEST_TIME.as_secs());
             return Err(Error::new(ErrorKind::Timeout, reason));
         }

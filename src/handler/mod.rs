@@ -40,6 +40,7 @@ pub use self::capabilities::http::limits::HttpLimits;
 #[cfg(any(test, fuzzing))]
 pub(crate) use self::capabilities::http::properties as request_properties;
 pub use self::capabilities::local::Managed;
+pub(crate) use self::capabilities::want_status_with;
 pub use self::capabilities::{Recorded, want_status};
 pub use self::egress::replay::Finding;
 pub use self::egress::secrets::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError, Secrets};

@@ -43,6 +43,7 @@ mod protection;
 mod reboots;
 mod releases;
 mod restart;
+mod rollbacks;
 mod runners;
 mod scale;
 #[path = "../logic/seeds.rs"]

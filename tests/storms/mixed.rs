@@ -112,8 +112,11 @@ impl Features {
         };
         simulation.handlers.bad_versions.extend(failure.map(|end| (version(mark), end)));
         let node = simulation.node(machine).unwrap();
-        let applied =
-            node.orders().applied.remove(&dns()).filter(|_| node.lifecycle(&dns()).unwrap().passes_fallback_on());
+        let applied = node
+            .orders()
+            .applied
+            .remove(&dns())
+            .filter(|_| node.lifecycle(&dns()).unwrap().passes_fallback_on(simulation.now_on(machine).at));
         let inherited = applied.map(|applied| simulation.rollouts.mark(Version { is_fallback: true, ..applied }));
         let (sequence, marks) = (self.changes.into(), [mark, inherited.unwrap_or(running.bytes()[0])]);
         let probation = if number % 6 == 2 { Probation::None } else { Probation::Full };

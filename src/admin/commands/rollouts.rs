@@ -1,6 +1,7 @@
 //! Commands for signed orders, each with its parameters and route. `GET /v1/rollouts` shows their progress.
 
 use picored_core::config::Reviewed;
+use picored_core::permissions::wants::SharedOutput;
 use picored_core::types::name::HandlerName;
 use picored_core::types::status::RolloutStatus;
 use serde::{Deserialize, Serialize};
@@ -62,6 +63,9 @@ pub struct RolloutBase {
     /// Whether the version that runs is not proven, so that the next one inherits its fallback.
     #[serde(default)]
     pub passes_fallback_on: bool,
+    /// The actions with `share_output = true` in this node's config.
+    #[serde(default)]
+    pub shared_output: SharedOutput,
     /// Whether the handler cannot be loaded, or its latest runs have failed.
     #[serde(default)]
     pub is_failing: bool,

@@ -92,7 +92,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         )
     }
     let Some(handler) = known else {
-        let (report, described) = inspect::look(&inspect::nothing_granted(), &component, false)?;
+        let (report, described) = inspect::look(&inspect::nothing_granted(), &component, None)?;
         let description = described.map_err(anyhow::Error::msg)?;
         let section = section::granting(name, component.shown(), &description, &config);
         if daemon.json {
@@ -113,7 +113,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     }
 
     let approved = running::locked(&config, handler).with_approvals(handler.clone());
-    let (report, described) = inspect::look(&approved, &component, true)?;
+    let (report, described) = inspect::look(&approved, &component, Some(&config.shared_output()))?;
     output::show(&report.view())?;
     let description = described.map_err(anyhow::Error::msg)?;
 

@@ -28,6 +28,9 @@ use crate::telemetry::log;
 /// the component in the Wasm OCI layout, with its minisign signature beside it. To log in, the command uses what
 /// `docker login` or `podman login` has saved, or PICORED_REGISTRY_AUTH.
 ///
+/// A build runs the project's own code outside the sandbox. So at a terminal, the command asks before it builds a folder
+/// that you have not created or built before.
+///
 /// Before it pushes, it names each file that it packs. At a terminal, it asks if there is more than the script.
 ///
 /// It then prints what operators need to install the handler: the pinned reference, and the sections for their config.
@@ -101,7 +104,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let copy = folder.path().join(&file_name);
     fs::write(&copy, &bytes).with_context(|| format!("cannot write {}", copy.display()))?;
     let component = Component::get(Source::File(copy.clone()), None, None)?;
-    let description = inspect::look(&inspect::nothing_granted(), &component, false)?.1.map_err(anyhow::Error::msg)?;
+    let description = inspect::look(&inspect::nothing_granted(), &component, None)?.1.map_err(anyhow::Error::msg)?;
     output::warn(&description.warnings);
 
     let found = anatomy(component.source())?;

@@ -12,8 +12,8 @@ use crate::cli::common::output;
 
 /// Go back to the previous component of a handler
 ///
-/// picored keeps one earlier component for each handler, and skips a version that was replaced during its probation. If
-/// there is none, a `builtin:` handler goes back to the component that is part of picored.
+/// The command goes one version back. It skips a version that was replaced within a day, before it had passed its
+/// probation. If there is no earlier component, a `builtin:` handler goes back to the one that is part of picored.
 ///
 /// With --cluster, all servers go back to the component and the section that they had before the last signed change.
 ///

@@ -118,6 +118,10 @@ fn by_name(named: Named, handler: &HandlerName, said: &Description, config: &Con
             Some(header) => {
                 let _ = writeln!(outlines, "\n# {header}");
                 outlines.extend(outline.lines().map(|line| format!("# {line}\n")));
+                let reads_output = said.wants.iter().any(|it| it.kind == "output" && it.value == want.value);
+                if named == Named::Action && reads_output {
+                    outlines += "# share_output = true # lets the handler read what the command prints\n";
+                }
             }
             None => {}
         }

@@ -152,6 +152,8 @@ pub struct ExpectedAction {
     pub arguments: Option<Vec<String>>,
     /// The shapes that the arguments must have, if they are checked. The command is empty.
     pub rules: Option<Action>,
+    /// What the command prints, for a handler that reads it.
+    pub output: Option<String>,
     /// The error that the handler gets.
     pub error: Option<StubError>,
 }

@@ -399,7 +399,8 @@ fn file_keys(old: &ManagedFile, new: &ManagedFile) -> Vec<String> {
 }
 
 fn action_keys(old: &Action, new: &Action) -> Vec<String> {
-    let Action { command, arguments, addresses, user, directory, env, secret_env, timeout, is_rolling } = old;
+    let Action { command, arguments, addresses, user, directory, env, secret_env, timeout, is_rolling, shares_output } =
+        old;
     differing([
         ("addresses", *addresses != new.addresses),
         ("arguments", *arguments != new.arguments),
@@ -407,6 +408,7 @@ fn action_keys(old: &Action, new: &Action) -> Vec<String> {
         ("directory", *directory != new.directory),
         ("env", *env != new.env || *secret_env != new.secret_env),
         ("rolling", *is_rolling != new.is_rolling),
+        ("share_output", *shares_output != new.shares_output),
         ("timeout", *timeout != new.timeout),
         ("user", *user != new.user),
     ])

@@ -75,6 +75,8 @@ pub struct Action {
     pub timeout: Duration,
     /// Whether it runs only in this server's turn.
     pub is_rolling: bool,
+    /// Whether the handlers that may run it may also read its standard output.
+    pub shares_output: bool,
 }
 
 /// A command that is run without a shell.

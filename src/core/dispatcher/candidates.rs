@@ -116,6 +116,15 @@ pub(super) fn rejecter<'a>(known: &'a Known, handler: &HandlerName, component: S
     first_rejecter(claims(known, handler), component)
 }
 
+/// Whether this component of `handler` has passed its probation on another node with the same section.
+pub(super) fn is_proven_elsewhere(known: &Known, handler: &HandlerName, component: ShortDigest) -> bool {
+    let Some(own) = claim_of(known, handler, &known.settings.name) else { return false };
+    let proof = ShortDigest::of_proof(handler);
+
+    let mut witnesses = claims(known, handler).filter(|it| it.node != own.node && it.failing.contains(&proof));
+    witnesses.any(|it| it.tag.config == own.tag.config && it.tag.component == Some(component))
+}
+
 /// Whether `node` has a component of `handler` that another node has rolled back.
 pub(super) fn has_rejected_component(known: &Known, handler: &HandlerName, node: &NodeName) -> bool {
     let component = claims(known, handler).find(|claim| claim.node == node).and_then(|it| it.tag.component);
@@ -156,7 +165,7 @@ pub(super) fn failing_status(known: &Known, handler: &Handler) -> Vec<FailingSta
 
 /// Whether one of `tags` stands for `key`, or for every scope of its handler.
 pub(super) fn include(tags: &[ShortDigest], key: &ScopeKey) -> bool {
-    // There are nearly always no tags, and then nothing is computed.
+    // There are usually no tags, and then nothing is computed.
     let is_it = |tag: &ShortDigest| {
         *tag == ShortDigest::of_scope(&key.handler, key.scope()) || *tag == ShortDigest::of_name(&key.handler)
     };

@@ -148,6 +148,8 @@ pub enum Origin {
     Held(Digest),
     /// In the lock as the one before, or else in the program.
     Before,
+    /// In the lock as the last resort, or else in the program.
+    Earlier,
     /// In memory, since a [`Task::Switch`] kept it.
     Kept,
 }

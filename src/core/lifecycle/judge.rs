@@ -69,6 +69,8 @@ pub(super) struct Runs {
     failure: Option<Failure>,
     /// Whether other nodes have failed repeatedly since then.
     fails_elsewhere: bool,
+    /// Whether the version has passed its probation on another node.
+    is_proven_elsewhere: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -116,6 +118,15 @@ impl Runs {
         self.fails_elsewhere = true;
     }
 
+    pub(super) const fn record_proof_elsewhere(&mut self) {
+        self.is_proven_elsewhere = true;
+    }
+
+    /// Whether a run has failed since the last success.
+    pub(super) const fn has_failed(&self) -> bool {
+        self.fails_elsewhere || self.failure.is_some()
+    }
+
     /// Another node has found that the version fails.
     pub(super) fn record_rejection(&mut self, now: Instant, reason: String) {
         self.failure = Some(Failure { first: now, last: now, is_final: true, needs_useful_run: false, reason });
@@ -142,7 +153,7 @@ pub(super) fn judge(handler: &Handler, probation: &Probation, runs: &Runs) -> Ve
     match &runs.failure {
         Some(failure) if counts(failure) && probation.has_way_back => Verdict::RollBack(failure.reason.clone()),
         Some(failure) if counts(failure) => Verdict::Stays(failure.reason.clone()),
-        None if runs.succeeded.is_some_and(proves) => Verdict::Proven,
+        None if runs.is_proven_elsewhere || runs.succeeded.is_some_and(proves) => Verdict::Proven,
         _ => Verdict::Open,
     }
 }

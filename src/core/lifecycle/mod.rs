@@ -255,6 +255,24 @@ impl Lifecycle {
         self.advance(cx);
     }
 
+    /// Whether the running version has passed its probation since it was loaded. A signed order has a vote instead.
+    pub fn is_proven(&self) -> bool {
+        self.running().is_some_and(|running| running.is_proven)
+    }
+
+    /// Whether it matters that the running version is proven on another node.
+    pub fn awaits_proof(&self) -> bool {
+        self.running().is_some_and(|running| running.probation.is_some())
+    }
+
+    /// The running version has passed its probation on another node.
+    pub fn record_remote_proof(&mut self, cx: &mut Context<'_>) {
+        if let Some(running) = self.running_mut() {
+            running.runs.record_proof_elsewhere();
+        }
+        self.advance(cx);
+    }
+
     /// Whether it matters that another node rejects the running version. Without the limit, any member could make a
     /// node go back that never runs the handler.
     pub fn follows_rejections(&self, now: Now) -> bool {
@@ -303,7 +321,10 @@ impl Lifecycle {
         }
         match self.verdict(cx.handler).filter(|_| self.ordered.is_none()) {
             Some(Verdict::Proven) => {
-                self.running_mut().into_iter().for_each(|running| running.probation = None);
+                if let Some(running) = self.running_mut() {
+                    running.probation = None;
+                    running.is_proven = true;
+                }
                 cx.start(Task::EndProbation);
             }
             Some(Verdict::RollBack(reason)) if !self.requests().any(Request::goes_back) => {
@@ -341,6 +362,7 @@ impl Lifecycle {
             }
             Request::Upgrade(ticket, _) => Origin::Upload(*ticket),
             Request::Approve(_, version) => Origin::Held(*version),
+            Request::Revert(_) if self.running().is_some_and(|it| it.is_restored) => Origin::Earlier,
             Request::Rollback(_) | Request::Revert(_) => {
                 if self.running().is_some_and(|it| it.kept.is_some()) {
                     Origin::Kept

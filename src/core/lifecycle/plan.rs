@@ -7,7 +7,7 @@ use super::boundary::{Candidate, Pinning, Request, Takeover};
 use super::judge::{PROVEN_AFTER, Probation, Runs};
 use super::{Context, Lifecycle, State};
 use crate::config::{Handler, Source};
-use crate::permissions::lock::{Consent, Locked, LockedProbation, Pin};
+use crate::permissions::lock::{Consent, Earlier, Locked, LockedProbation, Pin};
 use crate::protocol::node_state::HandlerTag;
 use crate::protocol::wire;
 use crate::types::digest::Digest;
@@ -25,6 +25,10 @@ pub(super) struct Running {
     pub(super) kept: Option<Digest>,
     /// Set while this node alone judges the version.
     pub(super) probation: Option<Probation>,
+    /// Whether it is on probation again, because its successor has failed before any run had proven it.
+    pub(super) is_restored: bool,
+    /// Whether it has passed its probation since it was loaded.
+    pub(super) is_proven: bool,
     /// What this node knows of the fallback of the order that brought the version; `None` if no handler ran before.
     pub(super) fallback_works: Option<bool>,
 }
@@ -39,6 +43,8 @@ impl Running {
             runs: Runs::default(),
             kept: None,
             probation: None,
+            is_restored: false,
+            is_proven: false,
             fallback_works: None,
         }
     }
@@ -144,6 +150,7 @@ pub(super) fn load(cx: &Context<'_>, mut candidate: Candidate, takeover: Takeove
             (locked.source_sha256, pinning) = (file, Some(Pinning::FirstUse));
         }
         (locked.pinned, locked.before, locked.replaced) = (pin, None, None);
+        locked.earlier = None;
     }
     if matches!(cx.handler.source, Source::Builtin(_)) && locked.pinned.is_none() {
         // If the config names a file later, that may have no more rights.
@@ -155,12 +162,13 @@ pub(super) fn load(cx: &Context<'_>, mut candidate: Candidate, takeover: Takeove
         local_probation(cx.now.at.before(cx.now.wall.since(since).min(PROVEN_AFTER)), has_way_back)
     });
     let is_pinned = locked.pinned.is_some();
+    let running = Running { probation, is_restored: locked.is_restored(), ..Running::new(cx.now.at, candidate) };
     Plan {
         needs_lock: !is_known,
         pinning,
         file: if is_pinned { locked.source_sha256 } else { file },
         has_new_file: is_pinned && file.is_some_and(|now| locked.is_news(&now)),
-        ..Plan::new(Request::Load, Next::Run(Running { probation, ..Running::new(cx.now.at, candidate) }, takeover))
+        ..Plan::new(Request::Load, Next::Run(running, takeover))
     }
 }
 
@@ -168,15 +176,44 @@ const fn local_probation(since: Instant, has_way_back: bool) -> Probation {
     Probation { since, is_first_version: false, has_way_back, works_elsewhere: false }
 }
 
+fn start_probation(cx: &Context<'_>, next: &mut Running, has_way_back: bool, locked: &mut Locked) {
+    next.probation = Some(local_probation(cx.now.at, has_way_back));
+    locked.probation = Some(LockedProbation { since: cx.now.wall, section: section(cx.handler), has_way_back });
+}
+
+/// Goes back to `candidate`. If no run has proven it, it is still judged.
+fn plan_rollback(cx: &Context<'_>, request: &Request, candidate: Candidate, locked: &mut Locked) -> Running {
+    locked.go_back(matches!(request, Request::Revert(_)));
+
+    let mut next = Running { is_restored: locked.is_restored(), ..Running::new(cx.now.at, candidate) };
+    if next.is_restored {
+        start_probation(cx, &mut next, true, locked);
+    }
+    next
+}
+
 impl Lifecycle {
-    /// Whether the next version gets the running one's fallback, because the running one is not proven.
-    pub fn passes_fallback_on(&self) -> bool {
+    /// Whether the running version is not proven, and has a fallback that works.
+    fn has_way_back(&self) -> bool {
         self.probation().is_some_and(|probation| probation.has_way_back)
+    }
+
+    /// Whether the next version gets the running one's fallback, because the running one is new or has failed.
+    ///
+    /// A day without a failure is enough to become the fallback. Otherwise a handler for rare events would go back by
+    /// several versions, to one that the operator replaced months ago.
+    pub fn passes_fallback_on(&self, now: Instant) -> bool {
+        let (Some(running), Some(probation)) = (self.running(), self.probation()) else { return false };
+        let has_lasted = running.is_restored || now.since(probation.since) >= PROVEN_AFTER;
+        // An order names only one fallback, so that must have been seen to work.
+        let is_fit = if self.is_signed { running.runs.works() } else { !running.runs.has_failed() };
+
+        probation.has_way_back && !(has_lasted && is_fit)
     }
 
     /// Whether the fallback of a version that takes over now was seen to work; `None` if no handler ran before.
     pub(super) fn fallback_works(&self) -> Option<bool> {
-        (!matches!(self.state, State::Unloaded)).then(|| self.passes_fallback_on() || !self.is_failing())
+        (!matches!(self.state, State::Unloaded)).then(|| self.has_way_back() || !self.is_failing())
     }
 
     /// The plan for the candidate of any request but [`Request::Load`].
@@ -201,9 +238,8 @@ impl Lifecycle {
             return Plan { is_held: true, ..plan };
         }
         let (next, takeover) = if plan.request.goes_back() {
-            locked.go_back(matches!(plan.request, Request::Revert(_)));
             plan.needs_lock = false;
-            (Some(Running::new(cx.now.at, candidate)), Takeover::Rollback)
+            (Some(plan_rollback(cx, &plan.request, candidate, locked)), Takeover::Rollback)
         } else {
             (self.plan_upgrade(cx, &mut plan, candidate, locked), Takeover::Upgrade)
         };
@@ -227,7 +263,9 @@ impl Lifecycle {
             Request::NewFile => Consent::SameRights,
             _ => Consent::None,
         };
-        let (new, running, fallback) = (&candidate.pin, self.running(), locked.before.clone());
+        let mut present = locked.clone();
+        let fallback = present.take_fallback();
+        let (new, running) = (&candidate.pin, self.running());
         let own = running.map(|running| &running.pin);
         let older = locked.pinned.as_ref().or(own).filter(|old| candidate.is_pinned && new.is_older_than(old));
         plan.downgrade = older.map(|old| [old.version.clone(), new.version.clone()]);
@@ -247,9 +285,10 @@ impl Lifecycle {
             return None;
         }
         locked.probation = None;
+        locked.earlier = None;
         let mut next = Running { kept: digest(own), ..Running::new(cx.now.at, candidate) };
         let Some(running) = running else { return Some(next) };
-        if self.passes_fallback_on() {
+        if self.passes_fallback_on(cx.now.at) {
             // Without a pin, the fallback is the built-in component or a watched file.
             let is_unpinned = fallback.is_none() && locked.pinned.is_none() && !cx.handler.watch;
             if is_unpinned || running.kept.or(digest(fallback.as_ref())) == Some(next.pin.sha256) {
@@ -257,10 +296,13 @@ impl Lifecycle {
                 return Some(next);
             }
             (next.kept, locked.before) = (running.kept, fallback);
+            locked.earlier = present.earlier;
+        } else if self.has_way_back() && locked.before.is_some() {
+            // The new fallback may never have run, and may have the same fault as its successor.
+            locked.earlier = Some(Box::new(Earlier { pin: fallback }));
         }
-        let has_way_back = self.fallback_works() == Some(true);
-        next.probation = Some(local_probation(cx.now.at, has_way_back));
-        locked.probation = Some(LockedProbation { since: cx.now.wall, section: section(cx.handler), has_way_back });
+
+        start_probation(cx, &mut next, self.fallback_works() == Some(true), locked);
         Some(next)
     }
 }

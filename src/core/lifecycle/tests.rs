@@ -169,6 +169,7 @@ impl World {
             Origin::Upload(ticket) => Some(version(if ticket > 100 { GREEDY } else { ticket as u8 })),
             Origin::Held(held) => self.lock.held.as_ref().map(sha256).filter(|it| *it == held),
             Origin::Before => self.lock.before.as_ref().map(sha256),
+            Origin::Earlier => self.lock.earlier_pin().map(sha256),
             Origin::Kept => self.kept,
         };
         self.offered = found;

@@ -101,7 +101,7 @@ impl Locked {
 
     /// The components whose grants an operator has approved.
     pub(super) fn approved(&self) -> impl Iterator<Item = &Pin> {
-        [&self.pinned, &self.before, &self.replaced].into_iter().flatten()
+        [&self.pinned, &self.before, &self.replaced].into_iter().flatten().chain(self.earlier_pin())
     }
 
     /// Whether the waiting component was shown with exactly the grants of `new`.

@@ -281,7 +281,7 @@ pub struct NodeState {
     /// The owner's handlers.
     pub handlers: Vec<HandlerTag>,
     /// The scopes whose runs failed lately on the owner, or the handler if several of its scopes fail. Other nodes run
-    /// them.
+    /// them. The list also has the owner's verdicts on components and tokens, and a node ignores tags that it does not know.
     pub failing: Vec<ShortDigest>,
     /// The applications and members that an operator holds on the owner: they stay published even if they fail. At most
     /// [`MAX_HOLDING`].

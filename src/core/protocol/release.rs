@@ -41,6 +41,11 @@ impl Release {
         (self.major, self.minor) >= (0, 9)
     }
 
+    /// Whether nodes of this release can give a handler the output of an action.
+    pub fn shares_output(self) -> bool {
+        (self.major, self.minor) >= (0, 10)
+    }
+
     /// Whether nodes of this release keep copies of feeds. Earlier ones each make events from their own view.
     pub fn has_feeds(self) -> bool {
         (self.major, self.minor) >= (0, 6)

@@ -65,6 +65,11 @@ impl ShortDigest {
         Self::of_bytes(&[b"\0fault\0", node.as_str().as_bytes()].concat())
     }
 
+    /// The digest that says that a node's version of a handler has passed its probation.
+    pub(crate) fn of_proof(handler: &HandlerName) -> Self {
+        Self::of_scope(handler, "\0proven")
+    }
+
     /// The digest that says that a node cannot reach the provider of a handler.
     pub(crate) fn of_refusal(handler: &HandlerName) -> Self {
         Self::of_scope(handler, "\0refused")

@@ -100,8 +100,8 @@ impl Handlers {
             let found = match (origin, signed, upload) {
                 (Origin::File(known), ..) => versions::of_file(host, components, config, running, known).await,
                 (Origin::Held(held), ..) => versions::of_held(host, components, config, running, held).await.map(Some),
-                (Origin::Before | Origin::Kept, ..) => {
-                    versions::of_previous(host, components, config, running).await.map(Some)
+                (Origin::Before | Origin::Earlier | Origin::Kept, ..) => {
+                    versions::of_previous(host, components, config, running, origin).await.map(Some)
                 }
                 (.., Some(upload)) => versions::of_upload(host, components, config, running, upload).await.map(Some),
                 (_, Some(signed), _) => signed.load(&host, None).await.map(Some).map_err(lifecycle::Refusal::Unfit),

@@ -27,7 +27,7 @@ use super::rollout::Signed;
 use super::versions::{self, Found};
 use super::{Report, watch};
 use crate::admin::{HandlerChange, Provenance, Refusal, Reply, Trial, Upload};
-use crate::handler::{Loaded, want_status};
+use crate::handler::{Loaded, want_status_with};
 use crate::storage::state_dir::Components;
 
 pub(super) struct Slot {
@@ -188,7 +188,9 @@ impl Slot {
     fn held(&self, locked: &Locked) -> Option<HeldStatus> {
         let pin = locked.held.as_ref()?;
         let own = self.current.as_ref().map(|loaded| versions::pin(loaded, Provenance::default()));
-        let mut held = locked.held_status(own.as_ref(), |kind, value| want_status(kind, value, &self.config))?;
+        let shared = self.current.as_ref().map(|loaded| loaded.shared_output()).unwrap_or_default();
+        let mut held =
+            locked.held_status(own.as_ref(), |kind, value| want_status_with(&shared, kind, value, &self.config))?;
         // The role need not be a new ask: it can also come with the section, or with a grant that is derived now.
         let claims = pin.is_failover || pin.grants.iter().any(|grant| grant.starts_with("dns "));
         let right = format!("{} {}", PUBLISHES.0, PUBLISHES.1);

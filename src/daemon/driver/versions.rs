@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use picored_core::config::{Handler, Source};
-use picored_core::lifecycle::Refusal;
+use picored_core::lifecycle::{Origin, Refusal};
 use picored_core::permissions::approval;
 use picored_core::permissions::lock::{Locked, Pin, needs_pin};
 use picored_core::types::digest::Digest;
@@ -334,10 +334,13 @@ pub(super) async fn of_previous(
     components: Components,
     config: Handler,
     before: Option<Arc<Loaded>>,
+    origin: Origin,
 ) -> Result<Found, Refusal> {
-    match locked(&components, &config).await? {
-        Some(Locked { before: Some(pin), .. }) => of_pin(&host, components, &config, before, pin).await,
-        Some(Locked { pinned: Some(_), .. }) if !needs_pin(&config) => {
+    let locked = locked(&components, &config).await?.unwrap_or_default();
+    let pin = if origin == Origin::Earlier { locked.earlier_pin().cloned() } else { locked.before };
+    match pin {
+        Some(pin) => of_pin(&host, components, &config, before, pin).await,
+        None if locked.pinned.is_some() && !needs_pin(&config) => {
             let loaded = host.load_after(&config, before).await.map_err(|error| Refusal::Unfit(error.to_string()))?;
             Ok(Found::unpinned(loaded))
         }

@@ -11,6 +11,7 @@ mod fallback;
 mod grants;
 mod managed;
 pub(crate) mod named_files;
+mod output;
 pub(crate) mod pager;
 mod quotas;
 mod records;
@@ -180,6 +181,7 @@ pub(crate) async fn of_handler(
             missing.ask
         ));
     }
+    doubts.extend(output::unshared(loaded, config));
     for (key, _) in handler.config.iter().filter(|(_, value)| has_login(value)) {
         doubts.push(format!(
             "handler {name} has a login in the URL at `{key}`, and requests to such a URL are refused: leave out the text \

@@ -20,7 +20,7 @@ mod values;
 use std::sync::Arc;
 
 use picored_core::config::Handler;
-use picored_core::permissions::wants::{self, WantStatus};
+use picored_core::permissions::wants::{self, SharedOutput, WantStatus};
 use picored_core::protocol::node_state::ShortDigest;
 use picored_core::types::dry_run::{RecordedCall, RecordedRequest};
 use picored_core::types::name::HandlerName;
@@ -145,13 +145,17 @@ pub struct Recorded {
     pub contact: Contact,
     /// Whether it has called `instances`.
     pub has_read_health: bool,
+    /// Whether it asked for the output of an action, which only a real run has.
+    pub lacks_output: bool,
     /// Whether a request has failed in the network, or has got status 429 or 5xx.
     pub has_met_outage: bool,
 }
 
 impl From<Report> for Recorded {
-    fn from(Report { requests, calls, actions, log, contact, has_read_health, has_met_outage, .. }: Report) -> Self {
-        Self { requests, calls, actions, log, contact, has_read_health, has_met_outage }
+    fn from(
+        Report { requests, calls, actions, log, contact, has_read_health, lacks_output, has_met_outage, .. }: Report,
+    ) -> Self {
+        Self { requests, calls, actions, log, contact, has_read_health, lacks_output, has_met_outage }
     }
 }
 
@@ -164,6 +168,7 @@ pub(crate) struct Report {
     pub(crate) log: Vec<String>,
     pub(crate) contact: Contact,
     pub(crate) has_read_health: bool,
+    pub(crate) lacks_output: bool,
     pub(crate) has_met_outage: bool,
     /// The requests of a dry run, in order.
     pub(crate) requests: Vec<RecordedRequest>,
@@ -194,6 +199,11 @@ pub fn want_status(kind: &str, value: &str, section: &Handler) -> WantStatus {
         .grant_status(kind, value)
         .or_else(|| Capabilities::permission(kind, value, section))
         .unwrap_or_else(|| WantStatus::Unknown("this version of picored cannot grant anything of this kind".into()))
+}
+
+/// As [`want_status`], on a server whose actions are known.
+pub(crate) fn want_status_with(shared: &SharedOutput, kind: &str, value: &str, section: &Handler) -> WantStatus {
+    shared.permission(kind, value, section).unwrap_or_else(|| want_status(kind, value, section))
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use crate::handler::runtime::store::State;
 /// What a handler exports. Any other 0.1.x does as well.
 pub(crate) const GUEST: &str = "picored:handler/guest@0.1.0";
 /// The versions that this host serves.
-const CONTRACT: &str = "0.1.3";
+const CONTRACT: &str = "0.1.4";
 const DNS: &str = "0.1.0";
 const WASI: &str = "0.2.12";
 /// The packages of WASI that have that version.

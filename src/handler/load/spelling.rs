@@ -6,8 +6,8 @@ use picored_core::config::nearest;
 use picored_core::permissions::wants::Want;
 use picored_core::types::text::shorten;
 
-const KINDS: [&str; 11] =
-    ["event", "http", "dns", "config", "secret", "keyvalue", "cluster", "file", "action", "value", "tag"];
+const KINDS: [&str; 12] =
+    ["event", "http", "dns", "config", "secret", "keyvalue", "cluster", "file", "action", "output", "value", "tag"];
 /// A name that ends with a colon is a prefix.
 const ATTRIBUTES: [&str; 7] =
     ["default-timeout", "incidents", "only-failures", "warnings", "writes", "need:", "usual:"];

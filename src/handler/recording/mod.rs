@@ -24,7 +24,7 @@ use picored_core::types::time::Wall;
 
 use super::capabilities::dns::TracedDns;
 use super::capabilities::keyvalue::Entries;
-use super::capabilities::local::Call;
+use super::capabilities::local::{Call, Reply};
 use super::egress::Kind;
 use super::egress::stub::Mode;
 use super::runtime::script_error::ScriptError;
@@ -83,8 +83,8 @@ pub(crate) enum TracedAnswer {
 /// A write of a file or a run of an action.
 pub(crate) struct TracedCall {
     pub(crate) call: Call,
-    /// Whether it changed anything, or the kind and reason of its error.
-    pub(crate) result: Result<bool, (String, String)>,
+    /// Its reply, or the kind and reason of its error.
+    pub(crate) result: Result<Reply, (String, String)>,
 }
 
 /// One run, with everything that is needed to repeat it.

@@ -17,7 +17,7 @@ use super::redact::{MARK, Redactor};
 use super::toml::{self, comment, list, string, table};
 use super::{Recording, TracedAnswer, TracedCall, TracedRequest, pattern};
 use crate::handler::capabilities::dns::{Error, TracedDns};
-use crate::handler::capabilities::local::Call;
+use crate::handler::capabilities::local::{Call, Reply};
 use crate::handler::egress::Kind;
 
 /// A faster answer is written without its delay.
@@ -414,11 +414,11 @@ impl Writer<'_> {
                     }
                     self.set("allow_empty", rules.allow_empty.to_string());
                 }
-                if *result == Ok(false) {
+                if *result == Ok(Reply::Unchanged) {
                     self.set("changed", "false");
                 }
             }
-            Call::Run { action, arguments } => {
+            Call::Run { action, arguments, .. } => {
                 let Ok(name) = ActionName::new(action) else { return };
                 self.section("[[case.action]]");
                 self.set("name", self.string(&name));
@@ -429,6 +429,9 @@ impl Writer<'_> {
                         several => self.strings(several),
                     });
                     self.set("shapes", list(shapes));
+                }
+                if let Ok(Reply::Output(text)) = result {
+                    self.set("output", self.string(text));
                 }
             }
         }

@@ -12,14 +12,14 @@ wasmtime::component::bindgen!({
 
         world sandbox {
             import picored:dns/update@0.1.0;
-            import picored:handler/cluster@0.1.3;
-            import picored:handler/http@0.1.3;
-            import picored:handler/local@0.1.3;
-            import picored:handler/values@0.1.3;
+            import picored:handler/cluster@0.1.4;
+            import picored:handler/http@0.1.4;
+            import picored:handler/local@0.1.4;
+            import picored:handler/values@0.1.4;
             import wasi:config/store@0.2.0-rc.1;
             import wasi:keyvalue/store@0.2.0-draft;
             import wasi:logging/logging@0.1.0-draft;
-            export picored:handler/guest@0.1.3;
+            export picored:handler/guest@0.1.4;
         }
     ",
     imports: {
@@ -27,6 +27,7 @@ wasmtime::component::bindgen!({
         "picored:handler/http.fetch": async | trappable,
         "picored:handler/http.start": async | trappable,
         "picored:handler/http.wait": async | trappable,
+        "picored:handler/local.output": async | trappable,
         "picored:handler/local.put": async | trappable,
         "picored:handler/local.run": async | trappable,
         "wasi:keyvalue/store.open": async | trappable,

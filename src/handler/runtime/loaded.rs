@@ -335,6 +335,11 @@ impl Loaded {
         required.filter_map(missing).collect()
     }
 
+    /// The actions whose output the config in force shares.
+    pub(crate) fn shared_output(&self) -> wants::SharedOutput {
+        self.host.managed().map(|managed| wants::SharedOutput::among(&managed.actions)).unwrap_or_default()
+    }
+
     /// What a test case grants: the handler's wants. A script or program without any gets what the case expects of it.
     pub(crate) fn wants_in(&self, case: &Case) -> Cow<'_, [Want]> {
         if !(self.is_script() || self.is_plain) || !self.description.wants.is_empty() {

@@ -83,10 +83,14 @@ impl Simulation {
     fn prepare(&mut self, machine: usize, handler: &HandlerName, number: u64, origin: Origin) {
         let disk = &self.machines[machine].disk;
         let ordered = disk.orders.applied.get(handler).map(|it| self.rollouts.mark(*it));
-        let Locked { pinned, before, .. } = disk.locks.get(handler).cloned().unwrap_or_default();
+        let Locked { pinned, before, earlier, .. } = disk.locks.get(handler).cloned().unwrap_or_default();
         let configured = self.handlers.components.get(&machine).copied().unwrap_or(Component::Marked(1));
         let authority = if ordered.is_some() { Authority::Order } else { self.lock(machine, handler) };
-        let pin = if origin == Origin::Before { before } else { pinned.clone() };
+        let pin = match origin {
+            Origin::Before => before,
+            Origin::Earlier => earlier.and_then(|it| it.pin),
+            _ => pinned.clone(),
+        };
         let found = match (origin, ordered, pin, configured) {
             (Origin::Upload(mark), ..) => Ok((version(mark as u8), true)),
             (Origin::Kept, ..) => Ok((self.slot(machine, handler).kept.expect("a version was kept"), false)),

@@ -67,6 +67,9 @@ impl Components {
         for place in [&mut locked.before, &mut locked.held] {
             place.take_if(|pin| !self.path(&pin.sha256).is_file());
         }
+        if locked.earlier_pin().is_some_and(|pin| !self.path(&pin.sha256).is_file()) {
+            locked.earlier = None;
+        }
         if let Some(pin) = locked.pinned.as_ref().filter(|pin| !self.path(&pin.sha256).is_file()) {
             return Err(io::Error::new(io::ErrorKind::NotFound, format!("the copy of {} is gone", pin.sha256.short())));
         }

@@ -53,7 +53,7 @@ impl Artifact {
         });
         let describe = |source: Source| -> anyhow::Result<Description> {
             let (_, described) =
-                inspect::look(&inspect::nothing_granted(), &Component::get(source, None, None)?, false)?;
+                inspect::look(&inspect::nothing_granted(), &Component::get(source, None, None)?, None)?;
             described
                 .map_err(|error| anyhow::Error::msg(error.replace(&format!("file:{}/", folder.path().display()), "")))
         };

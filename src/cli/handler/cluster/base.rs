@@ -3,6 +3,7 @@
 use anyhow::{Context, bail, ensure};
 use picored_core::config::{Config, Handler, Operator, Reviewed};
 use picored_core::permissions::signature::OperatorKey;
+use picored_core::permissions::wants::SharedOutput;
 use picored_core::types::name::{ClusterName, HandlerName};
 
 use crate::admin::RolloutBase;
@@ -39,6 +40,8 @@ pub(super) struct Base {
     pub(super) has_other_signer: bool,
     /// What the server's config delegates. Each node enforces its own config, so a false report grants nothing.
     pub(super) delegated: Operator,
+    /// The actions whose output the server shares with the handlers that may run them.
+    pub(super) shared_output: SharedOutput,
     /// The size, origin and attributes of a component that waits for approval.
     pub(super) held_size: Option<u64>,
     pub(super) held_reference: Option<String>,
@@ -106,6 +109,7 @@ impl Base {
             is_revocable: reported.has_newer_order || previous.is_some() || failed.is_some(),
             passes_fallback_on: reported.passes_fallback_on,
             is_failing: reported.is_failing,
+            shared_output: reported.shared_output,
             cluster,
             current,
             previous,

@@ -257,13 +257,15 @@ impl Session<'_> {
             self.require_trusted_base()?;
         }
         if let Some(target) = goal.target() {
-            let admitted = base.delegated.admit(Handler::parse_section(&target.section)?);
-            admitted.context("the server would refuse this, so nothing was signed")?;
-        }
-        if let Some(artifact) = artifact
-            && let Some(reason) = self.old_servers()?.refusal(&artifact.description)
-        {
-            bail!("nothing was signed for {name}, because {reason}");
+            let section = Handler::parse_section(&target.section)?;
+            let may_read_output = !base.shared_output.gains(None, &section).is_empty();
+            base.delegated.admit(section).context("the server would refuse this, so nothing was signed")?;
+
+            if let Some(artifact) = artifact
+                && let Some(reason) = self.old_servers()?.refusal(&artifact.description, may_read_output)
+            {
+                bail!("nothing was signed for {name}, because {reason}");
+            }
         }
 
         let sequence = args.sequence.map_or_else(|| base.next_sequence(now_ms()), Ok)?;

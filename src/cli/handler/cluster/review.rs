@@ -7,7 +7,7 @@ use std::fmt::Write;
 
 use picored_core::config::{Access, Arguments, Handler, Source};
 use picored_core::permissions::lock::{is_older, stated_version};
-use picored_core::permissions::wants::WantStatus;
+use picored_core::permissions::wants::{SharedOutput, WantStatus};
 use picored_core::types::digest::Digest;
 use picored_core::types::event::EventKind;
 use picored_core::types::status::HeldStatus;
@@ -18,7 +18,7 @@ use super::artifact::Artifact;
 use super::base::Base;
 use super::unasked;
 use crate::cli::common::output;
-use crate::handler::want_status;
+use crate::handler::want_status_with;
 use crate::operator::{Goal, Order, Target};
 use crate::telemetry::log::printable;
 use crate::terminal::{Screen, Style};
@@ -52,6 +52,7 @@ impl Review {
         let target = order.goal.target();
         let section = target.map(|target| Handler::parse_section(&target.section)).transpose()?;
         let mut gains = section.as_ref().map(|section| gains(base.section.as_ref(), section)).unwrap_or_default();
+        gains.extend(section.iter().flat_map(|section| base.shared_output.gains(base.section.as_ref(), section)));
         gains.extend(implied);
         let versions = base.version.clone().zip(target).map(|(old, new)| [old, new.version.clone()]);
         let downgrade = versions.filter(|[old, new]| is_older(new, old));
@@ -89,8 +90,8 @@ impl Review {
         }
         text += &list("new rights", &gains);
         if let Some((artifact, section)) = artifact.zip(section.as_ref()) {
-            text += &list("asked for, and granted", &granted(artifact, section));
-            text += &list("asked for, but not granted", &denied(artifact, section));
+            text += &list("asked for, and granted", &granted(artifact, section, &base.shared_output));
+            text += &list("asked for, but not granted", &denied(artifact, section, &base.shared_output));
             let unasked = unasked::grants(section, &artifact.description.wants);
             text += &list("granted, but not asked for (only --section removes a grant)", &unasked);
         }
@@ -219,16 +220,20 @@ fn changed_origin(old: &Source, new: &Source) -> Option<String> {
 }
 
 /// The requests, files and actions that the component says it uses. A wide grant can cover new ones without a change.
-fn granted(artifact: &Artifact, section: &Handler) -> Vec<String> {
-    let wants = artifact.description.wants.iter().filter(|it| matches!(&*it.kind, "http" | "dns" | "file" | "action"));
-    let met = wants.filter(|want| want_status(&want.kind, &want.value, section) == WantStatus::Granted);
+fn granted(artifact: &Artifact, section: &Handler, shared: &SharedOutput) -> Vec<String> {
+    let wants = artifact
+        .description
+        .wants
+        .iter()
+        .filter(|it| matches!(&*it.kind, "http" | "dns" | "file" | "action" | "output"));
+    let met = wants.filter(|want| want_status_with(shared, &want.kind, &want.value, section) == WantStatus::Granted);
     met.map(|want| foreign(&format!("{} {} ({})", want.kind, want.value, want.reason))).collect()
 }
 
 /// The wants that `section` leaves unmet, except for optional settings.
-fn denied(artifact: &Artifact, section: &Handler) -> Vec<String> {
+fn denied(artifact: &Artifact, section: &Handler, shared: &SharedOutput) -> Vec<String> {
     let wants = artifact.description.wants.iter().filter(|want| want.kind != "config" || !want.is_optional());
-    let unmet = wants.filter(|want| want_status(&want.kind, &want.value, section) != WantStatus::Granted);
+    let unmet = wants.filter(|want| want_status_with(shared, &want.kind, &want.value, section) != WantStatus::Granted);
     unmet.map(|want| foreign(&format!("{} {} ({})", want.kind, want.value, want.reason))).collect()
 }
 

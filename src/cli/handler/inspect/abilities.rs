@@ -4,7 +4,7 @@
 //! right read as another one.
 
 use picored_core::config::Handler;
-use picored_core::permissions::wants::filled;
+use picored_core::permissions::wants::{SharedOutput, filled};
 
 use crate::handler::Description;
 
@@ -13,7 +13,7 @@ pub(super) const OF_EVERY_HANDLER: &str = "Like every handler, it can read its s
     addresses and health, write to the log, and store a little data. It cannot read your files or open sockets.";
 
 /// The kinds that reach beyond the sandbox, in the order in which they are shown.
-const FIRST_KINDS: [&str; 5] = ["action", "file", "dns", "http", "secret"];
+const FIRST_KINDS: [&str; 6] = ["action", "output", "file", "dns", "http", "secret"];
 
 /// Sorts the rights that matter most to the top, so that a long list of harmless ones cannot bury them.
 pub(super) fn rank(kind: &str) -> usize {
@@ -24,15 +24,15 @@ pub(super) fn rank(kind: &str) -> usize {
 pub(super) fn of_want(kind: &str, value: &str, handler: &Handler) -> String {
     let value = match (kind, value.split_once(' ')) {
         ("http", Some((method, url))) => format!("{method} {}", filled(url, &handler.config)),
-        ("dns" | "file" | "action" | "value" | "tag", _) => filled(value, &handler.config),
+        ("dns" | "file" | "action" | "output" | "value" | "tag", _) => filled(value, &handler.config),
         _ => value.to_owned(),
     };
     phrase(kind, &value)
 }
 
 /// What the section allows, whether or not the component has asked for it.
-pub(super) fn of_section(handler: &Handler, description: &Description) -> Vec<String> {
-    let grants = handler.gained_grants(None);
+pub(super) fn of_section(handler: &Handler, description: &Description, shared: &SharedOutput) -> Vec<String> {
+    let grants = [handler.gained_grants(None), shared.gains(None, handler)].concat();
     let mut rights: Vec<_> = grants.iter().filter_map(|grant| grant.split_once(' ')).collect();
     rights.sort_by_key(|(kind, _)| rank(kind));
 
@@ -50,6 +50,8 @@ fn phrase(kind: &str, value: &str) -> String {
     match (kind, value) {
         ("action", _) if is_open => "run an action that you choose".into(),
         ("action", _) => format!("run the action {value}"),
+        ("output", _) if is_open => "read the output of an action that you choose".into(),
+        ("output", _) => format!("read the output of the action {value}"),
         ("file", _) if is_open => "write a managed file that you choose".into(),
         ("file", _) => format!("write the managed file {value}"),
         ("dns", _) => format!("change DNS records at the name server {value}"),

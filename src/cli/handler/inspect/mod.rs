@@ -97,7 +97,8 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     if args.script || args.diff {
         return print_script(&component, &handler, running.map(|(running, _)| running), args.diff);
     }
-    let (mut report, described) = look(&handler, &component, args.handler.is_some())?;
+    let shared = config.as_ref().map(Config::shared_output).unwrap_or_default();
+    let (mut report, described) = look(&handler, &component, args.handler.is_some().then_some(&shared))?;
     report.basis = args.handler.is_some().then_some(basis);
     if args.json {
         output::print_json(&report)?;
@@ -130,11 +131,11 @@ fn print_script(
 }
 
 /// The report on the component as if it were the handler's, and its own description or the reason why it would not load.
-/// With `compare`, each right that it asks for is compared with the handler's grants.
+/// With `compare`, each right that it asks for is compared with the handler's grants and the actions that share their output.
 pub(super) fn look(
     handler: &Handler,
     component: &Component,
-    compare: bool,
+    compare: Option<&wants::SharedOutput>,
 ) -> anyhow::Result<(Report, Result<Description, String>)> {
     let handler = Handler { source: component.source().clone(), ..handler.clone() };
     let named = |error: String| error.replace(&component.source().to_string(), component.shown());
@@ -260,12 +261,13 @@ impl Report {
         component: &Component,
         anatomy: Anatomy,
         described: &Result<Description, String>,
-        compare: bool,
+        compare: Option<&wants::SharedOutput>,
     ) -> Self {
         let Anatomy { size, digest, imports, exports, producers, script, args, .. } = anatomy;
         let said = described.as_ref().ok();
         let ask = |want: crate::handler::Want| {
-            let standing = compare.then(|| crate::handler::want_status(&want.kind, &want.value, handler));
+            let standing =
+                compare.map(|shared| crate::handler::want_status_with(shared, &want.kind, &want.value, handler));
             let is_right = !matches!(want.kind.as_str(), "event" | "config");
             Ask {
                 ability: is_right.then(|| abilities::of_want(&want.kind, &want.value, handler)),
@@ -298,8 +300,8 @@ impl Report {
             asks: said.map_or_else(Vec::new, |said| said.asks().filter(is_used).map(ask).collect()),
             args,
             warnings: said.map(|said| said.warnings.clone()).unwrap_or_default(),
-            grants: compare.then(|| handler.grant_sections()),
-            allowed: said.filter(|_| compare).map(|said| abilities::of_section(handler, said)),
+            grants: compare.map(|_| handler.grant_sections()),
+            allowed: said.zip(compare).map(|(said, shared)| abilities::of_section(handler, said, shared)),
             basis: None,
             error: described.as_ref().err().cloned(),
         }

@@ -37,8 +37,8 @@ pub(super) const FILE_KEYS: [&str; 14] = [
     "reload",
     "timeout",
 ];
-pub(super) const ACTION_KEYS: [&str; 8] =
-    ["command", "arguments", "addresses", "user", "directory", "env", "timeout", "rolling"];
+pub(super) const ACTION_KEYS: [&str; 9] =
+    ["command", "arguments", "addresses", "user", "directory", "env", "timeout", "rolling", "share_output"];
 
 /// The maximum number of shapes in `lines` or `arguments`.
 const MAX_SHAPES: usize = 64;
@@ -173,6 +173,13 @@ fn action(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings) -> 
     let timeout =
         duration(table, "timeout", Duration::from_secs(60), MIN_TIMEOUT..=Duration::from_secs(3600), findings);
     let is_rolling = table.truth("rolling", findings);
+    let shares_output = table.truth("share_output", findings);
+    if matches!((&is_rolling, &shares_output), (Ok(Some(true)), Ok(Some(true)))) {
+        // A repeated call of a rolling action is skipped, and then has no output.
+        let help = "put the command that answers into an action of its own, without `rolling`";
+        return Err(findings.report(table.place(), "a rolling action cannot have `share_output`", help));
+    }
+
     let (env, secret_env) = env?;
     Ok(Action {
         command: command?,
@@ -183,6 +190,7 @@ fn action(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings) -> 
         env,
         secret_env,
         is_rolling: is_rolling?.unwrap_or(false),
+        shares_output: shares_output?.unwrap_or(false),
         timeout: timeout?,
     })
 }

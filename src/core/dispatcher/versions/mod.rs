@@ -3,6 +3,7 @@
 //!
 //! A node that rolls a failed version back *rejects* it in its node state. That version then loses the agreement, however many
 //! nodes have it, and nodes that still have it on probation roll it back too. So no node keeps running it alone.
+//! Its node state also says that a version is proven, because the nodes that never run a handler cannot tell.
 
 mod stock;
 
@@ -11,7 +12,7 @@ use std::collections::BTreeMap;
 use crate::cluster::known::Known;
 use crate::cluster::known::handlers::Component;
 use crate::config::{Handler, Source};
-use crate::dispatcher::candidates::rejecter;
+use crate::dispatcher::candidates::{is_proven_elsewhere, rejecter};
 use crate::dispatcher::scope::{follow_config, handler_of};
 use crate::lifecycle::{self, Context, Event, Lifecycle, Request, Run, Takeover, Task, Verdict};
 use crate::node::boundary::{Notice, Output};
@@ -218,6 +219,19 @@ impl Versions {
         }
     }
 
+    /// Ends the probations that a version has passed on another node. Otherwise a follower that first runs the handler
+    /// months later, in an outage of its receiver, would blame the version and bring an old one back.
+    pub(super) fn follow_proofs(&mut self, known: &Known, now: Now, out: &mut Outbox) {
+        for Handler { name, .. } in &known.settings.handlers {
+            let Some(version) = self.lifecycle(name).filter(|it| it.awaits_proof()).and_then(Lifecycle::version) else {
+                continue;
+            };
+            if is_proven_elsewhere(known, name, ShortDigest::new(version.bytes())) {
+                self.step(known, now, name, out, Lifecycle::record_remote_proof);
+            }
+        }
+    }
+
     /// Calls the life cycle of a handler, and acts on the results.
     fn step(
         &mut self,
@@ -229,11 +243,11 @@ impl Versions {
     ) {
         let Some(handler) = known.settings.handlers.iter().find(|handler| handler.name == *name) else { return };
         let Some(Book { lifecycle, .. }) = self.books.get_mut(name) else { return };
-        let announced = (lifecycle.version(), lifecycle.rejected());
+        let announced = (lifecycle.version(), lifecycle.rejected(), lifecycle.is_proven());
         let mut cx = Context { handler, now, last_task: &mut self.last_task, out: Vec::new() };
         call(lifecycle, &mut cx);
         // They decide whether this node may run the handler, here and for the other nodes.
-        if announced != (lifecycle.version(), lifecycle.rejected()) {
+        if announced != (lifecycle.version(), lifecycle.rejected(), lifecycle.is_proven()) {
             out.push(Effect::Announce);
         }
         for output in cx.out {
@@ -335,6 +349,13 @@ impl Versions {
         if let Some(held) = held.filter(|_| is_news) {
             out.notice(Notice::UpgradeHeld { handler: handler.clone(), held });
         }
+    }
+
+    /// The proven versions for this node's state. If each node runs a handler, each judges it for itself.
+    pub(super) fn proof_tags(&self, known: &Known) -> impl Iterator<Item = ShortDigest> {
+        let shared = known.settings.handlers.iter().filter(|it| !known.mode(it).runs_everywhere());
+        let proven = shared.filter(|it| self.lifecycle(&it.name).is_some_and(Lifecycle::is_proven));
+        proven.map(|it| ShortDigest::of_proof(&it.name))
     }
 
     /// The rejected versions for this node's state.

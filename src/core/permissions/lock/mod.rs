@@ -155,6 +155,9 @@ pub struct Locked {
     /// The component that ran before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<Pin>,
+    /// The last resort, if no run has proven the component that ran before. Only a failure goes back this far.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier: Option<Box<Earlier>>,
     /// The component that waits for approval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held: Option<Pin>,
@@ -171,6 +174,14 @@ pub struct Locked {
     /// Set while the component that runs is on probation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub probation: Option<LockedProbation>,
+}
+
+/// The fallback of a fallback.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Earlier {
+    /// `None` if it is the built-in component.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pin: Option<Pin>,
 }
 
 /// What a restart must not lose of a probation.
@@ -241,7 +252,22 @@ impl Locked {
 
     /// All components of the entry.
     pub fn components(&self) -> impl Iterator<Item = &Pin> {
-        [&self.pinned, &self.before, &self.held].into_iter().flatten()
+        [&self.pinned, &self.before, &self.held].into_iter().flatten().chain(self.earlier_pin())
+    }
+
+    /// The last resort, unless there is none or it is built in.
+    pub fn earlier_pin(&self) -> Option<&Pin> {
+        self.earlier.as_ref()?.pin.as_ref()
+    }
+
+    /// Whether a failure has brought back a component that no run had proven, so that only the last resort is left.
+    pub const fn is_restored(&self) -> bool {
+        self.before.is_none() && self.earlier.is_some()
+    }
+
+    /// Removes the component that takes over if the pinned one fails.
+    pub(crate) fn take_fallback(&mut self) -> Option<Pin> {
+        self.before.take().or_else(|| self.earlier.take()?.pin)
     }
 
     /// Whether a source file with this digest has a new component.
@@ -326,7 +352,13 @@ impl Locked {
 
     /// Pins the component that was pinned before. If there was none, the built-in one runs.
     pub fn go_back(&mut self, has_failed: bool) {
-        let left = std::mem::replace(&mut self.pinned, self.before.take());
+        if !has_failed {
+            // A version that the operator restores stays.
+            self.earlier = None;
+        }
+
+        let fallback = self.take_fallback();
+        let left = std::mem::replace(&mut self.pinned, fallback);
         self.probation = None;
         self.rolled_back = left.map(|pin| RolledBack { sha256: pin.sha256, has_failed }).or(self.rolled_back);
     }

@@ -6,12 +6,14 @@
 
 mod named;
 mod need;
+mod output;
 
 use std::collections::BTreeMap;
 
 pub use self::named::Named;
 pub(crate) use self::need::Condition;
 pub use self::need::{Need, Want};
+pub use self::output::SharedOutput;
 
 use crate::config::Handler;
 use crate::permissions::policy::{

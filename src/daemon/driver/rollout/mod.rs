@@ -145,7 +145,9 @@ impl Driver {
             sequence: records().map(|record| record.sequence).max().unwrap_or_default(),
             is_rolled_back: in_force.is_some_and(|record| record.phase == Phase::RolledBack),
             has_newer_order: records().any(|record| !record.phase.is_committed()),
-            passes_fallback_on: in_force.is_some() && lifecycle.is_some_and(Lifecycle::passes_fallback_on),
+            passes_fallback_on: in_force.is_some()
+                && lifecycle.is_some_and(|it| it.passes_fallback_on(self.clock.now().at)),
+            shared_output: config.shared_output(),
             is_failing: lifecycle.is_some_and(Lifecycle::is_failing),
             lacks_majority: !status.quorum || rollouts.any(|it| it.lacks_majority),
             section: config.handlers.iter().find(|own| own.name == handler).map(section),

@@ -248,7 +248,7 @@ fn dry_run_failure(Rehearsed { end, recorded, .. }: &Rehearsed) -> Option<String
     let is_made_up = |request: &RecordedRequest| !request.sent && request.answer.parse::<StatusCode>().is_ok();
     match end {
         RunEnd::Done { .. } | RunEnd::RetryAfter(..) | RunEnd::Stopped(StopReason::Fenced, _) => None,
-        _ if recorded.requests.iter().any(is_made_up) => None,
+        _ if recorded.lacks_output || recorded.requests.iter().any(is_made_up) => None,
         _ => Some(format!("{}: {}", end.word(), end.text())),
     }
 }

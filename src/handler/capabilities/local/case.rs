@@ -9,7 +9,7 @@ use picored_core::config::case::{Case, ExpectedAction, ExpectedFile, StubError};
 use picored_core::permissions::shape::Members;
 use serde_json::Value;
 
-use super::{Call, Error};
+use super::{Call, Error, Reply};
 use crate::apply::ErrorKind;
 use crate::handler::capabilities::Report;
 use crate::handler::runtime::text::{SHORT, clean};
@@ -59,7 +59,7 @@ pub(super) struct Transcript {
 
 impl Transcript {
     /// The case's reply to a granted call.
-    pub(super) fn reply(&mut self, case: &Case, call: &Call, members: &Members) -> Result<bool, Error> {
+    pub(super) fn reply(&mut self, case: &Case, call: &Call, members: &Members) -> Result<Reply, Error> {
         let error = |kind: ErrorKind, reason: String| Error { kind: kind.as_str().to_owned(), reason };
         let (admitted, entry) = match call {
             Call::Put { file, text: written } => {
@@ -67,15 +67,20 @@ impl Transcript {
                 let is_same = |it: &ExpectedFile| it.text.as_ref().is_none_or(|it| text("", it, written).is_none());
                 let entry = self.files.entry(case, named(), is_same);
                 let rules = entry.or_else(|| Some(named().next()?.1)).map(|it| &it.rules);
-                (rules.map(|it| it.admit(written, Some(members))), entry.map(|it| (&it.error, it.is_changed)))
+                (
+                    rules.map(|it| it.admit(written, Some(members))),
+                    entry.map(|it| (&it.error, Some(Reply::changed_if(it.is_changed)))),
+                )
             }
-            Call::Run { action, arguments: given } => {
+            Call::Run { action, arguments: given, reads_output } => {
                 let named = || case.actions.iter().enumerate().filter(|(_, it)| it.name.as_str() == action);
                 let is_same =
                     |it: &ExpectedAction| it.arguments.as_ref().is_none_or(|it| arguments("", it, given).is_none());
                 let entry = self.actions.entry(case, named(), is_same);
                 let rules = entry.or_else(|| Some(named().next()?.1)).and_then(|it| it.rules.as_ref());
-                (rules.map(|it| it.admit(given, Some(members))), entry.map(|it| (&it.error, true)))
+                let output = entry.and_then(|it| it.output.clone());
+                let reply = if *reads_output { output.map(Reply::Output) } else { Some(Reply::Changed) };
+                (rules.map(|it| it.admit(given, Some(members))), entry.map(|it| (&it.error, reply)))
             }
         };
         if entry.is_none() && case.recorded_failure.is_none() {
@@ -87,16 +92,20 @@ impl Transcript {
                 self.got_error = true;
                 Err(Error { kind: (*kind).to_owned(), reason: reason.clone() })
             }
-            Some((None, is_changed)) => Ok(is_changed),
-            None => {
+            Some((None, Some(reply))) => Ok(reply),
+            _ if call.reads_output() => {
+                let reason = "the case has no output for this call: add output = \"TEXT\" to its [[case.action]]";
+                Err(error(ErrorKind::Failed, reason.to_owned()))
+            }
+            _ => {
                 let (named, name) = call.subject();
                 self.unrecorded.push(format!("{} {name} is not recorded like this, and succeeds", named.as_str()));
-                Ok(true)
+                Ok(Reply::Changed)
             }
         }
     }
 
-    pub(super) fn record(&mut self, call: Call, result: &Result<bool, Error>) {
+    pub(super) fn record(&mut self, call: Call, result: &Result<Reply, Error>) {
         let error = result.as_ref().err().cloned();
         let answer = || error.as_ref().map_or("ok".to_owned(), |it| format!("{}: {}", it.kind, it.reason));
         match call {
@@ -105,7 +114,7 @@ impl Transcript {
                 tracing::info!(target: "picored::guest", text = shown, "file {} -> {}", clean(&file, SHORT), answer());
                 self.files.made.push(Made { name: file, content: text, error });
             }
-            Call::Run { action, arguments } => {
+            Call::Run { action, arguments, .. } => {
                 let shown = clean(&format!("{action} {arguments:?}"), MAX_LOGGED_BYTES);
                 tracing::info!(target: "picored::guest", "action {shown} -> {}", answer());
                 self.actions.made.push(Made { name: action, content: arguments, error });

@@ -6,7 +6,7 @@ use picored_core::types::dry_run::RecordedCall;
 use picored_core::types::name::FileName;
 use similar::TextDiff;
 
-use super::{Call, Error, in_task};
+use super::{Call, Error, Reply, in_task};
 use crate::apply::{self, Client};
 use crate::handler::egress::Egress;
 use crate::handler::egress::secrets::{MAX_SECRET_BYTES, Secrets};
@@ -55,7 +55,7 @@ impl Transcript {
         Ok(!self.diff.is_empty())
     }
 
-    pub(super) fn record(&mut self, call: &Call, result: &Result<bool, Error>, secrets: &Secrets) {
+    pub(super) fn record(&mut self, call: &Call, result: &Result<Reply, Error>, secrets: &Secrets) {
         // Redacts before it truncates, because half of a secret would not be recognized.
         let shown = |word: &str| {
             let word = secrets.scrub(&word[..word.floor_char_boundary(MAX_WORD_BYTES + MAX_SECRET_BYTES)]);

@@ -6,6 +6,7 @@
 //!
 //! A line that the file already has need not name a member. The run's clock stops while the privileged part works.
 
+mod call;
 mod case;
 mod dry_run;
 
@@ -15,7 +16,7 @@ use std::sync::Arc;
 
 use picored_core::config::{self, Action, Handler, ManagedFile};
 use picored_core::permissions::shape::Members;
-use picored_core::permissions::wants::Named;
+use picored_core::permissions::wants::{Named, SharedOutput, WantStatus};
 use picored_core::protocol::node_state::ShortDigest;
 use picored_core::publisher::governor::FALLBACK;
 use picored_core::types::name::{ActionName, FileName, HandlerName};
@@ -23,6 +24,7 @@ use picored_core::types::snapshot::{EndpointSet, Snapshot};
 use tokio::task::JoinSet;
 use wasmtime::component::{HasSelf, Linker};
 
+pub(crate) use self::call::{Call, Reply};
 use super::{Capability, Report, Run};
 use crate::apply::{self, Client, ErrorKind};
 use crate::handler::egress::Egress;
@@ -32,7 +34,7 @@ use crate::handler::runtime::bindings::picored::handler::local::{self, Error};
 use crate::handler::runtime::store::State;
 use crate::handler::runtime::text::{SHORT, abridge, clean};
 
-/// Calls of `put` and `run` in one run, refused ones included.
+/// Calls of `put`, `run` and `output` in one run, refused ones included.
 const MAX_CALLS: usize = 100;
 /// Writes of one file in one run, because each may reload a service. One that the file's check rejects does not count.
 const MAX_WRITES_PER_FILE: usize = 4;
@@ -57,31 +59,6 @@ impl Managed {
     }
 }
 
-/// A call as the guest made it.
-pub(crate) enum Call {
-    Put { file: String, text: String },
-    Run { action: String, arguments: Vec<String> },
-}
-
-impl Call {
-    fn subject(&self) -> (Named, &str) {
-        match self {
-            Self::Put { file, .. } => (Named::File, file),
-            Self::Run { action, .. } => (Named::Action, action),
-        }
-    }
-
-    /// The bytes of memory that the call holds.
-    fn size(&self) -> usize {
-        match self {
-            Self::Put { file, text } => file.len() + text.len(),
-            Self::Run { action, arguments } => {
-                action.len() + arguments.iter().map(|word| size_of_val(word) + word.len()).sum::<usize>()
-            }
-        }
-    }
-}
-
 /// A call whose name is granted.
 enum Granted<'c> {
     Put(FileName, &'c str),
@@ -102,6 +79,8 @@ pub(crate) struct Local {
     output: Vec<(String, String)>,
     /// The rolling actions that were made, each with the failure of its last try.
     rolling_calls: BTreeMap<ShortDigest, Option<String>>,
+    /// Whether it has asked for output in a mode that runs no action.
+    lacks_output: bool,
     dry_run: dry_run::Transcript,
     case: case::Transcript,
     traced: Vec<TracedCall>,
@@ -112,6 +91,14 @@ pub(crate) struct Local {
 impl Capability for Local {
     fn link(linker: &mut Linker<State>) -> wasmtime::Result<()> {
         local::add_to_linker::<_, HasSelf<Self>>(linker, |state| &mut state.capabilities.local)
+    }
+
+    /// The handler's section can only grant the action. [`SharedOutput`] knows the rest.
+    fn permission(kind: &str, value: &str, section: &Handler) -> Option<WantStatus> {
+        if kind != SharedOutput::WANT {
+            return None;
+        }
+        Named::Action.permission(Named::Action.as_str(), value, section)
     }
 
     fn start(run: &Run<'_>) -> Self {
@@ -125,6 +112,7 @@ impl Capability for Local {
             written: BTreeMap::new(),
             output: Vec::new(),
             rolling_calls: BTreeMap::new(),
+            lacks_output: false,
             dry_run: dry_run::Transcript::default(),
             case: case::Transcript::default(),
             traced: Vec::new(),
@@ -135,6 +123,7 @@ impl Capability for Local {
     async fn finish(self, _: bool, report: &mut Report) {
         report.unwritten_file = self.written.into_iter().find(|(_, is_written)| !is_written).map(|(file, _)| file);
         report.output = self.output;
+        report.lacks_output = self.lacks_output;
         report.actions = self.rolling_calls.keys().copied().collect();
         report.failed_action = self.rolling_calls.into_values().flatten().next();
         report.calls = self.dry_run.into_calls();
@@ -156,16 +145,21 @@ impl local::Host for Local {
     }
 
     async fn put(&mut self, file: String, text: String) -> wasmtime::Result<Result<bool, Error>> {
-        Ok(self.call(Call::Put { file, text }).await)
+        Ok(self.call(Call::Put { file, text }).await.map(|reply| reply == Reply::Changed))
     }
 
     async fn run(&mut self, action: String, arguments: Vec<String>) -> wasmtime::Result<Result<(), Error>> {
-        Ok(self.call(Call::Run { action, arguments }).await.map(drop))
+        Ok(self.call(Call::Run { action, arguments, reads_output: false }).await.map(drop))
+    }
+
+    async fn output(&mut self, action: String, arguments: Vec<String>) -> wasmtime::Result<Result<String, Error>> {
+        let reply = self.call(Call::Run { action, arguments, reads_output: true }).await;
+        Ok(reply.map(|reply| reply.output().to_owned()))
     }
 }
 
 impl Local {
-    /// Whether the run has called `put` or `run`.
+    /// Whether the run has called `put`, `run` or `output`.
     pub(crate) const fn is_used(&self) -> bool {
         self.calls > 0
     }
@@ -174,8 +168,7 @@ impl Local {
         self.authority.as_ref().map(|(section, _)| named.granted(section)).unwrap_or_default()
     }
 
-    /// Returns whether the call changed anything.
-    async fn call(&mut self, call: Call) -> Result<bool, Error> {
+    async fn call(&mut self, call: Call) -> Result<Reply, Error> {
         self.egress.mode().record_attempt();
         if self.calls == MAX_CALLS {
             return Err(limit(format!("more than {MAX_CALLS} calls of `put` and `run` in one run")));
@@ -201,15 +194,15 @@ impl Local {
         result
     }
 
-    fn trace(&mut self, call: Call, result: &Result<bool, Error>) {
-        self.traced_bytes += call.size();
+    fn trace(&mut self, call: Call, result: &Result<Reply, Error>) {
+        self.traced_bytes += call.size() + result.as_ref().map_or(0, |reply| reply.output().len());
         if self.traced_bytes <= MAX_TRACED_BYTES {
             let result = result.clone().map_err(|Error { kind, reason }| (kind, reason));
             self.traced.push(TracedCall { call, result });
         }
     }
 
-    async fn check_and_make(&mut self, call: &Call) -> Result<bool, Error> {
+    async fn check_and_make(&mut self, call: &Call) -> Result<Reply, Error> {
         let Some((section, snapshot)) = self.authority.clone() else {
             return Err(error(ErrorKind::Denied, "`describe` is granted nothing"));
         };
@@ -224,6 +217,12 @@ impl Local {
         }
         let managed = self.admit(&granted, &snapshot).await?;
         self.count_write(&granted)?;
+        if let Granted::Run(action, _) = &granted
+            && call.reads_output()
+        {
+            self.admit_output(action, &managed.actions[action])?;
+        }
+
         match (egress.mode(), granted) {
             (Mode::Live { rolling, .. }, Granted::Run(action, arguments)) if managed.actions[&action].is_rolling => {
                 let digest = ShortDigest::of_call(action.as_str(), arguments);
@@ -232,7 +231,7 @@ impl Local {
                     self.rolling_calls.insert(digest, made.as_ref().err().map(|error| error.reason.clone()));
                     made
                 } else if rolling.done_calls.contains(&digest) {
-                    Ok(false)
+                    Ok(Reply::Unchanged)
                 } else {
                     let reason = format!("action `{action}` waits for this server's turn");
                     egress.record_busy(&reason);
@@ -251,10 +250,27 @@ impl Local {
             }
             (Mode::DryRun, Granted::Put(file, text)) => {
                 let compared = egress.excluding_time(self.dry_run.compare(&managed.client, file, text, &egress)).await;
-                compared.map_err(|error| self.failure(call, &error))
+                compared.map(Reply::changed_if).map_err(|error| self.failure(call, &error))
             }
-            _ => Ok(true),
+            _ => Ok(Reply::Changed),
         }
+    }
+
+    fn admit_output(&mut self, name: &ActionName, action: &Action) -> Result<(), Error> {
+        if !action.shares_output {
+            let header = Named::Action.header(name.as_str()).unwrap_or_default();
+            let reason =
+                format!("the output of `{name}` is not shared; to allow it write share_output = true in {header}");
+            self.egress.record_denial(&reason);
+            return Err(error(ErrorKind::Denied, &reason));
+        }
+
+        // An empty text could pass for a lag of 0, and the dry run would show a decision that no real run makes.
+        if !matches!(self.egress.mode(), Mode::Live { .. }) {
+            self.lacks_output = true;
+            return Err(error(ErrorKind::Failed, "a dry run starts no command, so there is no output to read"));
+        }
+        Ok(())
     }
 
     /// Checks the call against the shapes of its section.
@@ -302,20 +318,27 @@ impl Local {
     }
 
     /// Hands an admitted call to the privileged part, and logs its result.
-    async fn make(&mut self, client: &Client, granted: Granted<'_>, call: &Call) -> Result<bool, Error> {
+    async fn make(&mut self, client: &Client, granted: Granted<'_>, call: &Call) -> Result<Reply, Error> {
         self.egress.fence().check_runner().map_err(|reason| error(ErrorKind::Denied, &format!("fenced: {reason}")))?;
         let client = client.clone();
+        let secrets = self.egress.secrets().clone();
         let is_recovery = matches!(self.egress.mode(), Mode::Live { is_recovery: true, .. });
         let work = async move {
             match granted {
                 Granted::Put(file, text) => {
                     let text = text.to_owned();
-                    in_task(async move { Ok((client.put_in_run(&file, &text, is_recovery).await?, String::new())) })
-                        .await
+                    let is_changed = in_task(async move { client.put_in_run(&file, &text, is_recovery).await }).await?;
+                    Ok((Reply::changed_if(is_changed), String::new()))
+                }
+                // This output may be private, and more people read the event log, so it is not logged.
+                Granted::Run(action, arguments) if call.reads_output() => {
+                    let arguments = arguments.to_vec();
+                    let printed = in_task(async move { client.output(&action, &arguments).await }).await?;
+                    Ok((Reply::Output(call.redact(&secrets, &printed)), String::new()))
                 }
                 Granted::Run(action, arguments) => {
                     let arguments = arguments.to_vec();
-                    in_task(async move { Ok((true, client.run(&action, &arguments).await?)) }).await
+                    in_task(async move { Ok((Reply::Changed, client.run(&action, &arguments).await?)) }).await
                 }
             }
         };
@@ -324,24 +347,19 @@ impl Local {
         let (handler, (named, name)) = (self.handler.as_str(), call.subject());
         let (kind, output) = (named.as_str(), clean(&self.egress.secrets().scrub(printed), usize::MAX));
         match &made {
-            Ok((false, _)) => {}
-            Ok((true, _)) => tracing::info!(target: "picored::handler", handler, kind, name, output, "applied"),
+            Ok((Reply::Unchanged, _)) => {}
+            Ok(_) => tracing::info!(target: "picored::handler", handler, kind, name, output, "applied"),
             Err(_) => tracing::warn!(target: "picored::handler", handler, kind, name, output, "not applied"),
         }
         if !output.is_empty() {
             self.output.push((format!("{kind} `{name}`"), abridge(&output, MAX_REASON_BYTES)));
         }
-        made.map(|(is_changed, _)| is_changed).map_err(|error| self.failure(call, &error))
+        made.map(|(reply, _)| reply).map_err(|error| self.failure(call, &error))
     }
 
     /// An error of the privileged part, for the guest. It may quote a command or a file, and so any secret.
     fn failure(&self, call: &Call, apply::Error { kind, reason }: &apply::Error) -> Error {
-        let input = match call {
-            Call::Put { text, .. } => vec![text.clone()],
-            Call::Run { arguments, .. } => vec![arguments.join(" "), arguments.concat()],
-        };
-        let input: Vec<&[u8]> = input.iter().map(String::as_bytes).collect();
-        error(*kind, &self.egress.secrets().absent_from(&input).scrub(reason))
+        error(*kind, &call.redact(self.egress.secrets(), reason))
     }
 }
 
@@ -358,7 +376,7 @@ fn added_lines(text: &str, present: &str) -> String {
 }
 
 fn limit(reason: String) -> Error {
-    Error { kind: "limit".to_owned(), reason }
+    Error { kind: ErrorKind::Limit.as_str().to_owned(), reason }
 }
 
 /// The call if the section lists its name, or else the reason with the line that would allow it.

@@ -20,7 +20,7 @@ use crate::types::tag::{self, MAX_TEXT_LEN, Tags};
 
 pub(super) const SERVER_KEYS: [&str; 6] = ["port", "tags", "app", "health", "since", "reason"];
 pub(super) const FILE_KEYS: [&str; 7] = ["name", "text", "lines", "allow_empty", "changed", "error", "reason"];
-pub(super) const ACTION_KEYS: [&str; 5] = ["name", "arguments", "shapes", "error", "reason"];
+pub(super) const ACTION_KEYS: [&str; 6] = ["name", "arguments", "shapes", "output", "error", "reason"];
 pub(super) const VALUE_KEYS: [&str; 2] = ["text", "revision"];
 
 /// The errors of the contract's interface `local`.
@@ -119,8 +119,10 @@ pub(super) fn action(table: &Table<'_>, findings: &mut Findings) -> Result<Expec
     let name = value::name(table, "name", "\"deploy\"", findings);
     let (arguments, shapes) = (table.phrases("arguments", findings), argument_shapes(table, "shapes", findings));
     let error = stub_error(table, &ERRORS, findings);
+    let output = table.text("output", findings);
     let rules = shapes?.map(|arguments| Action {
         is_rolling: false,
+        shares_output: false,
         command: Command { program: PathBuf::new(), arguments: Vec::new() },
         arguments,
         addresses: Vec::new(),
@@ -131,7 +133,8 @@ pub(super) fn action(table: &Table<'_>, findings: &mut Findings) -> Result<Expec
         timeout: Duration::ZERO,
     });
     let arguments = arguments?.map(|texts| texts.into_iter().map(|text| text.into_inner().to_owned()).collect());
-    Ok(ExpectedAction { name: name?, arguments, rules, error: error? })
+    let output = output?.map(|text| text.into_inner().trim_end().to_owned());
+    Ok(ExpectedAction { name: name?, arguments, rules, output, error: error? })
 }
 
 /// The `error`, which is one of `kinds`, and its `reason`.
