@@ -142,6 +142,7 @@ impl Console {
             Message::Action { name, arguments } => {
                 protocol::local_answer(local.run(name, arguments.0).await?.map(|()| true))
             }
+            Message::Output { name, arguments } => protocol::output_answer(local.output(name, arguments.0).await?),
             Message::Result(details) => {
                 self.details = details;
                 return Ok(());

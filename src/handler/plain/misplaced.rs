@@ -57,7 +57,9 @@ fn fingerprint(message: &Message) -> Option<u64> {
     match message {
         Message::Http(Request(request)) => (&request.method, &request.url, &request.body).hash(&mut hasher),
         Message::File { name, text } => (name, text).hash(&mut hasher),
-        Message::Action { name, arguments } => (name, &arguments.0).hash(&mut hasher),
+        Message::Action { name, arguments } | Message::Output { name, arguments } => {
+            (name, &arguments.0).hash(&mut hasher)
+        }
         Message::Result(_) => return None,
     }
     Some(hasher.finish())

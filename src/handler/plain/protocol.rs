@@ -34,6 +34,11 @@ pub(super) enum Message {
         #[serde(default)]
         arguments: List<String>,
     },
+    Output {
+        name: String,
+        #[serde(default)]
+        arguments: List<String>,
+    },
     Result(Details),
 }
 
@@ -119,6 +124,13 @@ pub(super) fn http_answer(outcome: Result<http::Response, http::Error>) -> Value
 pub(super) fn local_answer(outcome: Result<bool, local::Error>) -> Value {
     match outcome {
         Ok(changed) => json!({ "ok": true, "changed": changed }),
+        Err(local::Error { kind, reason }) => error(&kind, &reason),
+    }
+}
+
+pub(super) fn output_answer(outcome: Result<String, local::Error>) -> Value {
+    match outcome {
+        Ok(text) => json!({ "ok": true, "changed": true, "text": text }),
         Err(local::Error { kind, reason }) => error(&kind, &reason),
     }
 }

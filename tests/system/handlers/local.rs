@@ -18,15 +18,15 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// The fixture `local`, or another component, as the only handler of a config.
-struct Scene {
+pub(super) struct Scene {
     folder: TempDir,
     host: Host,
-    loaded: Arc<Loaded>,
+    pub(super) loaded: Arc<Loaded>,
 }
 
 impl Scene {
     /// `lines` continue the handler's section. `FOLDER` in them stands for a temporary folder with the file `token`.
-    async fn new(lines: &str) -> Self {
+    pub(super) async fn new(lines: &str) -> Self {
         Self::of(fixture("local"), lines).await
     }
 
@@ -50,7 +50,7 @@ impl Scene {
         Self { folder, host, loaded }
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(super) fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
 }
@@ -147,7 +147,7 @@ async fn the_output_of_a_command_is_reported_once_printable_and_redacted() {
     }
 }
 
-const WITH_SECRET: &str = r#"actions = ["a"]
+pub(super) const WITH_SECRET: &str = r#"actions = ["a"]
     http = [{ allow = "https://api.example.org", auth = { scheme = "bearer", secret = "t" } }]
     [secrets]
     t = { file = "FOLDER/token" }

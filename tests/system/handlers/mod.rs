@@ -12,6 +12,7 @@ mod frozen;
 mod instances;
 mod local;
 pub(crate) mod oauth;
+mod output;
 mod parallel;
 mod preflight;
 mod priority;

@@ -203,7 +203,7 @@ async fn case_sees_calls_whose_answers_are_not_read() {
 async fn malformed_call_names_its_line_and_its_mistake() {
     for (call, words) in [
         ("{", "EOF while parsing"),
-        (r#"{"level": "info"}"#, "`level`, expected one of `http`, `file`, `action`, `result`"),
+        (r#"{"level": "info"}"#, "`level`, expected one of `http`, `file`, `action`, `output`, `result`"),
         (r#"{"http": {"url": "x", "bdy": ""}}"#, "unknown field `bdy`"),
         (r#"{"http": {"url": "x", "body": "", "body_base64": ""}}"#, "both"),
         (r#"{"http": {"url": "x", "body": {}}}"#, "encode other values first"),
