@@ -278,7 +278,7 @@ impl Report {
                 remedy: standing.map(|standing| standing.remedy().to_owned()).unwrap_or_default(),
             }
         };
-        let is_used = |want: &crate::handler::Want| !compare || want.need(handler) != wants::Need::Unused;
+        let is_used = |want: &crate::handler::Want| compare.is_none() || want.need(handler) != wants::Need::Unused;
         Self {
             source: component.shown().to_owned(),
             signer: component.provenance().signer.clone(),
