@@ -6,7 +6,7 @@ use picored_sim::{Simulation, System, version};
 use rand::RngExt;
 
 use crate::known::storms;
-use crate::setting::{secs, settled, without_holds};
+use crate::setting::{secs, settle, without_holds};
 
 const DAY: u64 = 24 * 3600;
 
@@ -18,7 +18,12 @@ struct Site {
 impl Site {
     fn new(seed: u64, handler: &str) -> Self {
         let template = without_holds().with_hook(&[EventKind::AppDown, EventKind::AppUp]);
-        let simulation = settled(seed, System::Picored, template, 3 + (seed % 2) as usize);
+        let count = 3 + (seed % 2) as usize;
+        let mut simulation = Simulation::new(seed, System::Picored, template, count);
+        // A daemon's clock begins a day before its start, so that a probation can have begun by then.
+        simulation.run(secs(DAY));
+
+        let simulation = settle(simulation, count);
         Self { simulation, handler: handler.parse().unwrap() }
     }
 
