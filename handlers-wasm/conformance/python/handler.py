@@ -15,7 +15,11 @@ attributes: list[tuple[str, str]] = []
 
 
 def describe() -> Description:
-    wants = [("http", "POST {url}", "Sends the probes")]
+    wants = [
+        ("http", "POST {url}", "Sends the probes"),
+        ("action", "*", "Runs the probes"),
+        ("output", "*", "Reads their output"),
+    ]
     return picored.description("conformance", "1.2.3", "Calls every function ✓", wants, [("usual:ttl", "1-60")])
 
 
@@ -49,6 +53,9 @@ async def handle(event: Event) -> Outcome:
             report("file", name, attempt(picored.put, name, text))
         for name in local.actions():
             report("action", name, attempt(picored.run, name, ["first", text]) or "ok")
+    elif probe == "output":
+        for name in local.actions():
+            report("output", name, attempt(lambda action: f"ok {picored.output(action, ['first', text])}", name))
     elif probe == "dns":
         attributes.extend(picored.dns_record("www.example.org.", ["198.51.100.9"], ttl=60, lag=30, missing=["192.0.2.2"]))
         attributes.extend(picored.dns_warning(text))
@@ -81,7 +88,7 @@ async def handle(event: Event) -> Outcome:
         raise picored.RetryAfter(90_000, text)
     else:
         raise {"retry": picored.Retry, "permanent": picored.Permanent}[probe](text)
-    return picored.outcome(probe == "local", text, attributes)
+    return picored.outcome(probe in ("local", "output"), text, attributes)
 
 
 def probe_cluster() -> None:

@@ -10,7 +10,11 @@ export const description = {
   name: "conformance",
   version: "1.2.3",
   summary: "Calls every function ✓",
-  wants: [{ kind: "http", value: "POST {url}", reason: "Sends the probes" }],
+  wants: [
+    { kind: "http", value: "POST {url}", reason: "Sends the probes" },
+    { kind: "action", value: "*", reason: "Runs the probes" },
+    { kind: "output", value: "*", reason: "Reads their output" },
+  ],
   attributes: { "usual:ttl": "1-60" },
 };
 
@@ -103,6 +107,10 @@ const PROBES = {
     for (const name of local.actions()) reportLocal("action", name, () => picored.run(name, ["first", text]));
   },
 
+  output(text) {
+    for (const name of local.actions()) reportLocal("output", name, () => `ok ${picored.output(name, ["first", text])}`);
+  },
+
   dns(text) {
     const record = picored.dnsRecord("www.example.org.", ["198.51.100.9"], { ttl: 60, lag: 30, missing: ["192.0.2.2"] });
     for (const [key, value] of [...record, ...picored.dnsWarning(text)]) report(key, value);
@@ -145,5 +153,5 @@ const PROBES = {
 export default async function (event) {
   const text = required("text");
   await PROBES[required("probe")](text, event);
-  return picored.outcome(config.probe === "local", text, reports);
+  return picored.outcome(config.probe === "local" || config.probe === "output", text, reports);
 }

@@ -17,7 +17,11 @@ export const description: Description = {
   name: "conformance",
   version: "1.2.3",
   summary: "Calls every function ✓",
-  wants: [{ kind: "http", value: "POST {url}", reason: "Sends the probes" }],
+  wants: [
+    { kind: "http", value: "POST {url}", reason: "Sends the probes" },
+    { kind: "action", value: "*", reason: "Runs the probes" },
+    { kind: "output", value: "*", reason: "Reads their output" },
+  ],
   attributes: [["usual:ttl", "1-60"]],
 };
 
@@ -47,8 +51,8 @@ function reportHttp({ id, outcome: { tag, val } }: http.Completion) {
   else report("http", id, val.status, val.body.length, val.headers.find(([name]) => name === "x-reply")?.[1]);
 }
 
-function reportLocal(key: string, name: string, call: () => boolean | void) {
-  const { tag, val } = attempt<boolean | void, local.HostError>(call);
+function reportLocal(key: string, name: string, call: () => boolean | string | void) {
+  const { tag, val } = attempt<boolean | string | void, local.HostError>(call);
   report(key, name, tag === "ok" ? (val ?? "ok") : `${val.kind} ${val.reason}`);
 }
 
@@ -108,6 +112,10 @@ const PROBES: Record<string, (text: string, event: Event) => unknown> = {
     for (const name of local.actions()) reportLocal("action", name, () => local.run(name, ["first", text]));
   },
 
+  output(text) {
+    for (const name of local.actions()) reportLocal("output", name, () => `ok ${local.output(name, ["first", text])}`);
+  },
+
   dns(text) {
     const record = dnsRecord("www.example.org.", ["198.51.100.9"], { ttl: 60, lag: 30, missing: ["192.0.2.2"] });
     for (const [key, value] of [...record, ...dnsWarning(text)]) report(key, value);
@@ -152,5 +160,5 @@ const PROBES: Record<string, (text: string, event: Event) => unknown> = {
 export const handle: Handler = async (event) => {
   const [probe, text] = [required("probe"), required("text")];
   await PROBES[probe](text, event);
-  return outcome(probe === "local", text, reports);
+  return outcome(probe === "local" || probe === "output", text, reports);
 };
