@@ -67,7 +67,7 @@ async fn handlers_of_every_version_and_language_go_on_working() {
     let expected = "0.1.0/c 0.1.0/javascript 0.1.0/rust 0.1.0/wasi-http 0.1.1/c 0.1.1/javascript 0.1.1/rust \
                     0.1.2/c 0.1.2/dns-gandi 0.1.2/dns-powerdns 0.1.2/dns-powerdns-js 0.1.2/dns-rfc2136 \
                     0.1.2/floating-hetzner 0.1.2/javascript 0.1.2/notify 0.1.2/on-change \
-                    0.1.2/setjmp 0.1.2/throw 0.1.2/zig 0.1.3/c 0.1.3/rust 0.1.3/zig 0.1.4/c 0.1.4/zig";
+                    0.1.2/setjmp 0.1.2/throw 0.1.2/zig 0.1.3/c 0.1.3/rust 0.1.3/zig 0.1.4/c 0.1.4/rust 0.1.4/zig";
     assert_eq!(tried.join(" "), expected);
     publishers.sort();
     let expected = "0.1.0/c 0.1.0/javascript 0.1.0/rust 0.1.2/dns-gandi 0.1.2/dns-powerdns \
