@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::http::{Answer, Api, Request, against, items, seconds, text};
 use super::records::{Fields, delete, id};
 use super::sets::powerdns_api;
-use super::writer::Writers;
+use super::writer::{NAME, Writers};
 use super::zone::{Record, Refused, Zone, full, relative};
 use super::{TTL, anchor, two_writers};
 
@@ -45,7 +45,8 @@ async fn godaddy() {
 async fn powerdns_in_c_and_javascript() {
     for name in ["dns-powerdns-c", "dns-powerdns-js"] {
         against(&format!("examples/{name}/dist/{name}.wasm"), &[], powerdns_api, async |host, loaded, provider| {
-            two_writers::check(&mut Writers::load(host, loaded, provider).await).await;
+            let mut writers = Writers::load_with_record(host, loaded, provider, &full(NAME)).await;
+            two_writers::check(&mut writers).await;
         })
         .await;
     }

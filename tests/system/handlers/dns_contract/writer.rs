@@ -49,8 +49,13 @@ pub(super) struct Writers {
 impl Writers {
     /// Loads the same handler as `loaded`, for one name.
     pub(super) async fn load(host: &Host, loaded: &Loaded, provider: &Provider) -> Self {
+        Self::load_with_record(host, loaded, provider, NAME).await
+    }
+
+    /// Like [`Self::load`], for a handler whose setting `record` must spell the name in another way.
+    pub(super) async fn load_with_record(host: &Host, loaded: &Loaded, provider: &Provider, record: &str) -> Self {
         let mut section = loaded.handler().clone();
-        section.config.insert("record".into(), NAME.into());
+        section.config.insert("record".into(), record.into());
 
         let loaded = host.load(&section).await.unwrap();
         Self { loaded, provider: provider.clone(), roots: BTreeMap::new(), nodes: Vec::new() }
