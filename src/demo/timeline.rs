@@ -156,7 +156,7 @@ fn evidence(step: &Step) -> Vec<(&'static str, String)> {
     }
     if let Some(Runaway { failover_seconds, loop_seconds, .. }) = &step.runaway {
         let (server, failover) = (step.node.unwrap_or_default(), failover_seconds.as_secs_f64());
-        rows.push(("failover", format!("{server} failed while the script looped, and left DNS in {failover:.1} s")));
+        rows.push(("failover", format!("{server} failed during the loop, and left DNS in {failover:.1} s")));
         rows.push((
             "loop",
             format!("stopped by its CPU limit after {:.1} s, and rolled back", loop_seconds.as_secs_f64()),

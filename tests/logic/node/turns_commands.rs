@@ -269,10 +269,10 @@ fn a_drain_just_after_a_start_blames_an_older_write() {
     net.run_until("all are published", 40_000, |net| net.record() == names(0..3));
 
     let caller = net.run_in_turn(0, Command::Restart);
-    net.run_until("it drains", 40_000, |net| net.turns.callers[caller].shown.contains("are gone: "));
+    net.run_until("it drains", 40_000, |net| net.turns.callers[caller].shown.contains("to expire: "));
     net.run(2000);
     let shown = &net.turns.callers[caller].shown;
-    assert!(shown.contains("are gone: an older write may still reach the DNS provider, and "), "{shown}");
+    assert!(shown.contains("to expire: an older write may still reach the DNS provider, and "), "{shown}");
 }
 
 #[test]

@@ -277,7 +277,7 @@ fn a_terminal_is_asked_again_after_a_wrong_answer() {
     );
     assert_eq!(ended.code, Some(0), "{}", ended.shown);
     for remark in
-        ["names have", "write an IPv6 address in brackets", "nor a URL", "connection refused", "`many` is not"]
+        ["names have", "write an IPv6 address in brackets", "nor a URL", "connection refused", "type a number"]
     {
         assert_eq!(ended.shown.matches(remark).count(), 1, "{remark} in {}", ended.shown);
     }
