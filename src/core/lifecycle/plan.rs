@@ -2,6 +2,7 @@
 //! version is its fallback. Nothing changes here.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::boundary::{Candidate, Pinning, Request, Takeover};
 use super::judge::{PROVEN_AFTER, Probation, Runs};
@@ -203,12 +204,15 @@ impl Lifecycle {
     /// A day without a failure is enough to become the fallback. Otherwise a handler for rare events would go back by
     /// several versions, to one that the operator replaced months ago.
     pub fn passes_fallback_on(&self, now: Instant) -> bool {
-        let (Some(running), Some(probation)) = (self.running(), self.probation()) else { return false };
-        let has_lasted = running.is_restored || now.since(probation.since) >= PROVEN_AFTER;
-        // An order names only one fallback, so that must have been seen to work.
-        let is_fit = if self.is_signed { running.runs.works() } else { !running.runs.has_failed() };
+        self.probation().is_some_and(|probation| self.passes_fallback_on_after(now.since(probation.since)))
+    }
 
-        probation.has_way_back && !(has_lasted && is_fit)
+    /// The same, if the running version was installed `age` ago.
+    pub fn passes_fallback_on_after(&self, age: Duration) -> bool {
+        let Some(running) = self.running() else { return false };
+        let has_lasted = running.is_restored || age >= PROVEN_AFTER;
+
+        self.has_way_back() && (!has_lasted || running.runs.has_failed())
     }
 
     /// Whether the fallback of a version that takes over now was seen to work; `None` if no handler ran before.

@@ -37,6 +37,7 @@ use picored_core::types::status::{MissingAsk, ProblemStatus};
 use picored_core::types::tag::Tags;
 use picored_core::types::time::Wall;
 
+pub(crate) use self::output::unshared_output;
 use crate::checks::Prober;
 use crate::handler::Loaded;
 use crate::storage::state_dir::Components;
@@ -181,7 +182,7 @@ pub(crate) async fn of_handler(
             missing.ask
         ));
     }
-    doubts.extend(output::unshared(loaded, config));
+    doubts.extend(unshared_output(loaded, config).await);
     for (key, _) in handler.config.iter().filter(|(_, value)| has_login(value)) {
         doubts.push(format!(
             "handler {name} has a login in the URL at `{key}`, and requests to such a URL are refused: leave out the text \

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use picored_core::config::case::Case;
 use picored_core::protocol::node_state::ShortDigest;
+use picored_core::types::name::ActionName;
 use tokio::sync::Notify;
 
 use super::replay::Replay;
@@ -50,6 +51,8 @@ pub(crate) struct FirstCall {
     pub(crate) attempted: Notify,
     /// Why it was denied. This is set before the run next yields.
     pub(crate) denial: OnceLock<String>,
+    /// The granted action whose output it asked for.
+    pub(crate) output_of: OnceLock<ActionName>,
 }
 
 impl Mode {

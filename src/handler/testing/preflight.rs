@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use picored_core::config::Handler;
 use picored_core::types::event::{Event, EventKind, RunEnd, StopReason};
-use picored_core::types::name::FileName;
+use picored_core::types::name::{ActionName, FileName};
 use picored_core::types::snapshot::Snapshot;
 
 use crate::handler::Loaded;
@@ -140,6 +140,13 @@ impl Loaded {
         let first_call = Arc::default();
         self.run_until_first_call(event, snapshot, &first_call, timeout).await;
         first_call.denial.get().cloned()
+    }
+
+    /// The action whose output the handler's first call on this event reads, if it does.
+    pub(crate) async fn first_output(self: &Arc<Self>, event: Event, snapshot: Arc<Snapshot>) -> Option<ActionName> {
+        let first_call = Arc::default();
+        self.run_until_first_call(event, snapshot, &first_call, TIMEOUT).await;
+        first_call.output_of.get().cloned()
     }
 
     async fn run_until_first_call(

@@ -200,3 +200,30 @@ fn outdated_reads_all_pages_and_goes_on_after_a_failure() {
     assert_eq!(old["command"], format!("picored handler upgrade b {newest}"));
     assert_eq!([&current["command"], &current["error"]], [&Value::Null; 2]);
 }
+
+#[test]
+fn check_warns_if_a_needed_output_is_not_shared() {
+    let site = Site::new();
+    let declared = "export const description = { wants: [{ kind: 'output', value: 'lag', reason: '' }] };";
+    for (description, call, is_shared, warns) in [
+        ("", "output('lag')", false, true),
+        ("", "output('lag')", true, false),
+        ("", "run('lag')", false, false),
+        (declared, "{}", false, true),
+        (declared, "{}", true, false),
+    ] {
+        let script = format!("import {{ output, run }} from 'picored'; {description} export default () => {call};");
+        fs::write(site.at("ask.js"), script).unwrap();
+        let config = format!(
+            "{}\n[[handler]]\nname = 'ask'\nsource = 'file:{}'\nactions = ['lag']\n\
+             [action.lag]\ncommand = ['/bin/true']\nshare_output = {is_shared}",
+            site.good(),
+            Path::new(&site.at("ask.js")).display()
+        );
+
+        let ended = command(&["check", "--config", &site.config(&config)]).output().unwrap();
+        let text = String::from_utf8([ended.stdout, ended.stderr].concat()).unwrap();
+        assert!(ended.status.success(), "{text}");
+        assert_eq!(text.contains("needs the output of [action.lag]"), warns, "{call}: {text}");
+    }
+}

@@ -126,7 +126,7 @@ impl Base {
         })
     }
 
-    /// The last goal that was seen to work.
+    /// The last goal that was proven, or has lasted a day.
     pub(super) fn fallback(&self) -> &Goal {
         self.previous.as_ref().filter(|_| self.passes_fallback_on).unwrap_or(&self.current)
     }

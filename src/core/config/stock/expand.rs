@@ -177,6 +177,7 @@ fn open<'s, 't>(
     let mut keys: Vec<&str> = provider.settings().map(|(want, _)| want.value.as_str()).collect();
     keys.extend(TOKEN_KEYS.map(|(key, _)| key).into_iter().chain(["provider"]).chain(COMMON_KEYS));
     keys.extend(grants::keys(provider));
+    keys.dedup();
     let mut outcome = Ok(());
     for (key, value) in entries.iter().filter(|(key, _)| !keys.contains(&key.get_ref().as_ref())) {
         let name: &str = key.get_ref();
@@ -184,6 +185,9 @@ fn open<'s, 't>(
             format!("`{}` is not a key of a [[handler]] with provider = \"{}\"", quoted(name), quoted(&provider.name));
         outcome = Err(match name {
             "source" => findings.report(key.span(), message, "leave it out: `provider` selects the handler"),
+            "actions" | "files" | "values" => {
+                findings.report(key.span(), message, "write `source` and its grants instead of `provider`")
+            }
             "watch" => {
                 let help =
                     "a watched file runs without approval, so write `source` and its grants instead of `provider`";

@@ -18,6 +18,7 @@ use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
 use picored_core::types::rollout::{Operation, OperationEnd, Store, Task, TaskEnd, Terms, Trust, Version, WriteError};
 use picored_core::types::status::{Phase, RolloutStatus};
+use picored_core::types::time::{Now, Wall};
 use tokio::task::JoinSet;
 
 use self::operations::{Context, Credentials, Staged};
@@ -145,8 +146,9 @@ impl Driver {
             sequence: records().map(|record| record.sequence).max().unwrap_or_default(),
             is_rolled_back: in_force.is_some_and(|record| record.phase == Phase::RolledBack),
             has_newer_order: records().any(|record| !record.phase.is_committed()),
-            passes_fallback_on: in_force.is_some()
-                && lifecycle.is_some_and(|it| it.passes_fallback_on(self.clock.now().at)),
+            passes_fallback_on: in_force
+                .zip(lifecycle)
+                .is_some_and(|(record, it)| passes_fallback_on(it, record.sequence, self.clock.now())),
             shared_output: config.shared_output(),
             is_failing: lifecycle.is_some_and(Lifecycle::is_failing),
             lacks_majority: !status.quorum || rollouts.any(|it| it.lacks_majority),
@@ -372,4 +374,18 @@ impl Driver {
         *is_operation_stale = !operation.is_empty();
         self.node.trust_orders(self.clock.now(), trust);
     }
+}
+
+/// Whether the version of the order with this `sequence` is too new to be a fallback.
+///
+/// A restart begins an order's probation again, so a version could seem new after months. But its sequence is the time of
+/// its signature, unless the operator has chosen a number.
+fn passes_fallback_on(lifecycle: &Lifecycle, sequence: u64, now: Now) -> bool {
+    /// September 2020, which is before the first release.
+    const MIN_TIME: u64 = 1_600_000_000_000;
+
+    if !lifecycle.passes_fallback_on(now.at) {
+        return false;
+    }
+    sequence < MIN_TIME || lifecycle.passes_fallback_on_after(now.wall.since(Wall(sequence)))
 }

@@ -20,6 +20,7 @@ use picored_core::types::text::list;
 use super::super::versions::{self, Found};
 use super::sections::{self, Signed, refused};
 use crate::admin::{Refusal, RolloutBase, Submit, Upload};
+use crate::diagnostics::config_lint::unshared_output;
 use crate::handler::{Host, Loaded, Rehearsed, Secrets};
 use crate::net::tls::Tls;
 use crate::operator::{Goal, MAX_ORDER_BYTES, OrderError, SignedOrder, Target};
@@ -158,6 +159,12 @@ impl Context {
             tls.take_over(&self.host.tls()).await;
         }
         let found = signed.load(&self.host, before).await.map_err(OperationEnd::Refused)?;
+        // The review has shown only one server's actions. Nothing may hold up the way back.
+        if !version.is_fallback
+            && let Some(reason) = Box::pin(unshared_output(&found.loaded, &self.config)).await
+        {
+            return Err(refused(reason));
+        }
         Ok((Staged::Signed(signed, found), credentials))
     }
 

@@ -211,6 +211,11 @@ impl Local {
             error(ErrorKind::Denied, &reason)
         })?;
         let egress = self.egress.clone();
+        if let (Mode::Preflight(first_call), Granted::Run(action, _)) = (egress.mode(), &granted)
+            && call.reads_output()
+        {
+            _ = first_call.output_of.set(action.clone());
+        }
         if let Mode::Case(case) = egress.mode() {
             let reply = self.case.reply(case, call, &members(&snapshot, &granted))?;
             return self.count_write(&granted).map(|()| reply);
