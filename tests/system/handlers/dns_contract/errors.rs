@@ -5,14 +5,14 @@
 
 use serde_json::json;
 
-use super::examples::NETCUP;
+use super::examples::{CLOUDFLARE, NETCUP};
 use super::zone::Refused::{self, Changed, Duplicate, Exists, Forbidden, Invalid, Missing};
 
 /// The status and the body that the provider of the handler `name` sends.
 pub(super) fn error(name: &str, refused: Refused) -> (u16, String) {
     match (name, refused) {
-        ("dns-cloudflare", Missing) => (404, cloudflare(81044, "Record does not exist.")),
-        ("dns-cloudflare", Duplicate) => (400, cloudflare(81058, "An identical record already exists.")),
+        ("dns-cloudflare" | CLOUDFLARE, Missing) => (404, cloudflare(81044, "Record does not exist.")),
+        ("dns-cloudflare" | CLOUDFLARE, Duplicate) => (400, cloudflare(81058, "An identical record already exists.")),
         ("dns-hetzner", Missing) => (404, hetzner("not_found", "RRSet not found")),
         ("dns-hetzner", Exists) => (409, hetzner("uniqueness_error", "RRSet already exists")),
         ("dns-porkbun", Missing) => (400, porkbun("INVALID_RECORD_ID", "Invalid record ID.")),

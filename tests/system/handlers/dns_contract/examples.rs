@@ -5,12 +5,13 @@
 use serde_json::{Value, json};
 
 use super::http::{Answer, Api, Request, against, items, seconds, text};
-use super::records::{Fields, delete, id};
+use super::records::{CLOUDFLARE_ZONE, Fields, cloudflare_api, delete, id};
 use super::sets::powerdns_api;
 use super::writer::{NAME, Writers};
 use super::zone::{Record, Refused, Zone, full, relative};
 use super::{TTL, anchor, two_writers};
 
+pub(super) const CLOUDFLARE: &str = "examples/dns-cloudflare-ts/dns-cloudflare-ts.wasm";
 pub(super) const NETCUP: &str = "examples/dns-netcup/dns-netcup.js";
 
 #[tokio::test]
@@ -41,15 +42,29 @@ async fn godaddy() {
     .await;
 }
 
+/// The committed components, or else the one that `.ci/long` has just built and names in `PICORED_EXAMPLE`.
 #[tokio::test]
-async fn powerdns_in_c_and_javascript() {
-    for name in ["dns-powerdns-c", "dns-powerdns-js"] {
-        against(&format!("examples/{name}/dist/{name}.wasm"), &[], powerdns_api, async |host, loaded, provider| {
-            let mut writers = Writers::load_with_record(host, loaded, provider, &full(NAME)).await;
-            two_writers::check(&mut writers).await;
-        })
-        .await;
+async fn components() {
+    let Ok(path) = std::env::var("PICORED_EXAMPLE") else {
+        for name in ["dns-powerdns-c", "dns-powerdns-js"] {
+            check_component(&format!("examples/{name}/dist/{name}.wasm"), &[], powerdns_api).await;
+        }
+        return;
+    };
+
+    if path == CLOUDFLARE {
+        check_component(&path, &[("zone_id", CLOUDFLARE_ZONE)], cloudflare_api).await;
+    } else {
+        check_component(&path, &[], powerdns_api).await;
     }
+}
+
+async fn check_component(path: &str, more: &[(&str, &str)], api: Api) {
+    against(path, more, api, async |host, loaded, provider| {
+        let mut writers = Writers::load_with_record(host, loaded, provider, &full(NAME)).await;
+        two_writers::check(&mut writers).await;
+    })
+    .await;
 }
 
 async fn check_with_ids(script: &str, more: &[(&str, &str)], api: Api) {

@@ -163,6 +163,8 @@ async fn serve(mut stream: TcpStream, name: &str, provider: &Provider, api: Api)
         Some(Ok(Value::String(body))) => (200, body),
         Some(Ok(body)) => (200, body.to_string()),
     };
+    // Cloudflare's own SDK parses only what is declared as JSON.
+    let headers = if body.starts_with('{') { "content-type: application/json\r\n" } else { "" };
     // The run may have ended.
-    _ = stream.write_all(response(status, "", &body).as_bytes()).await;
+    _ = stream.write_all(response(status, headers, &body).as_bytes()).await;
 }

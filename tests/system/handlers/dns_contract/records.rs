@@ -6,36 +6,35 @@ use super::Writes::{OneForAll, OneForEachName};
 use super::http::{Answer, Request, fulfils_with_ids, items, seconds, text};
 use super::zone::{Record, Zone, full, relative};
 
-const CLOUDFLARE_ZONE: &str = "023e105f4ecef8ad9ca31a8372d0c353";
+pub(super) const CLOUDFLARE_ZONE: &str = "023e105f4ecef8ad9ca31a8372d0c353";
 
 #[tokio::test]
 async fn cloudflare() {
-    fulfils_with_ids("dns-cloudflare", &[("zone_id", CLOUDFLARE_ZONE)], OneForAll, |zone, request| {
-        let show = |it: &Record| {
-            json!({ "id": it.id.to_string(), "name": full(&it.name), "type": it.kind, "content": it.value, "ttl": it.ttl })
-        };
-        match (request.method.as_str(), &request.below(&format!("/zones/{CLOUDFLARE_ZONE}/dns_records"))[..]) {
-            ("GET", []) => {
-                let own = zone.records.iter().filter(|it| it.name == relative(request.query("name.exact").unwrap()));
-                let (total, (page, _)) = (own.clone().count(), request.page("page", own.map(show)));
-                Ok(json!({ "success": true, "result": page, "result_info": { "total_count": total } }))
-            }
-            ("POST", ["batch"]) => {
-                let (mut patches, mut posts) = (Vec::new(), Vec::new());
-                items(&request.json["deletes"]).try_for_each(|it| zone.delete(id(text(&it["id"]))))?;
-                for it in items(&request.json["patches"]) {
-                    patches.push(show(&zone.edit(id(text(&it["id"])), it["content"].as_str(), seconds(&it["ttl"]))?));
-                }
-                for it in items(&request.json["posts"]) {
-                    let (name, ttl) = (relative(text(&it["name"])), seconds(&it["ttl"]).unwrap());
-                    posts.push(show(&zone.add(name, text(&it["type"]), text(&it["content"]), ttl)?));
-                }
-                Ok(json!({ "success": true, "result": { "patches": patches, "posts": posts } }))
-            }
-            _ => request.unknown(),
+    fulfils_with_ids("dns-cloudflare", &[("zone_id", CLOUDFLARE_ZONE)], OneForAll, cloudflare_api).await;
+}
+
+pub(super) fn cloudflare_api(zone: &mut Zone, request: &Request) -> Answer {
+    let show = |it: &Record| json!({ "id": it.id.to_string(), "name": full(&it.name), "type": it.kind, "content": it.value, "ttl": it.ttl });
+    match (request.method.as_str(), &request.below(&format!("/zones/{CLOUDFLARE_ZONE}/dns_records"))[..]) {
+        ("GET", []) => {
+            let own = zone.records.iter().filter(|it| it.name == relative(request.query("name.exact").unwrap()));
+            let (total, (page, _)) = (own.clone().count(), request.page("page", own.map(show)));
+            Ok(json!({ "success": true, "result": page, "result_info": { "total_count": total } }))
         }
-    })
-    .await;
+        ("POST", ["batch"]) => {
+            let (mut patches, mut posts) = (Vec::new(), Vec::new());
+            items(&request.json["deletes"]).try_for_each(|it| zone.delete(id(text(&it["id"]))))?;
+            for it in items(&request.json["patches"]) {
+                patches.push(show(&zone.edit(id(text(&it["id"])), it["content"].as_str(), seconds(&it["ttl"]))?));
+            }
+            for it in items(&request.json["posts"]) {
+                let (name, ttl) = (relative(text(&it["name"])), seconds(&it["ttl"]).unwrap());
+                posts.push(show(&zone.add(name, text(&it["type"]), text(&it["content"]), ttl)?));
+            }
+            Ok(json!({ "success": true, "result": { "patches": patches, "posts": posts } }))
+        }
+        _ => request.unknown(),
+    }
 }
 
 #[tokio::test]
