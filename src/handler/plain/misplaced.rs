@@ -58,7 +58,7 @@ fn fingerprint(message: &Message) -> Option<u64> {
         Message::Http(Request(request)) => (&request.method, &request.url, &request.body).hash(&mut hasher),
         Message::File { name, text } => (name, text).hash(&mut hasher),
         Message::Action { name, arguments } | Message::Output { name, arguments } => {
-            (name, &arguments.0).hash(&mut hasher)
+            (name, &arguments.0).hash(&mut hasher);
         }
         Message::Result(_) => return None,
     }
