@@ -82,14 +82,16 @@ async function publish({ api, zone_id, record: name, ttl }: Settings): Promise<O
     .map(({ id, content, ttl }) => ({ id, ttl, address: canonical(content) }));
 
   const added = [...published].filter((address) => !found.some((record) => record.address === address));
-  const removed = found.filter(({ address }) => claimed.has(address) && !published.has(address));
+  // Two servers may have added the same address, and only its first record stays.
+  const kept = [...published].flatMap((address) => found.find((record) => record.address === address) ?? []);
+  const removed = found.filter((record) => claimed.has(record.address) && !kept.includes(record));
   const foreign = found.map(({ address }) => address).filter((address) => !claimed.has(address));
   const attributes = dnsRecord(name, foreign);
   if (added.length + removed.length === 0) return outcome(false, `${name} is up to date`, attributes);
 
   // Two servers that have lost touch would each delete the other's record, and leave the name empty. So a batch that
   // deletes also patches the records that stay. It is a transaction, and fails as a whole if one of them is gone.
-  const staying = removed.length > 0 ? found.filter(({ address }) => published.has(address)) : [];
+  const staying = removed.length > 0 ? kept : [];
   await client.dns.records.batch({
     zone_id,
     deletes: removed.map(({ id }) => ({ id })),

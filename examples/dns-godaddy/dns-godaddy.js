@@ -42,8 +42,10 @@ export default dns.handler({
     for (const type of ["A", "AAAA"]) {
       /** @type {any[]} */
       const set = await dns.api("GET", setPath(type, name));
-      for (const record of set) {
-        const others = set.filter((it) => it !== record).map(({ data, ttl }) => ({ data, ttl }));
+      // Two servers may have added the same address. The next write then leaves the duplicate out.
+      const distinct = [...new Map(set.map((it) => [it.data, it])).values()];
+      for (const record of distinct) {
+        const others = distinct.filter((it) => it !== record).map(({ data, ttl }) => ({ data, ttl }));
         records.push({ name: record.name, type, address: record.data, ttl: record.ttl, others });
       }
     }
