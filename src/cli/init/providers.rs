@@ -189,8 +189,8 @@ pub(super) static PROVIDERS: &[Provider] = &[
         name: "rfc2136",
         title: "the name server",
         api: "127.0.0.1:53",
-        token: "a TSIG key that may update the A and AAAA records of these names:\n\
-                the output of `tsig-keygen`, or one line hmac-sha256:NAME:BASE64.",
+        token: "a TSIG key that may update the A and AAAA records of your site.\n\
+                It is the output of `tsig-keygen`, or one line hmac-sha256:NAME:BASE64.",
         file: "tsig-key",
         api_question: Some("The primary name server, HOST or HOST:PORT"),
         is_name_server: true,

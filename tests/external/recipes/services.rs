@@ -212,5 +212,5 @@ async fn services_follow_a_server_that_dies_misses_a_deploy_and_leaves() {
     assert_no_failed_run(&node1);
 
     let (code, said) = deploy(&node1, "v3").await;
-    assert!(code == Some(1) && said.contains("release v3 is not unpacked"), "{said}");
+    assert!(code == Some(1) && said.contains("no such release: v3"), "{said}");
 }
