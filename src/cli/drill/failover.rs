@@ -15,7 +15,7 @@ use super::evidence::Fault;
 use super::names::{self, Comparison, Expiry, LOOKUP_INTERVAL, MAX_LISTED, spoken};
 use super::plan::{Plan, Site};
 use super::remove::is_removed;
-use super::report::{Abort, Report, UNTESTED_CHECK};
+use super::report::{Abort, Report};
 use super::turn::Turn;
 use super::visitor::Seen;
 use super::{Drill, POLL_INTERVAL, zone};
@@ -57,7 +57,7 @@ impl<'a> Failover<'a> {
         let Some(commands) = &self.drill.commands else {
             self.report.begin(DrillStep::Stop);
             self.report.skip("needs --stop and --start");
-            self.report.gap(None, format!("{UNTESTED_CHECK} (add --stop and --start)"));
+            self.report.gap_in_check(None, "(add --stop and --start)");
             return Ok(());
         };
         self.drain().await?;
@@ -247,8 +247,7 @@ impl<'a> Failover<'a> {
                       it. Do that on every server, and run `picored reload` on each.";
         match (has_failed, broken) {
             (true, Some(Seen::Nothing(_))) if is_website && is_at_entrance => {
-                let text = format!("{UNTESTED_CHECK} while the web server on port {port} keeps running");
-                self.report.gap(Some(app), text);
+                self.report.gap_in_check(Some(app), &format!("while the web server on port {port} keeps running"));
                 return Ok(&[DrillStep::Stop]);
             }
             (true, _) if is_website && !is_at_entrance => {

@@ -22,8 +22,6 @@ use crate::terminal::{Screen, Style, View};
 const TEXT_COLUMN: usize = 24;
 /// The maximum length of a reason in a request to the daemon, in bytes.
 const MAX_REASON: usize = 500;
-/// The beginning of each gap that a drill with the application's own stop command would close.
-pub(super) const UNTESTED_CHECK: &str = "whether the check notices a dead application";
 
 /// Why a drill ends early.
 #[derive(Debug)]
@@ -104,6 +102,8 @@ pub(super) struct Report {
     steps: Vec<Step>,
     pub(super) evidence: Evidence,
     gaps: Vec<Gap>,
+    /// How many of them concern only the health check.
+    gaps_in_check: usize,
     /// The applications that the drill leaves out, each with the reason.
     excluded: BTreeMap<AppName, String>,
     pub(super) untested: Untested,
@@ -119,6 +119,7 @@ impl Report {
             steps: Vec::new(),
             evidence: Evidence::default(),
             gaps: Vec::new(),
+            gaps_in_check: 0,
             excluded: BTreeMap::new(),
             untested: Untested::default(),
         }
@@ -195,6 +196,12 @@ impl Report {
         self.gaps.push(Gap { app: app.cloned(), text });
     }
 
+    /// Lists the health check as not tested. `detail` ends the sentence.
+    pub(super) fn gap_in_check(&mut self, app: Option<&AppName>, detail: &str) {
+        self.gaps_in_check += 1;
+        self.gap(app, format!("whether the check notices a dead application {detail}"));
+    }
+
     pub(super) fn exclude(&mut self, app: &AppName, reason: &str) {
         self.gap(Some(app), format!("{app}, because {reason}"));
         self.excluded.insert(app.clone(), reason.to_owned());
@@ -256,7 +263,7 @@ impl Report {
 
     /// Whether DNS has followed the removal, and only the check is left to test.
     fn has_proven_dns(&self) -> bool {
-        self.gaps.iter().all(|gap| gap.text.starts_with(UNTESTED_CHECK))
+        self.gaps.len() == self.gaps_in_check
             && self.steps.iter().any(|it| it.step == DrillStep::Dns && it.result == Outcome::Passed)
     }
 

@@ -120,12 +120,7 @@ impl Questions<'_> {
         // A script may set up the servers in any order.
         let tries = self.args.r#try.map_or(self.ask.talks(), |choice| choice == Choice::Yes);
         let answers = self.ask.ask(self.proposed(question), read, |answers| {
-            let mut silent = answers.seeds.iter().filter(|_| tries).filter_map(|seed| trial::reach(seed).err());
-            match silent.next() {
-                None => Ok(()),
-                Some(why) if why.contains("cannot resolve") => Err(why),
-                Some(why) => Err(format!("{why}. Its firewall must let TCP and UDP through")),
-            }
+            answers.seeds.iter().filter(|_| tries).try_for_each(|seed| trial::reach_seed(seed))
         })?;
         self.ask.warn((answers.publish.is_empty() && answers.seeds.is_empty()).then(|| {
             let word = answers.host();

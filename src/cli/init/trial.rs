@@ -34,6 +34,17 @@ pub(super) fn reach(place: &str) -> Result<(), String> {
     probe(&app, async |prober| prober.reach(&app).await)?.map_err(|why| format!("{place} does not answer now: {why}"))
 }
 
+/// Like [`reach`]. The error suspects the seed's firewall, unless its name has no address.
+pub(super) fn reach_seed(seed: &str) -> Result<(), String> {
+    let Err(why) = reach(seed) else { return Ok(()) };
+
+    let host = seed.rsplit_once(':').map_or(seed, |(host, _)| host);
+    if seed.parse::<std::net::SocketAddr>().is_err() && lookup(host).is_empty() {
+        return Err(why);
+    }
+    Err(format!("{why}. Its firewall must let TCP and UDP through"))
+}
+
 /// An application whose check has these keys.
 fn app(keys: &str) -> Option<App> {
     let text = format!(

@@ -30,7 +30,7 @@ impl Scene {
         Self::of(fixture("local"), lines).await
     }
 
-    async fn of(component: PathBuf, lines: &str) -> Self {
+    pub(super) async fn of(component: PathBuf, lines: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let text = format!(
             "node = {{ name = \"a\", bind = \"127.0.0.1:1\" }}\ncluster = {{ name = \"c\" }}\n[[handler]]\n\

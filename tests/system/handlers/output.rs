@@ -13,10 +13,22 @@ async fn reading(script: &str, is_shared: bool, settings: &str) -> Scene {
 }
 
 #[tokio::test]
-async fn the_handler_gets_only_standard_output_and_no_secret() {
-    let scene = reading("seq 50000 >&2; echo lag 0 $(cat FOLDER/token)", true, "").await;
+async fn the_handler_gets_only_standard_output() {
+    let scene = reading("seq 50000 >&2; echo lag 0", true, "").await;
     // The event log would have the text a second time if picored logged it.
-    assert_eq!(done(run(&scene.loaded).await), "a said lag 0 [secret]");
+    assert_eq!(done(run(&scene.loaded).await), "a said lag 0");
+}
+
+#[tokio::test]
+async fn the_handler_never_sees_a_secret() {
+    // picored redacts outcomes too, so the script disguises what it has read.
+    let script = "import { output } from 'picored'; export default () => [...output('a')].reverse().join('');";
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("reverse.js");
+    std::fs::write(&path, script).unwrap();
+
+    let lines = format!("{WITH_SECRET}\ncommand = ['/bin/cat', 'FOLDER/token']\nshare_output = true");
+    assert_eq!(done(run(&Scene::of(path, &lines).await.loaded).await), "]terces[");
 }
 
 #[tokio::test]
