@@ -22,7 +22,7 @@ fn check_lists_what_is_read_overridden_and_ignored() {
     leftovers.iter().for_each(|name| fs::write(site.at("picored.d").join(name), "not TOML").unwrap());
     symlink("nobody@nowhere.1234", site.at("picored.d/.#own.toml")).unwrap();
     let said = said(&["check", "--config", &config]);
-    assert!(said.starts_with("ok: node web9 ") && said.contains("after 2 bad checks"), "{said}");
+    assert!(said.starts_with("ok: node web9 ") && said.contains("noticed after 2s to 9s"), "{said}");
     assert!(said.contains("own.toml: read, overrides app.www.publish, node.name\n"), "{said}");
     assert_eq!(said.matches(": ignored").count(), leftovers.len() + 1, "{said}");
 }

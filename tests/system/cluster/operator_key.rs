@@ -159,7 +159,7 @@ async fn order_fixes_the_role_and_the_incidents_that_were_reviewed() {
         assert_eq!((shown.role.publishes, shown.notifier), reviewed, "{review}");
         let (_, list, _) = web1.told(&["handler", "list"]).await;
         let own = list.split("\n\n").find(|part| part.starts_with(&format!("{name} ("))).expect(&list);
-        assert_eq!(own.contains("\n  publishes, "), reviewed.0, "{list}");
+        assert_eq!(own.contains("\n  directs visitors, "), reviewed.0, "{list}");
     }
 }
 
