@@ -102,13 +102,20 @@ impl Election {
         self.follows(known) && self.follow.heard.is_none_or(|told| known.seen.at.since(told) >= self.timeout(known) * 3)
     }
 
-    /// When this node asks the leader whether it may act: if something is due or runs, or if the leader does not ask it.
+    /// When this node asks the leader whether it may act: if an event waits for that, is due or runs, or if the leader
+    /// does not ask it.
     pub(super) fn follow_timeout(&self, known: &Known, facts: &Facts<'_>) -> Option<Instant> {
         if !self.follows(known) || known.is_leaving {
             return None;
         }
         let lease = self.lead.lease();
         let again = self.follow.questioned + lease / AGAIN;
+
+        // A leader that is too busy to answer must not be asked on and on by all. So the questions end after one lease.
+        if facts.awaits_leader_since.is_some_and(|since| again < since + lease) {
+            return Some(again);
+        }
+
         if facts.is_busy {
             Some(if self.is_accepted() { again.max(self.renewal_at()) } else { again })
         } else if self.lead.is_voter(&known.settings.name) {

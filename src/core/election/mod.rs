@@ -69,6 +69,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) is_asking: bool,
     /// Whether a run is in progress or due.
     pub(crate) is_busy: bool,
+    /// Since when the news of a death waits for a word from the leader.
+    pub(crate) awaits_leader_since: Option<Instant>,
 }
 
 /// This node as a voter, a candidate, the leader or a follower.

@@ -68,6 +68,9 @@ impl Node {
             }
             self.dispatcher(now, |it, cx| it.single.ask_proxies(cx.known, &mut it.scheduler, now.at));
         }
+        if let Some(heard_at) = self.election.leader_heard_at(now.at) {
+            self.dispatcher.feeds.on_leader_heard(heard_at);
+        }
         if self.dispatcher.feeds.take_due(&self.known, &self.dispatcher.scheduler) {
             self.advance_feeds(now);
         }

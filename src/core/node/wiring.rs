@@ -36,6 +36,7 @@ pub(super) fn election_facts<'a>(
         doubts_since: publisher.doubts_since(),
         is_asking: publisher.is_asking(known, known.seen.at),
         is_busy: dispatcher.scheduler.is_busy(known.seen.at),
+        awaits_leader_since: dispatcher.feeds.awaits_leader_since(),
     }
 }
 

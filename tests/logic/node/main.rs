@@ -19,6 +19,7 @@ mod drills;
 mod election;
 mod families;
 mod fleet;
+mod followers;
 mod foreign;
 mod govern;
 mod hold;

@@ -333,6 +333,19 @@ impl Feeds {
         self.is_due |= self.is_timed;
     }
 
+    /// Since when the news of a death waits for a word from the leader.
+    pub(crate) const fn awaits_leader_since(&self) -> Option<Instant> {
+        self.site.unconfirmed_since
+    }
+
+    /// Asks for a pass if that word has come.
+    pub(crate) fn on_leader_heard(&mut self, heard_at: Instant) {
+        if self.site.unconfirmed_since.is_some_and(|since| since <= heard_at) {
+            self.site.unconfirmed_since = None;
+            self.is_due = true;
+        }
+    }
+
     /// Whether a pass is needed now.
     pub(crate) fn take_due(&mut self, known: &Known, scheduler: &Scheduler) -> bool {
         let has_work = || handlers(known).next().is_some() || !self.scopes.is_empty() || !scheduler.is_idle();
@@ -399,7 +412,9 @@ impl Feeds {
             && known.remembered.is_empty()
             && known.view.members().len() > 1
             && !earlier::is_mixed(known);
-        (self.is_timed, self.site.is_waiting) = (false, false);
+        self.is_timed = false;
+        self.site.is_waiting = false;
+        self.site.unconfirmed_since = None;
         scheduler.end_unused_queues(known, now.at);
         self.scopes.values_mut().for_each(|scope| scope.forget_false_deaths(known, quorum));
         let mut used = BTreeSet::new();

@@ -43,6 +43,8 @@ pub(super) struct Site {
     returns: BTreeMap<NodeName, (Instant, Instant)>,
     /// Whether time alone may make a subject certain.
     pub(super) is_waiting: bool,
+    /// The time of the newest verdict that counts only when this node has heard the leader after it.
+    pub(super) unconfirmed_since: Option<Instant>,
 }
 
 impl Site {
@@ -132,7 +134,7 @@ impl Site {
         let known = pass.cx.known;
         let (kind, is_certain) = match member.map(|it| it.state) {
             None => (EventKind::MemberDown, !known.awaits_returns),
-            Some(MemberState::Down) => (EventKind::MemberDown, is_dead(pass, name)),
+            Some(MemberState::Down) => (EventKind::MemberDown, self.is_dead(pass, name)),
             Some(MemberState::Left) if member.is_some_and(|it| it.is_lost) => (EventKind::MemberDown, true),
             Some(MemberState::Left) => (EventKind::MemberLeft, true),
             Some(MemberState::Suspect) => return None,
@@ -146,6 +148,23 @@ impl Site {
         let is_certain = is_certain && !awaits_probe;
         self.is_waiting |= !is_certain;
         is_certain.then_some(kind)
+    }
+
+    /// Whether a member that is down in the view is dead. The leader has asked the voters about a published one.
+    fn is_dead(&mut self, pass: &Pass<'_>, name: &NodeName) -> bool {
+        let Pass { cx: Context { known, now, .. }, quorum, .. } = pass;
+        if quorum.given_up.contains(name) {
+            return true;
+        }
+
+        let verdict_at = known.membership.verdict(name).map(|verdict| verdict.since);
+        if quorum.leader_heard_at.is_none() || quorum.leader_heard_at < verdict_at {
+            self.unconfirmed_since = self.unconfirmed_since.max(verdict_at);
+            return false;
+        }
+
+        let is_steady = quorum.steady_since.is_some_and(|since| now.at.since(since) >= known.failover_time());
+        is_steady && !quorum.doubted.contains(name)
     }
 
     /// A node that was cut off forgets its verdicts, so a dead member may look alive for a while.
@@ -196,13 +215,4 @@ fn health(member: &Member, app: &AppName) -> Option<EventKind> {
         Some(app) if app.up => Some(EventKind::AppUp),
         _ => Some(EventKind::AppDown),
     }
-}
-
-/// Whether a member that is down in the view is dead. The leader has asked the voters about a published one.
-fn is_dead(Pass { cx: Context { known, now, .. }, quorum, .. }: &Pass<'_>, name: &NodeName) -> bool {
-    let is_after_verdict = |at| known.membership.verdict(name).is_none_or(|verdict| verdict.since <= at);
-    quorum.given_up.contains(name)
-        || !quorum.doubted.contains(name)
-            && quorum.steady_since.is_some_and(|since| now.at.since(since) >= known.failover_time())
-            && quorum.leader_heard_at.is_some_and(is_after_verdict)
 }
