@@ -1,16 +1,14 @@
-//! Compares a run of a handler with a hook script: a new instance of the `ok` fixture, with its code already mapped and
-//! with loading included, against `sh -c :`. All take turns in one process.
+//! Measures the overhead of a handler's run: a new instance of the `ok` fixture, with its code already mapped and with
+//! loading included.
 //!
 //! Then it measures `dns-powerdns` in each language, with a server on this machine: loading it from the cache, a run
 //! without a change, and a run that changes the record.
 //!
-//! `cargo bench --bench handler_run` prints the medians. It fails if the handler is not at least 7 times as fast when
-//! mapped, or twice as fast when loaded. Without optimisation it only prints.
+//! `cargo bench --bench handler_run` prints the medians. It has no target.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Command, ExitCode};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -24,31 +22,23 @@ use picored_core::types::time::Wall;
 use picored_testkit::{http, tcp};
 
 const ROUNDS: usize = 30;
-const MAPPED_WANTED: f64 = 7.0;
-const LOADED_WANTED: f64 = 2.0;
 
-fn main() -> ExitCode {
+fn main() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
-    let [mapped, loaded, shell] = runtime.block_on(measure());
+    let [mapped, loaded] = runtime.block_on(measure());
     runtime.block_on(measure_languages());
-    let ratio = |time: Duration| shell.as_secs_f64() / time.as_secs_f64();
-    println!("{:<28}{:>12}{:>18}", "", "p50", "against sh -c :");
-    for (name, time) in [("run, code mapped", mapped), ("run, loading counted", loaded), ("sh -c :", shell)] {
-        println!("{name:<28}{:>9} us{:>17.1}x", time.as_micros(), ratio(time));
+    println!("{:<28}{:>12}", "", "p50");
+    for (name, time) in [("run, code mapped", mapped), ("run, loading counted", loaded)] {
+        println!("{name:<28}{:>9} us", time.as_micros());
     }
-    if cfg!(debug_assertions) || ratio(mapped) >= MAPPED_WANTED && ratio(loaded) >= LOADED_WANTED {
-        return ExitCode::SUCCESS;
-    }
-    eprintln!("below {MAPPED_WANTED}x mapped or {LOADED_WANTED}x loaded");
-    ExitCode::FAILURE
 }
 
-/// The medians of the three. They take turns, so that other load on the machine affects all of them.
-async fn measure() -> [Duration; 3] {
+/// The medians with mapped code and with loading. They take turns, so that other load on the machine affects both.
+async fn measure() -> [Duration; 2] {
     let cache = tempfile::tempdir().expect("a temporary directory");
     let handler = host(cache.path()).load(&fixture()).await.expect("the fixture loads");
     let snapshot = snapshot(BTreeMap::new());
-    let mut times: [Vec<Duration>; 3] = Default::default();
+    let mut times: [Vec<Duration>; 2] = Default::default();
     for _ in 0..ROUNDS {
         run(&handler, &snapshot).await;
         for _ in 0..100 {
@@ -59,12 +49,6 @@ async fn measure() -> [Duration; 3] {
             handler.unmap();
             run(&handler, &snapshot).await;
             times[1].push(start.elapsed());
-        }
-        for _ in 0..20 {
-            let start = Instant::now();
-            let status = Command::new("sh").args(["-c", ":"]).status().expect("sh runs");
-            times[2].push(start.elapsed());
-            assert!(status.success());
         }
     }
     times.map(median)

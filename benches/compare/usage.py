@@ -1,5 +1,6 @@
 """Reads a process's memory, CPU time and traffic."""
 
+import os
 import statistics
 import time
 from collections.abc import Iterable
@@ -27,6 +28,14 @@ def cpu_seconds(pid: int) -> float:
     """Returns the process's CPU time as the scheduler counted it, including threads that have exited."""
     # This is how Linux encodes the result of clock_getcpuclockid(3), which Python does not expose.
     return time.clock_gettime(~pid << 3 | 2)
+
+
+def children_cpu_seconds(pid: int) -> float:
+    """Returns the CPU time of the children for which the process has waited, in whole clock ticks."""
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    user = int(fields[13])
+    system = int(fields[14])
+    return (user + system) / os.sysconf("SC_CLK_TCK")
 
 
 def sent_bytes(pid: int) -> int:
