@@ -1,6 +1,7 @@
 """The sites of visitors.py: clusters of two or three servers with nginx in front of an application, and their DNS.
 
-One more host, the hub, has BIND, the resolver unbound, and this process with its clients.
+One more host, the hub, has BIND, the resolver unbound, and this process with its clients. With a provider's lag, the
+resolver asks a second BIND instead, which lagging_dns.py updates.
 """
 
 import base64
@@ -12,6 +13,7 @@ import re
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -23,14 +25,16 @@ RECIPES = Path(__file__).resolve().parents[2] / "examples/recipes"
 CLONE_NEWNS = 0x20000
 # Its address shares an equally long prefix with those of all servers, so no client prefers one of them (RFC 6724).
 HUB = 32
+# The host of the name server that lags behind the hub's.
+LAGGING = 31
 # Each site has this many names with the same addresses. They stand for resolvers whose caches expire at different times.
 RESOLVERS = 6
 
-NAMED = """key picored {{ algorithm hmac-sha256; secret "{secret}"; }};
+NAMED = """include "{key_file}";
 controls {{ }};
-options {{ directory "{directory}"; pid-file none; session-keyfile none; listen-on {{ {hub}; }}; listen-on-v6 {{ none; }};
-           recursion no; notify no; dnssec-validation no; }};
-zone example.org {{ type primary; file "zone"; allow-update {{ key picored; }}; }};
+options {{ directory "{directory}"; pid-file none; session-keyfile none; listen-on {{ {address}; }};
+           listen-on-v6 {{ none; }}; recursion no; notify no; dnssec-validation no; }};
+zone example.org {{ type primary; file "{zone_file}"; allow-update {{ key picored; }}; allow-transfer {{ any; }}; }};
 """
 UNBOUND = """server:
     interface: 127.0.0.1
@@ -43,7 +47,7 @@ UNBOUND = """server:
     local-zone: "example.org." transparent
 stub-zone:
     name: "example.org"
-    stub-addr: {hub}
+    stub-addr: {name_server}
 """
 NGINX = """user root; daemon off; pid {prefix}.pid; error_log stderr crit;
 events {{ worker_connections 1000; }}
@@ -65,6 +69,7 @@ name = "web{node}"
 bind = "{address}:7946"
 state_dir = "{directory}/{node}.state"
 admin_socket = "{directory}/{node}.sock"
+{drain_wait}
 [cluster]
 name = "bench"
 key_file = "{directory}/key"
@@ -86,11 +91,11 @@ token_file = "{directory}/tsig"
 """
 
 
-def wait_for(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + 300
+def wait_for(what: str, condition: Callable[[], object], seconds: int = 300) -> None:
+    deadline = time.monotonic() + seconds
     while not condition():
         if time.monotonic() > deadline:
-            raise TimeoutError(f"waited 300 s for {what}")
+            raise TimeoutError(f"waited {seconds} s for {what}")
         time.sleep(0.25)
 
 
@@ -100,9 +105,19 @@ def kill(process: subprocess.Popen[bytes]) -> None:
         process.wait()
 
 
+def lookup(name_server: int, name: str) -> set[str]:
+    """The addresses of a name in the zone, or none if the name server does not answer."""
+    command = ["dig", "+short", f"@{address(name_server)}", f"{name}.example.org"]
+    result = subprocess.run(command, text=True, capture_output=True)
+    return set(result.stdout.split()) if result.returncode == 0 else set()
+
+
 class Lab:
-    def __init__(self, picored: str, ttl: int, directory: Path, hosts: dict[int, Namespace]) -> None:
+    def __init__(self, picored: str, ttl: int, lag: int, directory: Path, hosts: dict[int, Namespace]) -> None:
         self.picored, self.ttl, self.directory, self.hosts = picored, ttl, directory, hosts
+        self.lag = lag
+        # The host of the name server that the resolver asks.
+        self.name_server = LAGGING if lag else HUB
         self.processes: list[subprocess.Popen[bytes]] = []
         # The state directory of a node that has compiled the handlers.
         self.warm: Path | None = None
@@ -133,27 +148,37 @@ class Lab:
         path = self.write(f"{node}.{name}.conf", NGINX.format(prefix=prefix, text=text))
         return self.spawn(node, "nginx", "-e", "stderr", "-c", path)
 
+    def named(self, node: int, zone: list[str], key_file: str) -> None:
+        zone_file = self.write(f"{node}.zone", "\n".join(zone) + "\n")
+        config = NAMED.format(key_file=key_file, directory=self.directory, address=address(node), zone_file=zone_file)
+        self.spawn(node, "named", "-g", "-n", "1", "-c", self.write(f"{node}.named.conf", config))
+        wait_for("BIND", lambda: lookup(node, "ns"))
+
     def start_dns(self, sites: list["Site"]) -> None:
         """Every host name below `to-NAME` is an alias of NAME, so that each visitor can have its own."""
-        secret, hub = base64.b64encode(os.urandom(32)).decode(), address(HUB)
-        zone = [f"$TTL {self.ttl}", "@ SOA ns hostmaster 1 60 60 600 60", "@ NS ns", f"ns A {hub}"]
+        name_server = address(self.name_server)
+        zone = [f"$TTL {self.ttl}", "@ SOA ns hostmaster 1 60 60 600 60", "@ NS ns", f"ns A {name_server}"]
         for site in sites:
             zone += [f"{site.fixed_name} A {address(node)}" for node in site.nodes]
             zone += [f"*.to-{name} CNAME {name}" for name in [site.fixed_name, *site.names]]
-        self.write("zone", "\n".join(zone) + "\n")
-        self.write("tsig", f"hmac-sha256:picored:{secret}\n")
-        named = self.write("named.conf", NAMED.format(secret=secret, directory=self.directory, hub=hub))
-        self.spawn(HUB, "named", "-g", "-n", "1", "-c", named)
-        self.spawn(HUB, "unbound", "-d", "-c", self.write("unbound.conf", UNBOUND.format(hub=hub)))
+
+        secret = base64.b64encode(os.urandom(32)).decode()
+        key_file = self.write("tsig", f'key "picored" {{ algorithm hmac-sha256; secret "{secret}"; }};\n')
+        self.named(HUB, zone, key_file)
+        if self.lag:
+            self.named(LAGGING, zone, key_file)
+            script = str(Path(__file__).with_name("lagging_dns.py"))
+            self.spawn(LAGGING, sys.executable, script, address(HUB), name_server, key_file, str(self.lag))
+        self.spawn(HUB, "unbound", "-d", "-c", self.write("unbound.conf", UNBOUND.format(name_server=name_server)))
 
 
 @contextlib.contextmanager
-def laboratory(picored: str, ttl: int) -> Iterator[Lab]:
+def laboratory(picored: str, ttl: int, lag: int) -> Iterator[Lab]:
     """Moves this process to the hub. Call it before starting a thread. After an error, the logs are kept."""
     for name in [it for it in os.environ if it.lower().endswith("_proxy")]:
         del os.environ[name]
     with network(HUB) as hosts, hosts[HUB].entered():
-        lab = Lab(picored, ttl, Path(tempfile.mkdtemp(prefix="visitors-")), hosts)
+        lab = Lab(picored, ttl, lag, Path(tempfile.mkdtemp(prefix="visitors-")), hosts)
         if LIBC.unshare(CLONE_NEWNS):
             raise SystemExit("cannot create a mount namespace: run this as root")
         resolver = lab.write("resolv.conf", "nameserver 127.0.0.1\n")
@@ -206,6 +231,8 @@ class Site:
                 node=node,
                 address=address(node),
                 directory=lab.directory,
+                # The handler for RFC 2136 reports no lag, so docs/providers.md advises this setting.
+                drain_wait=f'drain_wait = "{lab.ttl + lab.lag}s"' if lab.lag else "",
                 seeds=json.dumps([f"{address(it)}:7946" for it in self.nodes if it != node]),
                 witness=f'witness = "{address(HUB)}:53"' if len(self.nodes) == 2 else "",
                 hub=address(HUB),
@@ -226,17 +253,21 @@ class Site:
         output = subprocess.run(command, capture_output=True).stdout
         return output.startswith(b"[") and all(it["state"] == "ready" for it in json.loads(output))
 
-    def record(self) -> set[str]:
-        """The addresses at the name server."""
-        command = ["dig", "+short", f"@{address(HUB)}", f"{self.names[0]}.example.org"]
-        return set(subprocess.run(command, text=True, capture_output=True).stdout.split())
+    def accepted_record(self) -> set[str]:
+        """The addresses that picored has written."""
+        return lookup(HUB, self.names[0])
+
+    def served_record(self) -> set[str]:
+        """The addresses that the resolver would get now."""
+        return lookup(self.lab.name_server, self.names[0])
 
     def is_ready(self) -> bool:
         def has_backups(node: int) -> bool:
             text = "".join(it.read_text() for it in self.lab.directory.glob(f"{node}.backups/[!.]*"))
             return text.count("backup;") == len(self.nodes) - 1 and text.count("add element") == len(self.nodes)
 
-        return self.record() == set(map(address, self.nodes)) and (not self.has_recipe or all(map(has_backups, self.nodes)))
+        is_served = all(lookup(self.lab.name_server, name) == set(map(address, self.nodes)) for name in self.names)
+        return is_served and (not self.has_recipe or all(map(has_backups, self.nodes)))
 
     def disconnect(self) -> None:
         """Silences the server in both directions. Killing its processes would close their connections."""

@@ -27,6 +27,8 @@ SETUPS = FIXED, PICORED, RECIPE = "fixed record", "picored", "picored with the r
 INTERVAL = 3
 # The resolvers of a cell's connected visitors, half a TTL apart.
 CONNECTED = (0, RESOLVERS // 2)
+# Seconds by which polling and whole-second TTLs may shift a change in DNS.
+TOLERANCE = 3
 VISITOR_IDS = itertools.count()
 
 
@@ -36,6 +38,14 @@ class Visit:
     began: float
     took: float
     is_lost: bool
+
+
+@dataclass
+class Removal:
+    """Seconds from the fault until the record without the failed server was accepted, and until it was served."""
+
+    accepted: float
+    served: float
 
 
 @dataclass
@@ -61,6 +71,8 @@ class Run:
         self.clients, self.ttl = clients, ttl
         self.fault_at = time.monotonic() + max(ttl, 45) + random.uniform(0, ttl / RESOLVERS)
         self.seconds = seconds
+        # When each name of each site last resolved to the failing server.
+        self.last_resolved: dict[str, float] = {}
         self.stopped = threading.Event()
         # Threads are made on demand. No visit may have to wait for one.
         self.pool = ThreadPoolExecutor(max_workers=2000)
@@ -77,7 +89,10 @@ class Run:
         moment = self.now() + resolver * self.ttl / RESOLVERS
         while self.sleep_until(moment):
             for site in sites:
-                socket.gethostbyname(f"{site.names[resolver]}.example.org")
+                name = site.names[resolver]
+                _, _, addresses = socket.gethostbyname_ex(f"{name}.example.org")
+                if address(site.victim) in addresses:
+                    self.last_resolved[name] = self.now()
             moment += 1
 
     def visit(self, cell: Cell, url: str) -> Visit:
@@ -101,7 +116,10 @@ class Run:
         moment = self.now() + resolver * self.ttl / RESOLVERS + random.uniform(0, INTERVAL)
         url, is_connected = cell.fresh_url(resolver), False
         while self.sleep_until(moment) and moment < -0.5:
-            is_connected = self.clients[cell.client].visit(url) == address(cell.site.victim)
+            server = self.clients[cell.client].visit(url)
+            if server == LOST and self.now() < 0:
+                raise RuntimeError(f"{cell.client} lost a visit before the fault")
+            is_connected = server == address(cell.site.victim)
             url = url if is_connected else cell.fresh_url(resolver)
             moment = self.now() + (INTERVAL if is_connected else 0.3)
         if not is_connected:
@@ -114,15 +132,38 @@ class Run:
             cell.connected += [visit] * due
             moment += due * INTERVAL
 
-    def fail(self, site: Site) -> float:
-        """Returns the seconds until the name server no longer had the address."""
+    def fail(self, site: Site) -> Removal:
         if self.sleep_until(0):
             FAULTS[site.fault](site)
-            survivors = {address(it) for it in site.nodes if it != site.victim}
-            wait_for("the removal", lambda: self.stopped.is_set() or site.record() == survivors)
-        return self.now()
+        survivors = {address(it) for it in site.nodes if it != site.victim}
+        wait_for("the removal", lambda: self.stopped.is_set() or site.accepted_record() == survivors)
+        accepted = self.now()
 
-    def measure(self, sites: list[Site], cells: list[Cell]) -> dict[Site, float]:
+        # Polling throughout the lag would load the machine. A change that is served early still fails `verify`.
+        self.stopped.wait(max(0, site.lab.lag - 2 * TOLERANCE))
+        wait_for("the end of the lag", lambda: self.stopped.is_set() or site.served_record() == survivors)
+        return Removal(accepted, self.now())
+
+    def verify(self, site: Site, removal: Removal, cells: list[Cell]) -> None:
+        """Fails unless the lag reached the visitors, and the losses of new visitors ended with the cached answers."""
+        lag = removal.served - removal.accepted
+        if abs(lag - site.lab.lag) > TOLERANCE:
+            raise RuntimeError(f"{site.fault}: the lag was {lag:.1f} s instead of {site.lab.lag} s")
+
+        earliest = min(removal.served, self.seconds) - TOLERANCE
+        latest = removal.served + self.ttl + TOLERANCE
+        for name in site.names:
+            if not earliest <= self.last_resolved[name] <= latest:
+                raise RuntimeError(
+                    f"{site.fault}: {name} resolved to the failed server until {self.last_resolved[name]:.0f} s, "
+                    f"but that should have ended between {earliest:.0f} and {latest:.0f} s"
+                )
+
+        for cell in cells:
+            if cell.site is site and cell.setup != FIXED and any(it.is_lost and it.began > latest for it in cell.new):
+                raise RuntimeError(f"{site.fault}: {cell.client} lost a new visit after all cached answers had expired")
+
+    def measure(self, sites: list[Site], cells: list[Cell]) -> dict[Site, Removal]:
         removals = {site: self.pool.submit(self.fail, site) for site in sites}
         tasks: list[Future[Any]] = list(removals.values())
         tasks += [self.pool.submit(self.keep_cached, sites, it) for it in range(RESOLVERS)]
@@ -155,7 +196,7 @@ def totals(cells: list[Cell]) -> str:
     return f"new: {total(new)}; connected: {total(connected)}"
 
 
-def report(cells: list[Cell], faults: list[str], clients: list[str], removals: dict[Site, float]) -> None:
+def report(cells: list[Cell], faults: list[str], clients: list[str], removals: dict[Site, Removal]) -> None:
     print(f"Lost visits, new / connected\n\n| fault | client | {' | '.join(SETUPS)} |\n|---|---|---|---|---|")
     for fault, client in itertools.product(faults, clients):
         row = {it.setup: it for it in cells if (it.site.fault, it.client) == (fault, client)}
@@ -165,8 +206,9 @@ def report(cells: list[Cell], faults: list[str], clients: list[str], removals: d
         print(f"\n{setup}: {totals([it for it in cells if it.setup == setup])}")
         for fault in faults:
             these = [it for it in cells if (it.setup, it.site.fault) == (setup, fault)]
-            removal = "" if setup == FIXED else f", out of DNS after {removals[these[0].site]:.1f} s"
-            print(f"  {fault}{removal}: {totals(these)}")
+            removal = removals[these[0].site]
+            times = f", removal accepted at {removal.accepted:.1f} s, served at {removal.served:.1f} s"
+            print(f"  {fault}{'' if setup == FIXED else times}: {totals(these)}")
     print(f"\nload average: {os.getloadavg()[1]:.1f}")
 
 
@@ -177,10 +219,13 @@ def main() -> None:
     parser.add_argument("--faults", nargs="+", choices=FAULTS, default=list(FAULTS), metavar="FAULT", help="%(choices)s")
     parser.add_argument("--servers", type=int, choices=(2, 3), default=3, help="two have a witness (default: 3)")
     parser.add_argument("--ttl", type=int, default=60, help="the record's TTL (default: 60)")
+    parser.add_argument("--lag", type=int, default=0, help="seconds until an accepted change is served (default: 0)")
     parser.add_argument("--seconds", type=int, default=300, help="how long the fault lasts (default: 300)")
     arguments = parser.parse_args()
+    if arguments.lag < 0:
+        parser.error("--lag must not be negative")
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    with laboratory(arguments.picored, arguments.ttl) as lab:
+    with laboratory(arguments.picored, arguments.ttl, arguments.lag) as lab:
         # The first site has the recipe, so its first node compiles both handlers for all others.
         kinds = itertools.product(arguments.faults, [True, False])
         sites = [Site(lab, index, arguments.servers, *it) for index, it in enumerate(kinds)]
@@ -189,15 +234,18 @@ def main() -> None:
         for site in sites:
             site.start()
         for site in sites:
-            wait_for("all servers in DNS", site.is_ready)
+            wait_for("all servers in DNS", site.is_ready, seconds=300 + lab.lag)
         print("the sites are up", file=sys.stderr)
         cells = [
             Cell(site, setup, client)
             for site, client in itertools.product(sites, clients)
             for setup in ([RECIPE] if site.has_recipe else [FIXED, PICORED])
         ]
-        removals = Run(clients, arguments.ttl, arguments.seconds).measure(sites, cells)
+        run = Run(clients, arguments.ttl, arguments.seconds)
+        removals = run.measure(sites, cells)
         report(cells, arguments.faults, list(clients), removals)
+        for site, removal in removals.items():
+            run.verify(site, removal, cells)
 
 
 if __name__ == "__main__":
