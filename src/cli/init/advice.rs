@@ -1,5 +1,5 @@
-//! What a site needs besides its config: shared data, renewals of its certificate, a heartbeat, and a check for each
-//! application.
+//! What a site needs besides its config: shared data, renewals of its certificate, retries, a heartbeat, and a check
+//! for each application.
 //!
 //! Each of these depends on the site's own software. So `init` names the page of the manual, and changes nothing itself.
 
@@ -111,6 +111,10 @@ pub(super) fn for_site(answers: &Answers, has_local_data: bool) -> Vec<Step> {
             "From now on, deploy to each server by its address. The site's name leads to any of them, so rsync or ssh to \
              that name updates only one, and picored does not notice.",
         ));
+    }
+    // A request that is retried on a standby would read or change the wrong copy of the data.
+    if answers.dns.is_some() && answers.check.is_some() && !has_local_data {
+        advice.push(Step::new("To lose fewer visits, let nginx retry on another server: `picored help backups`."));
     }
     if answers.expect == Some(3) {
         advice.push(Step::new(

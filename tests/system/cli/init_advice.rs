@@ -68,6 +68,23 @@ fn next_steps_name_pages_that_open() {
 }
 
 #[test]
+fn retry_recipe_is_named_only_for_a_site_without_local_data() {
+    for (flags, is_named) in [
+        ("--check=127.0.0.1:8080 --local-data=no", true),
+        ("--check=127.0.0.1:8080 --local-data=yes", false),
+        // A later server is not asked about data, so it may be a standby.
+        ("--check=127.0.0.1:8080 --seed=203.0.113.6", false),
+    ] {
+        let said = said(&format!("--try=no --dns=hetzner --record=www.example.org {flags}"));
+        assert!(said.contains("Next steps"), "{said}");
+        assert_eq!(said.contains("picored help backups"), is_named, "{said}");
+    }
+
+    let page = command(&["help", "backups"]).output().unwrap();
+    assert!(String::from_utf8_lossy(&page.stdout).contains("Retry on another server with nginx"), "{page:?}");
+}
+
+#[test]
 fn steps_are_numbered_in_a_safe_order() {
     let site = "--try=no --check=https://127.0.0.1/ --dns=hetzner --record=www.example.org";
     for (has_data, last_steps, absent) in [
