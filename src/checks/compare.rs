@@ -9,8 +9,8 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use picored_core::config::site_names::SiteNames;
 use picored_core::config::{App, CheckMethod, CheckTls, HttpCheck, HttpOptions, Trust};
-use picored_core::types::site_names::SiteNames;
 use picored_core::types::visit::{Finding, OtherPage};
 use url::{Host, Position};
 

@@ -6,11 +6,12 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
+use picored_core::boundary::visit::{Question, Site, Visit};
+use picored_core::config::site_names::SiteNames;
 use picored_core::config::{App, CheckMethod, CheckTls, HttpCheck, HttpOptions, Reach, Trust};
 use picored_core::permissions::policy::closed_range;
 use picored_core::types::failure::{CertificateFault, Failure, FailureKind};
-use picored_core::types::site_names::SiteNames;
-use picored_core::types::visit::{AddressResult, Finding, Grade, Page, Question, Reply, Site, Visit};
+use picored_core::types::visit::{AddressResult, Finding, Grade, Page, Reply};
 use tokio::time::{Instant, timeout, timeout_at};
 use url::{Position, Url};
 

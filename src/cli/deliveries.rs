@@ -67,7 +67,7 @@ fn row(delivery: &DeliveryStatus, now: Wall) -> [String; 7] {
 
 #[cfg(test)]
 mod tests {
-    use picored_core::dispatcher::stored_delivery::LastEnd;
+    use picored_core::types::stored_delivery::LastEnd;
 
     use super::*;
 

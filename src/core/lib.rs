@@ -7,10 +7,12 @@
 //!
 //! Start at [`node`], which owns all state. `tests/logic/core/layers.rs` says which module may import which.
 
+pub mod boundary;
 pub mod cluster;
 pub mod config;
 pub mod dispatcher;
 pub mod election;
+pub mod governor;
 mod jobs;
 pub mod lifecycle;
 pub mod local;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use picored_core::dispatcher::stored_delivery::StoredDelivery;
+use picored_core::boundary::rollout;
 use picored_core::node::{Held, Maintained, OwnedAddresses};
 use picored_core::permissions::lock::Locked;
 use picored_core::protocol::feed::StoredFeed;
@@ -20,8 +20,8 @@ use picored_core::types::name::HandlerName;
 use picored_core::types::proven::ProvenByHandler;
 use picored_core::types::rejection::Rejection;
 use picored_core::types::role::StoredRoles;
-use picored_core::types::rollout;
 use picored_core::types::snapshot::Snapshot;
+use picored_core::types::stored_delivery::StoredDelivery;
 use picored_core::types::visit::WatchedPort;
 use picored_core::uptime::Segment;
 

@@ -3,12 +3,12 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use picored_core::boundary::rollout::Store;
 use picored_core::config::{App, Handler};
 use picored_core::node::Input;
 use picored_core::protocol::keys::Keyring;
 use picored_core::types::address::InterfaceAddress;
 use picored_core::types::name::{HandlerName, NodeName};
-use picored_core::types::rollout::Store;
 use picored_core::types::time::{Instant, Now, Wall};
 use picored_core::uptime::Recorder;
 

@@ -11,9 +11,9 @@ use picored_core::config::{
     App, Check, Config, GovernorRules, Handler, Pattern, Profile, RunOn, Seed, Selection, Source, TcpCheck, TurnRules,
     TwoNode,
 };
+use picored_core::governor::FALLBACK;
 use picored_core::permissions::policy::{Grant, Target};
 use picored_core::protocol::envelope::ClusterKey;
-use picored_core::publisher::governor::FALLBACK;
 use picored_core::types::address::{InterfaceAddress, Lifetime};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::{AppName, ClusterName, HandlerName, NodeName};

@@ -7,10 +7,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use picored_core::config::diff::{Change, Plan};
-use picored_core::dispatcher::ledger::Delivery;
 use picored_core::lifecycle::Takeover;
 use picored_core::node::Notice;
 use picored_core::protocol::node_state::AppState;
+use picored_core::types::delivery::Delivery;
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{Outcome, RunEnd};
 use picored_core::types::status::{Evidence, HeldStatus, Phase, ProblemStatus, Status, TurnPhase, name_taken};

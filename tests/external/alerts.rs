@@ -12,12 +12,12 @@ use std::sync::Arc;
 
 use picored::diagnostics::{Verdict, current_problems};
 use picored::telemetry::metrics::Metrics;
-use picored_core::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
 use picored_core::types::event::{EventKind, Outcome};
 use picored_core::types::status::{
     AppStatus, CertificateStatus, DnsFailure, DnsStatus, HandlerStatus, HoldStatus, Level, MemberStatus, ProblemKind,
     ReceiptStatus, SelectionStatus, Status, TurnPhase, TurnStatus, TurnWork, WitnessStatus,
 };
+use picored_core::types::stored_delivery::{LastEnd, StoredDelivery};
 use picored_core::types::time::Wall;
 use serde_json::json;
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use picored_core::membership::ablation::{Safeguard, Safeguards};
+use picored_core::types::ablation::{Safeguard, Safeguards};
 use picored_sim::{Report, Scenario, Simulation, System, Tcp, Template};
 use rand::RngExt;
 

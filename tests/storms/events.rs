@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use picored_core::config::{RunOn, TwoNode};
-use picored_core::membership::ablation::{Safeguard, Safeguards};
+use picored_core::types::ablation::{Safeguard, Safeguards};
 use picored_core::types::event::{EventKind, RunEnd, StopReason};
 use picored_sim::{Invariant, Simulation, System, Template, version};
 use rand::RngExt;

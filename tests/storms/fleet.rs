@@ -2,7 +2,7 @@
 
 use std::panic::catch_unwind;
 
-use picored_core::membership::ablation::Safeguards;
+use picored_core::types::ablation::Safeguards;
 use picored_core::types::event::EventKind;
 use picored_sim::{Simulation, System, Template, node_name};
 use rand::RngExt;

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use picored_core::governor::Gate;
 use picored_core::node::Notice;
-use picored_core::publisher::governor::Gate;
 use picored_core::types::event::RunEnd;
 use picored_core::types::name::{AppName, NodeName};
 use picored_core::types::status::MemberStatus;

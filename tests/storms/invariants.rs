@@ -5,15 +5,15 @@ mod two_servers;
 
 use std::sync::Arc;
 
+use picored_core::boundary::rollout::{Probation, Task};
+use picored_core::boundary::visit::Question;
 use picored_core::config::{Mode, RunOn};
-use picored_core::membership::ablation::{Safeguard, Safeguards};
 use picored_core::node::{Input, Invocation, Notice, Output};
 use picored_core::protocol::message::MaintenanceOrder;
+use picored_core::types::ablation::{Safeguard, Safeguards};
 use picored_core::types::event::{EventKind, Origin};
-use picored_core::types::rollout::{Probation, Task};
 use picored_core::types::snapshot::Snapshot;
 use picored_core::types::status::Phase;
-use picored_core::types::visit::Question;
 use picored_sim::{Calls, Command, Invariant, Order, Simulation, System, Template, What};
 
 use crate::mixed::{dns, keys_after, release, with_interface};

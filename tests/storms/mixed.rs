@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use picored_core::boundary::rollout::Probation;
 use picored_core::config::AddressSource;
 use picored_core::node::Node;
 use picored_core::protocol::keys::{ClusterKey, Keyring};
 use picored_core::protocol::message::MaintenanceOrder;
+use picored_core::protocol::rollout::Version;
 use picored_core::types::event::{RunEnd, StopReason};
 use picored_core::types::name::{HandlerName, ValueKey};
-use picored_core::types::rollout::{Probation, Version};
 use picored_sim::{DiskState, Mood, Order, Simulation, System, Template, published, version};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};

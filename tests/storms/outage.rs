@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use picored_core::config::{Check, Mode};
+use picored_core::governor::Gate;
 use picored_core::node::Notice;
-use picored_core::publisher::governor::Gate;
 use picored_sim::{SETTLE_TIME, Simulation, System, Template, What, node_name};
 use rand::RngExt;
 use rand::seq::SliceRandom;

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use picored_core::governor::Gate;
 use picored_core::node::Notice;
-use picored_core::publisher::governor::Gate;
 use picored_sim::{Simulation, System, Template, What};
 use rand::RngExt;
 

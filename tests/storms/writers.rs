@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use picored_core::membership::ablation::Safeguards;
+use picored_core::types::ablation::Safeguards;
 use picored_sim::{Api, Mood, Simulation, System, What};
 use rand::RngExt;
 

@@ -8,8 +8,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use picored_core::boundary::visit::Site;
 use picored_core::config::{App, Check, CheckTls, HttpCheck, Trust};
-use picored_core::types::visit::{AddressResult, Reply, Site};
+use picored_core::types::visit::{AddressResult, Reply};
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};

@@ -5,9 +5,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use picored_core::boundary::visit::{Question, Site, Visit};
 use picored_core::config::{Check, TcpCheck, Trust};
 use picored_core::types::address::Family;
-use picored_core::types::visit::{Connection, Finding, Question, Reply, Site, Visit};
+use picored_core::types::visit::{Connection, Finding, Reply};
 use picored_testkit::http::{Recorder, path, response};
 use picored_testkit::tcp::Listener;
 

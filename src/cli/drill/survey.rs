@@ -5,8 +5,8 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
+use picored_core::config::site_names::SiteNames;
 use picored_core::config::{Check, Resolver, Trust};
-use picored_core::types::site_names::SiteNames;
 use picored_core::types::visit::Reply;
 
 use super::evidence::Fault;

@@ -6,8 +6,8 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
+use picored_core::config::site_names::SiteNames;
 use picored_core::types::failure::{CertificateFault, Failure, FailureKind};
-use picored_core::types::site_names::SiteNames;
 use url::{Position, Url};
 
 use super::request::{Reply, Request, Response, authority};

@@ -8,8 +8,8 @@ use std::time::Duration;
 use url::{Position, Url};
 
 use super::SecretSource;
+use crate::config::site_names::SiteNames;
 use crate::types::name::SecretName;
-use crate::types::site_names::SiteNames;
 
 /// How an application is checked.
 #[derive(Clone, Debug, PartialEq, Eq)]

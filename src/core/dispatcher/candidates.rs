@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::cluster::agreement::{Agreed, Difference, agreed, unanimous};
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::Handler;
-use crate::dispatcher::agreement::{Agreed, Difference, agreed, unanimous};
-use crate::dispatcher::ledger::ScopeKey;
 use crate::protocol::node_state::{HandlerTag, ShortDigest};
+use crate::types::delivery::ScopeKey;
 use crate::types::name::{HandlerName, NodeName};
 use crate::types::status::FailingStatus;
 

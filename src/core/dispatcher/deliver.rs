@@ -4,13 +4,13 @@
 //! events only mark the moment: `feeds` and `incidents` compare states.
 
 use super::{Context, Dispatcher, Quorum, scope};
+use crate::boundary::Notice;
+use crate::boundary::effect::{Listing, TurnNews};
 use crate::cluster::known::Known;
 use crate::config::Handler;
-use crate::dispatcher::ledger::ScopeKey;
-use crate::node::boundary::Notice;
-use crate::node::effect::{Listing, TurnNews};
 use crate::protocol::receipt::Scope;
 use crate::protocol::reports::RunReport;
+use crate::types::delivery::ScopeKey;
 use crate::types::event::{Event, EventKind};
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::{Instant, Now};

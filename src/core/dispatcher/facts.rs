@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::known::Known;
+use crate::governor::Governor;
 use crate::protocol::identity::Place;
 use crate::protocol::values::Store;
-use crate::publisher::governor::Governor;
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, Now};
 

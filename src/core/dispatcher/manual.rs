@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use super::incidents::Sources;
 use super::{Context, Dispatcher, snapshot};
+use crate::boundary::Output;
 use crate::config::Handler;
-use crate::dispatcher::ledger::ScopeKey;
-use crate::dispatcher::stored_delivery::StoredDelivery;
-use crate::node::boundary::Output;
+use crate::types::delivery::ScopeKey;
 use crate::types::event::{DeliveryId, Event, EventKind, Origin};
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::snapshot::Snapshot;
+use crate::types::stored_delivery::StoredDelivery;
 
 /// The event that an operator orders.
 #[derive(Clone, Debug)]

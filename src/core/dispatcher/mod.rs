@@ -17,7 +17,6 @@
 //! The `Dispatcher` only connects them: `deliver` for a change of the cluster, `dispatch` for the start and the end of a
 //! run, `replace` for a new config or version, `manual` for an operator's order, and `status`.
 
-pub mod agreement;
 mod candidates;
 mod deliver;
 mod dispatch;
@@ -28,9 +27,7 @@ mod incidents;
 mod instances;
 pub mod ledger;
 mod manual;
-pub(crate) mod mode;
 mod records;
-pub mod rendezvous;
 mod replace;
 mod replicas;
 mod runners;
@@ -39,7 +36,6 @@ mod scope;
 mod single;
 mod snapshot;
 mod status;
-pub mod stored_delivery;
 mod verify;
 mod versions;
 

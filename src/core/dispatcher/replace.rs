@@ -7,14 +7,14 @@ use std::sync::Arc;
 
 use super::scope::backoff_of;
 use super::{Context, Dispatcher, snapshot, test_notice};
+use crate::boundary::effect::RolloutNews;
 use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::ledger::Backoff;
-use crate::dispatcher::stored_delivery::StoredDelivery;
-use crate::node::effect::RolloutNews;
 use crate::types::event::{Event, EventKind};
 use crate::types::name::HandlerName;
 use crate::types::snapshot::Snapshot;
+use crate::types::stored_delivery::StoredDelivery;
 use crate::types::time::Now;
 
 impl Dispatcher {

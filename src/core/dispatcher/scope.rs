@@ -9,9 +9,10 @@ use std::collections::BTreeMap;
 use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::facts::Context;
-use crate::dispatcher::ledger::{Backoff, ScopeKey};
+use crate::dispatcher::ledger::Backoff;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Scope;
+use crate::types::delivery::ScopeKey;
 use crate::types::name::{AppName, HandlerName};
 
 pub(super) fn key(handler: &Handler, app: Option<&AppName>) -> ScopeKey {

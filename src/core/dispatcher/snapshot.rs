@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use crate::cluster::app_health::AppCondition;
 use crate::cluster::known::Known;
+use crate::cluster::rendezvous;
 use crate::cluster::view::Member;
 use crate::config::Handler;
 use crate::dispatcher::facts::{Context, Facts};
-use crate::dispatcher::{instances, rendezvous};
+use crate::dispatcher::instances;
 use crate::types::instance::Instance;
 use crate::types::name::{AppName, NodeName, ValueKey};
 use crate::types::snapshot::{Departure, Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot, Unpublished, Value};

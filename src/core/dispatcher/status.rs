@@ -8,11 +8,11 @@ use super::records::dry_run_text;
 use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::ledger::Pending;
-use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
 use crate::protocol::node_state::{LocalHealth, ShortDigest};
 use crate::types::name::{HandlerName, NodeName};
 use crate::types::role::RoleStatus;
 use crate::types::status::{DeliveryStatus, HandlerStatus, MismatchStatus, ProblemKind, ProblemStatus, state};
+use crate::types::stored_delivery::{LastEnd, StoredDelivery};
 use crate::types::time::Now;
 
 /// The remedy for a role that no operator has decided.

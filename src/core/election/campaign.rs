@@ -11,10 +11,10 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::{Election, Facts};
+use crate::boundary::effect::Effect;
 use crate::cluster::known::{Known, MAX_SETTLE_TIME};
 use crate::config::Profile;
 use crate::election::lease::Lead;
-use crate::node::effect::Effect;
 use crate::protocol::message::Message;
 use crate::protocol::route::Route;
 use crate::protocol::vote::{Ballot, Phase, Stamp, VoteRequest, VoteResponse, Voters};

@@ -42,9 +42,9 @@ use std::collections::BTreeMap;
 
 use rand::rngs::StdRng;
 
+use crate::boundary::effect::Outbox;
 use crate::cluster::known::Known;
 use crate::election::lease::Lead;
-use crate::node::effect::Outbox;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::restart::Lease;
 use crate::protocol::vote::State;

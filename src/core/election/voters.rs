@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use super::lost::MIN_VOTERS;
 use super::{Election, Facts};
+use crate::boundary::effect::{Effect, GivenUp};
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::membership::FORGET_AFTER;
-use crate::node::effect::{Effect, GivenUp};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::vote::{Agreed, Ballot, MAX_AGREED, MAX_VOTERS, Out, Voters};
 use crate::types::name::NodeName;

@@ -14,15 +14,15 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 
+use crate::boundary::effect::{Effect, Outbox};
+use crate::boundary::{JobVerdict, Output};
 use crate::cluster::known::Known;
-use crate::membership::ablation::Safeguard;
-use crate::node::boundary::{JobVerdict, Output};
-use crate::node::effect::{Effect, Outbox};
+use crate::governor::Governor;
 use crate::protocol::job::{JobChoice, JobRelay};
 use crate::protocol::message::Message;
 use crate::protocol::node_state::AppState;
 use crate::protocol::route::Route;
-use crate::publisher::governor::Governor;
+use crate::types::ablation::Safeguard;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
 

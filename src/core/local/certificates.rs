@@ -1,9 +1,9 @@
 //! The certificates that the checks of this node's applications have seen. They travel in the node state.
 
 use super::Local;
+use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
 use crate::config::App;
-use crate::node::effect::Effect;
 use crate::types::certificate::Certificate;
 use crate::types::name::AppName;
 

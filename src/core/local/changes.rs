@@ -2,10 +2,10 @@
 //! observers, and compared with what it was before.
 
 use super::Local;
-use crate::cluster::dirty::Dirty;
 use crate::cluster::known::Known;
 use crate::cluster::view::Fact;
 use crate::protocol::identity::Identity;
+use crate::types::dirty::Dirty;
 use crate::types::event::Event;
 use crate::types::snapshot::MemberState;
 use crate::types::time::Now;

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use super::Local;
 use super::health::Health;
+use crate::boundary::Output;
+use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
 use crate::config::{App, Check};
-use crate::node::boundary::Output;
-use crate::node::effect::Effect;
 use crate::protocol::message::{CheckRequest, Message};
 use crate::protocol::node_state::AppState;
 use crate::types::name::{AppName, NodeName};

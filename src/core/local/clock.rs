@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Local;
+use crate::boundary::{Output, Stored};
 use crate::cluster::known::Known;
-use crate::node::boundary::{Output, Stored};
 use crate::types::name::{AppName, HoldName};
 use crate::types::time::{Now, Wall};
 

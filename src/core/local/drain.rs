@@ -8,10 +8,10 @@
 use std::time::Duration;
 
 use super::Local;
+use crate::boundary::Notice;
+use crate::boundary::effect::{Effect, Listing};
 use crate::cluster::known::Known;
 use crate::config::{App, Drain};
-use crate::node::boundary::Notice;
-use crate::node::effect::{Effect, Listing};
 use crate::types::name::AppName;
 use crate::types::time::{Instant, Now};
 

@@ -8,16 +8,14 @@
 use std::time::Duration;
 
 use super::Local;
+use crate::boundary::Output;
+use crate::boundary::effect::Effect;
+use crate::boundary::orders::Held;
 use crate::cluster::known::Known;
-use crate::node::boundary::Output;
-use crate::node::effect::Effect;
 use crate::protocol::node_state::{MAX_HOLDING, ShortDigest};
 use crate::types::name::HoldName;
 use crate::types::status::OperatorHoldStatus;
-use crate::types::time::{Instant, Now, Wall};
-
-/// A hold on this node: the name of an application or member, and when the hold ends by itself.
-pub type Held = (HoldName, Option<Wall>);
+use crate::types::time::{Instant, Now};
 
 /// Why a hold is not placed or released.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -15,9 +15,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::Local;
+use crate::boundary::Output;
+use crate::boundary::effect::{Effect, Tick};
 use crate::cluster::known::Known;
-use crate::node::boundary::Output;
-use crate::node::effect::{Effect, Tick};
 use crate::protocol::identity::Place;
 use crate::types::name::NodeName;
 use crate::types::snapshot::{Departure, MemberState};

@@ -7,9 +7,10 @@
 use std::time::Duration;
 
 use super::Local;
+use crate::boundary::Output;
+use crate::boundary::effect::Effect;
+use crate::boundary::orders::Maintained;
 use crate::cluster::known::Known;
-use crate::node::boundary::Output;
-use crate::node::effect::Effect;
 use crate::protocol::message::MaintenanceOrder;
 use crate::protocol::node_state::AppState;
 use crate::types::maintenance::Term;
@@ -17,22 +18,10 @@ use crate::types::name::AppName;
 use crate::types::status::TurnPhase;
 use crate::types::time::{Instant, Now, Wall};
 
-/// An application in maintenance, with the end and the note of that.
-pub type Maintained = (AppName, Term);
-
 /// This node has no such application.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this server has no application {0}; it has {1}")]
 pub struct NoSuchApp(AppName, String);
-
-/// The result of a change of maintenance.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Maintenance {
-    /// The applications that are in maintenance now.
-    pub apps: Vec<Maintained>,
-    /// The applications that stay published because they are up nowhere else.
-    pub kept: Vec<AppName>,
-}
 
 /// Whether a turn keeps `app` out, and `maintenance off` may end that. It does not end a drain, whose results are the
 /// baseline for the work.

@@ -23,10 +23,10 @@ use std::collections::BTreeMap;
 
 use rand::rngs::StdRng;
 
+use crate::boundary::effect::Outbox;
 use crate::cluster::known::Known;
+use crate::cluster::settings::Settings;
 use crate::local::health::Health;
-use crate::node::boundary::Settings;
-use crate::node::effect::Outbox;
 use crate::types::certificate::Certificate;
 use crate::types::name::AppName;
 use crate::types::time::{Instant, Now};
@@ -34,10 +34,9 @@ use crate::types::time::{Instant, Now};
 pub use self::beat::BeatError;
 pub(crate) use self::clock::State as Clock;
 pub use self::forget::ForgetError;
-pub use self::hold::{Held, HoldError};
-pub use self::maintenance::{Maintained, Maintenance, NoSuchApp};
+pub use self::hold::HoldError;
+pub use self::maintenance::NoSuchApp;
 pub(crate) use self::own_state::state_fits;
-pub use self::remote_maintenance::RemoteMaintenanceError;
 
 /// The checks of this node, and its way out of the cluster.
 #[derive(Debug)]

@@ -3,18 +3,19 @@
 use std::collections::BTreeMap;
 
 use super::Local;
+use crate::boundary::effect::Effect;
+use crate::boundary::{Notice, Output};
 use crate::cluster::known::Known;
+use crate::cluster::settings::SettingsError;
 use crate::config::App;
 use crate::local::health::Health;
-use crate::membership::ablation::Safeguard;
-use crate::node::boundary::{Notice, Output, SettingsError};
-use crate::node::effect::Effect;
 use crate::protocol::node_state::{
     AppReport, AppState, LocalHealth, MAX_NODE_STATE, NodeState, ROOM_FOR_APPS, Release, ShortDigest,
 };
 use crate::protocol::reasons::Reasons;
 use crate::protocol::restart::Checked;
 use crate::protocol::wire::{self, Report};
+use crate::types::ablation::Safeguard;
 use crate::types::certificate::Certificate;
 use crate::types::failure::Failure;
 use crate::types::maintenance::Term;

@@ -6,9 +6,10 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::Local;
+use crate::boundary::Output;
+use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
-use crate::node::boundary::{Output, OwnedAddresses};
-use crate::node::effect::Effect;
+use crate::types::address::OwnedAddresses;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::{Instant, Now};
 

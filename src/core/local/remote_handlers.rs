@@ -9,10 +9,10 @@ mod sections;
 use std::collections::BTreeSet;
 
 use super::Local;
+use crate::boundary::Output;
+use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
 use crate::cluster::known::handlers::Component;
-use crate::node::boundary::Output;
-use crate::node::effect::Effect;
 use crate::protocol::message::Message;
 use crate::protocol::node_state::{HandlerTag, ShortDigest};
 use crate::protocol::reports::{HandlerInfo, MAX_HANDLER_INFOS};

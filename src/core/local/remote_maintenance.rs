@@ -10,45 +10,19 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::Local;
+use crate::boundary::effect::Effect;
+use crate::boundary::orders::{MAX_PENDING, Maintained, RemoteMaintenanceError};
 use crate::cluster::known::Known;
-use crate::node::effect::Effect;
 use crate::protocol::message::{MaintenanceOrder, Message};
 use crate::protocol::node_state::{AppState, Version};
 use crate::protocol::route::Route;
-use crate::types::name::{AppName, NodeName};
+use crate::types::name::NodeName;
 use crate::types::time::{Instant, Now};
-
-use super::Maintained;
 
 const RESEND_INTERVAL: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(8);
-/// How many orders a node waits for at a time.
-const MAX_PENDING: usize = 16;
 /// How many applied orders a node remembers, so that a late copy does not undo a later order.
 const MAX_APPLIED: usize = 64;
-
-/// Why maintenance was not ordered on another node.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum RemoteMaintenanceError {
-    /// No member has this name.
-    #[error("no server is named {0}: see `picored members`")]
-    Unknown(NodeName),
-    /// The member is down or has left.
-    #[error("picored on {0} is stopped or does not answer, so it cannot take the order: repeat it when {0} is back")]
-    Absent(NodeName),
-    /// The member lacks the application.
-    #[error("{0} has no application {1}: see `picored members`")]
-    NoSuchApp(NodeName, AppName),
-    /// Too many orders wait for an answer.
-    #[error("{MAX_PENDING} orders for other servers are waiting for an answer: try again in a few seconds")]
-    Busy,
-    /// The order may or may not have been applied.
-    #[error(
-        "{0} has not confirmed the order: see `picored status` for whether it took effect. Release 0.2.0 takes no orders \
-         from other servers: run `picored maintenance` on {0} itself"
-    )]
-    Unconfirmed(NodeName),
-}
 
 #[derive(Debug)]
 struct Pending {

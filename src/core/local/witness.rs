@@ -11,14 +11,14 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::Local;
-use crate::cluster::dirty::Dirty;
+use crate::boundary::effect::Effect;
+use crate::boundary::{Notice, Output};
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::{App, Check, TcpCheck, TwoNode};
 use crate::local::health::Health;
-use crate::node::boundary::{Notice, Output};
-use crate::node::effect::Effect;
 use crate::protocol::node_state::{AppState, SurvivorRule};
+use crate::types::dirty::Dirty;
 use crate::types::failure::Failure;
 use crate::types::name::AppName;
 use crate::types::status::WitnessStatus;

@@ -17,7 +17,6 @@
 //! - While a node sees at least as many members down as alive, itself included, it does not spread its verdicts and
 //!   looks for the others each second. At the first answer it joins again under a new generation (`rejoin`).
 
-pub mod ablation;
 mod local_health;
 mod probe_failure;
 mod rejoin;
@@ -42,15 +41,15 @@ use self::suspicion::Suspicions;
 pub use self::suspicion::{Accuser, Suspicion, Verdict};
 pub use self::timing::FORGET_AFTER;
 use self::timing::{FORGET_LATER, Timing, config, timing};
-use crate::cluster::dirty::Dirty;
 use crate::config::Profile;
-use crate::membership::ablation::{Safeguard, Safeguards};
 use crate::protocol::broadcast::{Broadcasts, News};
 use crate::protocol::identity::Identity;
 use crate::protocol::message::Standing;
 use crate::protocol::node_state::{MAX_BROADCAST, NodeState, NodeStates};
 use crate::protocol::receipt::Receipt;
 use crate::protocol::wire::Report;
+use crate::types::ablation::{Safeguard, Safeguards};
+use crate::types::dirty::Dirty;
 use crate::types::name::NodeName;
 use crate::types::snapshot::Departure;
 use crate::types::time::{Instant, TimerQueue};

@@ -13,11 +13,11 @@ use foca::{Codec, Header, Member, Message, PostcardCodec, ProbeNumber, State, Ti
 use super::suspicion::{Accuser, LONGEST, Suspicion, Verdict, Waits};
 use super::timing::suspicion;
 use super::{Membership, config};
-use crate::cluster::dirty::Dirty;
-use crate::membership::ablation::Safeguard;
 use crate::protocol::broadcast::{Accusation, News, Probe};
 use crate::protocol::identity::Identity;
 use crate::protocol::node_state::{NodeStates, RENEWALS};
+use crate::types::ablation::Safeguard;
+use crate::types::dirty::Dirty;
 use crate::types::name::NodeName;
 use crate::types::time::Instant;
 

@@ -11,10 +11,10 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 use super::Membership;
-use crate::cluster::dirty::Dirty;
-use crate::membership::ablation::Safeguard;
 use crate::protocol::broadcast::Broadcasts;
 use crate::protocol::identity::Identity;
+use crate::types::ablation::Safeguard;
+use crate::types::dirty::Dirty;
 use crate::types::time::{Instant, TimerQueue};
 
 impl Membership {

@@ -4,7 +4,7 @@
 //! that would separate this node from a live member.
 
 use super::Node;
-use super::effect::Effect;
+use crate::boundary::effect::Effect;
 use crate::protocol::keys::{Fingerprints, Keyring};
 use crate::types::name::NodeName;
 use crate::types::snapshot::MemberState;

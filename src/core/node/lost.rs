@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::Node;
 use crate::cluster::view::Member;
 use crate::local::Local;
-use crate::membership::ablation::Safeguard;
+use crate::types::ablation::Safeguard;
 use crate::types::name::NodeName;
 use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now};

@@ -4,7 +4,7 @@
 //! Effects come out of [`Node::poll_output`]. There are no callbacks and no shared state.
 //!
 //! Ten owners share the work. Each is a type that knows none of the others. It gets what the node knows (`Known`) and
-//! a few facts, and gives back values and effects (`effect`). `wiring` passes them on.
+//! a few facts, and gives back values and effects (`boundary::effect`). `wiring` passes them on.
 //!
 //! | owner | what it does |
 //! |---|---|
@@ -22,10 +22,8 @@
 //! A change passes through them in `Node::settle`, in five calls: `look`, `govern`, `deliver`, `dispatch`, and
 //! `on_run_done` when the run has ended.
 
-pub(crate) mod boundary;
 mod described;
 mod drills;
-pub(crate) mod effect;
 mod jobs;
 mod keys;
 mod lost;
@@ -51,7 +49,7 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 use self::described::Originals;
-use self::effect::{Effect, Tick};
+use crate::boundary::effect::{Effect, Tick};
 use crate::cluster::known::{Known, PERIOD};
 use crate::dispatcher::{self, Dispatcher};
 use crate::election::Election;
@@ -68,20 +66,19 @@ use crate::types::time::{Instant, Now, TimerQueue};
 use crate::values::Values;
 use crate::visits::Visits;
 
-pub use self::boundary::{
-    Input, Invocation, JobVerdict, Notice, Output, OwnedAddresses, Settings, SettingsError, Stored,
-};
 pub use self::keys::KeyImpact;
 pub use self::reconfigure::Reconfiguration;
+pub use crate::boundary::orders::{Held, Maintained, Maintenance, RemoteMaintenanceError};
+pub use crate::boundary::{Input, Invocation, JobVerdict, Notice, Output, Stored};
 pub use crate::cluster::known::cost::Cost;
+pub use crate::cluster::settings::{Settings, SettingsError};
 pub use crate::dispatcher::ManualError;
 pub use crate::jobs::{MIN_JOB_GAP, UnknownApp};
-pub use crate::local::{
-    BeatError, ForgetError, Held, HoldError, Maintained, Maintenance, NoSuchApp, RemoteMaintenanceError,
-};
+pub use crate::local::{BeatError, ForgetError, HoldError, NoSuchApp};
 pub use crate::peers::MAX_REMEMBERED;
 pub use crate::rollout::SubmitError;
 pub use crate::turns::TurnRequest;
+pub use crate::types::address::OwnedAddresses;
 pub use crate::values::ValueError;
 
 /// One node.
@@ -162,7 +159,7 @@ impl Node {
 
     /// Keeps only these defences on from now on.
     #[cfg(debug_assertions)]
-    pub fn set_safeguards(&mut self, safeguards: crate::membership::ablation::Safeguards) {
+    pub fn set_safeguards(&mut self, safeguards: crate::types::ablation::Safeguards) {
         self.known.safeguards = safeguards;
         self.known.membership.set_safeguards(safeguards);
     }

@@ -3,20 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::effect::Effect;
 use super::{
     BeatError, ForgetError, Held, HoldError, Maintenance, ManualError, NoSuchApp, Node, Output, RemoteMaintenanceError,
     ValueError,
 };
-use crate::config::Config;
-use crate::config::Drain;
-use crate::dispatcher::ledger::ScopeKey;
+use crate::boundary::effect::Effect;
+use crate::config::{Config, Drain};
 use crate::dispatcher::{self, ManualEvent};
+use crate::governor::Gate;
 use crate::local::Local;
 use crate::protocol::message::MaintenanceOrder;
 use crate::protocol::node_state::AppState;
 use crate::protocol::values::ValueSignature;
-use crate::publisher::governor::Gate;
+use crate::types::delivery::ScopeKey;
 use crate::types::event::{DeliveryId, Event};
 use crate::types::name::{AppName, HandlerName, HoldName, NodeName, ValueKey};
 use crate::types::snapshot::Snapshot;

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
-use super::effect::Effect;
 use super::{Cost, Node, Settings};
-use crate::cluster::dirty::Dirty;
+use crate::boundary::effect::Effect;
 use crate::local::Local;
 use crate::protocol::message::{MaintenanceOrder, Message};
 use crate::protocol::node_state::NodeState;
 use crate::protocol::values::{Page, Store};
+use crate::types::dirty::Dirty;
 use crate::types::event::Event;
 use crate::types::name::{AppName, NodeName, ValueKey};
 use crate::types::snapshot::MemberState;

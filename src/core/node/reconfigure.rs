@@ -5,12 +5,12 @@
 //! act on that as usual, so no published set becomes empty here either. The driver calls this with what it has loaded.
 //! [`crate::config::diff`] decides what a reload means for people.
 
-use super::effect::Effect;
 use super::{Node, SettingsError};
-use crate::cluster::dirty::Dirty;
+use crate::boundary::effect::Effect;
 use crate::config::{App, GovernorRules, Handler, Seed, TcpCheck, TurnRules, TwoNode};
 use crate::local::{Local, state_fits};
 use crate::protocol::node_state::{AppReport, HandlerTag, NodeState};
+use crate::types::dirty::Dirty;
 use crate::types::tag::Tags;
 use crate::types::time::Now;
 

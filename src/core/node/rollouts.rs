@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Node, SubmitError};
+use crate::boundary::rollout::{Store, Terms, Trust};
 use crate::config::Handler;
 use crate::protocol::rollout::Record;
 use crate::types::digest::Digest;
 use crate::types::event::Event;
 use crate::types::name::NodeName;
-use crate::types::rollout::{Store, Terms, Trust};
 use crate::types::snapshot::Snapshot;
 use crate::types::time::Now;
 

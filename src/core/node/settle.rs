@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use super::Node;
-use super::effect::{Effect, GivenUp, Listing};
+use crate::boundary::effect::{Effect, GivenUp, Listing};
 use crate::cluster::known::{MAX_SETTLE_TIME, PERIOD};
+use crate::governor::Role;
 use crate::local::Local;
 use crate::protocol::vote::MAX_VOTERS;
 use crate::publisher;
-use crate::publisher::governor::Role;
 use crate::turns::Turns;
 use crate::types::event::Event;
 use crate::types::name::AppName;

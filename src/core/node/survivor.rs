@@ -2,8 +2,8 @@
 //! member is also asked in a larger cluster, while no member is healthy.
 
 use super::Node;
-use super::effect::Effect;
-use crate::membership::ablation::Safeguard;
+use crate::boundary::effect::Effect;
+use crate::types::ablation::Safeguard;
 use crate::types::name::NodeName;
 use crate::types::snapshot::MemberState;
 use crate::types::status::ProblemStatus;

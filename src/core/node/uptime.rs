@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
 use crate::cluster::known::Known;
+use crate::cluster::service::Service;
 use crate::dispatcher::{RecordSet, Shares};
 use crate::types::name::{AppName, NodeName};
 use crate::types::status::TurnStatus;
 use crate::types::time::Instant;
-use crate::uptime::service::Service;
 
 impl Node {
     pub(crate) const fn known(&self) -> &Known {

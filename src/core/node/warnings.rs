@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::Node;
-use super::effect::{Doubt, Effect};
+use crate::boundary::effect::{Doubt, Effect};
 use crate::types::status::{ProblemKind, ProblemStatus, Warning, Warnings};
 use crate::types::time::{Instant, Now};
 

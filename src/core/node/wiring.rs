@@ -1,8 +1,7 @@
 //! All that passes between the owners: the facts that each one gets, and where its effects go.
 
-use super::effect::Effect;
 use super::{Node, Notice, Output};
-use crate::cluster::dirty::Dirty;
+use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
 use crate::config::TwoNode;
 use crate::dispatcher::{Context, Dispatcher};
@@ -14,6 +13,7 @@ use crate::protocol::node_state::{NodeState, ShortDigest};
 use crate::protocol::route::Route;
 use crate::publisher::Publisher;
 use crate::rollout::Rollouts;
+use crate::types::dirty::Dirty;
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, Now};
 use crate::values::Values;

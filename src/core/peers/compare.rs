@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 
 use super::Peers;
 use super::departed::Departed;
+use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
-use crate::node::effect::Effect;
 use crate::protocol::envelope::MAX_DATAGRAM;
 use crate::protocol::message::{Digest, DigestLine, Entry, Message};
 use crate::protocol::node_state::{MAX_BROADCAST, MAX_NODE_STATE, NodeState};

@@ -10,15 +10,15 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::Peers;
+use crate::boundary::effect::Effect;
+use crate::boundary::{Notice, Output};
 use crate::cluster::known::Known;
-use crate::membership::ablation::Safeguard;
-use crate::node::boundary::{Notice, Output};
-use crate::node::effect::Effect;
 use crate::protocol::envelope::{Cluster, MAX_DATAGRAM, Refusal};
 use crate::protocol::keys::Keyring;
 use crate::protocol::message::Message;
 use crate::protocol::replay::{Boot, Opened};
 use crate::protocol::route::{Connection, Route};
+use crate::types::ablation::Safeguard;
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, Now};
 

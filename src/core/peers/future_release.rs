@@ -4,8 +4,8 @@
 use rand::seq::IteratorRandom;
 
 use super::Peers;
+use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
-use crate::node::effect::Effect;
 use crate::protocol::envelope::VERSION;
 use crate::protocol::wire::Later;
 use crate::types::time::Instant;

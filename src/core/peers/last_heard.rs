@@ -9,8 +9,8 @@ use std::time::Duration;
 use rand::seq::IteratorRandom;
 
 use super::Peers;
+use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
-use crate::node::effect::Effect;
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, Now};
 

@@ -10,9 +10,9 @@ use std::time::Duration;
 use rand::seq::IteratorRandom;
 
 use super::Peers;
+use crate::boundary::effect::Effect;
+use crate::boundary::{Notice, Output};
 use crate::cluster::known::Known;
-use crate::node::boundary::{Notice, Output};
-use crate::node::effect::Effect;
 use crate::protocol::node_state::{NodeState, RENEWALS, Version};
 use crate::protocol::wire::Report;
 use crate::types::name::NodeName;
@@ -97,7 +97,10 @@ impl Peers {
                 self.start_new_boot(known, now.at, generation, 0, None);
             }
         }
-        changes.refuted.iter().for_each(|held| self.out.notice(known.refuted(now, held)));
+        for suspicion in &changes.refuted {
+            let evidence = Box::new(known.refuted(now, suspicion));
+            self.out.notice(Notice::Refuted { member: suspicion.identity.name.clone(), evidence });
+        }
         for identity in changes.returned {
             if known.lost_peer() == Some(&identity.name) && !self.is_reuniting() {
                 // It may have led alone too.

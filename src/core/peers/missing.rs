@@ -10,10 +10,10 @@ use std::net::SocketAddr;
 
 use super::Peers;
 use super::exchange::State;
+use crate::boundary::Output;
 use crate::cluster::known::{Census, Known};
 use crate::cluster::view::Member;
 use crate::membership::FORGET_AFTER;
-use crate::node::boundary::Output;
 use crate::protocol::identity::{Identity, Place};
 use crate::protocol::node_state::NodeState;
 use crate::protocol::vote::MAX_VOTERS;

@@ -36,10 +36,10 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::rngs::StdRng;
 
+use crate::boundary::effect::Outbox;
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::Seed;
-use crate::node::effect::Outbox;
 use crate::protocol::envelope::{Cluster, Refusal, Sealer};
 use crate::protocol::identity::{Identity, Place};
 use crate::protocol::replay::Contacts;

@@ -23,9 +23,9 @@ use rand::RngExt;
 
 use super::Peers;
 use super::stream::About;
+use crate::boundary::effect::Effect;
+use crate::boundary::{Notice, Output};
 use crate::cluster::known::Known;
-use crate::node::boundary::{Notice, Output};
-use crate::node::effect::Effect;
 use crate::protocol::envelope::{self, Refusal, Sealer};
 use crate::protocol::identity::{ABSURD, Identity};
 use crate::protocol::message::Message;

@@ -5,9 +5,9 @@
 
 use super::Peers;
 use super::compare::in_parts;
+use crate::boundary::Output;
+use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
-use crate::node::boundary::Output;
-use crate::node::effect::Effect;
 use crate::protocol::message::{Message, Rest};
 use crate::protocol::receipt::Receipt;
 use crate::protocol::route::Route;

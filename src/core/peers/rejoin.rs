@@ -16,13 +16,13 @@ use std::time::Duration;
 use super::Peers;
 use super::exchange::RETRY;
 use super::range::{Range, cover_everything};
+use crate::boundary::Notice;
+use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
-use crate::membership::ablation::Safeguard;
-use crate::node::boundary::Notice;
-use crate::node::effect::Effect;
 use crate::protocol::identity::Identity;
 use crate::protocol::message::Message;
 use crate::protocol::route::Route;
+use crate::types::ablation::Safeguard;
 use crate::types::name::NodeName;
 use crate::types::time::Instant;
 

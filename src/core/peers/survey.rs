@@ -16,10 +16,10 @@ use rand::seq::IteratorRandom;
 
 use super::Peers;
 use super::stream::About;
+use crate::boundary::Notice;
+use crate::boundary::effect::Effect;
 use crate::cluster::dynamic_addresses::Survey;
 use crate::cluster::known::Known;
-use crate::node::boundary::Notice;
-use crate::node::effect::Effect;
 use crate::protocol::identity::Identity;
 use crate::protocol::message::Message;
 use crate::protocol::route::Route;

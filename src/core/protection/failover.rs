@@ -1,7 +1,7 @@
 //! Whether a failover needs a person, even if nothing is wrong with the setup.
 
 use crate::cluster::known::Known;
-use crate::publisher::governor::Governor;
+use crate::governor::Governor;
 use crate::types::name::AppName;
 
 /// What it takes to get full service back after a failure.

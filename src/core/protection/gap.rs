@@ -1,9 +1,9 @@
 //! The reasons why an application is not protected, each with its words and its remedy.
 
 use super::MAX_NAMES;
+use crate::boundary::effect::Doubt;
 use crate::cluster::known::Known;
-use crate::node::effect::Doubt;
-use crate::publisher::governor::Gate;
+use crate::governor::Gate;
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::status::{ProblemKind, Protection};
 use crate::types::text::list;

@@ -14,14 +14,14 @@ use std::net::IpAddr;
 
 use self::failover::Failover;
 use self::gap::{Absence, Gap, StandbyCheck};
+use crate::boundary::effect::{AppPublisher, Doubt, ProtectionNews, Unprotected};
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::Handler;
-use crate::node::effect::{AppPublisher, Doubt, ProtectionNews, Unprotected};
+use crate::governor::{Gate, Governor};
 use crate::permissions::policy::{Host, HostPattern};
 use crate::protocol::node_state::{AppState, ShortDigest, SurvivorRule};
-use crate::publisher::governor::{Gate, Governor};
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::role::ProviderLocation;
 use crate::types::snapshot::Departure;

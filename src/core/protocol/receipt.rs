@@ -79,7 +79,7 @@ pub struct Receipt {
     pub node: NodeName,
     /// When the run read the set that it wrote, in milliseconds of the hybrid clock.
     pub epoch: u64,
-    /// The revision of the written set, as in [`crate::dispatcher::rendezvous::revision`]. It is empty from the start
+    /// The revision of the written set, as in [`crate::cluster::rendezvous::revision`]. It is empty from the start
     /// of a run that adds members until a run succeeds. Until then the receipt lists all members that may be in the DNS
     /// record.
     pub revision: String,

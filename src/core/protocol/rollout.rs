@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use crate::protocol::wire::{self, Later, Wire};
 use crate::types::digest::Digest;
 use crate::types::name::HandlerName;
-use crate::types::rollout::Version;
 use crate::types::status::{Phase, Step};
 
 /// The maximum number of handler names with orders, including removed handlers.
@@ -127,4 +126,13 @@ pub struct Chunk {
     pub is_last: bool,
     /// The part.
     pub bytes: Vec<u8>,
+}
+
+/// The target of an order, or its fallback.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Version {
+    /// The SHA-256 of the signed order.
+    pub order: Digest,
+    /// Whether the fallback is meant.
+    pub is_fallback: bool,
 }

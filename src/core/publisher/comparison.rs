@@ -30,11 +30,11 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::governor::Policy;
+use crate::boundary::effect::{Effect, Outbox};
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::known::Known;
 use crate::config::Check;
-use crate::node::effect::{Effect, Outbox};
+use crate::governor::Policy;
 use crate::protocol::message::{CheckRequest, Message};
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::{Instant, Now};

@@ -3,7 +3,6 @@
 mod away;
 mod comparison;
 mod govern;
-pub mod governor;
 mod reunion;
 mod selection;
 mod status;
@@ -13,11 +12,11 @@ mod verdicts;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::boundary::effect::{GivenUp, Outbox};
 use crate::cluster::known::Known;
-use crate::node::effect::{GivenUp, Outbox};
+use crate::governor::{Blame, Governor, Role};
 use crate::protocol::receipt::Receipt;
 use crate::publisher::comparison::Comparison;
-use crate::publisher::governor::{Blame, Governor, Role};
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
 

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::governor::Governor;
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::known::Known;
+use crate::governor::Governor;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
 

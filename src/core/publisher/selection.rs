@@ -10,13 +10,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::governor::{FALLBACK, Gate, Policy, Role};
 use super::takeover::Position;
 use super::{Facts, Publisher};
+use crate::boundary::effect::Effect;
 use crate::cluster::app_health::AppHealth;
 use crate::cluster::known::Known;
 use crate::config::{Mode, Selection};
-use crate::node::effect::Effect;
+use crate::governor::{FALLBACK, Gate, Policy, Role};
 use crate::protocol::chosen::Chosen;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::overflow::{OVERFLOW_ENTRY, pack};

@@ -15,11 +15,11 @@ use std::time::Duration;
 use super::{Facts, Publisher};
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::known::Known;
+use crate::governor::{Past, Role};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::overflow::{is_packed_entry, is_packed_out};
 use crate::protocol::receipt::{Members, Receipt};
 use crate::protocol::vote::{Out, State};
-use crate::publisher::governor::{Past, Role};
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::{Now, Wall};
 

@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use super::replicate::participants;
 use super::{Facts, Key, Rollout, Rollouts};
+use crate::boundary::Notice;
+use crate::boundary::effect::{Effect, FailedRollout, RolloutNews};
+use crate::boundary::rollout::{Operation, OperationEnd, Probation, Task};
 use crate::cluster::known::Known;
-use crate::node::boundary::Notice;
-use crate::node::effect::{Effect, FailedRollout, RolloutNews};
-use crate::protocol::rollout::{MAX_REASON, Record, Vote};
+use crate::protocol::rollout::{MAX_REASON, Record, Version, Vote};
 use crate::types::name::{HandlerName, NodeName};
-use crate::types::rollout::{Operation, OperationEnd, Probation, Task, Version};
 use crate::types::status::{Phase, Step};
 use crate::types::text::{list, shorten};
 use crate::types::time::{Instant, Now, Wall};

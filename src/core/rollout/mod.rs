@@ -23,13 +23,13 @@ use rand::rngs::StdRng;
 use self::probation::Ballot;
 use self::replicate::Check;
 use self::transfer::Transfer;
+use crate::boundary::Output;
+use crate::boundary::effect::{Outbox, RolloutNews};
+use crate::boundary::rollout::{Probation, Store, Task, TaskEnd, Terms, Trust};
 use crate::cluster::known::Known;
-use crate::node::boundary::Output;
-use crate::node::effect::{Outbox, RolloutNews};
-use crate::protocol::rollout::{Item, MAX_ROLLOUTS, Record, Report};
+use crate::protocol::rollout::{Item, MAX_ROLLOUTS, Record, Report, Version};
 use crate::types::digest::Digest;
 use crate::types::name::{HandlerName, NodeName};
-use crate::types::rollout::{Probation, Store, Task, TaskEnd, Terms, Trust, Version};
 use crate::types::status::{Phase, Step};
 use crate::types::time::Instant;
 

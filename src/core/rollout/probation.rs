@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 
 use super::{Facts, Rollout, Rollouts};
+use crate::boundary::effect::Judgement;
+use crate::boundary::rollout;
 use crate::cluster::known::Known;
 use crate::lifecycle::{PROVEN_AFTER, Probation, Verdict};
-use crate::node::effect::Judgement;
 use crate::protocol::rollout::{FAILED, Line, MAX_REASON, Vote};
 use crate::types::name::{HandlerName, NodeName};
-use crate::types::rollout;
 use crate::types::status::{Phase, Step};
 use crate::types::text::shorten;
 use crate::types::time::Instant;

@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::probation::Ballot;
 use super::{Rollout, Rollouts, key};
+use crate::boundary::Notice;
+use crate::boundary::effect::Effect;
+use crate::boundary::rollout::{Probation, Task, Terms};
 use crate::cluster::known::Known;
-use crate::node::boundary::Notice;
-use crate::node::effect::Effect;
 use crate::protocol::rollout::{FAILED, Line, MAX_REASON, MAX_REJECTED, Record, Report};
 use crate::protocol::wire;
 use crate::types::digest::Digest;
 use crate::types::name::{HandlerName, NodeName};
-use crate::types::rollout::{Probation, Task, Terms};
 use crate::types::status::{Phase, RejectedOrder, Step};
 use crate::types::text::shorten;
 use crate::types::time::Instant;

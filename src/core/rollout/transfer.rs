@@ -11,15 +11,15 @@ use rand::seq::IteratorRandom;
 
 use super::Rollouts;
 use super::replicate::participants;
+use crate::boundary::effect::Effect;
+use crate::boundary::rollout::{Read, Task, WriteError};
 use crate::cluster::known::Known;
-use crate::node::effect::Effect;
 use crate::protocol::message::Message;
 use crate::protocol::rollout::{Chunk, Item, MAX_ORDER_BYTES, MAX_REPORT_BYTES, Report};
 use crate::protocol::route::Route;
 use crate::protocol::wire;
 use crate::types::digest::Digest;
 use crate::types::name::NodeName;
-use crate::types::rollout::{Read, Task, WriteError};
 use crate::types::status::Step;
 use crate::types::time::Instant;
 

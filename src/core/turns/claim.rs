@@ -11,8 +11,8 @@ use rand::RngExt;
 
 use super::registry::open_turn;
 use super::{Facts, Turns, policy};
+use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
-use crate::node::effect::Effect;
 use crate::protocol::message::Message;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::route::Route;

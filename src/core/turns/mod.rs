@@ -39,14 +39,14 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 
+use crate::boundary::Output;
+use crate::boundary::effect::{Effect, Listing, Outbox, Rolling, TurnNews};
 use crate::cluster::known::Known;
-use crate::node::boundary::Output;
-use crate::node::effect::{Effect, Listing, Outbox, Rolling, TurnNews};
+use crate::governor::Governor;
 use crate::protocol::drill::StoredDrill;
 use crate::protocol::node_state::{AppState, NodeState, Version};
 use crate::protocol::turn::{StoredTurns, Turn, WorkReport};
 use crate::protocol::values::Store;
-use crate::publisher::governor::Governor;
 use crate::types::name::{AppName, NodeName};
 use crate::types::status::TurnPhase;
 use crate::types::time::Instant;

@@ -9,9 +9,9 @@ use std::time::Duration;
 use super::own::{Own, Work};
 use super::policy::Obstacle;
 use super::{Facts, Turns, drain, queue};
+use crate::boundary::Notice;
 use crate::cluster::known::Known;
 use crate::config::Spoken;
-use crate::node::boundary::Notice;
 use crate::protocol::turn::Turn;
 use crate::types::status::{TurnPhase, TurnWork};
 

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use super::own::Own;
 use super::{Facts, Turns, releases};
+use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
-use crate::membership::ablation::Safeguard;
-use crate::node::effect::Effect;
 use crate::protocol::message::Message;
 use crate::protocol::node_state::{NodeState, Version};
 use crate::protocol::turn::{MAX_ABSENT, OpenTurn, Turn};
+use crate::types::ablation::Safeguard;
 use crate::types::name::NodeName;
 use crate::types::snapshot::Departure;
 use crate::types::status::{TurnPhase, TurnWork};

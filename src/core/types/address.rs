@@ -1,9 +1,12 @@
 //! Address families, and the addresses of this machine's network interfaces as the shell reports them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
+
+use crate::types::name::{AppName, NodeName};
 
 /// A version of IP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -55,3 +58,7 @@ pub struct InterfaceAddress {
     /// How long it lasts.
     pub lifetime: Lifetime,
 }
+
+/// Addresses that members have published, by application, each with its member if that is known. Several members may
+/// have published the same address.
+pub type OwnedAddresses = BTreeMap<AppName, BTreeSet<(IpAddr, Option<NodeName>)>>;

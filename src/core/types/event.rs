@@ -69,7 +69,7 @@ impl EventKind {
 
     /// Whether `pattern` matches it: its name, or the start of its name and `*`.
     pub fn fits(self, pattern: &str) -> bool {
-        crate::config::matches(pattern, self.as_str())
+        crate::types::pattern::matches(pattern, self.as_str())
     }
 }
 

@@ -1,8 +1,11 @@
 //! Value types that every other module uses: names, time, events, and what handlers and operators see.
 
+pub mod ablation;
 pub mod address;
 pub mod certificate;
+pub mod delivery;
 pub mod digest;
+pub mod dirty;
 pub mod dns_report;
 pub mod drill;
 pub mod dry_run;
@@ -12,15 +15,15 @@ pub mod instance;
 pub mod lookup;
 pub mod maintenance;
 pub mod name;
+pub(crate) mod pattern;
 pub mod proven;
 pub mod redact;
 pub mod rejection;
 pub mod role;
-pub mod rollout;
-pub mod site_names;
 pub mod snapshot;
 pub mod standby;
 pub mod status;
+pub mod stored_delivery;
 pub mod tag;
 pub mod text;
 pub mod time;

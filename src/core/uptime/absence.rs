@@ -9,8 +9,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::service::{Downtime, Service};
 use crate::cluster::known::Known;
+use crate::cluster::service::{Downtime, Service};
 use crate::node::Node;
 use crate::protocol::receipt::Receipt;
 use crate::types::name::{AppName, NodeName};

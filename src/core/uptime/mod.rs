@@ -10,7 +10,6 @@ mod dns_watch;
 mod recorder;
 mod report;
 mod segment;
-pub(crate) mod service;
 mod silence;
 mod split;
 #[cfg(test)]

@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use super::absence::{Absences, unseen_servers};
 use super::segment::{Period, Segment, Watch};
-use super::service::{Downtime, Service};
 use super::silence::Silence;
 use super::split::{self, Splits};
 use super::traffic::Traffic;
 use crate::cluster::known::{Known, PERIOD};
+use crate::cluster::service::{Downtime, Service};
 use crate::node::Node;
 use crate::protocol::node_state::AppState;
 use crate::protocol::vote::MAX_VOTERS;

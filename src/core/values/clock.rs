@@ -10,8 +10,8 @@
 //! the counters are equal, the write of the node whose name sorts last wins.
 
 use super::Values;
+use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
-use crate::node::effect::Effect;
 use crate::protocol::values::MAX_COUNTER;
 use crate::types::time::{Instant, Now};
 

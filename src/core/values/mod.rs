@@ -16,12 +16,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::rngs::StdRng;
 
+use crate::boundary::effect::{Effect, Outbox};
+use crate::boundary::{Notice, Output};
 use crate::cluster::known::Known;
-use crate::membership::ablation::Safeguard;
-use crate::node::boundary::{Notice, Output};
-use crate::node::effect::{Effect, Outbox};
 use crate::permissions::signature::SignatureError;
 use crate::protocol::values::{MAX_COUNTER, MAX_VALUES, Store, Summary, ValueSignature, Write};
+use crate::types::ablation::Safeguard;
 use crate::types::name::ValueKey;
 use crate::types::tag::Text;
 use crate::types::time::{Now, Wall};

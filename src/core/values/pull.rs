@@ -9,8 +9,8 @@ use rand::RngExt;
 use rand::seq::IteratorRandom;
 
 use super::Values;
+use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
-use crate::node::effect::Effect;
 use crate::protocol::message::Message;
 use crate::protocol::route::Route;
 use crate::protocol::values::{Page, Store};

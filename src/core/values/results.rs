@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::Values;
+use crate::boundary::effect::Effect;
 use crate::cluster::known::{Known, PERIOD};
 use crate::config::advice::nearest;
-use crate::node::effect::Effect;
 use crate::protocol::message::Message;
 use crate::protocol::route::Route;
 use crate::protocol::values::Write;

@@ -37,6 +37,7 @@ use url::Url;
 use super::addresses::Addresses;
 use super::ipv4::OwnIpv4;
 use super::{Visited, plan};
+use crate::boundary::visit::{Question, Site};
 use crate::cluster::known::Known;
 use crate::cluster::known::away::AwaySite;
 use crate::config::{App, Mode};
@@ -44,7 +45,7 @@ use crate::membership::FORGET_AFTER;
 use crate::types::address::Family;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
-use crate::types::visit::{AddressResult, Finding, Question, Site};
+use crate::types::visit::{AddressResult, Finding};
 
 /// The pause between two rounds of questions, in probe periods.
 const PERIODS: u32 = 2;

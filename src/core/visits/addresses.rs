@@ -11,6 +11,7 @@ use std::time::Duration;
 use url::Position;
 
 use super::{INTERVAL, RECHECK, REPEATS, RETRY, Schedule};
+use crate::boundary::visit::{Question, Site};
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::{App, Reach};
@@ -20,7 +21,7 @@ use crate::types::snapshot::MemberState;
 use crate::types::status::{ProblemKind, ProblemStatus};
 use crate::types::text::list;
 use crate::types::time::Instant;
-use crate::types::visit::{AddressResult, Grade, Page, Question, Reply, Site};
+use crate::types::visit::{AddressResult, Grade, Page, Reply};
 
 /// A node visits this many of the members that follow it by name. So each member has that many visitors too.
 pub(super) const MAX_VISITED: usize = 3;

@@ -3,9 +3,10 @@
 //! Both servers see the same then. So each asks its witness over IPv4, and only the one that reaches it may remove the other.
 
 use super::REPEATS;
+use crate::boundary::visit::Question;
 use crate::cluster::known::Known;
 use crate::types::address::Family;
-use crate::types::visit::{Connection, Question};
+use crate::types::visit::Connection;
 
 #[derive(Debug, Default)]
 pub(super) struct OwnIpv4 {

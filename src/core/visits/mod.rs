@@ -22,16 +22,17 @@ use self::absent::Absent;
 use self::addresses::Addresses;
 use self::own_check::OwnCheck;
 use self::watch::Watch;
+use crate::boundary::effect::{AddressNews, Doubt, Effect, Outbox};
+use crate::boundary::visit::{Question, Visit};
+use crate::boundary::{Notice, Output};
 use crate::cluster::known::Known;
 use crate::cluster::known::ports::ClosedPort;
 use crate::config::{App, Mode};
-use crate::node::boundary::{Notice, Output};
-use crate::node::effect::{AddressNews, Doubt, Effect, Outbox};
 use crate::protocol::node_state::ShortDigest;
 use crate::types::name::{AppName, NodeName};
 use crate::types::status::{Level, ProblemKind, ProblemStatus};
 use crate::types::time::{Instant, Now};
-use crate::types::visit::{Connection, Finding, PortState, Question, Visit, WatchedPort};
+use crate::types::visit::{Connection, Finding, PortState, WatchedPort};
 
 /// The pause while all is well. A visit can cost as much traffic as a minute of gossip.
 const INTERVAL: Duration = Duration::from_secs(6 * 3600);

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use super::{INTERVAL, RECHECK, REPEATS, RETRY, Schedule};
+use crate::boundary::visit::Question;
 use crate::cluster::known::Known;
 use crate::config::App;
 use crate::config::doubts::{asks_published_name, sees_other_site};
 use crate::protocol::node_state::AppState;
 use crate::types::status::ProblemStatus;
 use crate::types::time::Instant;
-use crate::types::visit::{Finding, Question};
+use crate::types::visit::Finding;
 
 /// The pause between two lookups of the check's name. Its addresses change with the record.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(60);

@@ -5,10 +5,10 @@
 
 use url::Url;
 
+use crate::boundary::visit::{Question, Site};
 use crate::config::{App, Check, CheckMethod, CheckProtocol, HttpCheck, Mode, Trust};
 use crate::permissions::policy::domain::is_among;
 use crate::types::name::AppName;
-use crate::types::visit::{Question, Site};
 
 /// Each name takes requests. So a visit asks for no more, and an application with more is not compared with its check.
 const MAX_COMPARED_NAMES: usize = 16;

@@ -22,17 +22,18 @@ use std::time::Duration;
 
 use super::addresses::Addresses;
 use super::{RECHECK, REPEATS, RETRY, Schedule};
+use crate::boundary::effect::AddressState;
+use crate::boundary::visit::Question;
 use crate::cluster::known::Known;
 use crate::cluster::known::ports::{ClosedPort, report_text};
 use crate::cluster::view::Member;
 use crate::config::App;
-use crate::node::effect::AddressState;
 use crate::protocol::node_state::ShortDigest;
 use crate::types::address::Family;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::MemberState;
 use crate::types::time::Instant;
-use crate::types::visit::{AddressResult, Connection, Grade, PortState, Question, WatchedPort};
+use crate::types::visit::{AddressResult, Connection, Grade, PortState, WatchedPort};
 
 /// An address must fail for this long, because its web server may be restarting.
 const PATIENCE: Duration = Duration::from_secs(40);

@@ -1,10 +1,10 @@
 //! The checks that the node asks for. Each is a task whose result becomes an input. Part of the driver.
 
+use picored_core::boundary::visit::Visit;
 use picored_core::config::App;
 use picored_core::node::Input;
 use picored_core::types::certificate::Certificate;
 use picored_core::types::failure::Failure;
-use picored_core::types::visit::Visit;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 

@@ -7,13 +7,13 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use picored_core::dispatcher::ledger::Delivery;
-use picored_core::dispatcher::stored_delivery::StoredDelivery;
 use picored_core::node::Notice;
+use picored_core::types::delivery::Delivery;
 use picored_core::types::digest::Digest;
 use picored_core::types::event::DeliveryId;
 use picored_core::types::name::HandlerName;
 use picored_core::types::role::{StoredRole, StoredRoles};
+use picored_core::types::stored_delivery::StoredDelivery;
 use picored_core::types::time::Wall;
 use picored_core::types::visit::WatchedPort;
 use tokio::task::JoinSet;

@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use hyper::StatusCode;
+use picored_core::boundary::rollout::Store;
 use picored_core::config::diff::{Kind, Plan, diff};
 use picored_core::config::{Config, Handler, Source};
 use picored_core::lifecycle::{self, Lifecycle};
@@ -20,7 +21,6 @@ use picored_core::protocol::keys::Keyring;
 use picored_core::types::digest::Digest;
 use picored_core::types::name::{AppName, HandlerName};
 use picored_core::types::redact::without_passwords;
-use picored_core::types::rollout::Store;
 use tokio::task::JoinHandle;
 
 use super::rehearsal::Baseline;

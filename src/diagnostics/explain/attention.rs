@@ -360,8 +360,8 @@ pub(crate) fn stand_ins<'a>(handler: &str, failing: impl Iterator<Item = &'a Fai
 
 #[cfg(test)]
 mod tests {
-    use picored_core::dispatcher::stored_delivery::LastEnd;
     use picored_core::types::status::FaultStatus;
+    use picored_core::types::stored_delivery::LastEnd;
 
     use super::super::tests::{noon, site as with_dead_server};
     use super::*;

@@ -1,7 +1,7 @@
 //! The state of an application on one server: whether its address is in DNS, and why. `status` and `why` share this
 //! wording.
 
-use picored_core::publisher::governor::Gate;
+use picored_core::governor::Gate;
 use picored_core::types::status::{
     AppStatus, DnsStatus, MaintenanceStatus, MemberStatus, NameStatus, ProblemKind, ReceiptStatus, Status,
     UnreachedFamily, all, state,

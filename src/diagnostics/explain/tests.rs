@@ -1,6 +1,6 @@
 //! Tests the description of a site. The tests of other commands use its example site too.
 
-use picored_core::publisher::governor::Gate;
+use picored_core::governor::Gate;
 use picored_core::types::status::{AppStatus, DnsStatus, ForeignStatus, HoldStatus, WitnessStatus};
 
 use super::*;

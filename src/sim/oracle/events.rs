@@ -7,10 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use picored_core::config::{Handler, RunOn};
-use picored_core::dispatcher::ledger::{Delivery, MAX_ATTEMPTS};
-use picored_core::dispatcher::stored_delivery::StoredDelivery;
+use picored_core::dispatcher::ledger::MAX_ATTEMPTS;
+use picored_core::types::delivery::Delivery;
 use picored_core::types::event::{EventKind, Origin, Outcome, RunEnd};
 use picored_core::types::name::{AppName, HandlerName, NodeName};
+use picored_core::types::stored_delivery::StoredDelivery;
 use picored_core::types::time::Instant;
 
 use super::invariant::{Invariant, Violation};

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use picored_core::dispatcher::stored_delivery::StoredDelivery;
 use picored_core::node::{Input, Notice, Output};
 use picored_core::protocol::envelope::MAX_DATAGRAM;
 use picored_core::protocol::node_state::AppState;
 use picored_core::types::event::{DeliveryId, Outcome};
 use picored_core::types::role::{ProviderAccess, ProviderLocation, Verification};
+use picored_core::types::stored_delivery::StoredDelivery;
 
 use super::Simulation;
 use crate::disk::{Disk, DiskState};

@@ -27,8 +27,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use picored_core::dispatcher::ledger::ScopeKey;
 use picored_core::node::{Input, Maintenance, Node, RemoteMaintenanceError};
+use picored_core::types::delivery::ScopeKey;
 use picored_core::types::event::{DeliveryId, RunEnd};
 use picored_core::types::name::NodeName;
 use picored_core::types::time::{Instant, Now, TimerQueue};
@@ -143,7 +143,7 @@ pub struct Simulation {
     open: BTreeSet<(usize, u32, DeliveryId)>,
     /// The defences of nodes that start from now on.
     #[cfg(debug_assertions)]
-    pub safeguards: picored_core::membership::ablation::Safeguards,
+    pub safeguards: picored_core::types::ablation::Safeguards,
     /// The machines that run a later release, from their next start on.
     #[cfg(debug_assertions)]
     pub of_tomorrow: BTreeSet<usize>,

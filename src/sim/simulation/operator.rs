@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use picored_core::boundary::rollout::Trust;
 use picored_core::node::{
     ForgetError, Input, Maintenance, NoSuchApp, Reconfiguration, RemoteMaintenanceError, Settings, SettingsError,
     Stored, ValueError,
@@ -10,7 +11,6 @@ use picored_core::node::{
 use picored_core::protocol::keys::Keyring;
 use picored_core::protocol::message::MaintenanceOrder;
 use picored_core::types::name::ValueKey;
-use picored_core::types::rollout::Trust;
 use picored_core::types::tag::Text;
 use rand::RngExt;
 

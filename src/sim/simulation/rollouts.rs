@@ -5,13 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use picored_core::boundary::rollout::{Operation, OperationEnd, Probation, Store, Task, TaskEnd, Terms, WriteError};
 use picored_core::lifecycle::{Authority, Takeover};
 use picored_core::node::{Input, SubmitError};
+use picored_core::protocol::rollout::Version;
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
-use picored_core::types::rollout::{
-    Operation, OperationEnd, Probation, Store, Task, TaskEnd, Terms, Version, WriteError,
-};
 use rand::RngExt;
 
 use super::Simulation;

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
+use picored_core::boundary::visit::{Question, Visit};
 use picored_core::node::Input;
 use picored_core::types::address::Family;
-use picored_core::types::visit::{AddressResult, Connection, Finding, Page, Question, Reply, Visit};
+use picored_core::types::visit::{AddressResult, Connection, Finding, Page, Reply};
 
 use super::Simulation;
 

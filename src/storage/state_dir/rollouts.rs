@@ -9,8 +9,8 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+use picored_core::boundary::rollout::Store;
 use picored_core::types::digest::Digest;
-use picored_core::types::rollout::Store;
 use ring::digest::{Context, SHA256};
 
 use super::{StateDir, files};

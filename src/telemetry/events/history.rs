@@ -178,8 +178,8 @@ mod tests {
     use super::super::{Events, Happening, Lost, REMEMBERED};
     use super::*;
     use picored_core::cluster::app_health::AppCondition;
+    use picored_core::governor::Gate;
     use picored_core::node::Notice;
-    use picored_core::publisher::governor::Gate;
     use picored_core::types::name::{AppName, NodeName};
     use picored_core::types::time::Wall;
 

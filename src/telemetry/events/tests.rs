@@ -1,6 +1,6 @@
 use super::*;
 use picored_core::cluster::app_health::AppCondition;
-use picored_core::publisher::governor::Gate;
+use picored_core::governor::Gate;
 use picored_core::types::name::{AppName, NodeName};
 
 fn held(events: &Events, app: &str) {

@@ -7,8 +7,8 @@ use std::sync::mpsc;
 use std::thread::JoinHandle;
 
 use picored_core::cluster::app_health::AppCondition;
+use picored_core::governor::Gate;
 use picored_core::node::Notice;
-use picored_core::publisher::governor::Gate;
 use picored_core::types::name::{AppName, NodeName};
 use picored_core::types::status::{
     AccuserStatus, AppStatus, Evidence, FailingStatus, ForeignStatus, GainStatus, HandlerStatus, HeldStatus,

@@ -22,26 +22,31 @@ const fn separate(name: &'static str, modules: &'static str) -> Layer {
     Layer { name, together: false, modules }
 }
 
-/// From the bottom up.
+/// The folders of the core, from the bottom up.
 const CORE: &[Layer] = &[
-    together(
-        "values",
-        "types config permissions protocol cluster membership::ablation dispatcher::stored_delivery seeds",
-    ),
-    separate(
-        "state machines",
-        "config::diff protocol::replay membership cluster::view local::health election::lease publisher::governor \
-         dispatcher::agreement dispatcher::ledger dispatcher::mode dispatcher::rendezvous lifecycle",
-    ),
-    together("shared by the owners", "cluster::known node::boundary node::effect uptime::service"),
+    separate("test support", "seeds"),
+    separate("types", "types"),
+    together("config", "config permissions"),
+    separate("protocol", "protocol"),
+    separate("failure detection and versions", "membership lifecycle"),
+    separate("cluster", "cluster"),
+    separate("governor", "governor"),
+    separate("boundary", "boundary"),
     separate("owners", "peers local election publisher dispatcher values rollout turns jobs protection visits"),
     separate("node", "node"),
     separate("history", "uptime"),
 ];
 
+/// The only imports that run upwards. A config is valid only if its applications and tags fit into a node state.
+const UPWARD: &[(&str, &str)] = &[("config::validate::app", "protocol"), ("config::validate::tags", "protocol")];
+
+/// These are tested without a node. So they import neither each other, nor `Known`, nor anything above the governor.
+const STANDALONE: &str = "config::diff protocol::replay membership lifecycle cluster::view cluster::agreement \
+    cluster::mode cluster::rendezvous governor local::health election::lease dispatcher::ledger";
+
 /// The parts of the dispatcher. Only the last layer may name `Dispatcher`.
 const DISPATCHER: &[Layer] = &[
-    separate("values", "agreement facts mode rendezvous stored_delivery replicas"),
+    separate("values", "facts replicas"),
     separate("ledger", "ledger"),
     separate("health", "instances"),
     separate("rules without state", "candidates scope snapshot"),
@@ -93,6 +98,18 @@ fn sources(path: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
+fn module_path(root: &Path, file: &Path) -> String {
+    file.strip_prefix(root).unwrap().with_extension("").to_str().unwrap().replace('/', "::")
+}
+
+/// The module path and the text of each source file of the core.
+pub(crate) fn core_modules() -> Vec<(String, String)> {
+    let root = Path::new(CORE_ROOT);
+    let mut files = Vec::new();
+    sources(root, &mut files);
+    files.iter().map(|file| (module_path(root, file), std::fs::read_to_string(file).unwrap())).collect()
+}
+
 /// The paths that a source file names after `crate::`, with one level of braces expanded.
 fn imports(text: &str) -> BTreeSet<String> {
     let code: String = text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
@@ -127,7 +144,7 @@ fn check(root: &str, prefix: &str, layers: &[Layer]) {
     let (mut files, mut wrong, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
     sources(&root, &mut files);
     for file in files {
-        let path = file.strip_prefix(&root).unwrap().with_extension("").to_str().unwrap().replace('/', "::");
+        let path = module_path(&root, &file);
         // Other crates, and the roots of this one.
         if prefix.is_empty() && ["core", "sim", "lib", "main"].contains(&path.split("::").next().unwrap()) {
             continue;
@@ -144,6 +161,9 @@ fn check(root: &str, prefix: &str, layers: &[Layer]) {
                 continue;
             };
             seen.extend((imported == "Dispatcher").then_some(imported));
+            if UPWARD.contains(&(&path, imported)) {
+                continue;
+            }
             if imported != module && (other > layer || (other == layer && !layers[layer].together)) {
                 wrong.push(format!("{path} ({}) imports {imported} ({})", layers[layer].name, layers[other].name));
             }
@@ -157,6 +177,22 @@ fn check(root: &str, prefix: &str, layers: &[Layer]) {
 #[test]
 fn the_core_keeps_its_layers() {
     check("", "", CORE);
+}
+
+#[test]
+fn standalone_state_machines_need_no_node() {
+    let machines = [separate("standalone", STANDALONE)];
+    let highest = place(CORE, "governor");
+    for (path, text) in core_modules() {
+        let Some(own) = place(&machines, &path) else { continue };
+        for import in imports(&text) {
+            let is_allowed = match place(&machines, &import) {
+                Some(other) => other == own,
+                None => place(CORE, &import) < highest && !import.starts_with("cluster::known"),
+            };
+            assert!(is_allowed, "{path} imports {import}");
+        }
+    }
 }
 
 #[test]

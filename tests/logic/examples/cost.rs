@@ -7,9 +7,9 @@
 
 use std::time::Duration;
 
+use picored_core::boundary::rollout::Probation;
 use picored_core::config::Handler;
 use picored_core::types::event::EventKind;
-use picored_core::types::rollout::Probation;
 use picored_sim::{Order, Simulation, System, Template};
 
 /// The pause between the starts of two nodes.

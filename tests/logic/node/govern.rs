@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use picored_core::config::{Seed, TwoNode};
+use picored_core::governor::Gate;
 use picored_core::node::{ForgetError, Input, Notice, Reconfiguration, Settings};
-use picored_core::publisher::governor::Gate;
 use picored_core::types::event::{EventKind, RunEnd};
 use picored_sim::What;
 use rand::RngExt;

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use picored_core::config::{App, Drain, Handler};
-use picored_core::dispatcher::ledger::Delivery;
 use picored_core::node::{Notice, Settings};
+use picored_core::types::delivery::Delivery;
 use picored_core::types::event::{EventKind, RunEnd};
 use picored_core::types::name::{AppName, HandlerName};
 use picored_core::types::status::all;

@@ -5,9 +5,9 @@ use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
 use picored_core::config::{CheckMethod, Handler, HttpCheck, Observe, Source, TcpCheck};
-use picored_core::dispatcher::ledger::ScopeKey;
 use picored_core::node::{Invocation, Maintenance, ManualError, NoSuchApp, Node, Notice, Settings};
 use picored_core::protocol::message::MaintenanceOrder;
+use picored_core::types::delivery::ScopeKey;
 use picored_core::types::event::{DeliveryId, EventKind, Outcome};
 use picored_core::types::name::{AppName, HandlerName};
 use picored_core::types::time::{Instant, Now};

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use picored_core::boundary::rollout::Probation;
 use picored_core::node::{JobVerdict, Settings};
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{EventKind, RunEnd, StopReason};
-use picored_core::types::rollout::Probation;
 use picored_core::types::status::{Phase, Step};
 use picored_sim::Order;
 

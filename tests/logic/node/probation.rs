@@ -1,9 +1,9 @@
 //! A signed version is judged on all nodes, which go back or keep it together.
 
+use picored_core::boundary::rollout::Probation;
 use picored_core::config::RunOn;
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{EventKind, Outcome, RunEnd, StopReason};
-use picored_core::types::rollout::Probation;
 use picored_core::types::status::Phase;
 use picored_sim::{Component, Order};
 

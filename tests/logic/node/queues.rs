@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use picored_core::config::{RunOn, TwoNode};
 use picored_core::dispatcher::ledger::MAX_QUEUED;
-use picored_core::membership::ablation::{Safeguard, Safeguards};
+use picored_core::types::ablation::{Safeguard, Safeguards};
 use picored_core::types::event::{Event, EventKind, Outcome, RunEnd};
 use picored_sim::{Template, version};
 

@@ -6,9 +6,9 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use picored_core::config::{App, Check, GovernorRules, Handler, Pattern, Seed, TcpCheck, TwoNode};
-use picored_core::dispatcher::ledger::{Delivery, ScopeKey};
 use picored_core::node::{Notice, Reconfiguration, SettingsError};
 use picored_core::protocol::node_state::AppState;
+use picored_core::types::delivery::{Delivery, ScopeKey};
 use picored_core::types::event::{EventKind, Outcome, RunEnd};
 use picored_core::types::name::{AppName, HandlerName};
 use picored_sim::What;

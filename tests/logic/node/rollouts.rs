@@ -1,10 +1,10 @@
 //! Signed orders reach every node, and take over together or not at all.
 
+use picored_core::boundary::rollout::{Operation, Probation, Trust};
 use picored_core::config::RunOn;
 use picored_core::node::{Notice, Settings, SubmitError};
 use picored_core::types::digest::Digest;
 use picored_core::types::event::EventKind;
-use picored_core::types::rollout::{Operation, Probation, Trust};
 use picored_core::types::status::{Phase, RolloutStatus, Step};
 use picored_sim::{DiskState, Order, Tcp, What, component};
 use rand::RngExt;

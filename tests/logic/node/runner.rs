@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use picored_core::cluster::rendezvous;
 use picored_core::config::{Pattern, RunOn};
-use picored_core::dispatcher::rendezvous;
 use picored_core::node::Notice;
 use picored_core::types::event::{EventKind, Outcome};
 use picored_core::types::name::HandlerName;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use picored_core::config::{Mode, TwoNode};
+use picored_core::governor::Gate;
 use picored_core::node::Notice;
-use picored_core::publisher::governor::Gate;
 use picored_core::types::event::EventKind;
 use picored_core::types::status::ProblemKind;
 use picored_core::types::visit::Reply;

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use picored_core::cluster::rendezvous::runner;
 use picored_core::config::Seed;
-use picored_core::dispatcher::rendezvous::runner;
 use picored_core::node::Notice;
 use picored_core::types::event::{EventKind, Outcome, RunEnd};
 use picored_core::types::name::{HandlerName, NodeName};

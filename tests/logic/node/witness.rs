@@ -1,9 +1,9 @@
 //! Two nodes and their witness: whole nodes on a virtual network.
 
 use picored_core::config::TwoNode;
+use picored_core::governor::Gate;
 use picored_core::node::Notice;
 use picored_core::protocol::node_state::AppState;
-use picored_core::publisher::governor::Gate;
 use picored_core::types::event::RunEnd;
 use picored_sim::What;
 

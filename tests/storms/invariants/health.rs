@@ -1,8 +1,8 @@
 //! The controls for what handlers are told about the health.
 
-use picored_core::membership::ablation::{Safeguard, Safeguards};
 use picored_core::node::Output;
 use picored_core::protocol::message::MaintenanceOrder;
+use picored_core::types::ablation::{Safeguard, Safeguards};
 use picored_core::types::event::EventKind;
 use picored_sim::Invariant;
 

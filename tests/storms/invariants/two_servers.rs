@@ -1,6 +1,6 @@
 //! The controls for the invariants of two servers that may each act alone.
 
-use picored_core::membership::ablation::{Safeguard, Safeguards};
+use picored_core::types::ablation::{Safeguard, Safeguards};
 use picored_sim::{Api, Invariant, published};
 
 use super::{control, restart};

@@ -17,7 +17,7 @@ mod visits;
 
 use std::time::Duration;
 
-use picored_core::membership::ablation::{Safeguard, Safeguards};
+use picored_core::types::ablation::{Safeguard, Safeguards};
 use picored_core::types::event::EventKind;
 use picored_sim::Template;
 

@@ -4,7 +4,7 @@
 use std::fs;
 use std::sync::atomic::Ordering;
 
-use picored_core::dispatcher::rendezvous;
+use picored_core::cluster::rendezvous;
 use picored_core::types::name::{HandlerName, NodeName};
 use picored_testkit::node::{has_ended, is, is_event};
 use picored_testkit::site::{Site, fixture};

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use picored::demo::api;
 use picored::demo::zone::{Zone, absolute};
-use picored_core::dispatcher::rendezvous;
+use picored_core::cluster::rendezvous;
 use picored_core::types::name::{HandlerName, NodeName};
 use picored_core::types::status::{MismatchStatus, Status};
 use picored_testkit::node::{Line, holds, is, on_a_full_disk};

@@ -2,7 +2,6 @@
 
 use super::Known;
 use crate::membership::{Accuser, Suspicion};
-use crate::node::boundary::Notice;
 use crate::types::name::NodeName;
 use crate::types::status::{AccuserStatus, Evidence};
 use crate::types::time::{Instant, Now, Wall};
@@ -29,11 +28,10 @@ impl Known {
         self.membership.suspicion(name).map(|held| self.suspected(now, held))
     }
 
-    /// The report of a suspicion that was refuted, and its cause.
-    pub(crate) fn refuted(&self, now: Now, held: &Suspicion) -> Notice {
+    /// The cause and the length of a suspicion that was refuted.
+    pub(crate) fn refuted(&self, now: Now, held: &Suspicion) -> Evidence {
         let ms = now.at.since(held.since).as_millis();
-        let evidence = Evidence { suspected_ms: u64::try_from(ms).ok(), ..self.suspected(now, held) };
-        Notice::Refuted { member: held.identity.name.clone(), evidence: Box::new(evidence) }
+        Evidence { suspected_ms: u64::try_from(ms).ok(), ..self.suspected(now, held) }
     }
 
     fn suspected(&self, now: Now, held: &Suspicion) -> Evidence {

@@ -9,12 +9,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Known;
+use crate::cluster::mode::Mode;
 use crate::config::Handler;
-use crate::dispatcher::ledger::ScopeKey;
-use crate::dispatcher::mode::Mode;
 use crate::protocol::node_state::{HandlerTag, ShortDigest};
 use crate::protocol::receipt::Scope;
 use crate::protocol::reports::{HandlerInfo, SectionKeys};
+use crate::types::delivery::ScopeKey;
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::status::AbsentHandler;
 

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Known;
-use crate::dispatcher::rendezvous;
+use crate::cluster::rendezvous;
 use crate::protocol::node_state::{NodeState, ShortDigest, Version};
 use crate::types::address::Family;
 use crate::types::name::{AppName, NodeName};

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Member, MemberApp};
 use crate::cluster::app_health::{AppCondition, AppHealth};
-use crate::cluster::dirty::Dirty;
 use crate::protocol::node_state::{AppState, ShortDigest};
 use crate::types::address::Family;
+use crate::types::dirty::Dirty;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::{Endpoint, MemberState};
 

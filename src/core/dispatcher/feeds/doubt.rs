@@ -13,11 +13,12 @@ use std::time::Duration;
 
 use super::Pass;
 use crate::cluster::known::Known;
-use crate::dispatcher::ledger::{Delivery, MAX_ATTEMPTS};
+use crate::dispatcher::ledger::MAX_ATTEMPTS;
 use crate::dispatcher::scheduler::Scheduler;
-use crate::membership::ablation::Safeguard;
 use crate::protocol::feed::{Feed, Owed};
 use crate::protocol::node_state::RENEWALS;
+use crate::types::ablation::Safeguard;
+use crate::types::delivery::Delivery;
 use crate::types::event::{EventKind, Outcome};
 use crate::types::time::Wall;
 

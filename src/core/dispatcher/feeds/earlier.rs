@@ -5,14 +5,14 @@
 
 use super::queue;
 use super::{Feeds, shared_tag};
+use crate::boundary::effect::{Effect, Outbox};
 use crate::cluster::known::Known;
-use crate::dispatcher::ledger::{Delivery, ScopeKey};
 use crate::dispatcher::scheduler::Scheduler;
-use crate::membership::ablation::Safeguard;
-use crate::node::effect::{Effect, Outbox};
 use crate::protocol::message::Message;
 use crate::protocol::reports::QueueReport;
 use crate::protocol::wire::short_hash;
+use crate::types::ablation::Safeguard;
+use crate::types::delivery::{Delivery, ScopeKey};
 use crate::types::name::NodeName;
 
 /// Whether this node shares its feeds. Only the simulator's stand-in for an earlier release does not.

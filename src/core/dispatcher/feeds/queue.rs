@@ -7,10 +7,11 @@ use std::collections::BTreeSet;
 
 use super::Pass;
 use crate::dispatcher::facts::Context;
-use crate::dispatcher::ledger::{DEAD_LETTER_AGE, Delivery, MAX_ATTEMPTS, ScopeKey};
+use crate::dispatcher::ledger::{DEAD_LETTER_AGE, MAX_ATTEMPTS};
 use crate::dispatcher::runners::QUEUE_MOVES_AFTER;
 use crate::dispatcher::scheduler::Scheduler;
 use crate::protocol::feed::{Fate, Feed, Owed};
+use crate::types::delivery::{Delivery, ScopeKey};
 use crate::types::event::Outcome;
 use crate::types::time::{Instant, Now};
 

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 
 use super::state::subject;
 use super::{Pass, planned};
+use crate::boundary::effect::{Effect, Outbox};
 use crate::cluster::known::Known;
 use crate::cluster::view::{self, Member};
 use crate::dispatcher::facts::Context;
-use crate::node::effect::{Effect, Outbox};
 use crate::protocol::feed::{Belief, Feed};
 use crate::protocol::node_state::{AppState, ShortDigest};
 use crate::types::event::{Event, EventKind};

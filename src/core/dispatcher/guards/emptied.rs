@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use super::survivor::MAX_STALE_READ;
 use crate::cluster::known::Known;
-use crate::dispatcher::ledger::ScopeKey;
-use crate::membership::ablation::Safeguard;
+use crate::types::ablation::Safeguard;
+use crate::types::delivery::ScopeKey;
 use crate::types::dns_report::{DnsReport, MAX_FOREIGN};
 use crate::types::event::RunEnd;
 use crate::types::time::Instant;

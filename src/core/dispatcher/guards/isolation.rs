@@ -4,8 +4,8 @@
 //! correct their uptime history. Nothing else depends on it.
 
 use super::Guards;
+use crate::boundary::effect::{Effect, Outbox};
 use crate::cluster::known::Known;
-use crate::node::effect::{Effect, Outbox};
 use crate::protocol::node_state::AppState;
 use crate::types::role::Contact;
 use crate::types::time::Instant;

@@ -14,12 +14,12 @@ mod unwritten;
 
 use std::collections::BTreeMap;
 
+use crate::boundary::effect::Outbox;
 use crate::dispatcher::facts::Context;
-use crate::dispatcher::ledger::{Delivery, ScopeKey};
 use crate::dispatcher::records::RecordStore;
 use crate::dispatcher::scope::is_unwritten;
-use crate::node::effect::Outbox;
 use crate::protocol::receipt::Receipt;
+use crate::types::delivery::{Delivery, ScopeKey};
 use crate::types::dns_report::DnsReport;
 use crate::types::event::{DeliveryId, EventKind, Origin, RunEnd};
 use crate::types::role::Contact;

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use super::Guards;
 use super::offline::silent_members;
+use crate::boundary::effect::{Effect, Outbox};
 use crate::dispatcher::facts::Context;
-use crate::dispatcher::ledger::Delivery;
-use crate::membership::ablation::Safeguard;
-use crate::node::effect::{Effect, Outbox};
+use crate::types::ablation::Safeguard;
+use crate::types::delivery::Delivery;
 use crate::types::event::{EventKind, Origin};
 use crate::types::name::HandlerName;
 use crate::types::role::Contact;

@@ -5,12 +5,12 @@
 //! for the latter as well.
 
 use super::Guards;
+use crate::boundary::effect::{Effect, Outbox};
 use crate::cluster::known::Known;
 use crate::dispatcher::facts::Context;
-use crate::node::effect::{Effect, Outbox};
+use crate::governor::Blame;
 use crate::protocol::message::Message;
 use crate::protocol::reports::RunReport;
-use crate::publisher::governor::Blame;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::{Instant, Wall};
 

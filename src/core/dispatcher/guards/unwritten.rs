@@ -9,11 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::Guards;
+use crate::boundary::effect::{Effect, Outbox};
 use crate::cluster::known::Known;
+use crate::cluster::rendezvous;
 use crate::dispatcher::facts::Context;
-use crate::dispatcher::ledger::ScopeKey;
-use crate::dispatcher::{rendezvous, scope};
-use crate::node::effect::{Effect, Outbox};
+use crate::dispatcher::scope;
+use crate::types::delivery::ScopeKey;
 use crate::types::dns_report::{DnsReport, MAX_FOREIGN};
 use crate::types::event::RunEnd;
 use crate::types::name::{AppName, NodeName};

@@ -7,10 +7,10 @@
 //! therefore passes the fence, with the same handlers as that of a lost majority.
 
 use super::{Incidents, wording};
+use crate::boundary::effect::{AddressNews, AddressState};
 use crate::cluster::known::ports::{acceptance_advice, ignores_closed_ports};
 use crate::config::Handler;
 use crate::dispatcher::facts::Context;
-use crate::node::effect::{AddressNews, AddressState};
 use crate::protocol::node_state::ShortDigest;
 use crate::types::event::{Event, EventKind, Origin};
 use crate::types::name::HandlerName;

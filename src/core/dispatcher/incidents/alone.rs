@@ -6,11 +6,11 @@
 
 use super::Incidents;
 use super::assess::Changes;
+use crate::boundary::effect::Outbox;
 use crate::cluster::known::Known;
-use crate::membership::ablation::Safeguard;
-use crate::node::effect::Outbox;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::Notified;
+use crate::types::ablation::Safeguard;
 
 /// The key under which these incidents are persisted beside the list of `handler`. They are never sent by themselves.
 fn key(known: &Known, handler: ShortDigest) -> Option<ShortDigest> {

@@ -6,10 +6,9 @@ use std::time::Duration;
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::dispatcher::facts::Context;
-use crate::dispatcher::records::Failure;
-use crate::dispatcher::records::Records;
+use crate::dispatcher::records::{Failure, Records};
+use crate::governor::Gate;
 use crate::protocol::node_state::AppState;
-use crate::publisher::governor::Gate;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::MemberState;
 

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use super::Incidents;
 use super::subject::Subject;
+use crate::boundary::effect::Outbox;
 use crate::cluster::known::Known;
 use crate::dispatcher::facts::Context;
 use crate::dispatcher::records::RecordStore;
-use crate::node::effect::Outbox;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Receipt;
 use crate::protocol::reports::{Reported, SubjectNames};

@@ -6,10 +6,10 @@ use super::assess::{self, Assessment, Notice};
 use super::{Incidents, Sources};
 use crate::config::Handler;
 use crate::dispatcher::facts::Context;
-use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::records::Records;
 use crate::dispatcher::scheduler::Scheduler;
 use crate::protocol::node_state::ShortDigest;
+use crate::types::delivery::ScopeKey;
 use crate::types::name::NodeName;
 use crate::types::status::{Chat, Incident, ProblemKind};
 

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use super::assess::subject;
 use crate::cluster::known::Known;
+use crate::cluster::service::{Downtime, Service};
 use crate::protocol::node_state::ShortDigest;
 use crate::types::event::{Event, EventKind};
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
 use crate::types::uptime::length;
-use crate::uptime::service::{Downtime, Service};
 
 #[derive(Debug)]
 struct Outage {

@@ -6,7 +6,7 @@ use super::assess::{self, Assessment, Notice};
 use super::compare::{Finding, Grade};
 use super::subject::Subject;
 use super::wording::MAX_NAMES;
-use crate::node::effect::{ProtectionNews, Unprotected};
+use crate::boundary::effect::{ProtectionNews, Unprotected};
 use crate::protocol::node_state::ShortDigest;
 use crate::types::name::{AppName, NodeName};
 use crate::types::text::list;

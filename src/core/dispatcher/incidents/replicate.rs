@@ -8,13 +8,13 @@
 use std::time::Duration;
 
 use super::Incidents;
+use crate::boundary::effect::{Effect, Outbox, Tick};
 use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::facts::Context;
 use crate::dispatcher::replicas::{self, Replicas};
 use crate::dispatcher::scheduler::Scheduler;
 use crate::dispatcher::scope;
-use crate::node::effect::{Effect, Outbox, Tick};
 use crate::protocol::message::Message;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::LAST_EPOCH;

@@ -8,8 +8,8 @@ use std::time::Duration;
 use super::assess::{Assessment, Notice, Wait};
 use super::subject::Subject;
 use super::wording;
-use crate::membership::ablation::Safeguard;
 use crate::protocol::node_state::ShortDigest;
+use crate::types::ablation::Safeguard;
 use crate::types::name::{HandlerName, NodeName};
 
 /// How long a subject must stay away. A node that has just started needs a moment to hear of the others' runs.

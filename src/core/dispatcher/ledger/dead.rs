@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Delivery, Ledger, ScopeKey, delivery, to_stored};
-use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
+use super::{Ledger, delivery, to_stored};
+use crate::types::delivery::{Delivery, ScopeKey};
 use crate::types::event::{DeliveryId, Outcome, RunEnd};
 use crate::types::name::HandlerName;
+use crate::types::stored_delivery::{LastEnd, StoredDelivery};
 use crate::types::time::{Instant, Wall};
 
 /// The number of dead letters that are kept of each handler, the newest ones.

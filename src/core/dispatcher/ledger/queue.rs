@@ -5,10 +5,11 @@
 
 use std::time::Duration;
 
-use super::{Delivery, Ledger, Line, ScopeKey, delivery, pause_after, to_stored};
-use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
+use super::{Ledger, Line, delivery, pause_after, to_stored};
+use crate::types::delivery::{Delivery, ScopeKey};
 use crate::types::event::{DeliveryId, Event, Origin, Outcome};
 use crate::types::name::HandlerName;
+use crate::types::stored_delivery::{LastEnd, StoredDelivery};
 use crate::types::time::{Instant, Now};
 
 /// The maximum number of deliveries that wait or run for one handler.

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use super::RecordStore;
 use crate::cluster::known::Known;
-use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::scope::handler_of;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Scope;
 use crate::protocol::reports::RunReport;
+use crate::types::delivery::ScopeKey;
 use crate::types::event::{Outcome, RunEnd};
 use crate::types::name::AppName;
 use crate::types::time::Instant;

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{RecordStore, Records};
+use crate::boundary::effect::Listing;
 use crate::cluster::known::Known;
 use crate::config::Drain;
-use crate::node::effect::Listing;
 use crate::types::name::AppName;
 
 /// This node's applications that the files of proxies may list. `None` if there is no proxy.

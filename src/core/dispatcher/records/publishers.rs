@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::{RecordStore, Records};
+use crate::boundary::effect::{AppPublisher, Doubt};
 use crate::cluster::known::Known;
 use crate::dispatcher::scope::handler_of;
-use crate::node::effect::{AppPublisher, Doubt};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Scope;
 use crate::types::event::EventKind;

@@ -6,13 +6,13 @@
 use std::collections::BTreeSet;
 
 use super::{RecordStore, unusable};
+use crate::boundary::effect::{Effect, Outbox};
 use crate::cluster::known::Known;
+use crate::cluster::rendezvous;
 use crate::dispatcher::facts::Context;
-use crate::dispatcher::ledger::Delivery;
-use crate::dispatcher::rendezvous;
-use crate::node::effect::{Effect, Outbox};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Receipt;
+use crate::types::delivery::Delivery;
 use crate::types::event::{DeliveryId, RunEnd};
 
 impl RecordStore {

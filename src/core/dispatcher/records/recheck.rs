@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::cluster::known::Known;
-use crate::dispatcher::ledger::{Delivery, ScopeKey};
+use crate::types::delivery::{Delivery, ScopeKey};
 use crate::types::event::{EventKind, RunEnd};
 use crate::types::time::Instant;
 

@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use super::RecordStore;
 use crate::cluster::known::Known;
+use crate::cluster::rendezvous;
 use crate::dispatcher::facts::Context;
-use crate::dispatcher::ledger::ScopeKey;
-use crate::dispatcher::rendezvous;
 use crate::protocol::receipt::{Receipt, Scope};
+use crate::types::delivery::ScopeKey;
 use crate::types::event::RunEnd;
 use crate::types::name::HandlerName;
 use crate::types::time::Instant;

@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use super::names::FailedNames;
 use super::{RecordStore, compat, may_report_dns, role, unusable};
+use crate::boundary::effect::{Effect, Outbox};
 use crate::cluster::known::Known;
-use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::scope::handler_of;
-use crate::node::effect::{Effect, Outbox};
 use crate::protocol::message::Message;
 use crate::protocol::name_state::NameState;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::{MAX_SCOPES, Receipt, Scope};
 use crate::protocol::reports::{MAX_REASON, RunFailure, RunReport, StateOfNames};
+use crate::types::delivery::ScopeKey;
 use crate::types::dns_report::{DnsReport, MAX_TTL};
 use crate::types::event::{RunEnd, StopReason};
 use crate::types::name::NodeName;

@@ -1,10 +1,10 @@
 //! What reports say about the role of their handler. `cluster::known::handlers` has the rule.
 
 use super::{RecordStore, unusable};
+use crate::boundary::effect::{Effect, Outbox};
 use crate::cluster::known::Known;
 use crate::config::{Handler, Writes};
 use crate::dispatcher::scope::handler_of;
-use crate::node::effect::{Effect, Outbox};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::RunReport;
 use crate::types::dns_report::MAX_WARNING;

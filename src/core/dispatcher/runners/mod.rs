@@ -9,21 +9,21 @@ mod stand_in;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::boundary::Notice;
+use crate::boundary::effect::{Effect, Outbox};
+use crate::cluster::agreement::Difference;
 use crate::cluster::known::Known;
+use crate::cluster::mode::{Mode, RunsOn};
+use crate::cluster::rendezvous;
 use crate::config::Handler;
-use crate::dispatcher::agreement::Difference;
 use crate::dispatcher::candidates::{
     Candidate, MAX_FAILING_NODES, agreed_version, claim_of, claims, find_mismatches, include,
 };
 use crate::dispatcher::facts::Context;
-use crate::dispatcher::ledger::ScopeKey;
-use crate::dispatcher::mode::{Mode, RunsOn};
-use crate::dispatcher::rendezvous;
 use crate::dispatcher::scope::{self, follow_config, has_place};
 use crate::dispatcher::versions::Versions;
-use crate::node::boundary::Notice;
-use crate::node::effect::{Effect, Outbox};
 use crate::protocol::node_state::{HandlerTag, NodeState, Version};
+use crate::types::delivery::ScopeKey;
 use crate::types::name::{HandlerName, NodeName};
 
 pub(super) use self::stand_in::QUEUE_MOVES_AFTER;

@@ -11,13 +11,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Runners;
+use crate::boundary::effect::{Effect, Outbox};
 use crate::cluster::known::Known;
+use crate::cluster::mode::Mode;
 use crate::dispatcher::candidates::has_failed_everywhere;
-use crate::dispatcher::ledger::{Delivery, ScopeKey};
-use crate::dispatcher::mode::Mode;
-use crate::node::effect::{Effect, Outbox};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Scope;
+use crate::types::delivery::{Delivery, ScopeKey};
 use crate::types::event::{RunEnd, StopReason};
 use crate::types::name::HandlerName;
 use crate::types::time::Instant;

@@ -10,9 +10,9 @@ use super::Scheduler;
 use crate::config::Handler;
 use crate::dispatcher::facts::Context;
 use crate::dispatcher::instances::{apps, instances};
-use crate::dispatcher::ledger::ScopeKey;
-use crate::membership::ablation::Safeguard;
 use crate::protocol::wire::short_hash;
+use crate::types::ablation::Safeguard;
+use crate::types::delivery::ScopeKey;
 use crate::types::name::{AppName, HandlerName};
 
 /// What one handler knows about the health.

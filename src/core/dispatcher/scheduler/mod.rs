@@ -14,15 +14,16 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 
+use crate::boundary::effect::Outbox;
+use crate::boundary::{Notice, Output};
 use crate::cluster::known::Known;
+use crate::cluster::mode::Mode;
 use crate::dispatcher::facts::Context;
-use crate::dispatcher::ledger::{Delivery, Ledger, MAX_QUEUED, Pending, ScopeKey};
-use crate::dispatcher::mode::Mode;
+use crate::dispatcher::ledger::{Ledger, MAX_QUEUED, Pending};
 use crate::dispatcher::runners::Runners;
 use crate::dispatcher::scope::{follow_config, has_place};
 use crate::dispatcher::versions::Versions;
-use crate::node::boundary::{Notice, Output};
-use crate::node::effect::Outbox;
+use crate::types::delivery::{Delivery, ScopeKey};
 use crate::types::event::{DeliveryId, Event, Outcome, RunEnd, StopReason};
 use crate::types::name::{HandlerName, NodeName};
 use crate::types::status::LastRun;

@@ -7,13 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Scheduler;
+use crate::boundary::Output;
 use crate::cluster::known::Known;
-use crate::dispatcher::ledger::{self, DEAD_LETTER_AGE, Delivery, ScopeKey};
+use crate::dispatcher::ledger::{self, DEAD_LETTER_AGE};
 use crate::dispatcher::scope::{backoff_of, has_place};
-use crate::dispatcher::stored_delivery::StoredDelivery;
-use crate::node::boundary::Output;
+use crate::types::delivery::{Delivery, ScopeKey};
 use crate::types::event::{Event, EventKind, Outcome, RunEnd, StopReason};
 use crate::types::name::HandlerName;
+use crate::types::stored_delivery::StoredDelivery;
 use crate::types::time::{Now, Wall};
 
 impl Scheduler {

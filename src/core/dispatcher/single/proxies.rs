@@ -9,15 +9,15 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::SingleScopes;
+use crate::boundary::effect::{Effect, Outbox};
 use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::facts::Context;
 use crate::dispatcher::scheduler::Scheduler;
-use crate::node::effect::{Effect, Outbox};
+use crate::governor::Gate;
 use crate::protocol::message::Message;
 use crate::protocol::node_state::{AppState, ShortDigest};
 use crate::protocol::route::Route;
-use crate::publisher::governor::Gate;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::Snapshot;
 use crate::types::status::ListedStatus;

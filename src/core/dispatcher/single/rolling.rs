@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 
 use super::{Book, SingleScopes};
+use crate::boundary::effect::{Effect, Outbox, Rolling, TurnNews};
 use crate::cluster::known::Known;
 use crate::config::{Access, Handler};
 use crate::dispatcher::facts::Context;
-use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::scheduler::Scheduler;
 use crate::dispatcher::snapshot::granted_values;
-use crate::node::effect::{Effect, Outbox, Rolling, TurnNews};
 use crate::protocol::node_state::ShortDigest;
+use crate::types::delivery::ScopeKey;
 use crate::types::event::{RunEnd, StopReason};
 use crate::types::name::{HandlerName, ValueKey};
 use crate::types::tag::Text;

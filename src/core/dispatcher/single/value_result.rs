@@ -3,8 +3,8 @@
 use super::{Ended, SingleScopes};
 use crate::config::Handler;
 use crate::dispatcher::facts::Context;
-use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::scheduler::Scheduler;
+use crate::types::delivery::ScopeKey;
 use crate::types::name::ValueKey;
 use crate::types::value_status::{ResultState, ValueResult};
 

@@ -9,14 +9,14 @@ mod stock;
 
 use std::collections::BTreeMap;
 
+use crate::boundary::effect::{Effect, Judgement, Outbox, RolloutNews};
+use crate::boundary::{Notice, Output};
 use crate::cluster::known::Known;
 use crate::cluster::known::handlers::Component;
 use crate::config::{Handler, Source};
 use crate::dispatcher::candidates::{is_proven_elsewhere, rejecter};
 use crate::dispatcher::scope::{follow_config, handler_of};
 use crate::lifecycle::{self, Context, Event, Lifecycle, Request, Run, Takeover, Task, Verdict};
-use crate::node::boundary::{Notice, Output};
-use crate::node::effect::{Effect, Judgement, Outbox, RolloutNews};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::RunReport;
 use crate::types::digest::Digest;

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 
 use rand::seq::IteratorRandom;
 
+use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
 use crate::local::Local;
-use crate::node::effect::Effect;
 use crate::protocol::message::Message;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::HandlerInfo;

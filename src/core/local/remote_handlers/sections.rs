@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::local::Local;
-use crate::node::effect::Effect;
 use crate::protocol::message::Message;
 use crate::protocol::node_state::{HandlerTag, ShortDigest};
 use crate::protocol::reports::{HandlerInfo, SectionKeys};

@@ -5,9 +5,9 @@
 //! until its own check changes or passes a drill.
 
 use super::check_text;
+use crate::boundary::effect::Effect;
 use crate::config::App;
 use crate::node::Node;
-use crate::node::effect::Effect;
 use crate::protocol::drill::{BlindCheck, DrillFinding, DrillNews, StoredDrill};
 use crate::protocol::node_state::ShortDigest;
 use crate::types::drill::DrillStep;

@@ -23,7 +23,7 @@ mod check_text;
 mod gossip;
 
 use super::Node;
-use super::effect::Doubt;
+use crate::boundary::effect::Doubt;
 use crate::config::{App, Mode};
 use crate::protocol::drill::{BlindCheck, DrillFinding, StoredDrill};
 use crate::types::digest::Digest;

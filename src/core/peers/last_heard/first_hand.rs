@@ -9,15 +9,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
-use crate::membership::ablation::Safeguard;
-use crate::node::effect::Effect;
 use crate::peers::Peers;
 use crate::peers::stream::About;
 use crate::protocol::identity::Identity;
 use crate::protocol::message::Digest;
 use crate::protocol::node_state::NodeState;
 use crate::protocol::route::{Connection, Route};
+use crate::types::ablation::Safeguard;
 use crate::types::name::NodeName;
 use crate::types::time::Instant;
 

@@ -35,7 +35,7 @@ pub use self::selection::SelectionStatus;
 pub(crate) use self::turn::failed_action;
 pub use self::turn::{DeployStatus, TurnPhase, TurnProgress, TurnStatus, TurnStep, TurnWork, failed_deploy};
 pub use self::warning::{Warning, Warnings};
-use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
+use crate::types::stored_delivery::{LastEnd, StoredDelivery};
 use crate::types::tag::Tags;
 use crate::types::value_status::ValueStatus;
 

@@ -11,12 +11,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use hyper::StatusCode;
+use picored_core::boundary::rollout::{Operation, OperationEnd, Store, Task, TaskEnd, Terms, Trust, WriteError};
 use picored_core::config::{Handler, MAX_HANDLERS};
 use picored_core::lifecycle::{Lifecycle, Takeover};
 use picored_core::node::Input;
+use picored_core::protocol::rollout::Version;
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
-use picored_core::types::rollout::{Operation, OperationEnd, Store, Task, TaskEnd, Terms, Trust, Version, WriteError};
 use picored_core::types::status::{Phase, RolloutStatus};
 use picored_core::types::time::{Now, Wall};
 use tokio::task::JoinSet;

@@ -8,12 +8,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use hyper::StatusCode;
+use picored_core::boundary::rollout::{OperationEnd, Terms};
 use picored_core::config::{Config, Handler, Reviewed};
+use picored_core::protocol::rollout::Version;
 use picored_core::types::digest::Digest;
 use picored_core::types::dry_run::RecordedRequest;
 use picored_core::types::event::{Event, RunEnd, StopReason};
 use picored_core::types::name::{HandlerName, NodeName};
-use picored_core::types::rollout::{OperationEnd, Terms, Version};
 use picored_core::types::snapshot::Snapshot;
 use picored_core::types::text::list;
 

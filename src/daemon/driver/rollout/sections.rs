@@ -8,10 +8,11 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use picored_core::boundary::rollout::{OperationEnd, Probation, Store, Terms, Trust};
 use picored_core::config::{Config, Handler, Source};
+use picored_core::protocol::rollout::Version;
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
-use picored_core::types::rollout::{OperationEnd, Probation, Store, Terms, Trust, Version};
 
 use super::super::versions::Found;
 use crate::handler::{Host, Loaded, MAX_COMPONENT_BYTES};

@@ -15,10 +15,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use picored_core::config::{self, Action, Handler, ManagedFile};
+use picored_core::governor::FALLBACK;
 use picored_core::permissions::shape::Members;
 use picored_core::permissions::wants::{Named, SharedOutput, WantStatus};
 use picored_core::protocol::node_state::ShortDigest;
-use picored_core::publisher::governor::FALLBACK;
 use picored_core::types::name::{ActionName, FileName, HandlerName};
 use picored_core::types::snapshot::{EndpointSet, Snapshot};
 use tokio::task::JoinSet;

@@ -14,7 +14,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::RETRY;
-use crate::node::effect::Doubt;
+use crate::boundary::effect::Doubt;
 use crate::permissions::policy::closed_range;
 use crate::types::lookup::LookupResult;
 use crate::types::name::AppName;

@@ -1,21 +1,23 @@
-//! The boundary between a node and its shell: what a node starts with ([`Settings`]), its inputs ([`Input`]), the
+//! The boundary between a node and its shell: what a node starts with ([`Stored`]), its inputs ([`Input`]), the
 //! effects that it wants ([`Output`]), and what a person may want to know ([`Notice`]).
 //!
 //! There are only values here. The node gives them their meaning.
 
+pub(crate) mod effect;
 mod notice;
-mod settings;
+pub(crate) mod orders;
+pub mod rollout;
 mod stored;
+pub mod visit;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Held, Maintained, Maintenance, RemoteMaintenanceError};
+use self::orders::{Held, Maintained, Maintenance, RemoteMaintenanceError};
+use self::rollout::{Task, TaskEnd};
+use self::visit::Visit;
 use crate::config::App;
-use crate::dispatcher::ledger::Delivery;
-use crate::dispatcher::stored_delivery::StoredDelivery;
 use crate::lifecycle;
 use crate::protocol::envelope::Refusal;
 use crate::protocol::feed::StoredFeed;
@@ -26,8 +28,9 @@ use crate::protocol::reports::StoredNotified;
 use crate::protocol::route::Connection;
 use crate::protocol::turn::StoredTurns;
 use crate::protocol::values::Store;
-use crate::types::address::InterfaceAddress;
+use crate::types::address::{InterfaceAddress, OwnedAddresses};
 use crate::types::certificate::Certificate;
+use crate::types::delivery::Delivery;
 use crate::types::digest::Digest;
 use crate::types::event::{DeliveryId, Event, RunEnd};
 use crate::types::failure::Failure;
@@ -35,18 +38,13 @@ use crate::types::lookup::LookupResult;
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::proven::ProvenByHandler;
 use crate::types::role::{Contact, ProviderAccess, StoredRole, Verification};
-use crate::types::rollout::{Task, TaskEnd};
 use crate::types::snapshot::Snapshot;
 use crate::types::status::{HeldStatus, LockStatus, MissingAsk, PinStatus};
-use crate::types::visit::{Finding, Visit, WatchedPort};
+use crate::types::stored_delivery::StoredDelivery;
+use crate::types::visit::{Finding, WatchedPort};
 
 pub use self::notice::Notice;
-pub use self::settings::{Settings, SettingsError};
 pub use self::stored::Stored;
-
-/// Addresses that members have published, by application, each with its member if that is known. Several members may
-/// have published the same address.
-pub type OwnedAddresses = BTreeMap<AppName, BTreeSet<(IpAddr, Option<NodeName>)>>;
 
 /// An event outside the node.
 #[derive(Clone, Debug)]

@@ -3,14 +3,14 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::cluster::agreement::Difference;
 use crate::cluster::app_health::AppCondition;
 use crate::cluster::dynamic_addresses::AddressChange;
-use crate::dispatcher::agreement::Difference;
-use crate::dispatcher::ledger::Delivery;
+use crate::governor::Gate;
 use crate::lifecycle::Takeover;
 use crate::protocol::envelope::Refusal;
 use crate::protocol::node_state::AppState;
-use crate::publisher::governor::Gate;
+use crate::types::delivery::Delivery;
 use crate::types::digest::Digest;
 use crate::types::event::{Event, Outcome, RunEnd};
 use crate::types::name::{AppName, HandlerName, NodeName, ValueKey};

@@ -58,7 +58,7 @@ pub fn agreed<'a>(
 }
 
 /// The result of [`agreed`] if there are tags, and none differs from another.
-pub(super) fn unanimous<'a>(mut tags: impl Iterator<Item = &'a HandlerTag> + Clone) -> Option<Agreed> {
+pub(crate) fn unanimous<'a>(mut tags: impl Iterator<Item = &'a HandlerTag> + Clone) -> Option<Agreed> {
     let config = tags.clone().next()?.config;
     let component = tags.clone().find_map(|tag| tag.component);
 

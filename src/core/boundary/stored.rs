@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use super::OwnedAddresses;
-use crate::dispatcher::stored_delivery::StoredDelivery;
 use crate::protocol::feed::StoredFeed;
 use crate::protocol::identity::Place;
 use crate::protocol::receipt::Receipt;
@@ -11,10 +9,12 @@ use crate::protocol::reports::StoredNotified;
 use crate::protocol::restart::RestartNote;
 use crate::protocol::turn::StoredTurns;
 use crate::protocol::values::Store;
+use crate::types::address::OwnedAddresses;
 use crate::types::maintenance::Term;
 use crate::types::name::{AppName, HoldName};
 use crate::types::proven::ProvenByHandler;
 use crate::types::role::StoredRoles;
+use crate::types::stored_delivery::StoredDelivery;
 use crate::types::time::Wall;
 use crate::types::visit::WatchedPort;
 

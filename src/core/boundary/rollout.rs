@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::rollout::Record;
+use crate::protocol::rollout::{Record, Version};
 use crate::protocol::route::Route;
 use crate::types::digest::Digest;
 use crate::types::name::HandlerName;
@@ -35,15 +35,6 @@ pub enum Probation {
     FirstRun,
     /// Until it has proven itself on real events.
     Full,
-}
-
-/// The target of an order, or its fallback.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Version {
-    /// The SHA-256 of the signed order.
-    pub order: Digest,
-    /// Whether the fallback is meant.
-    pub is_fallback: bool,
 }
 
 /// What a node persists about rollouts.
