@@ -13,8 +13,6 @@ pub mod diagnostics;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 pub mod handler;
-#[cfg(test)]
-mod mutations;
 pub mod net;
 pub mod operator;
 mod registry;

@@ -6,7 +6,7 @@ use picored_core::config::CheckMethod;
 use tokio::io::AsyncWriteExt;
 
 use super::response::{Error, Response};
-use crate::mutations::mutations;
+use crate::fuzzing::mutations::mutations;
 
 const SAMPLES: [&str; 3] = [
     "HTTP/1.1 200 OK\r\nContent-Type: text/plain;\r\n charset=utf-8\r\nContent-Length: 5\r\n\r\nhello",

@@ -13,7 +13,6 @@ mod check;
 mod described;
 pub mod diff;
 mod digest;
-pub mod doubts;
 mod error;
 mod events;
 mod files;
@@ -32,6 +31,7 @@ pub mod site_names;
 pub mod stock;
 mod turns;
 mod validate;
+pub mod warnings;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};

@@ -6,7 +6,7 @@ use super::{INTERVAL, RECHECK, REPEATS, RETRY, Schedule};
 use crate::boundary::visit::Question;
 use crate::cluster::known::Known;
 use crate::config::App;
-use crate::config::doubts::{asks_published_name, sees_other_site};
+use crate::config::warnings::{asks_published_name, sees_other_site};
 use crate::protocol::node_state::AppState;
 use crate::types::status::ProblemStatus;
 use crate::types::time::Instant;

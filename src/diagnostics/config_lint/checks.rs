@@ -5,7 +5,7 @@ use std::os::unix::fs::FileTypeExt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use picored_core::config::doubts::asks_published_name;
+use picored_core::config::warnings::asks_published_name;
 use picored_core::config::{App, Check, Config, HttpCheck};
 use picored_core::types::visit::Finding;
 use rustix::fs::{Access, access};

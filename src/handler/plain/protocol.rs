@@ -187,7 +187,7 @@ fn collect<T, E: de::Error>(mut next: impl FnMut() -> Result<Option<T>, E>) -> R
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mutations::mutations;
+    use crate::fuzzing::mutations::mutations;
 
     #[test]
     fn a_mutated_request_is_refused_or_read_as_its_json_says() {

@@ -59,7 +59,7 @@ const DISPATCHER: &[Layer] = &[
 ];
 
 const SHELL: &[Layer] = &[
-    separate("system and test support", "sys mutations"),
+    separate("system and test support", "sys fuzzing::mutations"),
     separate("network", "net"),
     separate("telemetry", "telemetry"),
     separate("storage and terminal output", "storage terminal"),

@@ -14,8 +14,8 @@ use serde_json::Value as Json;
 use super::compressed::Coding;
 use super::redact::Needles;
 use super::{Known, Secrets, auth, insert};
+use crate::fuzzing::mutations::mutations;
 use crate::handler::egress::fields::{FORM_TYPE, Fields, Found};
-use crate::mutations::mutations;
 
 const SECRET: &str = "s3cr3t/K+y&=\"100%";
 const PIECES: [&str; 14] = [

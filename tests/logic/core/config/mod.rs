@@ -2,8 +2,8 @@
 //! valid one is accepted, and the sample has its values.
 
 mod advice;
-mod doubts;
 mod short;
+mod warnings;
 
 use std::fs;
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
 //! Warnings that follow from the config: handlers that write one record, and checks that connect to a published name.
 
 use picored_core::config::Config;
-use picored_core::config::doubts::asks_published_name;
+use picored_core::config::warnings::asks_published_name;
 
 const HEAD: &str = "node = { name = 'a', bind = '127.0.0.1:0' }\ncluster = { name = 'a' }\n";
 const DESEC: &str = "provider = 'desec'\nzone = 'example.org'\ntoken_file = '/t'\n";

@@ -3,6 +3,9 @@
 //! Each fuzzer has several parsers, and runs one at a time: with a common corpus, the large ones would crowd out the small.
 //! The properties stand beside their parsers, in files named `properties.rs`. They panic if they do not hold.
 
+#[cfg(test)]
+pub(crate) mod mutations;
+
 use crate::handler::{load, request_properties};
 use crate::{apply, registry};
 
