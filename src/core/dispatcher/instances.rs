@@ -24,7 +24,7 @@ pub(super) fn apps(known: &Known) -> BTreeSet<&AppName> {
 pub(super) fn instances(cx: Context<'_>, app: &AppName) -> Vec<Instance> {
     let mut names = BTreeSet::new();
     names.extend(cx.known.view.members().iter().filter(|(_, member)| !member.is_gone()).map(|(name, _)| name));
-    names.extend(cx.facts.unseen.iter().map(|(name, _)| name).filter(|name| !cx.known.is_forgotten(name)));
+    names.extend(cx.facts.unseen.iter().map(|(name, _)| name).filter(|name| !cx.known.has_lost_its_vote(name)));
 
     names.into_iter().filter_map(|name| instance(cx, app, name)).collect()
 }

@@ -109,7 +109,9 @@ impl Election {
 
     /// The voters that this node has not seen since it started, and that nobody has forgotten.
     pub(crate) fn unseen_voters(&self, known: &Known) -> impl Iterator<Item = &NodeName> {
-        self.lead.named_voters().filter(|name| !known.view.members().contains_key(*name) && !known.is_forgotten(name))
+        self.lead
+            .named_voters()
+            .filter(|name| !known.view.members().contains_key(*name) && !known.has_lost_its_vote(name))
     }
 
     /// The voters that count for the majority. During a change, some come twice.

@@ -95,7 +95,7 @@ impl Election {
 
     fn record_left(&mut self, known: &Known, now: Instant) {
         let is_back = |name: &NodeName| known.view.members().get(name).is_some_and(|it| it.state != MemberState::Left);
-        let left = known.node_states.iter().filter(|node_state| node_state.is_gone() && !is_back(&node_state.node));
+        let left = known.node_states.iter().filter(|node_state| node_state.has_no_vote() && !is_back(&node_state.node));
         let before = &self.size.left_since;
         let left = left.map(|node_state| (node_state.node.clone(), *before.get(&node_state.node).unwrap_or(&now)));
         self.size.left_since = left.filter(|(name, _)| *name != known.settings.name).collect();

@@ -48,7 +48,7 @@ impl Local {
             Some(member) => return Err(ForgetError::NotDown(name.clone(), member.state)),
             // A member that was not seen since this node started is missed all the same. Other nodes may have heard of
             // its last generation.
-            None if known.is_forgotten(name) && turn.is_none() => return Ok(()),
+            None if known.has_lost_its_vote(name) && turn.is_none() => return Ok(()),
             None => match known.node_states.get(name) {
                 Some(node_state) => node_state.boot.saturating_add(RENEWALS),
                 None if is_unseen || turn.is_some() => turn.map_or(0, |(boot, _)| boot.saturating_add(RENEWALS)),

@@ -59,7 +59,7 @@ impl Node {
 
     /// The members whose release has neither `instances` nor `only-failures`, even if they are down.
     pub fn members_without_instances(&self) -> Vec<NodeName> {
-        let members = self.known.node_states.iter().filter(|state| !state.is_gone());
+        let members = self.known.node_states.iter().filter(|state| !state.has_no_vote());
         members.filter(|state| !state.release.has_instances()).map(|state| state.node.clone()).collect()
     }
 

@@ -55,7 +55,7 @@ impl Node {
     /// The members that this node knows only by their names.
     pub(crate) fn unseen_members(&self) -> BTreeSet<&NodeName> {
         let mut unseen = self.unseen();
-        unseen.retain(|name| !self.known.view.members().contains_key(*name) && !self.known.is_forgotten(name));
+        unseen.retain(|name| !self.known.view.members().contains_key(*name) && !self.known.has_lost_its_vote(name));
         unseen
     }
 

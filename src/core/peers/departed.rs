@@ -22,7 +22,7 @@ pub(super) struct Departed<'a> {
 }
 
 fn has_departed(state: &NodeState) -> bool {
-    state.is_gone() && state.departure != Some(Departure::Stopped)
+    state.has_no_vote() && state.departure != Some(Departure::Stopped)
 }
 
 impl<'a> Departed<'a> {

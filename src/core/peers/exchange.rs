@@ -236,7 +236,7 @@ impl Peers {
         let missing = known
             .membership
             .members()
-            .filter(|(identity, standing)| standing.down && !known.is_forgotten(&identity.name));
+            .filter(|(identity, standing)| standing.down && !known.has_lost_its_vote(&identity.name));
         let missing: Vec<_> = missing.map(|(identity, _)| identity.address).collect();
         addresses.extend(missing.into_iter().sample(&mut self.rng, MISSING_AT_ONCE));
         addresses.extend(self.unmet_seeds(known).filter(|_| joined));

@@ -75,7 +75,7 @@ impl Peers {
         let taken = LazyCell::new(|| Self::taken(known));
         let is_replaced = |identity: &Identity| taken.since(identity.address, identity.generation);
         let stopped_peer = known.find_stopped_peer().filter(|_| known.may_act_alone());
-        let is_gone = |name: &NodeName| known.is_forgotten(name) && stopped_peer != Some(name);
+        let is_gone = |name: &NodeName| known.has_lost_its_vote(name) && stopped_peer != Some(name);
         let there = known.membership.members().filter(|(identity, standing)| {
             let has_left = known.node_states.has_left(identity);
             let is_away = has_left || standing.down;
@@ -164,7 +164,7 @@ impl Peers {
             at_seeds.entry(member.address).and_modify(|there| *there = state.min(*there)).or_insert(state);
         }
 
-        let forgotten = exchange.unseen.iter().filter(|(name, _)| known.is_forgotten(name));
+        let forgotten = exchange.unseen.iter().filter(|(name, _)| known.has_lost_its_vote(name));
         for (_, address) in forgotten.filter(|(_, address)| exchange.is_seed(address)) {
             at_seeds.entry(*address).or_insert(MemberState::Left);
         }
@@ -174,7 +174,7 @@ impl Peers {
         };
         // A new member at the address of a missing one is that node under a new name.
         let is_known =
-            |(name, address): &Place| members.contains_key(name) || known.is_forgotten(name) || is_new(address);
+            |(name, address): &Place| members.contains_key(name) || known.has_lost_its_vote(name) || is_new(address);
         let (hidden, has_majority) = (self.hidden(known, now).len(), known.may_forget());
         let exchange = &mut self.exchange;
         let seeds = exchange.count_seeds(known.settings.advertise, &at_seeds);
@@ -188,7 +188,7 @@ impl Peers {
         if known.node_states.len() <= known.view.members().len() || !self.exchange.is_recent(now) {
             return Vec::new();
         }
-        let hidden = |node_state: &&NodeState| !node_state.is_gone() && !known.view.has_seen(&node_state.node);
+        let hidden = |node_state: &&NodeState| !node_state.has_no_vote() && !known.view.has_seen(&node_state.node);
         known.node_states.iter().filter(hidden).map(|node_state| &node_state.node).collect()
     }
 

@@ -370,7 +370,7 @@ impl NodeState {
     }
 
     /// Whether the owner counts for no majority: it has left, was forgotten, or has lost its vote after a stop.
-    pub const fn is_gone(&self) -> bool {
+    pub const fn has_no_vote(&self) -> bool {
         self.leaving.is_some() && !self.keeps_vote
     }
 

@@ -216,6 +216,7 @@ impl Publisher {
 fn is_awaited(known: &Known, receipt: &Receipt) -> bool {
     let Members::These(listed) = &receipt.published else { return false };
     let is_back = |name: &NodeName| known.view.members().get(name).is_some_and(|member| member.handlers.is_some());
-    let settled = || known.node_states.iter().map(|it| &it.node).filter(|it| is_back(it) || known.is_forgotten(it));
+    let settled =
+        || known.node_states.iter().map(|it| &it.node).filter(|it| is_back(it) || known.has_lost_its_vote(it));
     known.awaits_returns && listed.iter().any(|tag| settled().all(|name| ShortDigest::of_node(name) != *tag))
 }

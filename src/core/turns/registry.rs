@@ -184,7 +184,8 @@ impl Turns {
     pub(crate) fn abandoned(&self, known: &Known, facts: &Facts<'_>) -> Vec<(NodeName, Version)> {
         let mut turns = Vec::new();
         for (holder, record) in self.registry.iter() {
-            let is_gone = record.absent_since.is_some() && known.is_transient(holder) && known.is_forgotten(holder);
+            let is_gone =
+                record.absent_since.is_some() && known.is_transient(holder) && known.has_lost_its_vote(holder);
             if is_gone && record.turn.work == TurnWork::Action && releases::is_rolled_out(known, facts) {
                 turns.push((holder.clone(), record.turn.version));
             }

@@ -238,9 +238,9 @@ impl Known {
         self.sees_majority() && self.membership.active().next().is_some()
     }
 
-    /// Whether a member has left for good or was forgotten.
-    pub(crate) fn is_forgotten(&self, name: &NodeName) -> bool {
-        self.node_states.get(name).is_some_and(NodeState::is_gone)
+    /// Whether a server counts for no majority. It may only be stopped, and so still be a member.
+    pub(crate) fn has_lost_its_vote(&self, name: &NodeName) -> bool {
+        self.node_states.get(name).is_some_and(NodeState::has_no_vote)
     }
 
     /// How many bytes of lines or entries fit into one datagram or frame, beside the names of the range. A node that

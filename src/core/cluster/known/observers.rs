@@ -62,7 +62,7 @@ impl Known {
             own.into_iter().chain(others).map(|node_state| (&node_state.node, node_state)).collect();
         let reported: BTreeSet<_> = active.values().flat_map(|node_state| &node_state.sees_down).collect();
         let mut tallies = Vec::new();
-        for node_state in self.node_states.iter().filter(|node_state| !node_state.is_gone()) {
+        for node_state in self.node_states.iter().filter(|node_state| !node_state.has_no_vote()) {
             let member = &node_state.node;
             for report in node_state.apps.iter().filter(|report| report.observers > 0) {
                 let app = &report.name;

@@ -42,7 +42,7 @@ impl Known {
             // A member that is back has said what it publishes now, and nobody waits for one that was forgotten.
             let members = self.view.members();
             let is_back = |name: &NodeName| members.get(name).is_some_and(|member| member.handlers.is_some());
-            let is_settled = |name: &NodeName| is_back(name) || self.is_forgotten(name);
+            let is_settled = |name: &NodeName| is_back(name) || self.has_lost_its_vote(name);
             let awaited = kept.iter().filter(|(_, member)| !member.as_ref().is_some_and(is_settled));
             let awaited: BTreeSet<_> = awaited.filter(|_| self.awaits_returns).map(|(address, _)| address).collect();
             claimed.extend(kept.iter().map(|(address, _)| address).filter(|address| !awaited.contains(address)));

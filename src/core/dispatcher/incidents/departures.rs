@@ -98,7 +98,7 @@ impl<'a> Assessment<'a> {
         let known: &'a Known = self.cx.known;
         for state in known.node_states.iter() {
             let server = &state.node;
-            if !state.is_gone()
+            if !state.has_no_vote()
                 || state.departure == Some(Departure::Stopped)
                 || known.view.members().contains_key(server)
                 || self.cx.facts.unseen.iter().any(|(unseen, _)| unseen == server)

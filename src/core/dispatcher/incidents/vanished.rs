@@ -94,7 +94,7 @@ impl Assessment<'_> {
         let known = self.cx.known;
         if known.node_states.get(server).is_some() || known.view.members().contains_key(server) {
             // `departures` ends the server's own incident, once it is out of DNS.
-            return known.is_forgotten(server) && !matches!(subject, Subject::Server(..));
+            return known.has_lost_its_vote(server) && !matches!(subject, Subject::Server(..));
         }
         self.records.iter().chain(self.without_records).all(|it| it.has(known, server) != Some(true))
     }

@@ -103,7 +103,7 @@ impl Node {
     fn news_of_others(&self, app: &AppName) -> Vec<(&NodeName, &DrillNews)> {
         let mut found = Vec::new();
         for state in self.known.node_states.iter().filter(|state| !state.drills.is_empty()) {
-            if state.node == self.known.settings.name || state.is_gone() {
+            if state.node == self.known.settings.name || state.has_no_vote() {
                 continue;
             }
             if let Some(news) = state.drills.iter().find(|it| it.app == ShortDigest::of_app(app)) {
