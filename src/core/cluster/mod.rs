@@ -8,6 +8,7 @@ pub mod app_health;
 pub mod dynamic_addresses;
 pub(crate) mod known;
 pub(crate) mod mode;
+pub mod presence;
 pub mod rendezvous;
 pub(crate) mod service;
 pub(crate) mod settings;

@@ -5,10 +5,10 @@
 use std::time::Duration;
 
 use crate::cluster::known::Known;
+use crate::cluster::presence::Presence;
 use crate::config::Check;
 use crate::protocol::node_state::AppState;
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::MemberState;
 use crate::types::status::{TurnPhase, TurnWork};
 use crate::types::text::shorten;
 use crate::types::uptime::Cause;
@@ -40,19 +40,19 @@ impl Service {
         if seen.up || known.site_answers(app, server) {
             return Self::Up;
         }
-        let is_running = member.state.is_active();
+        let is_running = member.presence.is_running();
         let is_standby = is_running && known.is_turn_standby(server, app);
         let turn = known.turn(server).filter(|it| it.has_failed || it.phase.is_maintenance());
         let reason = || known.check_failure(app, server).unwrap_or_default();
         let term = known.node_states.get(server).and_then(|state| state.app(app)?.maintenance.as_ref());
         let note = term.and_then(|term| term.note.as_ref()).map(ToString::to_string).unwrap_or_default();
-        let (cause, detail, is_serving) = match (member.reported_state(), seen.state, turn) {
-            (MemberState::Down, ..) if turn.is_none_or(|it| it.work != TurnWork::Reboot) => {
+        let (cause, detail, is_serving) = match (member.presence, seen.state, turn) {
+            (Presence::Dead | Presence::Lost, ..) if turn.is_none_or(|it| it.work != TurnWork::Reboot) => {
                 (Cause::Unreachable, "", false)
             }
             (.., Some(turn)) if turn.has_failed || is_overdue => (Cause::FailedTurn, turn.work.noun(), is_standby),
             (.., Some(turn)) => (Cause::Turn, turn.work.noun(), is_running && turn.phase != TurnPhase::Working),
-            (MemberState::Left, ..) => (Cause::Stop, "", false),
+            (Presence::Stopped { .. } | Presence::Gone(_), ..) => (Cause::Stop, "", false),
             (_, AppState::Unknown, _) => return Self::Unknown,
             (_, AppState::Maintenance, _) if known.is_stopping(server) => (Cause::Stop, "", true),
             (_, AppState::Maintenance, _) if is_standby => return Self::Up,

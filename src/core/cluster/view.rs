@@ -14,12 +14,12 @@ use std::net::{IpAddr, SocketAddr};
 use self::claims::{Claims, UnreachedFamilies};
 use self::tags::Tags;
 use crate::cluster::app_health::AppHealth;
+use crate::cluster::presence::Presence;
 use crate::protocol::node_state::{AppState, HandlerTag, NodeState, ShortDigest, Symptom, Version};
 use crate::types::dirty::Dirty;
 use crate::types::event::{Event, EventKind};
 use crate::types::instance::Health;
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::{Departure, MemberState};
 use crate::types::time::Wall;
 
 /// An application with more claims forgets the earlier addresses of its members, which pile up if they keep changing.
@@ -34,8 +34,8 @@ pub struct Fact<'a> {
     pub address: SocketAddr,
     /// Its generation.
     pub generation: u64,
-    /// Its state according to foca.
-    pub state: MemberState,
+    /// Whether it is still there.
+    pub presence: Presence,
     /// What it reports about itself.
     pub node_state: Option<&'a NodeState>,
     /// Its applications that their observers report down, with the version of the newest such report.
@@ -53,14 +53,8 @@ pub struct Member {
     pub address: SocketAddr,
     /// Its generation.
     pub generation: u64,
-    /// Its state.
-    pub state: MemberState,
-    /// Whether it was stopped and still has its vote.
-    pub is_stopped: bool,
-    /// Why its state is `left`, if that is known.
-    pub departure: Option<Departure>,
-    /// Whether it has died, and was forgotten early because it had `leave_on_stop`.
-    pub is_lost: bool,
+    /// Whether it is still there.
+    pub presence: Presence,
     /// Its applications.
     pub apps: BTreeMap<AppName, MemberApp>,
     /// Whether it reports that it can run handlers now.
@@ -76,31 +70,41 @@ pub struct Member {
 }
 
 impl Member {
-    /// Whether it counts for the majority, dead or alive.
-    pub fn counts(&self) -> bool {
-        self.state != MemberState::Left || self.is_stopped
-    }
+    fn new(fact: &Fact<'_>, before: Option<&Self>, apps: BTreeMap<AppName, MemberApp>, revision: u64) -> Self {
+        let mut member = Self {
+            digest: before.map_or_else(|| ShortDigest::of_node(fact.name), |before| before.digest),
+            revision,
+            address: fact.address,
+            generation: fact.generation,
+            presence: fact.presence,
+            apps,
+            ready: false,
+            handlers: None,
+            failing: Vec::new(),
+            holding: Vec::new(),
+            sees_down: Vec::new(),
+        };
 
-    /// Whether it has left for good, or was forgotten.
-    pub fn is_gone(&self) -> bool {
-        self.state == MemberState::Left && self.departure != Some(Departure::Stopped)
-    }
-
-    /// Its state for handlers and histories, to which a lost member is a dead one.
-    pub const fn reported_state(&self) -> MemberState {
-        if self.is_lost { MemberState::Down } else { self.state }
+        if let Some(state) = fact.node_state {
+            member.ready = state.ready;
+            member.handlers = Some(state.handlers.clone());
+            member.failing.clone_from(&state.failing);
+            member.holding.clone_from(&state.holding);
+            member.sees_down.clone_from(&state.sees_down);
+        }
+        member
     }
 
     /// The member's entry for this handler, if the member is active and has it.
     pub fn handler(&self, name: ShortDigest) -> Option<&HandlerTag> {
-        self.handlers.iter().flatten().find(|tag| tag.name == name && self.state.is_active())
+        self.handlers.iter().flatten().find(|tag| tag.name == name && self.presence.is_running())
     }
 
     /// Whether the view of this member is complete: it is gone, or has reported the state of its applications, now or
     /// in an earlier generation.
     fn is_known(&self) -> bool {
         let all_known = self.apps.values().all(|app| app.up || app.state != AppState::Unknown);
-        !self.state.is_active() || (self.handlers.is_some() && all_known)
+        !self.presence.is_running() || (self.handlers.is_some() && all_known)
     }
 }
 
@@ -147,9 +151,24 @@ pub struct View {
 }
 
 impl View {
-    /// All members, by name.
+    /// All members by name, including those that have recently gone.
     pub fn members(&self) -> &BTreeMap<NodeName, Member> {
         &self.members
+    }
+
+    /// The presence of a server. `None` if it is not in the view.
+    pub fn presence(&self, name: &NodeName) -> Option<Presence> {
+        Some(self.members.get(name)?.presence)
+    }
+
+    /// The members whose daemons run.
+    pub fn running(&self) -> impl Iterator<Item = (&NodeName, &Member)> + Clone {
+        self.members.iter().filter(|(_, member)| member.presence.is_running())
+    }
+
+    /// The members that run or are expected back.
+    pub fn current(&self) -> impl Iterator<Item = (&NodeName, &Member)> + Clone {
+        self.members.iter().filter(|(_, member)| member.presence.is_member())
     }
 
     /// A number that changes whenever [`Self::members`] may have changed.
@@ -257,32 +276,7 @@ impl View {
             if before.is_none() {
                 self.seen.insert(fact.name.clone());
             }
-            let Fact { address, generation, state, node_state, .. } = fact;
-            let (ready, handlers) =
-                (node_state.is_some_and(|node_state| node_state.ready), node_state.map(|it| it.handlers.clone()));
-            let failing = node_state.map(|node_state| node_state.failing.clone()).unwrap_or_default();
-            let holding = node_state.map(|node_state| node_state.holding.clone()).unwrap_or_default();
-            let sees_down = node_state.map(|node_state| node_state.sees_down.clone()).unwrap_or_default();
-            let is_stopped = state == MemberState::Left && node_state.is_some_and(|node_state| node_state.keeps_vote);
-            let reported =
-                node_state.and_then(|node_state| node_state.departure).filter(|_| state == MemberState::Left);
-            let departure = if is_stopped { Some(Departure::Stopped) } else { reported };
-            let member = Member {
-                digest: before.map_or_else(|| ShortDigest::of_node(fact.name), |it| it.digest),
-                revision: self.revision,
-                address,
-                generation,
-                state,
-                is_stopped,
-                departure,
-                is_lost: state == MemberState::Left && node_state.is_some_and(NodeState::is_lost),
-                apps,
-                ready,
-                handlers,
-                failing,
-                holding,
-                sees_down,
-            };
+            let member = Member::new(&fact, before, apps, self.revision);
             if fact.name != own {
                 self.tags.add(&member);
             }
@@ -308,14 +302,15 @@ pub(crate) fn app_event_id(kind: EventKind, app: &AppName, node_state: &NodeStat
 }
 
 fn member_event(wall: Wall, own: &NodeName, before: Option<&Member>, fact: &Fact<'_>) -> Option<Event> {
-    let was_active = before.is_some_and(|member| member.state.is_active());
-    let kind = match (was_active, fact.state) {
-        _ if fact.name == own => return None,
-        (false, state) if state.is_active() => EventKind::MemberUp,
-        (true, MemberState::Left) if fact.node_state.is_some_and(NodeState::is_lost) => EventKind::MemberDown,
-        (true, MemberState::Left) => EventKind::MemberLeft,
-        (true, MemberState::Down) => EventKind::MemberDown,
-        _ => return None,
+    let was_running = before.is_some_and(|member| member.presence.is_running());
+    if fact.name == own || was_running == fact.presence.is_running() {
+        return None;
+    }
+
+    let kind = match fact.presence {
+        Presence::Running(_) => EventKind::MemberUp,
+        Presence::Dead | Presence::Lost => EventKind::MemberDown,
+        Presence::Stopped { .. } | Presence::Gone(_) => EventKind::MemberLeft,
     };
     let id = member_event_id(kind, fact.name, fact.generation);
     Some(Event::new(id, kind, None, Some(fact.name.clone()), wall))
@@ -328,7 +323,7 @@ fn apps_after(wall: Wall, before: Option<&Member>, fact: &Fact<'_>) -> BTreeMap<
     let has_symptoms = fact.node_state.is_some_and(|node_state| node_state.release.reports_symptoms());
     apps.map(|app| {
         let was_up = before.and_then(|member| member.apps.get(&app.name)).filter(|before| before.up);
-        let is_there = fact.state.is_active();
+        let is_there = fact.presence.is_running();
         let said = if is_said_now || !is_there { app.state } else { AppState::Unknown };
         let observed = fact.observed.get(&app.name).copied().filter(|_| said == AppState::Up && is_there);
         let after = MemberApp {
@@ -400,6 +395,7 @@ fn app_events(
 mod tests {
     use super::*;
     use crate::cluster::app_health::AppCondition;
+    use crate::cluster::presence::Reach;
     use crate::protocol::node_state::tests::node_state;
 
     fn name(text: &str) -> NodeName {
@@ -413,80 +409,83 @@ mod tests {
     }
 
     /// One step: takes each member's name, generation, state and own report, and returns the ids of the events.
-    fn step(view: &mut View, facts: &[(&str, u64, MemberState, Option<&NodeState>)]) -> Vec<String> {
+    fn step(view: &mut View, facts: &[(&str, u64, Presence, Option<&NodeState>)]) -> Vec<String> {
         let names: Vec<_> = facts.iter().map(|fact| name(fact.0)).collect();
-        let facts = facts.iter().zip(&names).map(|(&(_, generation, state, node_state), name)| Fact {
+        let facts = facts.iter().zip(&names).map(|(&(_, generation, presence, node_state), name)| Fact {
             name,
             address: "127.0.0.1:1".parse().unwrap(),
             generation,
-            state,
+            presence,
             node_state,
             observed: BTreeMap::new(),
         });
         view.update(Wall(0), &name("me"), &Dirty::All, facts).into_iter().map(|event| event.id).collect()
     }
 
-    use MemberState::{Alive, Down, Left, Suspect};
+    const ALIVE: Presence = Presence::Running(Reach::Direct);
+    const SUSPECT: Presence = Presence::Running(Reach::Suspect);
+    const DOWN: Presence = Presence::Dead;
+    const LEFT: Presence = Presence::Gone(None);
 
     #[test]
     fn a_member_comes_fails_and_returns() {
         let mut view = View::default();
         let up = node_state("a", 1, 2, AppState::Up);
-        assert_eq!(step(&mut view, &[("a", 1, Alive, None)]), ["member-up/a/1"]);
-        assert_eq!(step(&mut view, &[("a", 1, Alive, Some(&up))]), ["app-up/www/a/1/2"]);
-        assert_eq!(step(&mut view, &[("a", 1, Suspect, Some(&up))]), [""; 0]);
-        assert_eq!(step(&mut view, &[("a", 1, Down, Some(&up))]), ["member-down/a/1", "member-down/a/1/www"]);
-        assert_eq!(step(&mut view, &[("a", 1, Down, Some(&up))]), [""; 0], "once");
+        assert_eq!(step(&mut view, &[("a", 1, ALIVE, None)]), ["member-up/a/1"]);
+        assert_eq!(step(&mut view, &[("a", 1, ALIVE, Some(&up))]), ["app-up/www/a/1/2"]);
+        assert_eq!(step(&mut view, &[("a", 1, SUSPECT, Some(&up))]), [""; 0]);
+        assert_eq!(step(&mut view, &[("a", 1, DOWN, Some(&up))]), ["member-down/a/1", "member-down/a/1/www"]);
+        assert_eq!(step(&mut view, &[("a", 1, DOWN, Some(&up))]), [""; 0], "once");
         // It was taken for dead and refuted: the same boot, in which the application was up.
-        assert_eq!(step(&mut view, &[("a", 2, Alive, Some(&up))]), ["member-up/a/2", "member-up/a/2/www"]);
+        assert_eq!(step(&mut view, &[("a", 2, ALIVE, Some(&up))]), ["member-up/a/2", "member-up/a/2/www"]);
     }
 
     #[test]
     fn a_report_from_an_earlier_boot_does_not_count() {
         let mut view = View::default();
         let (up, later) = (node_state("a", 1, 2, AppState::Up), node_state("a", 5000, 2, AppState::Up));
-        step(&mut view, &[("a", 1, Alive, Some(&up))]);
-        step(&mut view, &[("a", 1, Down, Some(&up))]);
-        assert_eq!(step(&mut view, &[("a", 5000, Alive, Some(&up))]), ["member-up/a/5000"]);
-        assert_eq!(step(&mut view, &[("a", 5000, Alive, Some(&later))]), ["app-up/www/a/5000/2"]);
+        step(&mut view, &[("a", 1, ALIVE, Some(&up))]);
+        step(&mut view, &[("a", 1, DOWN, Some(&up))]);
+        assert_eq!(step(&mut view, &[("a", 5000, ALIVE, Some(&up))]), ["member-up/a/5000"]);
+        assert_eq!(step(&mut view, &[("a", 5000, ALIVE, Some(&later))]), ["app-up/www/a/5000/2"]);
     }
 
     #[test]
     fn a_leave_is_no_failure() {
         let mut view = View::default();
         let up = node_state("a", 1, 2, AppState::Up);
-        step(&mut view, &[("a", 1, Alive, Some(&up))]);
-        assert_eq!(step(&mut view, &[("a", 1, Left, Some(&up))]), ["member-left/a/1", "member-left/a/1/www"]);
-        assert_eq!(step(&mut view, &[("a", 1, Down, Some(&up))]), [""; 0], "a member that left does not fail as well");
+        step(&mut view, &[("a", 1, ALIVE, Some(&up))]);
+        assert_eq!(step(&mut view, &[("a", 1, LEFT, Some(&up))]), ["member-left/a/1", "member-left/a/1/www"]);
+        assert_eq!(step(&mut view, &[("a", 1, DOWN, Some(&up))]), [""; 0], "a member that left does not fail as well");
     }
 
     #[test]
     fn this_nodes_start_is_no_event_but_its_applications_are() {
         let mut view = View::default();
         let up = node_state("me", 1, 2, AppState::Up);
-        assert_eq!(step(&mut view, &[("me", 1, Alive, Some(&up))]), ["app-up/www/me/1/2"]);
+        assert_eq!(step(&mut view, &[("me", 1, ALIVE, Some(&up))]), ["app-up/www/me/1/2"]);
     }
 
     #[test]
     fn a_quick_restart_changes_nothing_until_the_owner_reports() {
         let mut view = View::default();
         let (up, fresh) = (node_state("a", 1, 2, AppState::Up), node_state("a", 2, 1, AppState::Unknown));
-        step(&mut view, &[("a", 1, Alive, Some(&up))]);
-        assert_eq!(step(&mut view, &[("a", 2, Alive, Some(&fresh))]), [""; 0]);
+        step(&mut view, &[("a", 1, ALIVE, Some(&up))]);
+        assert_eq!(step(&mut view, &[("a", 2, ALIVE, Some(&fresh))]), [""; 0]);
         assert_eq!(up_on(&view), 1);
         let down = node_state("a", 2, 3, AppState::Down);
-        assert_eq!(step(&mut view, &[("a", 2, Alive, Some(&down))]), ["app-down/www/a/2/3"]);
+        assert_eq!(step(&mut view, &[("a", 2, ALIVE, Some(&down))]), ["app-down/www/a/2/3"]);
     }
 
     #[test]
     fn only_stale_members_are_updated() {
         let (mut view, up) = (View::default(), node_state("a", 1, 2, AppState::Up));
-        step(&mut view, &[("a", 1, Alive, Some(&up)), ("b", 1, Alive, None)]);
-        let fact = |name, state| Fact {
+        step(&mut view, &[("a", 1, ALIVE, Some(&up)), ("b", 1, ALIVE, None)]);
+        let fact = |name, presence| Fact {
             name,
             address: "127.0.0.1:1".parse().unwrap(),
             generation: 1,
-            state,
+            presence,
             node_state: None,
             observed: BTreeMap::new(),
         };
@@ -495,11 +494,11 @@ mod tests {
             Wall(0),
             &name("me"),
             &Dirty::These([b.clone()].into()),
-            [fact(&a, Down), fact(&b, Down)].into_iter(),
+            [fact(&a, DOWN), fact(&b, DOWN)].into_iter(),
         );
         let ids: Vec<_> = events.iter().map(|event| event.id.as_str()).collect();
         assert_eq!(ids, ["member-down/b/1"]);
-        assert_eq!(view.members()[&a].state, Alive);
+        assert_eq!(view.members()[&a].presence, ALIVE);
         view.update(Wall(0), &name("me"), &Dirty::These([b].into()), std::iter::empty());
         assert_eq!(view.members().keys().collect::<Vec<_>>(), [&a], "a forgotten member is gone");
     }
@@ -508,7 +507,7 @@ mod tests {
     fn unknown_is_not_up_for_a_newcomer() {
         let mut view = View::default();
         let fresh = node_state("a", 1, 1, AppState::Unknown);
-        assert_eq!(step(&mut view, &[("a", 1, Alive, Some(&fresh))]), ["member-up/a/1"]);
+        assert_eq!(step(&mut view, &[("a", 1, ALIVE, Some(&fresh))]), ["member-up/a/1"]);
         assert_eq!(up_on(&view), 0);
     }
 
@@ -516,13 +515,13 @@ mod tests {
     fn nodes_that_hear_news_in_another_order_agree_on_ids() {
         let up = node_state("a", 1, 2, AppState::Up);
         let (mut slow, mut fast) = (View::default(), View::default());
-        let all: Vec<_> = [(Alive, None), (Alive, Some(&up)), (Down, Some(&up))]
+        let all: Vec<_> = [(ALIVE, None), (ALIVE, Some(&up)), (DOWN, Some(&up))]
             .into_iter()
-            .flat_map(|(state, node_state)| step(&mut slow, &[("a", 1, state, node_state)]))
+            .flat_map(|(presence, node_state)| step(&mut slow, &[("a", 1, presence, node_state)]))
             .collect();
-        let skipped: Vec<_> = [(Alive, Some(&up)), (Down, Some(&up))]
+        let skipped: Vec<_> = [(ALIVE, Some(&up)), (DOWN, Some(&up))]
             .into_iter()
-            .flat_map(|(state, node_state)| step(&mut fast, &[("a", 1, state, node_state)]))
+            .flat_map(|(presence, node_state)| step(&mut fast, &[("a", 1, presence, node_state)]))
             .collect();
         assert_eq!(all.last(), skipped.last());
         assert_eq!(all[0], skipped[0]);
@@ -532,26 +531,26 @@ mod tests {
     fn since_is_when_this_node_saw_the_change() {
         let (mut view, a, www) = (View::default(), name("a"), AppName::new("www").unwrap());
         let node_state = |sequence, state| node_state("a", 1, sequence, state);
-        let mut since = |wall, state, node_state: &NodeState| {
+        let mut since = |wall, presence, node_state: &NodeState| {
             let (name, node_state, address) = (&a, Some(node_state), "127.0.0.1:1".parse().unwrap());
-            let fact = Fact { name, address, generation: 1, state, node_state, observed: BTreeMap::new() };
+            let fact = Fact { name, address, generation: 1, presence, node_state, observed: BTreeMap::new() };
             view.update(Wall(wall), &NodeName::new("me").unwrap(), &Dirty::All, [fact].into_iter());
             view.members()[&a].apps[&www].since
         };
-        assert_eq!(since(1, Alive, &node_state(2, AppState::Up)), None, "it was up before");
-        assert_eq!(since(2, Alive, &node_state(3, AppState::Down)), Some(Wall(2)));
-        assert_eq!(since(3, Alive, &node_state(4, AppState::Maintenance)), Some(Wall(2)), "still not up");
-        assert_eq!(since(4, Alive, &node_state(5, AppState::Up)), Some(Wall(4)));
-        assert_eq!(since(5, Down, &node_state(5, AppState::Up)), Some(Wall(5)));
+        assert_eq!(since(1, ALIVE, &node_state(2, AppState::Up)), None, "it was up before");
+        assert_eq!(since(2, ALIVE, &node_state(3, AppState::Down)), Some(Wall(2)));
+        assert_eq!(since(3, ALIVE, &node_state(4, AppState::Maintenance)), Some(Wall(2)), "still not up");
+        assert_eq!(since(4, ALIVE, &node_state(5, AppState::Up)), Some(Wall(4)));
+        assert_eq!(since(5, DOWN, &node_state(5, AppState::Up)), Some(Wall(5)));
     }
 
     #[test]
     fn an_application_no_longer_configured_goes_down() {
         let mut view = View::default();
         let up = node_state("a", 1, 2, AppState::Up);
-        step(&mut view, &[("a", 1, Alive, Some(&up))]);
+        step(&mut view, &[("a", 1, ALIVE, Some(&up))]);
         let none = NodeState { sequence: 3, apps: vec![], ..up };
-        assert_eq!(step(&mut view, &[("a", 1, Alive, Some(&none))]), ["app-down/www/a/1/3"]);
+        assert_eq!(step(&mut view, &[("a", 1, ALIVE, Some(&none))]), ["app-down/www/a/1/3"]);
     }
 
     #[test]
@@ -560,8 +559,8 @@ mod tests {
         let first = node_state("a", 1, 2, AppState::Up);
         let mut moved = node_state("a", 2, 1, AppState::Up);
         moved.apps[0].publish = vec!["192.0.2.9".parse().unwrap()];
-        step(&mut view, &[("a", 1, Alive, Some(&first))]);
-        step(&mut view, &[("a", 2, Alive, Some(&moved))]);
+        step(&mut view, &[("a", 1, ALIVE, Some(&first))]);
+        step(&mut view, &[("a", 2, ALIVE, Some(&moved))]);
         step(&mut view, &[]);
         let www = AppName::new("www").unwrap();
         let expected: Vec<IpAddr> = vec!["192.0.2.1".parse().unwrap(), "192.0.2.9".parse().unwrap()];

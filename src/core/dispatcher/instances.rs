@@ -6,11 +6,11 @@
 use std::collections::BTreeSet;
 
 use crate::cluster::known::Known;
+use crate::cluster::presence::Presence;
 use crate::cluster::view::Member;
 use crate::dispatcher::facts::Context;
 use crate::types::instance::{Health, Instance};
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::MemberState;
 use crate::types::time::Wall;
 
 /// All applications that any member has had, also before this node's start.
@@ -23,7 +23,7 @@ pub(super) fn apps(known: &Known) -> BTreeSet<&AppName> {
 /// The instances of `app` without their tags, sorted by member.
 pub(super) fn instances(cx: Context<'_>, app: &AppName) -> Vec<Instance> {
     let mut names = BTreeSet::new();
-    names.extend(cx.known.view.members().iter().filter(|(_, member)| !member.is_gone()).map(|(name, _)| name));
+    names.extend(cx.known.view.current().map(|(name, _)| name));
     names.extend(cx.facts.unseen.iter().map(|(name, _)| name).filter(|name| !cx.known.has_lost_its_vote(name)));
 
     names.into_iter().filter_map(|name| instance(cx, app, name)).collect()
@@ -68,7 +68,8 @@ fn reported_health(known: &Known, app: &AppName, name: &NodeName, member: &Membe
     let reported = member.apps.get(app)?;
 
     // A dead server cannot announce that its maintenance has run out.
-    if (member.state, reported.health) == (MemberState::Down, Health::Maintenance)
+    if member.presence == Presence::Dead
+        && reported.health == Health::Maintenance
         && let Some(end) = maintenance_end(known, app, name)
         && end <= known.seen.wall
     {

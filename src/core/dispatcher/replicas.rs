@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::cluster::known::Known;
+use crate::cluster::presence::Presence;
 use crate::config::Handler;
 use crate::types::name::NodeName;
-use crate::types::snapshot::MemberState;
 use crate::types::time::Instant;
 
 /// The least time between two messages with the same version. Callers look about once a second.
@@ -23,8 +23,7 @@ pub(super) fn handover_time(handler: &Handler) -> Duration {
 
 /// Whether `member` is another node that is not even suspected.
 pub(super) fn is_live(known: &Known, member: &NodeName) -> bool {
-    let state = known.view.members().get(member).map(|it| it.state);
-    *member != known.settings.name && matches!(state, Some(MemberState::Alive | MemberState::Degraded))
+    *member != known.settings.name && known.view.presence(member).is_some_and(Presence::answers)
 }
 
 /// What a runner knows of the active members' copies.
@@ -66,9 +65,9 @@ impl Replicas {
     pub(super) fn follow(&mut self, known: &Known, is_replica: impl Fn(&NodeName) -> bool) {
         let members = known.view.members();
         self.0.retain(|name, replica| {
-            members.get(name).is_some_and(|it| it.state.is_active() && it.generation == replica.generation)
+            members.get(name).is_some_and(|it| it.presence.is_running() && it.generation == replica.generation)
         });
-        for (name, _) in members.iter().filter(|(name, it)| it.state.is_active() && **name != known.settings.name) {
+        for (name, _) in members.iter().filter(|(name, it)| it.presence.is_running() && **name != known.settings.name) {
             if !self.0.contains_key(name) && is_replica(name) {
                 self.include(known, name);
             }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::cluster::app_health::AppCondition;
 use crate::cluster::known::Known;
+use crate::cluster::presence::{Presence, Reach};
 use crate::cluster::rendezvous;
 use crate::cluster::view::Member;
 use crate::config::Handler;
@@ -11,7 +12,7 @@ use crate::dispatcher::facts::{Context, Facts};
 use crate::dispatcher::instances;
 use crate::types::instance::Instance;
 use crate::types::name::{AppName, NodeName, ValueKey};
-use crate::types::snapshot::{Departure, Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot, Unpublished, Value};
+use crate::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot, Unpublished, Value};
 use crate::types::tag::Tags;
 
 /// What a run of `handler` reads: the applications that it sees, and the one that the run is about even if no
@@ -27,17 +28,9 @@ pub(crate) fn snapshot(cx: Context<'_>, handler: &Handler, about: Option<&AppNam
     });
     let apps: BTreeMap<_, _> = sets.collect();
     let tags = |name: &NodeName| granted(handler, known.node_states.get(name).map(|node_state| &node_state.tags));
-    let info = |(name, member): (&NodeName, &Member)| MemberInfo {
-        name: name.clone(),
-        // A mere suspicion must not rewrite a file and reload a service.
-        state: if known.mode(handler).has_single_scope() && member.state.is_active() {
-            MemberState::Alive
-        } else {
-            member.reported_state()
-        },
-        departure: member.departure.filter(|_| !member.is_lost),
-        address: member.address.ip(),
-        tags: tags(name),
+    let info = |(name, member): (&NodeName, &Member)| {
+        let (state, departure) = shown_presence(known, handler, member).spelling();
+        MemberInfo { name: name.clone(), state, departure, address: member.address.ip(), tags: tags(name) }
     };
     let members = known.view.members().iter().map(info).collect();
     let own = known.membership.identity();
@@ -82,6 +75,17 @@ fn taken_out(known: &Known, handler: &Handler, app: &AppName) -> Option<Vec<Endp
     (!endpoints.is_empty()).then_some(endpoints)
 }
 
+/// The presence of `member` as `handler` is told it.
+fn shown_presence(known: &Known, handler: &Handler, member: &Member) -> Presence {
+    match member.presence {
+        // A mere suspicion must not rewrite a file and reload a service.
+        Presence::Running(_) if known.mode(handler).has_single_scope() => Presence::Running(Reach::Direct),
+        // It may only be cut off, and a firewall's list without it would keep it out for good.
+        Presence::Lost => Presence::Dead,
+        presence => presence,
+    }
+}
+
 /// The endpoints of `app` that are not `published`, except those of members that are gone for good.
 fn unpublished(
     cx: Context<'_>,
@@ -95,11 +99,11 @@ fn unpublished(
         return endpoints;
     }
     for (name, claim) in known.view.claims(app) {
-        let Some(member) = known.view.members().get(name).filter(|member| !member.is_gone()) else { continue };
+        let Some(member) = known.view.members().get(name).filter(|member| member.presence.is_member()) else {
+            continue;
+        };
         let state = match claim.standing {
-            AppCondition::TakenOut if member.state == MemberState::Left || known.is_stopping(name) => {
-                Unpublished::Stopped
-            }
+            AppCondition::TakenOut if member.presence.has_departed() || known.is_stopping(name) => Unpublished::Stopped,
             AppCondition::TakenOut => Unpublished::Maintenance,
             AppCondition::Up if facts.governor.is_standby(app, name) => Unpublished::Standby,
             _ => Unpublished::Failing,
@@ -147,8 +151,7 @@ pub(super) fn with_revision(snapshot: Snapshot) -> Snapshot {
         }
     }
     for member in &snapshot.members {
-        let state = member.departure.map_or(member.state.as_str(), Departure::as_str);
-        line([member.name.as_str(), state], &member.tags);
+        line([member.name.as_str(), member.state_word()], &member.tags);
     }
     for ((app, member), tags) in &snapshot.app_tags {
         line([app.as_str(), member.as_str()], tags);

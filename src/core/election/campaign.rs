@@ -13,6 +13,7 @@ use rand::RngExt;
 use super::{Election, Facts};
 use crate::boundary::effect::Effect;
 use crate::cluster::known::{Known, MAX_SETTLE_TIME};
+use crate::cluster::presence::{Presence, Reach};
 use crate::config::Profile;
 use crate::election::lease::Lead;
 use crate::protocol::message::Message;
@@ -20,7 +21,6 @@ use crate::protocol::route::Route;
 use crate::protocol::vote::{Ballot, Phase, Stamp, VoteRequest, VoteResponse, Voters};
 use crate::protocol::wire;
 use crate::types::name::NodeName;
-use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now};
 
 /// A node asks again after this part of a lease.
@@ -77,7 +77,7 @@ impl Election {
         let ballot = self.lead.state().ballot.as_ref()?;
         let is_there = match known.view.members().get(&ballot.node) {
             _ if self.lead.is_own(ballot) => !known.is_leaving,
-            Some(member) => ballot.node != known.settings.name && member.state.is_active(),
+            Some(member) => ballot.node != known.settings.name && member.presence.is_running(),
             None => false,
         };
         Some(&ballot.node).filter(|_| is_there)
@@ -114,8 +114,7 @@ impl Election {
             return None;
         }
         let rank = self.attempts.rank.filter(|_| is_free)?;
-        let is_there =
-            |leader: &NodeName| known.view.members().get(leader).is_some_and(|it| it.state != MemberState::Suspect);
+        let is_there = |leader: &NodeName| known.view.members().get(leader).is_some_and(|it| !it.presence.is_suspect());
         let leader = self.leader(known).filter(|leader| *leader != own && is_there(leader));
         let led_until = match self.follow.heard {
             Some(told) => leader.map(|_| told + self.lead.lease() * 2),
@@ -133,9 +132,10 @@ impl Election {
     /// only try in vain.
     pub(super) fn rank(&mut self, known: &Known) {
         let members = known.view.members();
-        let there = members.iter().filter(|(name, it)| it.state.is_active() && self.can_vote(known, name));
+        let there = members.iter().filter(|(name, it)| it.presence.is_running() && self.can_vote(known, name));
         let before = members.range::<NodeName, _>(..&known.settings.name);
-        let rank = before.filter(|(_, member)| member.state == MemberState::Alive).count().min(5) as u32;
+        let rank =
+            before.filter(|(_, member)| member.presence == Presence::Running(Reach::Direct)).count().min(5) as u32;
         let has_enough = there.count() > self.lead.needed() && !self.size.misses_old_majority;
         self.attempts.rank = has_enough.then_some(rank);
     }
@@ -189,7 +189,7 @@ impl Election {
     fn answers_wanted(&self, known: &Known, now: Instant) -> usize {
         let is_over = self.size.enough_since.is_none_or(|enough| now.since(enough) >= MAX_SETTLE_TIME);
         let members = known.view.members().iter();
-        let members = members.filter(|(name, member)| member.state.is_active() && known.can_answer(name));
+        let members = members.filter(|(name, member)| member.presence.is_running() && known.can_answer(name));
         if is_over { 0 } else { members.count() }
     }
 
@@ -224,12 +224,13 @@ impl Election {
             **name != own
                 && known.can_answer(name)
                 && self.lead.is_voter(name)
-                && member.state.is_active()
+                && member.presence.is_running()
                 && (is_renewal || is_open(name))
         });
         let asked = |name: &NodeName| self.lead.asked(name);
-        let mut voters: Vec<_> =
-            members.map(|(name, it)| (it.state != MemberState::Alive, asked(name), name.clone())).collect();
+        let mut voters: Vec<_> = members
+            .map(|(name, it)| (it.presence != Presence::Running(Reach::Direct), asked(name), name.clone()))
+            .collect();
         if is_renewal {
             voters.sort();
             voters.truncate(self.lead.needed());
@@ -296,7 +297,7 @@ impl Election {
         // A leader that leaves waits until it hears of the next one.
         let waits = |name: &NodeName| self.has_resigned(known, name);
         let others = known.view.members().iter().filter(|(name, member)| {
-            let is_there = member.state.is_active() && !self.lead.is_voter(name) || waits(name);
+            let is_there = member.presence.is_running() && !self.lead.is_voter(name) || waits(name);
             **name != known.settings.name && is_there
         });
         let others: Vec<_> = others.map(|(_, member)| member.address).collect();
@@ -309,7 +310,8 @@ impl Election {
     /// majority. A leader without gossip would learn of failures late.
     fn has_better_connectivity(&self, known: &Known, candidate: &NodeName) -> bool {
         let others = known.view.members().iter().filter(|(name, _)| *name != candidate);
-        let heard = others.filter(|(name, it)| it.state == MemberState::Alive && self.can_vote(known, name));
+        let heard =
+            others.filter(|(name, it)| it.presence == Presence::Running(Reach::Direct) && self.can_vote(known, name));
         known.is_ready() && heard.count() > self.lead.needed()
     }
 
@@ -357,7 +359,7 @@ impl Election {
             self.follow.heard = Some(now.at);
         }
         // A voter that takes even the leader for dead is no witness.
-        if known.view.members().get(sender).is_some_and(|it| it.state.is_active()) {
+        if known.view.presence(sender).is_some_and(Presence::is_running) {
             answer.silent = self.silent(known, facts, now.at);
         }
         if wire::size(&answer) > known.budget(from) {
@@ -435,7 +437,7 @@ impl Election {
     pub(crate) fn hand_over(&mut self, known: &Known, now: Instant) {
         if self.lead.is_elected() {
             let others = known.view.members().iter();
-            let others = others.filter(|(name, member)| **name != known.settings.name && member.state.is_active());
+            let others = others.filter(|(name, member)| **name != known.settings.name && member.presence.is_running());
             let asks = others.filter_map(|(name, member)| {
                 let ask = self.lead.ask(now, name)?;
                 Some((member.address, VoteRequest { lease: Duration::ZERO, leads: false, ..ask }))

@@ -11,6 +11,7 @@ use super::{Election, Facts};
 use crate::boundary::Notice;
 use crate::boundary::effect::Effect;
 use crate::cluster::known::{Known, PERIOD};
+use crate::cluster::presence::{Presence, Reach};
 use crate::cluster::view::Member;
 use crate::governor::Role;
 use crate::protocol::message::Message;
@@ -18,7 +19,6 @@ use crate::protocol::route::Route;
 use crate::protocol::vote::{LeaderUpdate, Stamp};
 use crate::protocol::wire;
 use crate::types::name::NodeName;
-use crate::types::snapshot::MemberState;
 use crate::types::status::LeaderStatus;
 use crate::types::time::{Instant, Now, Wall};
 
@@ -120,7 +120,8 @@ impl Election {
             Some(if self.is_accepted() { again.max(self.renewal_at()) } else { again })
         } else if self.lead.is_voter(&known.settings.name) {
             // The leader renews its lease with the voters that get datagrams.
-            let is_degraded = known.view.members().get(self.leader(known)?)?.state == MemberState::Degraded;
+            let is_degraded =
+                known.view.members().get(self.leader(known)?)?.presence == Presence::Running(Reach::TcpOnly);
             is_degraded.then(|| self.follow.heard.map_or(again, |told| again.max(told + lease)))
         } else {
             Some(self.follow.heard.map_or(again, |told| again.max(told + PERIOD)))

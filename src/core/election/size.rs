@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Election, Facts};
 use crate::cluster::known::{Census, Known};
+use crate::cluster::presence::Presence;
 use crate::protocol::identity::Place;
 use crate::protocol::vote::MAX_VOTERS;
 use crate::types::name::NodeName;
-use crate::types::snapshot::MemberState;
 use crate::types::time::Instant;
 
 #[derive(Debug, Default)]
@@ -94,12 +94,14 @@ impl Election {
     }
 
     fn record_left(&mut self, known: &Known, now: Instant) {
-        let is_back = |name: &NodeName| known.view.members().get(name).is_some_and(|it| it.state != MemberState::Left);
+        let is_back = |name: &NodeName| known.view.members().get(name).is_some_and(|it| !it.presence.has_departed());
         let left = known.node_states.iter().filter(|node_state| node_state.has_no_vote() && !is_back(&node_state.node));
         let before = &self.size.left_since;
         let left = left.map(|node_state| (node_state.node.clone(), *before.get(&node_state.node).unwrap_or(&now)));
         self.size.left_since = left.filter(|(name, _)| *name != known.settings.name).collect();
-        let stopped = known.view.members().iter().filter(|(name, it)| it.is_stopped && **name != known.settings.name);
+        let stopped = known.view.members().iter().filter(|(name, it)| {
+            it.presence == (Presence::Stopped { has_vote: true }) && **name != known.settings.name
+        });
         let before = &self.size.stopped_since;
         self.size.stopped_since = stopped.map(|(name, _)| (name.clone(), *before.get(name).unwrap_or(&now))).collect();
     }
@@ -112,11 +114,11 @@ impl Election {
             return false;
         }
         let is_missing = |name: &NodeName| match members.get(name) {
-            Some(member) => member.counts() && !member.state.is_active() && !renamed.contains(name),
+            Some(member) => member.presence.has_vote() && !member.presence.is_running() && !renamed.contains(name),
             None => self.size.unseen.contains(name),
         };
         let is_there = |(name, address): &&Place| {
-            members.iter().any(|(other, it)| it.state.is_active() && (other == name || it.address == *address))
+            members.iter().any(|(other, it)| it.presence.is_running() && (other == name || it.address == *address))
         };
         let missing = remembered.iter().filter(|(name, _)| is_missing(name)).count();
         missing > 0 && missing >= remembered.iter().filter(is_there).count()

@@ -11,12 +11,12 @@ use super::lost::MIN_VOTERS;
 use super::{Election, Facts};
 use crate::boundary::effect::{Effect, GivenUp};
 use crate::cluster::known::Known;
+use crate::cluster::presence::Presence;
 use crate::cluster::view::Member;
 use crate::membership::FORGET_AFTER;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::vote::{Agreed, Ballot, MAX_AGREED, MAX_VOTERS, Out, Voters};
 use crate::types::name::NodeName;
-use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now};
 
 /// A voter that has been down for this long is replaced if there are other members to choose from.
@@ -81,12 +81,19 @@ impl Election {
         let can_vote = |name: &NodeName| known.node_states.get(name).is_some();
         let is_new = |name: &NodeName| !self.lead.is_voter(name);
         // A voter keeps its vote while it is dead or stopped, and while its node state is still on the way.
-        let stays = |name: &NodeName, member: &Member| member.counts() && !self.is_long_stopped(name, now);
+        let stays = |name: &NodeName, member: &Member| member.presence.has_vote() && !self.is_long_stopped(name, now);
         let members = known.view.members().iter();
         let members =
             members.filter(|(name, it)| if is_new(name) { can_vote(name) && is_seen(it) } else { stays(name, it) });
         let mut there: Vec<_> = members
-            .map(|(name, it)| (name != &known.settings.name, it.is_stopped || is_dead(name), is_new(name), name))
+            .map(|(name, it)| {
+                (
+                    name != &known.settings.name,
+                    it.presence == (Presence::Stopped { has_vote: true }) || is_dead(name),
+                    is_new(name),
+                    name,
+                )
+            })
             .collect();
         // A voter that this node has not seen since its start is like a dead one.
         let mut unseen: BTreeSet<_> = self.size.unseen.iter().filter(|name| !is_new(name)).collect();
@@ -125,7 +132,7 @@ impl Election {
 
     /// The voters that count and do not answer this node.
     pub(crate) fn missing_votes<'a>(&'a self, known: &'a Known) -> BTreeSet<&'a NodeName> {
-        let away = known.view.members().iter().filter(|(_, member)| member.counts() && !is_seen(member));
+        let away = known.view.members().iter().filter(|(_, member)| member.presence.has_vote() && !is_seen(member));
         let away = away.map(|(name, _)| name).chain(&self.size.unseen).chain(self.unseen_voters(known));
         away.filter(|name| **name != known.settings.name && self.lead.counts(name)).collect()
     }
@@ -211,7 +218,7 @@ impl Election {
     /// The members that a dead one did not answer when the leader took it out of DNS.
     pub(crate) fn agreed_on(&self, known: &Known, name: &NodeName, member: &Member) -> Vec<String> {
         let tag = ShortDigest::of_node(name);
-        let agreed = self.decisions().agreed.iter().find(|it| member.state == MemberState::Down && it.member == tag);
+        let agreed = self.decisions().agreed.iter().find(|it| member.presence == Presence::Dead && it.member == tag);
         let is_one = |name: &&NodeName| agreed.is_some_and(|it| it.voters.contains(&ShortDigest::of_node(name)));
         known.view.members().keys().filter(is_one).map(ToString::to_string).collect()
     }
@@ -221,7 +228,7 @@ impl Election {
         if self.known_size(known) > MAX_VOTERS {
             let members = known.view.members().iter();
             let silent =
-                members.filter(|(name, it)| it.state.is_active() && !Self::was_heard(known, facts, name, since));
+                members.filter(|(name, it)| it.presence.is_running() && !Self::was_heard(known, facts, name, since));
             silent.for_each(|(name, _)| self.out.push(Effect::Challenge(name.clone())));
         }
     }
@@ -233,10 +240,10 @@ impl Election {
     /// Whether enough others are alive to elect another leader when this node has ended.
     pub(crate) fn can_be_replaced(&self, known: &Known) -> bool {
         let others = known.view.members().iter().filter(|(name, _)| **name != known.settings.name);
-        let mut voters = others.filter(|(name, it)| it.state.is_active() && self.can_vote(known, name));
+        let mut voters = others.filter(|(name, it)| it.presence.is_running() && self.can_vote(known, name));
         let alive = voters.clone().filter(|(_, it)| is_seen(it)).count();
-        let keeps_vote = known.node_states.get(&known.settings.name).is_some_and(|own| own.keeps_vote);
-        voters.next().is_none() || alive * 2 > self.known_size(known) - usize::from(!keeps_vote)
+        let still_counts = known.announced_departure(&known.settings.name).is_some_and(Presence::has_vote);
+        voters.next().is_none() || alive * 2 > self.known_size(known) - usize::from(!still_counts)
     }
 
     /// Whether there is a leader now, but none without this node.
@@ -278,5 +285,5 @@ impl Election {
 
 /// Whether a member answers.
 pub(super) fn is_seen(member: &Member) -> bool {
-    matches!(member.state, MemberState::Alive | MemberState::Degraded)
+    member.presence.answers()
 }

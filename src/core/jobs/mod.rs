@@ -129,7 +129,7 @@ impl Jobs {
 
     fn ask_through_member(&mut self, known: &Known, facts: &Facts<'_>, id: u64, app: &AppName) {
         let others = known.view.members().iter().filter(|(name, member)| {
-            member.state.is_active() && **name != known.settings.name && Some(*name) != facts.leader
+            member.presence.is_running() && **name != known.settings.name && Some(*name) != facts.leader
         });
         if let Some((member, _)) = others.choose(&mut self.rng) {
             let relay = JobRelay { id, app: app.clone(), asker: known.settings.name.clone(), choice: None };

@@ -3,11 +3,11 @@
 
 use super::Local;
 use crate::cluster::known::Known;
+use crate::cluster::presence::{Presence, Reach};
 use crate::cluster::view::Fact;
 use crate::protocol::identity::Identity;
 use crate::types::dirty::Dirty;
 use crate::types::event::Event;
-use crate::types::snapshot::MemberState;
 use crate::types::time::Now;
 
 impl Local {
@@ -22,7 +22,9 @@ impl Local {
         // The next look compares with what the view takes in now.
         known.membership.record_states();
         let own = known.membership.identity().clone();
-        let own_state = if known.is_leaving { MemberState::Left } else { MemberState::Alive };
+        let departure =
+            |name| known.node_states.get(name).and_then(Presence::announced).unwrap_or(Presence::Gone(None));
+        let own_presence = if known.is_leaving { departure(&own.name) } else { Presence::Running(Reach::Direct) };
         let (mut observed, unreached_families) = Self::observed_down(known);
         known.view.unreached_families = unreached_families;
         let was_observed =
@@ -32,23 +34,23 @@ impl Local {
             name: &own.name,
             address: own.address,
             generation: own.generation,
-            state: own_state,
+            presence: own_presence,
             node_state: known.node_states.get(&own.name),
             observed: observed.remove(&own.name).unwrap_or_default(),
         };
         let members = known.membership.members().filter(|(identity, _)| dirty.includes(&identity.name));
         let facts = members.map(|(identity, standing)| {
             let node_state = known.node_states.get(&identity.name);
-            let state = match (known.node_states.has_left(identity), standing.down, standing.suspect) {
-                (true, ..) => MemberState::Left,
-                (_, true, _) => MemberState::Down,
-                _ if is_degraded(identity) => MemberState::Degraded,
-                (_, _, true) => MemberState::Suspect,
-                _ => MemberState::Alive,
+            let presence = match (known.node_states.has_left(identity), standing.down, standing.suspect) {
+                (true, ..) => departure(&identity.name),
+                (_, true, _) => Presence::Dead,
+                _ if is_degraded(identity) => Presence::Running(Reach::TcpOnly),
+                (_, _, true) => Presence::Running(Reach::Suspect),
+                _ => Presence::Running(Reach::Direct),
             };
             let Identity { name, generation, address } = identity;
             let observed = observed.remove(name).unwrap_or_default();
-            Fact { name, address: *address, generation: *generation, state, node_state, observed }
+            Fact { name, address: *address, generation: *generation, presence, node_state, observed }
         });
         let events = known.view.update(now.wall, &own.name, dirty, std::iter::once(own_fact).chain(facts));
         self.choose_observed(known, now.at);

@@ -7,6 +7,7 @@
 
 use super::Local;
 use crate::cluster::known::Known;
+use crate::cluster::presence::Presence;
 use crate::membership::FORGET_AFTER;
 use crate::protocol::node_state::{NodeState, RENEWALS, Version};
 use crate::types::name::NodeName;
@@ -41,11 +42,13 @@ impl Local {
         turn: Option<Version>,
     ) -> Result<(), ForgetError> {
         let generation = match known.view.members().get(name) {
-            Some(member) if member.is_gone() && !member.is_lost && member.holding.is_empty() && turn.is_none() => {
+            Some(member)
+                if matches!(member.presence, Presence::Gone(_)) && member.holding.is_empty() && turn.is_none() =>
+            {
                 return Ok(());
             }
-            Some(member) if matches!(member.state, MemberState::Down | MemberState::Left) => member.generation,
-            Some(member) => return Err(ForgetError::NotDown(name.clone(), member.state)),
+            Some(member) if !member.presence.is_running() => member.generation,
+            Some(member) => return Err(ForgetError::NotDown(name.clone(), member.presence.spelling().0)),
             // A member that was not seen since this node started is missed all the same. Other nodes may have heard of
             // its last generation.
             None if known.has_lost_its_vote(name) && turn.is_none() => return Ok(()),
@@ -89,7 +92,7 @@ impl Local {
         let is_long = |name: &NodeName| {
             known.membership.verdict(name).is_some_and(|verdict| now.since(verdict.since) >= FORGET_AFTER)
         };
-        let down = known.view.members().iter().filter(|(_, it)| it.is_lost || !it.state.is_active() && !it.is_gone());
+        let down = known.view.members().iter().filter(|(_, it)| it.presence.has_failed() || it.presence.is_stopped());
         let gone = down.filter(|(name, _)| known.may_forget() && is_long(name));
         gone.map(|(name, member)| (name.clone(), member.generation)).collect()
     }

@@ -20,7 +20,7 @@ use crate::boundary::effect::{Effect, Tick};
 use crate::cluster::known::Known;
 use crate::protocol::identity::Place;
 use crate::types::name::NodeName;
-use crate::types::snapshot::{Departure, MemberState};
+use crate::types::snapshot::Departure;
 use crate::types::time::Instant;
 
 /// How often members that do not know yet are told again.
@@ -79,9 +79,7 @@ impl Local {
     pub(crate) fn end_leave(&mut self, known: &Known, now: Instant, is_needed: bool) {
         let Some(leaving) = &mut self.leaving else { return };
         // A member that has stopped too will not answer.
-        leaving
-            .ignorant
-            .retain(|name, _| known.view.members().get(name).is_none_or(|it| it.state != MemberState::Left));
+        leaving.ignorant.retain(|name, _| known.view.members().get(name).is_none_or(|it| !it.presence.has_departed()));
         if now >= leaving.until || (leaving.ignorant.is_empty() && !is_needed) {
             leaving.told = true;
             self.out.output(Output::Left);

@@ -73,7 +73,7 @@ impl Local {
         if own().next().is_none() && self.observe.sights.is_empty() && self.observe.recalled.is_empty() {
             return;
         }
-        let active = || known.view.members().iter().filter(|(_, member)| member.state.is_active());
+        let active = || known.view.running();
         let outside = known.outside_observers();
         let observers = own().map(|app| {
             let having =
@@ -113,7 +113,7 @@ impl Local {
             let reported = |family| {
                 let tag = ShortDigest::of_observation(&key.0, &key.1, family);
                 known.verdicts.since(tag).is_some()
-                    || known.view.members().values().any(|it| it.state.is_active() && it.sees_down.contains(&tag))
+                    || known.view.members().values().any(|it| it.presence.is_running() && it.sees_down.contains(&tag))
             };
             let recalled = self.observe.recalled.get(&key).map(Vec::as_slice).unwrap_or_default();
             let mut sight = before.remove(&key).unwrap_or_default();

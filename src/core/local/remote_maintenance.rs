@@ -58,7 +58,7 @@ impl Local {
         order: MaintenanceOrder,
     ) -> Result<u64, RemoteMaintenanceError> {
         let seen = known.view.members().get(member).ok_or_else(|| RemoteMaintenanceError::Unknown(member.clone()))?;
-        if !seen.state.is_active() {
+        if !seen.presence.is_running() {
             return Err(RemoteMaintenanceError::Absent(member.clone()));
         }
         if let Some(app) = order.app.as_ref().filter(|app| !seen.apps.contains_key(*app)) {

@@ -94,7 +94,7 @@ fn is_witness_on_peer(known: &Known) -> bool {
     witness.filter(|it| !it.is_loopback()).is_some_and(|witness| {
         let has_it =
             |it: &Member| it.address.ip() == witness || it.apps.values().any(|app| app.publish.contains(&witness));
-        let mut owners = known.view.members().iter().filter(|(_, it)| !it.is_gone() && has_it(it)).peekable();
+        let mut owners = known.view.members().iter().filter(|(_, it)| it.presence.is_member() && has_it(it)).peekable();
         owners.peek().is_some() && owners.all(|(name, _)| *name != known.settings.name)
     })
 }

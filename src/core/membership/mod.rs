@@ -51,7 +51,6 @@ use crate::protocol::wire::Report;
 use crate::types::ablation::{Safeguard, Safeguards};
 use crate::types::dirty::Dirty;
 use crate::types::name::NodeName;
-use crate::types::snapshot::Departure;
 use crate::types::time::{Instant, TimerQueue};
 
 /// A member that this node holds for dead is told so at most this often.
@@ -253,9 +252,7 @@ impl Membership {
     pub fn handle_timeout(&mut self, now: Instant, node_states: &NodeStates) {
         self.record_lateness(now);
         while let Some(timer) = self.timers.pop_due(now) {
-            let is_stopped = |member: &Identity| {
-                node_states.get(&member.name).is_some_and(|it| it.departure == Some(Departure::Stopped))
-            };
+            let is_stopped = |member: &Identity| node_states.get(&member.name).is_some_and(NodeState::says_stopped);
             if matches!(&timer, foca::Timer::RemoveDown(member) if self.is_cut_off || is_stopped(member)) {
                 // Without these members, a minority or one of two servers would take itself for the whole cluster.
                 self.timers.push(now + FORGET_LATER, timer);

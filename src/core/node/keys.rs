@@ -7,7 +7,6 @@ use super::Node;
 use crate::boundary::effect::Effect;
 use crate::protocol::keys::{Fingerprints, Keyring};
 use crate::types::name::NodeName;
-use crate::types::snapshot::MemberState;
 use crate::types::time::Now;
 
 /// The members that this node could not talk to after a change of its keys.
@@ -30,8 +29,8 @@ impl Node {
         let own = self.keys();
         // A member that announces no keys has a release with room for one. It has joined, so that is this node's.
         let assumed = Fingerprints { secondary: None, ..own };
-        let listed = self.known.view.members().iter().filter(|(_, member)| member.state != MemberState::Left);
-        let listed = listed.map(|(name, member)| (name, member.state.is_active()));
+        let listed = self.known.view.members().iter().filter(|(_, member)| !member.presence.has_departed());
+        let listed = listed.map(|(name, member)| (name, member.presence.is_running()));
         let members = listed.chain(self.unseen().into_iter().map(|name| (name, false)));
         let mut impact = KeyImpact::default();
         for (name, is_active) in members.filter(|(name, _)| **name != self.known.settings.name) {

@@ -6,11 +6,11 @@
 use std::time::Duration;
 
 use super::Node;
+use crate::cluster::presence::Presence;
 use crate::cluster::view::Member;
 use crate::local::Local;
 use crate::types::ablation::Safeguard;
 use crate::types::name::NodeName;
-use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now};
 
 /// How long a member must have been dead.
@@ -65,7 +65,7 @@ impl Node {
     /// Forgetting passes every gate and ends the member's holds, so it must have nothing left to change.
     fn may_forget(&self, now: Instant, name: &NodeName, member: &Member) -> bool {
         let known = &self.known;
-        if member.state != MemberState::Down || !known.is_transient(name) || !member.holding.is_empty() {
+        if member.presence != Presence::Dead || !known.is_transient(name) || !member.holding.is_empty() {
             return false;
         }
         if member.apps.keys().any(|app| self.publisher.governor().is_published(app, name)) {

@@ -12,7 +12,6 @@ use crate::protocol::values::{Page, Store};
 use crate::types::dirty::Dirty;
 use crate::types::event::Event;
 use crate::types::name::{AppName, NodeName, ValueKey};
-use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now};
 
 impl Node {
@@ -76,8 +75,8 @@ impl Node {
     }
 
     /// How many seeds this node would count as members, if it knew these members at these addresses.
-    pub fn count_seeds(&mut self, members: &BTreeMap<SocketAddr, MemberState>) -> usize {
-        self.peers.exchange().count_seeds(self.known.settings.advertise, members)
+    pub fn count_seeds(&mut self, has_vote: &BTreeMap<SocketAddr, bool>) -> usize {
+        self.peers.exchange().count_seeds(self.known.settings.advertise, has_vote)
     }
 
     /// The number of the requests for this node's own address, while it waits for answers.

@@ -12,7 +12,6 @@ use crate::protocol::receipt::MAX_AGE;
 use crate::types::address::Family;
 use crate::types::certificate::Certificate;
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::MemberState;
 use crate::types::status::{
     AppStatus, CertificateStatus, FaultStatus, HoldStatus, Level, MaintenanceStatus, MemberStatus, ProblemKind,
     ProblemStatus, Status, UnreachedFamily, state,
@@ -32,14 +31,14 @@ impl Node {
         let members = self.known.view.members().iter().map(|(name, member)| MemberStatus {
             name: name.to_string(),
             address: member.address.to_string(),
-            state: member.state.as_str().into(),
-            departure: member.departure.map(|departure| departure.as_str().into()),
+            state: member.presence.spelling().0.as_str().into(),
+            departure: member.presence.spelling().1.map(|departure| departure.as_str().into()),
             generation: member.generation,
             release: self.known.node_states.get(name).map(|node_state| node_state.release.to_string()),
-            stopping: member.state.is_active() && self.known.is_stopping(name),
+            stopping: member.presence.is_running() && self.known.is_stopping(name),
             protocol: if *name == self.known.settings.name { Some(VERSION) } else { self.peers.protocol(name) },
             round_trip_us: self.known.membership.round_trip(name).and_then(|took| u64::try_from(took.as_micros()).ok()),
-            evidence: self.known.evidence(self.known.seen, name).filter(|_| member.state != MemberState::Left),
+            evidence: self.known.evidence(self.known.seen, name).filter(|_| !member.presence.has_departed()),
             agreed: self.election.agreed_on(&self.known, name, member),
             tags: self.known.node_states.get(name).map(|node_state| node_state.tags.clone()).unwrap_or_default(),
             keys: self.key_status(name),
@@ -141,7 +140,7 @@ impl Node {
     }
 
     fn faults(&self) -> Vec<FaultStatus> {
-        let active = self.known.view.members().iter().filter(|(_, member)| member.state.is_active());
+        let active = self.known.view.running();
         let faults = active.filter_map(|(name, _)| {
             let health =
                 Some(self.known.node_states.get(name)?.local_health).filter(|it| *it >= LocalHealth::Warning)?;
@@ -155,7 +154,7 @@ impl Node {
 
     /// The certificates of running members that expire soon. An expired one fails its check, which reports the reason.
     fn certificates(&self) -> Vec<CertificateStatus> {
-        let active = self.known.view.members().iter().filter(|(_, member)| member.state.is_active());
+        let active = self.known.view.running();
         let states = active.filter_map(|(name, _)| self.known.node_states.get(name));
         let apps = states.flat_map(|state| state.apps.iter().map(move |app| (&state.node, app)));
         let expiring = apps.filter_map(|(node, app)| match &app.certificate {
@@ -182,13 +181,13 @@ impl Node {
         let seen = &state.apps[app];
         let report = self.known.node_states.get(member).and_then(|node_state| node_state.app(app));
         let own_failure = self.local.check_failure(&self.known, app).filter(|_| *member == self.known.settings.name);
-        let has_failed = state.state.is_active() && (seen.state == AppState::Down || seen.observed.is_some())
+        let has_failed = state.presence.is_running() && (seen.state == AppState::Down || seen.observed.is_some())
             || self.known.failure_before_work(app, member).is_some();
         let check_failure = has_failed.then(|| own_failure.or_else(|| self.known.check_failure(app, member)));
         AppStatus {
             wanted: self.publisher.governor().published(app).any(|published| published == member),
             standby: self.publisher.governor().is_standby(app, member)
-                || state.state.is_active() && self.known.is_turn_standby(member, app),
+                || state.presence.is_running() && self.known.is_turn_standby(member, app),
             priority: self.publisher.governor().policy(app).and_then(|it| it.priorities.get(member).copied()),
             check_failure: check_failure.flatten().map(str::to_owned),
             name: app.to_string(),
@@ -198,7 +197,7 @@ impl Node {
             tags: report.map(|report| report.tags.clone()).unwrap_or_default(),
             unreached_by: self.reporters(tag),
             observed_down: seen.observed.is_some(),
-            intermittent: seen.up && state.state.is_active() && seen.symptom == Symptom::Intermittent,
+            intermittent: seen.up && state.presence.is_running() && seen.symptom == Symptom::Intermittent,
             unreached_family: self.unreached_family(member, seen, app),
             maintenance: report.and_then(|report| report.maintenance.as_ref()).map(|term| MaintenanceStatus {
                 until: term.until.map(Wall::rfc3339),
@@ -211,7 +210,7 @@ impl Node {
     /// The observers that report this failure. While the leader upholds it, those that are away count too.
     fn reporters(&self, tag: ShortDigest) -> Vec<String> {
         let is_upheld = self.known.verdicts.since(tag).is_some();
-        let reports = |it: &Member| (is_upheld || it.state.is_active()) && it.sees_down.contains(&tag);
+        let reports = |it: &Member| (is_upheld || it.presence.is_running()) && it.sees_down.contains(&tag);
         self.known.view.members().iter().filter(|(_, it)| reports(it)).map(|(name, _)| name.to_string()).collect()
     }
 

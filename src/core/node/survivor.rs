@@ -3,9 +3,9 @@
 
 use super::Node;
 use crate::boundary::effect::Effect;
+use crate::cluster::presence::Presence;
 use crate::types::ablation::Safeguard;
 use crate::types::name::NodeName;
-use crate::types::snapshot::MemberState;
 use crate::types::status::ProblemStatus;
 use crate::types::time::Now;
 
@@ -33,7 +33,7 @@ impl Node {
             return None;
         }
         let mut members = self.known.view.members().iter();
-        let silent = members.find(|(_, it)| matches!(it.state, MemberState::Suspect | MemberState::Down));
+        let silent = members.find(|(_, it)| it.presence.is_suspect() || it.presence == Presence::Dead);
         silent.map(|(name, _)| name).or_else(|| self.unseen().pop_first())
     }
 

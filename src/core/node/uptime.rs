@@ -62,7 +62,7 @@ impl Node {
     /// All turns, if a member may be away in its turn. Such a member cannot report that it is overdue.
     pub(crate) fn turns_of_absent(&self) -> Vec<TurnStatus> {
         let mut members = self.known.view.members().iter();
-        let is_away = members.any(|(name, it)| !it.state.is_active() && self.known.turn(name).is_some());
+        let is_away = members.any(|(name, it)| !it.presence.is_running() && self.known.turn(name).is_some());
         if is_away || !self.unseen().is_empty() { self.turn_status().0 } else { Vec::new() }
     }
 }

@@ -5,12 +5,12 @@
 //! same ones, by their node states. Those are still passed on, and say that the others are gone.
 
 use crate::cluster::known::Known;
+use crate::cluster::presence::Presence;
 use crate::config::Seed;
 use crate::protocol::identity::Identity;
 use crate::protocol::message::Standing;
 use crate::protocol::node_state::NodeState;
 use crate::types::name::NodeName;
-use crate::types::snapshot::Departure;
 
 /// How many departed members a newcomer lists.
 const MAX_PASSED_ON: usize = 16;
@@ -21,13 +21,13 @@ pub(super) struct Departed<'a> {
     oldest_boot: u64,
 }
 
-fn has_departed(state: &NodeState) -> bool {
-    state.has_no_vote() && state.departure != Some(Departure::Stopped)
+fn is_former_member(state: &NodeState) -> bool {
+    Presence::announced(state).is_some_and(|presence| !presence.is_member())
 }
 
 impl<'a> Departed<'a> {
     pub(super) fn new(known: &'a Known) -> Self {
-        let mut boots: Vec<_> = known.node_states.iter().filter(|it| has_departed(it)).map(|it| it.boot).collect();
+        let mut boots: Vec<_> = known.node_states.iter().filter(|it| is_former_member(it)).map(|it| it.boot).collect();
         boots.sort_unstable();
 
         Self { known, oldest_boot: boots.into_iter().nth_back(MAX_PASSED_ON - 1).unwrap_or_default() }
@@ -36,7 +36,7 @@ impl<'a> Departed<'a> {
     /// Whether this is the standing of an older departed member, which no node needs.
     pub(super) fn is_obsolete(&self, name: &NodeName, standing: Standing) -> bool {
         let is_old = |state: &NodeState| {
-            has_departed(state) && state.boot < self.oldest_boot && state.leaving >= Some(standing.generation)
+            is_former_member(state) && state.boot < self.oldest_boot && state.leaving >= Some(standing.generation)
         };
         standing.down && self.known.node_states.get(name).is_some_and(is_old)
     }

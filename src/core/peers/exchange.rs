@@ -27,7 +27,6 @@ use crate::protocol::route::Route;
 use crate::types::ablation::Safeguard;
 use crate::types::dirty::Dirty;
 use crate::types::name::NodeName;
-use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now};
 
 /// How often a node that looks for its cluster asks again.
@@ -184,12 +183,12 @@ impl State {
             .map(|(name, _)| name)
     }
 
-    /// How many other nodes the seeds stand for, without those that have left. `known` holds the state of the members
-    /// at their addresses. A name without an address stands for one node.
-    pub(crate) fn count_seeds(&mut self, own: SocketAddr, known: &BTreeMap<SocketAddr, MemberState>) -> usize {
+    /// How many other nodes the seeds stand for, without those that have left. `has_vote` has the addresses of
+    /// the members. A name without an address stands for one node.
+    pub(crate) fn count_seeds(&mut self, own: SocketAddr, has_vote: &BTreeMap<SocketAddr, bool>) -> usize {
         let addresses: BTreeSet<_> = self.seed_addresses.iter().chain(self.named.values().flatten()).copied().collect();
-        self.deserted.retain(|address| !known.contains_key(address));
-        let has_left = |address: &&SocketAddr| known.get(*address) == Some(&MemberState::Left);
+        self.deserted.retain(|address| !has_vote.contains_key(address));
+        let has_left = |address: &&SocketAddr| has_vote.get(*address) == Some(&false);
         self.deserted.extend(addresses.iter().filter(has_left));
         let others = addresses.difference(&self.deserted).filter(|address| !self.is_own(**address, own)).count();
         others + self.unresolved().count()
@@ -291,8 +290,8 @@ impl Peers {
 
         let mut gone = &exchange.seed_addresses & &exchange.deserted;
         for (name, member) in known.view.members().iter().filter(|(_, it)| exchange.is_seed(&it.address)) {
-            let is_expected_back = !member.is_gone() && !known.is_transient(name);
-            if member.state.is_active() || is_expected_back {
+            let is_expected_back = member.presence.is_member() && !known.is_transient(name);
+            if member.presence.is_running() || is_expected_back {
                 return false;
             }
             gone.insert(member.address);

@@ -12,6 +12,7 @@ use super::Peers;
 use super::exchange::State;
 use crate::boundary::Output;
 use crate::cluster::known::{Census, Known};
+use crate::cluster::presence::{Presence, Reach};
 use crate::cluster::view::Member;
 use crate::membership::FORGET_AFTER;
 use crate::protocol::identity::{Identity, Place};
@@ -19,7 +20,6 @@ use crate::protocol::node_state::NodeState;
 use crate::protocol::vote::MAX_VOTERS;
 use crate::protocol::wire;
 use crate::types::name::NodeName;
-use crate::types::snapshot::MemberState;
 use crate::types::time::Instant;
 
 /// How many members are remembered for the next start.
@@ -156,17 +156,16 @@ impl Peers {
         let exchange = &self.exchange;
         let mut at_seeds = BTreeMap::new();
         // A seed that leaves before this node has joined may have had a cluster, so it is still missed.
-        let counts = |member: &Member| member.counts() || known.is_joined();
+        let counts = |member: &Member| member.presence.has_vote() || known.is_joined();
         let seeds = members.iter().filter(|(name, it)| !gone.contains(*name) && exchange.is_seed(&it.address));
         for (name, member) in seeds.filter(|(_, member)| counts(member)) {
-            let state = counted_state(known, name, member);
             // Another member may have taken the address of one that has left.
-            at_seeds.entry(member.address).and_modify(|there| *there = state.min(*there)).or_insert(state);
+            *at_seeds.entry(member.address).or_insert(false) |= counted_presence(known, name, member).has_vote();
         }
 
         let forgotten = exchange.unseen.iter().filter(|(name, _)| known.has_lost_its_vote(name));
         for (_, address) in forgotten.filter(|(_, address)| exchange.is_seed(address)) {
-            at_seeds.entry(*address).or_insert(MemberState::Left);
+            at_seeds.entry(*address).or_insert(false);
         }
         let is_new = |address: &SocketAddr| {
             let is_known = |name: &NodeName| remembered.iter().any(|(it, _)| it == name);
@@ -199,15 +198,15 @@ impl Peers {
         let mut missed_at = BTreeSet::new();
         let mut gone = BTreeSet::new();
         for (name, member) in known.view.members() {
-            let state = counted_state(known, name, member);
+            let presence = counted_presence(known, name, member);
             let mut is_other = || taken.since(member.address, member.generation) || !missed_at.insert(member.address);
-            if state == MemberState::Down && is_other() {
+            if presence.has_vote() && !presence.is_running() && is_other() {
                 // Another member is at its address now: the same node under a new name.
                 gone.insert(name.clone());
                 continue;
             }
-            seen += usize::from(matches!(state, MemberState::Alive | MemberState::Degraded));
-            size += usize::from(state != MemberState::Left);
+            seen += usize::from(presence.answers());
+            size += usize::from(presence.has_vote());
         }
         self.forget_heard(known.view.members());
         let (listed, size) = (size, self.count_missing(known, now, size, &gone));
@@ -221,12 +220,7 @@ impl Peers {
     }
 }
 
-/// The state by which a member is counted. A stopped one is like a dead one. This node is present until it has left, as
-/// its runs may finish.
-fn counted_state(known: &Known, name: &NodeName, member: &Member) -> MemberState {
-    match member.state {
-        _ if *name == known.settings.name => MemberState::Alive,
-        _ if member.is_stopped => MemberState::Down,
-        state => state,
-    }
+/// This node counts as running until its process ends, because its runs may finish.
+fn counted_presence(known: &Known, name: &NodeName, member: &Member) -> Presence {
+    if *name == known.settings.name { Presence::Running(Reach::Direct) } else { member.presence }
 }

@@ -14,10 +14,10 @@ use super::reachability::Seed;
 use super::stream::Unanswered;
 use crate::boundary::Notice;
 use crate::cluster::known::Known;
+use crate::cluster::presence::Presence;
 use crate::protocol::envelope::Refusal;
 use crate::protocol::node_state::ShortDigest;
 use crate::types::name::{HandlerName, NodeName};
-use crate::types::snapshot::MemberState;
 use crate::types::status::{ProblemKind, ProblemStatus};
 use crate::types::text::list;
 use crate::types::time::{Instant, Now};
@@ -86,7 +86,7 @@ type Words = (String, String);
 
 /// The problem that a node state or the leader's decision was cut.
 fn overflow(known: &Known) -> Option<Words> {
-    let is_active = |name: &&NodeName| known.view.members().get(*name).is_some_and(|it| it.state.is_active());
+    let is_active = |name: &&NodeName| known.view.presence(*name).is_some_and(Presence::is_running);
     let cut = known.node_states.iter().filter(|state| state.has_overflow()).map(|state| &state.node).filter(is_active);
     let senders: Vec<_> =
         known.has_cut_decision.then_some("the leader").into_iter().chain(cut.map(NodeName::as_str)).collect();
@@ -229,14 +229,14 @@ impl Peers {
         if !known.is_joined() || known.membership.active().next().is_none() {
             return Vec::new();
         }
-        let members = || known.view.members().iter().filter(|(_, member)| member.state != MemberState::Left);
+        let members = || known.view.members().iter().filter(|(_, member)| !member.presence.has_departed());
         if known.settings.handlers.is_empty() {
             let has_some = |name: &&NodeName| {
                 known.node_states.get(name).is_some_and(|node_state| !node_state.handlers.is_empty())
             };
             let holders: Vec<_> = members().filter(|(name, _)| has_some(name)).collect();
             return match holders[..] {
-                [(holder, _), ..] if holders.iter().all(|(_, member)| member.state == MemberState::Down) => {
+                [(holder, _), ..] if holders.iter().all(|(_, member)| member.presence == Presence::Dead) => {
                     let text = "all servers with handlers are down: nothing updates the DNS record".to_owned();
                     let remedy = format!("Repair {holder}, or give this server its [[handler]] sections and reload.");
                     vec![(Subject::NoHandler, (text, remedy))]

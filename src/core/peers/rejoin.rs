@@ -19,6 +19,7 @@ use super::range::{Range, cover_everything};
 use crate::boundary::Notice;
 use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
+use crate::cluster::presence::Presence;
 use crate::protocol::identity::Identity;
 use crate::protocol::message::Message;
 use crate::protocol::route::Route;
@@ -129,7 +130,7 @@ impl Peers {
         if down.is_empty() && self.heal.down.is_empty() {
             return;
         }
-        let was_there = |name: &&NodeName| known.view.members().get(*name).is_some_and(|it| it.state.is_active());
+        let was_there = |name: &&NodeName| known.view.presence(*name).is_some_and(Presence::is_running);
         let newly: Vec<_> = down.difference(&self.heal.down).filter(was_there).cloned().collect();
         // A suspect answers no more than a dead member. A member that has left is neither there nor missing.
         let is_member = |identity: &&Identity| !known.node_states.has_left(identity);

@@ -18,6 +18,7 @@ use super::range::{Range, cover_everything};
 use crate::boundary::effect::Tick;
 use crate::boundary::{Notice, Output};
 use crate::cluster::known::Known;
+use crate::cluster::presence::{Presence, Reach};
 use crate::membership::own_standing;
 use crate::protocol::envelope::{MAX_DATAGRAM, MAX_FRAME};
 use crate::protocol::identity::Identity;
@@ -26,7 +27,6 @@ use crate::protocol::replay::Opened;
 use crate::protocol::route::{Connection, Route};
 use crate::types::ablation::Safeguard;
 use crate::types::name::NodeName;
-use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now};
 
 /// The longest conversation.
@@ -107,8 +107,8 @@ impl Peers {
     /// How to reach a member. One that gets no datagrams is asked over TCP.
     pub(crate) fn way_to(&mut self, known: &Known, now: Instant, name: &NodeName) -> Option<Route> {
         let member = known.view.members().get(name)?;
-        let (address, state) = (member.address, member.state);
-        if state == MemberState::Degraded {
+        let address = member.address;
+        if member.presence == Presence::Running(Reach::TcpOnly) {
             self.dial(known, now, address, About::Decisions)
         } else {
             Some(address.into())

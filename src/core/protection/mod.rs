@@ -24,7 +24,6 @@ use crate::permissions::policy::{Host, HostPattern};
 use crate::protocol::node_state::{AppState, ShortDigest, SurvivorRule};
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::role::ProviderLocation;
-use crate::types::snapshot::Departure;
 use crate::types::standby;
 use crate::types::status::{ProblemStatus, Protection, ProtectionStatus, TurnPhase, TurnWork};
 use crate::types::text::list;
@@ -88,7 +87,7 @@ pub(crate) fn assess<'a>(known: &'a Known, facts: &Facts<'a>) -> Vec<Answer<'a>>
 
 /// The members that have `app`, and have not left for good.
 fn holders<'a>(known: &'a Known, app: &AppName) -> impl Iterator<Item = &'a NodeName> {
-    known.view.claims(app).keys().filter(|name| !known.view.members()[*name].is_gone())
+    known.view.claims(app).keys().filter(|name| known.view.members()[*name].presence.is_member())
 }
 
 /// Why a whole server does not take part now, if it is expected back.
@@ -96,12 +95,12 @@ fn planned_absence(known: &Known, name: &NodeName, member: &Member) -> Option<Ab
     let reboots = known.turn(name).is_some_and(|it| (it.work, it.phase) == (TurnWork::Reboot, TurnPhase::Working));
     if known.is_overdue(name) {
         None
-    } else if member.departure == Some(Departure::Stopped) {
+    } else if member.presence.is_stopped() {
         Some(Absence::Stopped)
-    } else if member.state.is_active() {
+    } else if member.presence.is_running() {
         (!member.ready).then_some(Absence::Starting)
     } else {
-        (reboots && member.counts()).then_some(Absence::Rebooting)
+        (reboots && member.presence.has_vote()).then_some(Absence::Rebooting)
     }
 }
 
@@ -178,9 +177,9 @@ impl<'a> Question<'_, 'a> {
     /// A server that is away on purpose, as a whole or with this application.
     fn planned_work(&self) -> Option<(&'a NodeName, Absence)> {
         let members = self.known.view.members();
-        let is_expected = |name: &NodeName| members[name].counts() || self.facts.size == 1;
+        let is_expected = |name: &NodeName| members[name].presence.has_vote() || self.facts.size == 1;
         let of_app = |name: &'a NodeName| match members[name].apps[self.app].state {
-            _ if !members[name].state.is_active() => None,
+            _ if !members[name].presence.is_running() => None,
             AppState::Maintenance => Some((name, Absence::Maintenance)),
             AppState::Unknown if !members[name].apps[self.app].up => Some((name, Absence::Starting)),
             AppState::Unknown | AppState::Up | AppState::Down => None,
@@ -193,8 +192,10 @@ impl<'a> Question<'_, 'a> {
     fn first_gap(&self, after_work: bool) -> Option<Gap<'a>> {
         let Self { known, facts, app, .. } = *self;
         let members = known.view.members();
-        let is_back = |name: &NodeName| after_work && self.absences.contains_key(name) && members[name].counts();
-        let running: Running<'a> = members.keys().filter(|it| members[*it].state.is_active() || is_back(it)).collect();
+        let is_back =
+            |name: &NodeName| after_work && self.absences.contains_key(name) && members[name].presence.has_vote();
+        let running: Running<'a> =
+            members.keys().filter(|it| members[*it].presence.is_running() || is_back(it)).collect();
         let mut claims = known.view.claims(app).clone();
         for (name, claim) in &mut claims {
             let is_waiting = matches!(claim.standing, AppCondition::TakenOut | AppCondition::Unknown);
@@ -259,7 +260,7 @@ impl<'a> Question<'_, 'a> {
     fn writer_gap(&self, server: &'a NodeName, others: &Running<'a>) -> Option<Gap<'a>> {
         let shared = self.publishers.iter().filter_map(|it| Some((it.tag?, &it.name)));
         let gaps = shared.filter_map(|(tag, handler)| {
-            let has_it = |it: &Member| !it.is_gone() && it.handlers.iter().flatten().any(|it| it.name == tag);
+            let has_it = |it: &Member| it.presence.is_member() && it.handlers.iter().flatten().any(|it| it.name == tag);
             let is_only_one = || self.known.view.members().iter().all(|(name, it)| has_it(it) == (name == server));
             let own = self.known.settings.handlers.iter().find(|it| Some(&it.name) == handler.as_ref());
             match (self.facts.can_run)(tag, others) {
@@ -371,7 +372,7 @@ pub(crate) fn problems(known: &Known, facts: &Facts<'_>, answers: &[Answer<'_>])
 
 /// The servers that are expected, and have failed.
 fn missing<'a>(known: &'a Known, facts: &Facts<'a>) -> Vec<&'a NodeName> {
-    let away = known.view.members().iter().filter(|(_, it)| !it.state.is_active() && !it.is_gone());
+    let away = known.view.members().iter().filter(|(_, it)| !it.presence.is_running() && it.presence.is_member());
     let failed = away.filter(|(name, it)| planned_absence(known, name, it).is_none()).map(|(name, _)| name);
     failed.chain(facts.unseen.iter().copied()).collect()
 }

@@ -374,9 +374,14 @@ impl NodeState {
         self.leaving.is_some() && !self.keeps_vote
     }
 
-    /// Whether the owner has died, and was forgotten early because it had `leave_on_stop`.
-    pub fn is_lost(&self) -> bool {
-        self.is_transient && self.departure == Some(Departure::Forgotten)
+    /// Whether it says that the owner's daemon was stopped.
+    pub(crate) fn says_stopped(&self) -> bool {
+        self.departure == Some(Departure::Stopped)
+    }
+
+    /// Whether another node has written it, to forget the owner.
+    pub(crate) fn says_forgotten(&self) -> bool {
+        self.departure == Some(Departure::Forgotten)
     }
 
     /// Whether the owner wrote it in the process that has this generation: the boot itself or a renewal of it.

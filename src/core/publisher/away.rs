@@ -19,7 +19,6 @@ use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::known::Known;
 use crate::cluster::known::away::AwaySite;
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::MemberState;
 use crate::types::time::Instant;
 
 impl Publisher {
@@ -72,7 +71,7 @@ impl Publisher {
 /// Whether a member is suspected, down or stopped, and still belongs to the cluster.
 fn is_away(known: &Known, name: &NodeName) -> bool {
     let Some(member) = known.view.members().get(name) else { return false };
-    member.state == MemberState::Suspect || !member.state.is_active() && !member.is_gone()
+    member.presence.is_suspect() || !member.presence.is_running() && member.presence.is_member()
 }
 
 /// By when the site of a stopped member has been asked.

@@ -16,13 +16,13 @@ use crate::boundary::Notice;
 use crate::boundary::effect::Effect;
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::known::Known;
+use crate::cluster::presence::Presence;
 use crate::config::Mode;
 use crate::governor::{Conditions, Role};
 use crate::protocol::episode::Episode;
 use crate::protocol::node_state::{AppState, ShortDigest};
 use crate::types::ablation::Safeguard;
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now};
 
 /// A member that the leader cannot hear itself returns after this many probe periods, if others hear it.
@@ -111,8 +111,7 @@ impl Publisher {
                 AppCondition::Up if !published.contains(member) => {
                     let failure = self.governor.failure(app, member, now);
                     let since = failure.map(|(ago, _)| now.before(ago)).unwrap_or_default();
-                    let is_suspect =
-                        known.view.members().get(member).is_some_and(|it| it.state == MemberState::Suspect);
+                    let is_suspect = known.view.presence(member).is_some_and(Presence::is_suspect);
                     let heard = facts.heard.get(member).filter(|_| !facts.outdated.contains(member));
                     if is_suspect || heard.is_none_or(|heard| *heard < since) {
                         let new = Unheard { since: now, asked: None, looked: now };
@@ -188,7 +187,7 @@ impl Publisher {
         let now = time.at;
         (self.has_news, self.has_check_result, self.looked) = (false, false, now);
         let Facts { role, given_up, .. } = *facts;
-        let is_down = |name: &NodeName| known.view.members().get(name).is_some_and(|it| it.state == MemberState::Down);
+        let is_down = |name: &NodeName| known.view.members().get(name).is_some_and(|it| it.presence == Presence::Dead);
         self.unconfirmed.retain(|name, _| role == Role::Leads && is_down(name));
         let unconfirmed = self.unconfirmed.len();
         if role != Role::Leads {

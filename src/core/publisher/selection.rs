@@ -23,7 +23,7 @@ use crate::protocol::overflow::{OVERFLOW_ENTRY, pack};
 use crate::protocol::receipt::{Members, Receipt};
 use crate::protocol::vote::{MAX_OUT, Out};
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::{Endpoint, MemberState};
+use crate::types::snapshot::Endpoint;
 use crate::types::time::Now;
 
 /// The policy of `app`, from the settings of its members. Where they disagree, a setting wins over the default: the
@@ -35,15 +35,15 @@ fn policy(known: &Known, app: &AppName) -> Option<Policy> {
     let default = Selection::default();
     let reports = known.view.members().iter().filter_map(|(name, member)| {
         let report = known.node_states.get(name)?.app(app)?;
-        Some((name, member.state, report.port, report.selection.as_deref().unwrap_or(&default)))
+        Some((name, member.presence, report.port, report.selection.as_deref().unwrap_or(&default)))
     });
     let mut reports: Vec<_> = reports.collect();
     let priorities = reports.iter().map(|(name, .., it)| ((*name).clone(), it.priority)).collect();
     // The config of a member that is away may be outdated.
-    if reports.iter().any(|(_, state, ..)| *state != MemberState::Left) {
-        reports.retain(|(_, state, ..)| *state != MemberState::Left);
+    if reports.iter().any(|(_, presence, ..)| !presence.has_departed()) {
+        reports.retain(|(_, presence, ..)| !presence.has_departed());
     }
-    reports.sort_by_key(|(_, state, ..)| !state.is_active());
+    reports.sort_by_key(|(_, presence, ..)| !presence.is_running());
     let fallback = reports.iter().find(|(.., it)| !it.fallback.is_empty());
     let member = NodeName::new(FALLBACK).expect("letters");
     let endpoints = fallback.into_iter().flat_map(|(_, _, port, it)| {

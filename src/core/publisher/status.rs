@@ -7,7 +7,6 @@ use super::Publisher;
 use crate::cluster::known::Known;
 use crate::config::{Mode, Selection, Spoken};
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::MemberState;
 use crate::types::status::{ProblemKind, ProblemStatus, SelectionStatus};
 use crate::types::time::Now;
 
@@ -71,7 +70,7 @@ impl Publisher {
 /// The settings that differ among the members. A member whose release lacks them has no opinion.
 fn differences(known: &Known, app: &AppName) -> BTreeMap<String, BTreeMap<String, Vec<String>>> {
     let (default, mut keys) = (Selection::default(), BTreeMap::<_, BTreeMap<_, Vec<_>>>::new());
-    let members = known.view.members().iter().filter(|(_, member)| member.state != MemberState::Left);
+    let members = known.view.members().iter().filter(|(_, member)| !member.presence.has_departed());
     let node_states = members.filter_map(|(name, _)| known.node_states.get(name)).filter(|it| it.has_selection());
     for (member, report) in node_states.filter_map(|node_state| Some((&node_state.node, node_state.app(app)?))) {
         let Selection { min_up, mode, fallback, fallback_after, .. } = report.selection.as_deref().unwrap_or(&default);

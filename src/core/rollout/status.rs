@@ -17,7 +17,7 @@ impl Rollouts {
         known.view.members().iter().map(move |(name, member)| {
             let (step, reason) = if *name == known.settings.name {
                 (self.own_step(rollout), rollout.refusal.as_ref().map_or("", |(_, reason)| reason.as_str()))
-            } else if member.state.is_active() {
+            } else if member.presence.is_running() {
                 self.reported_step(known, name, rollout)
             } else {
                 (Step::Offline, "")

@@ -96,7 +96,8 @@ fn fingerprint(known: &Known, facts: &Facts<'_>, name: &NodeName, member: &Membe
     let (mut setup, mut health, state) = (DefaultHasher::new(), DefaultHasher::new(), known.node_states.get(name));
     let handlers = || known.settings.handlers.iter().filter(|handler| known.settings.turns.is_rolling(handler));
     let is_seen = |app: &AppName| handlers().any(|handler| handler.sees(app));
-    (member.state.is_active(), member.is_gone(), member.address, state.map(|it| &it.tags)).hash(&mut setup);
+    (member.presence.is_running(), !member.presence.is_member(), member.address, state.map(|it| &it.tags))
+        .hash(&mut setup);
     for report in state.into_iter().flat_map(|state| &state.apps).filter(|report| is_seen(&report.name)) {
         let (app, governor) = (&report.name, facts.governor);
         let is_up = member.apps.get(app).is_some_and(|it| it.up);

@@ -5,12 +5,12 @@ use std::fmt;
 use super::own::Work;
 use super::{Facts, Turns, watch};
 use crate::cluster::known::Known;
+use crate::cluster::presence::Presence;
 use crate::cluster::view::MemberApp;
 use crate::protocol::node_state::{AppState, ShortDigest};
 use crate::protocol::turn::MAX_TURNS;
 use crate::types::ablation::Safeguard;
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::MemberState;
 use crate::types::status::{TurnPhase, TurnWork};
 
 /// Why a member has to wait.
@@ -54,7 +54,7 @@ impl fmt::Display for Obstacle {
 }
 
 fn answers(known: &Known, member: &NodeName) -> bool {
-    known.view.members().get(member).is_some_and(|it| matches!(it.state, MemberState::Alive | MemberState::Degraded))
+    known.view.presence(member).is_some_and(Presence::answers)
 }
 
 /// The other running members that have `app`.
@@ -62,7 +62,8 @@ pub(super) fn others_with<'a>(
     known: &'a Known,
     app: &'a AppName,
 ) -> impl Iterator<Item = (&'a NodeName, &'a MemberApp)> {
-    let others = known.view.members().iter().filter(|(name, it)| **name != known.settings.name && it.state.is_active());
+    let others =
+        known.view.members().iter().filter(|(name, it)| **name != known.settings.name && it.presence.is_running());
     others.filter_map(move |(name, member)| Some((name, member.apps.get(app)?)))
 }
 
@@ -77,7 +78,7 @@ pub(super) fn other_servers(known: &Known, facts: &Facts<'_>, member: &NodeName,
         return 0;
     }
     let members = known.view.members().iter();
-    let seen = members.filter(|(name, it)| *name != member && !it.is_gone() && it.apps.contains_key(app));
+    let seen = members.filter(|(name, it)| *name != member && it.presence.is_member() && it.apps.contains_key(app));
     let has_claimed =
         |name: &NodeName| known.claims.get(app).into_iter().flatten().any(|(_, it)| it.as_ref() == Some(name));
     seen.count() + facts.unseen.iter().filter(|name| has_claimed(name)).count()
@@ -92,7 +93,7 @@ pub(super) fn serving<'a>(known: &'a Known, member: &NodeName) -> Vec<&'a AppNam
 /// A member whose release knows no turns.
 pub(super) fn old_release(known: &Known) -> Option<&NodeName> {
     let is_old = |name: &NodeName| known.node_states.get(name).is_some_and(|it| !it.release.has_turns());
-    known.view.members().iter().find(|(name, it)| !it.is_gone() && is_old(name)).map(|(name, _)| name)
+    known.view.members().iter().find(|(name, it)| it.presence.is_member() && is_old(name)).map(|(name, _)| name)
 }
 
 /// Whether a running member has done `job` well, and is healthy with all applications that work on `member`. A server
@@ -159,7 +160,7 @@ impl Turns {
     fn rival(&self, known: &Known, member: &NodeName, job: ShortDigest) -> Option<Obstacle> {
         let mut rivals = self.registry.iter().filter(|(holder, _)| *holder != member);
         let (first, _) = rivals.clone().next()?;
-        let size = known.view.members().values().filter(|it| !it.is_gone()).count();
+        let size = known.view.members().values().filter(|it| it.presence.is_member()).count();
         let limit = ((size as f64 * known.settings.turns.together_ratio) as usize).min(MAX_TURNS);
         let has_room =
             rivals.clone().count() < limit && rivals.all(|(_, it)| it.turn.job == job) && is_proven(known, member, job);

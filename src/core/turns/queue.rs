@@ -15,7 +15,8 @@ const STEP: Duration = Duration::from_secs(1);
 
 /// The turns of the other running members.
 fn others(known: &Known) -> impl Iterator<Item = (&NodeName, Turn)> {
-    let others = known.view.members().iter().filter(|(name, it)| **name != known.settings.name && it.state.is_active());
+    let others =
+        known.view.members().iter().filter(|(name, it)| **name != known.settings.name && it.presence.is_running());
     others.filter_map(|(name, _)| Some((name, known.turn(name)?)))
 }
 

@@ -10,12 +10,12 @@ use super::own::Own;
 use super::{Facts, Turns, releases};
 use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
+use crate::cluster::presence::Presence;
 use crate::protocol::message::Message;
 use crate::protocol::node_state::{NodeState, Version};
 use crate::protocol::turn::{MAX_ABSENT, OpenTurn, Turn};
 use crate::types::ablation::Safeguard;
 use crate::types::name::NodeName;
-use crate::types::snapshot::Departure;
 use crate::types::status::{TurnPhase, TurnWork};
 use crate::types::time::Instant;
 
@@ -82,7 +82,7 @@ fn is_lost(known: &Known, member: &NodeName, turn: &OpenTurn) -> bool {
     later.is_some_and(|state| {
         let is_cleared = state.work.as_ref().is_some_and(|report| report.cleared >= Some(turn.version));
         let is_known = is_cleared || state.turn.is_some_and(|turn| turn.has_failed);
-        !is_known && state.release.reports_work() && state.departure != Some(Departure::Forgotten)
+        !is_known && state.release.reports_work() && !state.says_forgotten()
     })
 }
 
@@ -136,7 +136,7 @@ impl Registry {
             }
         }
         self.0.retain(|member, record| {
-            let is_there = known.view.members().get(member).is_some_and(|it| it.state.is_active());
+            let is_there = known.view.presence(member).is_some_and(Presence::is_running);
             let is_absent = known.is_joined() && !is_there;
             record.absent_since = is_absent.then(|| record.absent_since.unwrap_or(known.seen.at));
             // An overdue turn is stored as failed, so that a restart does not hide it. It counts until the holder is back.

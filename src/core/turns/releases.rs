@@ -30,7 +30,7 @@ fn abbreviate(text: &Text) -> String {
 
 /// The running members whose releases are known, each with its report if it has one.
 fn reports(known: &Known) -> impl Iterator<Item = (&NodeName, Option<&WorkReport>)> {
-    let active = known.view.members().iter().filter(|(_, member)| member.state.is_active());
+    let active = known.view.running();
     let states = active.filter_map(|(name, _)| known.node_states.get(name)).filter(|it| it.release.reports_work());
     states.map(|it| (&it.node, it.work.as_deref())).filter(|(_, it)| it.is_none_or(|it| it.deployed.is_some()))
 }

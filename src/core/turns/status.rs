@@ -163,8 +163,11 @@ impl Turns {
 
     /// The running members that wait.
     fn waiting<'a>(&'a self, known: &'a Known) -> impl Iterator<Item = (&'a NodeName, Turn)> {
-        let active =
-            known.view.members().iter().filter(|(name, it)| it.state.is_active() && self.registry.get(name).is_none());
+        let active = known
+            .view
+            .members()
+            .iter()
+            .filter(|(name, it)| it.presence.is_running() && self.registry.get(name).is_none());
         active.filter_map(|(name, _)| Some((name, known.turn(name).filter(|it| it.phase == TurnPhase::Waiting)?)))
     }
 

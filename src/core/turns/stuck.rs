@@ -89,7 +89,7 @@ impl Turns {
             TurnPhase::Waiting => match self.own_obstacle(known, facts, own, own.work()) {
                 Some(Obstacle::Busy(_) | Obstacle::Failed(_)) => None,
                 // A member that runs fails its own turn in this time.
-                Some(Obstacle::Worse(member)) if !known.view.members()[&member].state.is_active() => {
+                Some(Obstacle::Worse(member)) if !known.view.members()[&member].presence.is_running() => {
                     Some(rules.recover_within)
                 }
                 _ => Some(MAX_SILENCE),

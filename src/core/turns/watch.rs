@@ -15,7 +15,6 @@ use crate::protocol::node_state::{AppState, ShortDigest};
 use crate::protocol::turn::Watched;
 use crate::types::ablation::Safeguard;
 use crate::types::name::NodeName;
-use crate::types::snapshot::MemberState;
 use crate::types::time::Instant;
 
 /// A node is watched for as long as the next drain takes, and this time more.
@@ -90,10 +89,12 @@ impl Watch {
 
 /// The members that are watched after this work, each with whether it has got worse or has died.
 fn watched(known: &Known, job: ShortDigest) -> impl Iterator<Item = (&NodeName, bool)> {
-    known.view.members().iter().filter(|(_, it)| !it.is_gone() || it.is_lost).filter_map(move |(name, member)| {
-        let report = known.work(name).filter(|report| report.watched == Some(job))?;
-        Some((name, report.is_worse || member.reported_state() == MemberState::Down))
-    })
+    known.view.members().iter().filter(|(_, it)| it.presence.is_member() || it.presence.has_failed()).filter_map(
+        move |(name, member)| {
+            let report = known.work(name).filter(|report| report.watched == Some(job))?;
+            Some((name, report.is_worse || member.presence.has_failed()))
+        },
+    )
 }
 
 pub(super) fn is_watched_elsewhere(known: &Known, job: ShortDigest) -> bool {

@@ -91,6 +91,13 @@ pub struct MemberInfo {
     pub tags: Tags,
 }
 
+impl MemberInfo {
+    /// Its state in one word, which is the departure if that is known.
+    pub(crate) fn state_word(&self) -> &'static str {
+        self.departure.map_or(self.state.as_str(), Departure::as_str)
+    }
+}
+
 /// One address of an application on a member.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Endpoint {

@@ -10,11 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::cluster::known::Known;
+use crate::cluster::presence::Presence;
 use crate::cluster::service::{Downtime, Service};
 use crate::node::Node;
 use crate::protocol::receipt::Receipt;
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::Departure;
 use crate::types::status::{TurnPhase, TurnStatus, TurnWork};
 use crate::types::time::{Instant, Now};
 use crate::types::uptime::{Cause, length};
@@ -32,7 +32,7 @@ struct Absence {
 pub(super) struct Absences(BTreeMap<NodeName, Absence>);
 
 fn is_stopped(known: &Known, server: &NodeName) -> bool {
-    known.node_states.get(server).is_some_and(|it| it.keeps_vote || it.departure == Some(Departure::Stopped))
+    known.announced_departure(server).is_some_and(Presence::is_stopped)
 }
 
 fn down(cause: Cause, detail: String) -> Service {
@@ -66,7 +66,7 @@ impl Absences {
     pub(super) fn update(&mut self, node: &Node, now: Instant) {
         let (known, mut away) = (node.known(), node.unseen_members());
         let members = known.view.members().iter();
-        away.extend(members.filter(|(_, it)| it.departure == Some(Departure::Stopped)).map(|(name, _)| name));
+        away.extend(members.filter(|(_, it)| it.presence.is_stopped()).map(|(name, _)| name));
         self.0.retain(|server, absence| match away.contains(server) {
             true => absence.returned.is_none(),
             false => now.since(*absence.returned.get_or_insert(now)) < known.settings.turns.recover_within,

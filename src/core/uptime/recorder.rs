@@ -15,12 +15,12 @@ use super::silence::Silence;
 use super::split::{self, Splits};
 use super::traffic::Traffic;
 use crate::cluster::known::{Known, PERIOD};
+use crate::cluster::presence::Presence;
 use crate::cluster::service::{Downtime, Service};
 use crate::node::Node;
 use crate::protocol::node_state::AppState;
 use crate::protocol::vote::MAX_VOTERS;
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now, Wall};
 use crate::types::uptime::Cause;
 
@@ -86,8 +86,8 @@ fn doubt(known: &Known) -> Duration {
 }
 
 fn has_lost_most(known: &Known) -> bool {
-    let states = || known.view.members().values().map(|member| member.state);
-    states().filter(|it| *it == MemberState::Down).count() > states().filter(|it| it.is_active()).count()
+    let dead = known.view.members().values().filter(|member| member.presence == Presence::Dead);
+    dead.count() > known.view.running().count()
 }
 
 impl Recorder {
@@ -189,7 +189,7 @@ impl Recording {
                     push(track, now.at, absences.of_unseen((known, &turns), server, now));
                     continue;
                 }
-                let member = known.view.members().get(server).filter(|it| !it.is_gone() || has_visitors());
+                let member = known.view.members().get(server).filter(|it| it.presence.is_member() || has_visitors());
                 let Some(seen) = member.and_then(|it| it.apps.get(name)) else {
                     push(track, now.at, Service::Unknown);
                     continue;

@@ -11,11 +11,11 @@ use rand::seq::IteratorRandom;
 use super::Values;
 use crate::boundary::effect::Effect;
 use crate::cluster::known::Known;
+use crate::cluster::presence::{Presence, Reach};
 use crate::protocol::message::Message;
 use crate::protocol::route::Route;
 use crate::protocol::values::{Page, Store};
 use crate::types::name::{NodeName, ValueKey};
-use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now};
 
 /// After this many requests for one page, the node tries any member again.
@@ -107,7 +107,7 @@ impl Values {
                 && !self.pull.merged.contains(digest)
                 && self.pull.pulled.get(*node) != Some(digest)
                 && **node != known.settings.name
-                && known.view.members().get(*node).is_some_and(|member| member.state.is_active())
+                && known.view.presence(*node).is_some_and(Presence::is_running)
         });
         unknown.map(|(node, digest)| (node.clone(), digest)).collect()
     }
@@ -138,7 +138,8 @@ impl Values {
         let request = Message::ValuesRequest { request, after };
         // A node that gets no datagrams takes longer to notice that than its handlers wait for the values.
         let is_repeated = transfer.requests > 1 || !self.pull.silent.is_empty();
-        if let Some(member) = known.view.members().get(&transfer.member).filter(|it| it.state != MemberState::Degraded)
+        if let Some(member) =
+            known.view.members().get(&transfer.member).filter(|it| it.presence != Presence::Running(Reach::TcpOnly))
             && is_repeated
         {
             self.out.push(Effect::Fetch(member.address, request.clone()));

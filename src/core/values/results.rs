@@ -9,12 +9,12 @@ use std::time::Duration;
 use super::Values;
 use crate::boundary::effect::Effect;
 use crate::cluster::known::{Known, PERIOD};
+use crate::cluster::presence::Presence;
 use crate::config::advice::nearest;
 use crate::protocol::message::Message;
 use crate::protocol::route::Route;
 use crate::protocol::values::Write;
 use crate::types::name::{NodeName, ValueKey};
-use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Wall};
 use crate::types::value_status::{NodeResult, ResultState, ValueResult, ValueResults};
 
@@ -53,8 +53,8 @@ impl Values {
         if may_ask {
             poll.asked = Some(now);
         }
-        let members = known.view.members().iter().map(|(name, member)| (name, member.state));
-        for (name, state) in members.chain(unseen.iter().map(|name| (name, MemberState::Down))) {
+        let members = known.view.members().iter().map(|(name, member)| (name, member.presence));
+        for (name, presence) in members.chain(unseen.iter().map(|name| (name, Presence::Dead))) {
             if results.contains_key(name) {
                 continue;
             }
@@ -62,15 +62,15 @@ impl Values {
             // A deploy can fail after it was done.
             let is_in_doubt =
                 known.turn(name).is_some_and(|it| it.has_failed) || known.work(name).is_some_and(|it| it.is_worse);
-            if is_in_doubt && may_ask && state.is_active() {
+            if is_in_doubt && may_ask && presence.is_running() {
                 self.out.push(Effect::Tell(name.clone(), Message::ResultRequest(key.clone())));
             }
             let result = match poll.answers.get(name) {
                 Some(answer) if matches!(answer.state, ResultState::Done | ResultState::NoHandler) => answer.clone(),
-                _ if state == MemberState::Down => {
+                _ if presence == Presence::Dead => {
                     ValueResult::new(ResultState::Unreachable, "it is down, and gets the value when it is back")
                 }
-                _ if state == MemberState::Left => {
+                _ if presence.has_departed() => {
                     ValueResult::new(ResultState::Stopped, "it has left, and gets the value if it comes back")
                 }
                 _ if is_too_old => {

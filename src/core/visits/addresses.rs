@@ -17,7 +17,6 @@ use crate::cluster::view::Member;
 use crate::config::{App, Reach};
 use crate::types::address::Family;
 use crate::types::name::NodeName;
-use crate::types::snapshot::MemberState;
 use crate::types::status::{ProblemKind, ProblemStatus};
 use crate::types::text::list;
 use crate::types::time::Instant;
@@ -136,7 +135,7 @@ fn targets(known: &Known, app: &App) -> Vec<Target> {
                     address,
                     is_own: own_addresses.contains(&address),
                     is_near: Reach::of(member.address.ip()) == Some(Reach::Private),
-                    is_suspect: member.state == MemberState::Suspect,
+                    is_suspect: member.presence.is_suspect(),
                     was_suspect: false,
                     failure: None,
                 });

@@ -31,7 +31,6 @@ use crate::config::App;
 use crate::protocol::node_state::ShortDigest;
 use crate::types::address::Family;
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::MemberState;
 use crate::types::time::Instant;
 use crate::types::visit::{AddressResult, Connection, Grade, PortState, WatchedPort};
 
@@ -70,7 +69,8 @@ struct Port {
 
 /// The other members that have `app`, each with one of its addresses.
 fn others<'a>(known: &'a Known, app: &'a App) -> impl Iterator<Item = (&'a NodeName, IpAddr)> {
-    let members = known.view.members().iter().filter(|(name, it)| **name != known.settings.name && !it.is_gone());
+    let members =
+        known.view.members().iter().filter(|(name, it)| **name != known.settings.name && it.presence.is_member());
     let having = members.filter_map(|(name, member)| Some((name, member.apps.get(&app.name)?)));
     having.flat_map(|(name, app)| app.publish.iter().map(move |address| (name, *address)))
 }
@@ -111,7 +111,7 @@ impl Port {
 
         let is_arriving = member.handlers.is_none();
         let has_address = member.apps.get(&app.name).is_some_and(|it| it.publish.contains(&self.address.ip()));
-        !member.is_gone() && (is_arriving || has_address)
+        member.presence.is_member() && (is_arriving || has_address)
     }
 
     fn record_answer(&mut self, now: Instant, pause: Duration) {
@@ -252,7 +252,7 @@ impl Watch {
             }
         }
 
-        let is_heard = |port: &Port| port.server(known, app).is_some_and(|it| it.state != MemberState::Suspect);
+        let is_heard = |port: &Port| port.server(known, app).is_some_and(|it| !it.presence.is_suspect());
         let port = self.ports.iter_mut().find(|it| it.schedule.is_due(now) && is_heard(it))?;
         port.schedule.start(now, number);
         Some(port.control.clone().unwrap_or(Question::Port(port.address)))

@@ -5,5 +5,6 @@ mod case;
 mod config;
 mod layers;
 mod policy;
+mod presence;
 mod reload;
 mod target;

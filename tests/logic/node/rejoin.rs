@@ -6,7 +6,6 @@ use picored_core::config::Seed;
 use picored_core::membership::FORGET_AFTER;
 use picored_core::node::{Notice, Settings};
 use picored_core::types::event::{EventKind, RunEnd};
-use picored_core::types::snapshot::MemberState;
 use picored_sim::What;
 use rand::RngExt;
 
@@ -158,15 +157,14 @@ fn a_seed_that_left_counts_again_when_a_member_returns() {
     let mut net = Net::new(1);
     let settings = net.settings(2);
     net.start_as(0, settings);
-    let mut count = |known: &[(usize, MemberState)]| {
-        let known = known.iter().map(|(slot, state)| (address(*slot), *state)).collect();
+    let mut count = |known: &[(usize, bool)]| {
+        let known = known.iter().map(|(slot, has_vote)| (address(*slot), *has_vote)).collect();
         net.node_mut(0).count_seeds(&known)
     };
     assert_eq!(count(&[]), 2);
-    assert_eq!(count(&[(1, MemberState::Left)]), 1);
+    assert_eq!(count(&[(1, false)]), 1);
     assert_eq!(count(&[]), 1, "still so when no node remembers its leave");
-    assert_eq!(count(&[(1, MemberState::Alive)]), 2);
-    assert_eq!(count(&[(1, MemberState::Down)]), 2);
+    assert_eq!(count(&[(1, true)]), 2);
 }
 
 #[test]

@@ -78,7 +78,7 @@ impl Known {
 
     /// Whether no member has the handler with this name, not even a dead one.
     pub(crate) fn is_handler_removed(&self, name: ShortDigest) -> bool {
-        let mut members = self.view.members().values().filter(|member| !member.is_gone());
+        let mut members = self.view.members().values().filter(|member| member.presence.is_member());
         self.settings.handlers.iter().all(|handler| ShortDigest::of_name(&handler.name) != name)
             && members.all(|member| member.handlers.as_ref().is_some_and(|tags| tags.iter().all(|it| it.name != name)))
     }
@@ -120,7 +120,7 @@ impl Known {
         let own: Vec<_> = self.settings.handlers.iter().map(|handler| ShortDigest::of_name(&handler.name)).collect();
         let mut remote: BTreeMap<_, Vec<_>> = BTreeMap::new();
         let others =
-            self.view.members().iter().filter(|(name, it)| **name != self.settings.name && it.state.is_active());
+            self.view.members().iter().filter(|(name, it)| **name != self.settings.name && it.presence.is_running());
         for (name, member) in others {
             for tag in member.handlers.iter().flatten().filter(|tag| !own.contains(&tag.name)) {
                 remote.entry(tag.name).or_default().push(name);

@@ -17,6 +17,7 @@ use rand::rngs::StdRng;
 
 pub(crate) use self::observers::Tally;
 use crate::cluster::dynamic_addresses::DynamicAddresses;
+use crate::cluster::presence::Presence;
 use crate::cluster::settings::Settings;
 use crate::cluster::view::View;
 use crate::config::Handler;
@@ -37,7 +38,6 @@ use crate::types::dirty::Dirty;
 use crate::types::maintenance::Term;
 use crate::types::name::{AppName, HoldName, NodeName};
 use crate::types::role::StoredRoles;
-use crate::types::snapshot::Departure;
 use crate::types::status::TurnPhase;
 use crate::types::time::{Instant, Now, Wall};
 
@@ -200,7 +200,7 @@ impl Known {
 
     /// Whether `member` is alive or only suspected.
     pub(crate) fn is_active(&self, member: &NodeName) -> bool {
-        self.view.members().get(member).is_some_and(|it| it.state.is_active())
+        self.view.presence(member).is_some_and(Presence::is_running)
     }
 
     /// Whether there was a leader at the last look.
@@ -238,6 +238,16 @@ impl Known {
         self.sees_majority() && self.membership.active().next().is_some()
     }
 
+    /// The departure that the node state of a server announces. That server need not be in the view.
+    pub(crate) fn announced_departure(&self, name: &NodeName) -> Option<Presence> {
+        Presence::announced(self.node_states.get(name)?)
+    }
+
+    /// Whether a server has left for good or was forgotten. It need not be in the view.
+    pub(crate) fn is_former_member(&self, name: &NodeName) -> bool {
+        self.announced_departure(name).is_some_and(|presence| !presence.is_member())
+    }
+
     /// Whether a server counts for no majority. It may only be stopped, and so still be a member.
     pub(crate) fn has_lost_its_vote(&self, name: &NodeName) -> bool {
         self.node_states.get(name).is_some_and(NodeState::has_no_vote)
@@ -260,7 +270,8 @@ impl Known {
 
     /// Why the check of `app` on `member` fails: its own check, or else that of an observer.
     pub(crate) fn check_failure(&self, app: &AppName, member: &NodeName) -> Option<&str> {
-        let observers = self.view.members().iter().filter(|(_, it)| it.state.is_active() && !it.sees_down.is_empty());
+        let observers =
+            self.view.members().iter().filter(|(_, it)| it.presence.is_running() && !it.sees_down.is_empty());
         let mut checkers = std::iter::once(member).chain(observers.map(|(name, _)| name));
         checkers.find_map(|checker| self.node_states.get(checker)?.reasons.of(ShortDigest::of_sight(app, member)))
     }
@@ -304,7 +315,7 @@ impl Known {
 
     /// Whether `member` was stopped and should be back by now. A turn reports that itself.
     pub(crate) fn is_overdue(&self, member: &NodeName) -> bool {
-        self.view.members().get(member).is_some_and(|it| it.departure == Some(Departure::Stopped))
+        self.view.presence(member).is_some_and(Presence::is_stopped)
             && self.turn(member).is_none_or(|turn| !turn.phase.is_open())
             && self.membership.verdict(member).is_some_and(|it| self.outlasts_reboot(member, it.since, self.seen))
     }

@@ -44,7 +44,7 @@ impl Known {
 
     /// The active members that count as outside observers of some application.
     pub(crate) fn outside_observers(&self) -> Vec<&NodeState> {
-        let active = self.view.members().iter().filter(|(_, member)| member.state.is_active());
+        let active = self.view.running();
         let active = active.filter_map(|(name, _)| self.node_states.get(name));
         let outside: Vec<_> = active.clone().filter(|it| !it.observes.is_empty()).collect();
         if outside.is_empty() || counts_outside_observers(active) { outside } else { Vec::new() }

@@ -12,8 +12,9 @@ impl Known {
 
     /// The member that has handed its vote over at a stop, if no other one counts. Of several, it is the last to stop.
     pub(crate) fn find_stopped_peer(&self) -> Option<&NodeName> {
-        let others = || self.view.members().iter().filter(|(name, it)| **name != self.settings.name && !it.is_gone());
-        if others().any(|(_, member)| member.counts()) {
+        let others =
+            || self.view.members().iter().filter(|(name, it)| **name != self.settings.name && it.presence.is_member());
+        if others().any(|(_, member)| member.presence.has_vote()) {
             return None;
         }
 

@@ -6,6 +6,7 @@
 use std::net::SocketAddr;
 
 use super::Known;
+use crate::cluster::presence::Presence;
 use crate::config::Handler;
 use crate::protocol::node_state::{AppState, NodeState, ShortDigest};
 use crate::types::name::{AppName, NodeName};
@@ -103,7 +104,7 @@ impl Known {
     /// Whether `member` runs, and says that it serves `app`.
     pub(crate) fn serves(&self, member: &NodeName, app: &AppName) -> bool {
         let Some(member) = self.view.members().get(member) else { return false };
-        member.state.is_active() && member.apps.get(app).is_some_and(|it| it.up && it.state == AppState::Up)
+        member.presence.is_running() && member.apps.get(app).is_some_and(|it| it.up && it.state == AppState::Up)
     }
 
     /// The ports that running members report as closed, including those of servers that are out of service by now.
@@ -121,7 +122,9 @@ impl Known {
                 continue;
             }
 
-            for server in self.view.claims(app).keys().filter(|server| !self.view.members()[*server].is_gone()) {
+            for server in
+                self.view.claims(app).keys().filter(|server| self.view.members()[*server].presence.is_member())
+            {
                 closed.extend(reported_port(&watchers, app, server, PortState::Closed));
             }
         }
@@ -146,7 +149,7 @@ impl Known {
 
     /// Whether a member could not connect to `app` on `server` when it last tried, even if that member is away by now.
     pub(crate) fn is_port_in_doubt(&self, app: &AppName, server: &NodeName) -> bool {
-        let is_member = |name: &NodeName| self.view.members().get(name).is_some_and(|member| !member.is_gone());
+        let is_member = |name: &NodeName| self.view.presence(name).is_some_and(Presence::is_member);
         let watchers = Vec::from_iter(self.node_states.iter().filter(|state| is_member(&state.node)));
 
         is_member(server) && reported_port(&watchers, app, server, PortState::Unreached).is_some()

@@ -20,7 +20,7 @@ impl Known {
     pub(crate) fn end_wait_for_returns(&mut self, now: Instant) -> Vec<AppName> {
         let failover = self.failover_time();
         // A member that is back may not have said yet which addresses it has.
-        let is_arriving = |member: &Member| member.state.is_active() && member.handlers.is_none();
+        let is_arriving = |member: &Member| member.presence.is_running() && member.handlers.is_none();
         if !self.awaits_returns || self.majority_for(now) < failover || self.view.members().values().any(is_arriving) {
             return Vec::new();
         }

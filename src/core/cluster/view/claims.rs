@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Member, MemberApp};
 use crate::cluster::app_health::{AppCondition, AppHealth};
+use crate::cluster::presence::Presence;
 use crate::protocol::node_state::{AppState, ShortDigest};
 use crate::types::address::Family;
 use crate::types::dirty::Dirty;
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::{Endpoint, MemberState};
+use crate::types::snapshot::Endpoint;
 
 /// The applications that most of their observers reach over one address family only, with the other family.
 pub(crate) type UnreachedFamilies = BTreeMap<AppName, BTreeMap<NodeName, Family>>;
@@ -62,7 +63,7 @@ impl Claims {
             let claim = AppHealth {
                 standing: standing(member, app),
                 symptom: app.symptom,
-                is_running: member.state.is_active(),
+                is_running: member.presence.is_running(),
                 is_shared: false,
                 is_unusable: false,
                 is_held: is_held(app_name.as_str()) || is_held(name.as_str()),
@@ -82,10 +83,12 @@ fn holds(members: &BTreeMap<NodeName, Member>) -> BTreeSet<ShortDigest> {
 }
 
 const fn standing(member: &Member, app: &MemberApp) -> AppCondition {
-    match (member.state, app.up, app.state) {
+    match (member.presence, app.up, app.state) {
         (_, true, _) => AppCondition::Up,
-        (MemberState::Left, ..) | (_, _, AppState::Maintenance) => AppCondition::TakenOut,
-        (MemberState::Down, ..) => AppCondition::MemberDown,
+        (Presence::Stopped { .. } | Presence::Lost | Presence::Gone(_), ..) | (_, _, AppState::Maintenance) => {
+            AppCondition::TakenOut
+        }
+        (Presence::Dead, ..) => AppCondition::MemberDown,
         (_, _, AppState::Unknown) => AppCondition::Unknown,
         (_, _, AppState::Down) => AppCondition::CheckFailed,
         (_, _, AppState::Up) => AppCondition::Unreached,

@@ -457,7 +457,7 @@ impl Feeds {
     /// Drops the feeds that no node uses, and persists the others if they have changed.
     fn prune_and_persist(&mut self, known: &Known, used: &BTreeSet<ShortDigest>, scheduler: &mut Scheduler) {
         let is_anywhere = |handler| {
-            let mut members = known.view.members().values().filter(|it| !it.is_gone());
+            let mut members = known.view.members().values().filter(|it| it.presence.is_member());
             members.any(|it| it.handlers.iter().flatten().any(|tag| tag.name == handler))
         };
         let is_stored = |scope: &Scope| scope.feed.as_ref().is_some_and(|feed| feed.stamp != Stamp::default());

@@ -9,13 +9,13 @@ use super::state::subject;
 use super::{Pass, planned};
 use crate::boundary::effect::{Effect, Outbox};
 use crate::cluster::known::Known;
+use crate::cluster::presence::{Presence, Reach};
 use crate::cluster::view::{self, Member};
 use crate::dispatcher::facts::Context;
 use crate::protocol::feed::{Belief, Feed};
 use crate::protocol::node_state::{AppState, ShortDigest};
 use crate::types::event::{Event, EventKind};
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::MemberState;
 use crate::types::time::Instant;
 
 /// A member that this node cannot hear itself is back after this many probe periods, if others hear it.
@@ -57,7 +57,7 @@ impl Site {
             self.latest.retain(|_, event| event.member.as_ref().is_some_and(|it| members.contains_key(it)));
             self.pruned = known.view.revision();
         }
-        self.returns.retain(|name, _| members.get(name).is_some_and(|it| is_answering(it.state)));
+        self.returns.retain(|name, _| members.get(name).is_some_and(|it| it.presence.answers()));
     }
 
     /// The subjects of a scope, each member before its applications.
@@ -103,7 +103,7 @@ impl Site {
             findings.push(Finding { subject, member, app: None, kind: presence, belongs });
             // A suspect still reports its own checks.
             let is_present = presence == Some(EventKind::MemberUp)
-                || belief == Belief::Up && seen.is_some_and(|it| it.state == MemberState::Suspect);
+                || belief == Belief::Up && seen.is_some_and(|it| it.presence.is_suspect());
             for app in apps.iter().copied() {
                 let kind = match presence {
                     Some(EventKind::MemberDown) if known.site_answers(app, member) => None,
@@ -118,7 +118,7 @@ impl Site {
 
         for finding in findings.iter_mut().filter(|it| mode.only_failures && planned::is_hidden(pass, it)) {
             // The maintenance of a dead server runs out without any message.
-            self.is_waiting |= members.get(finding.member).is_some_and(|it| it.state == MemberState::Down);
+            self.is_waiting |= members.get(finding.member).is_some_and(|it| it.presence == Presence::Dead);
             finding.kind = None;
         }
         findings
@@ -132,12 +132,12 @@ impl Site {
         out: &mut Outbox,
     ) -> Option<EventKind> {
         let known = pass.cx.known;
-        let (kind, is_certain) = match member.map(|it| it.state) {
+        let (kind, is_certain) = match member.map(|it| it.presence) {
             None => (EventKind::MemberDown, !known.awaits_returns),
-            Some(MemberState::Down) => (EventKind::MemberDown, self.is_dead(pass, name)),
-            Some(MemberState::Left) if member.is_some_and(|it| it.is_lost) => (EventKind::MemberDown, true),
-            Some(MemberState::Left) => (EventKind::MemberLeft, true),
-            Some(MemberState::Suspect) => return None,
+            Some(Presence::Dead) => (EventKind::MemberDown, self.is_dead(pass, name)),
+            Some(Presence::Lost) => (EventKind::MemberDown, true),
+            Some(Presence::Stopped { .. } | Presence::Gone(_)) => (EventKind::MemberLeft, true),
+            Some(Presence::Running(Reach::Suspect)) => return None,
             _ if member.is_some_and(|it| it.handlers.is_none()) => return None,
             _ => {
                 let was_gone = matches!(belief, Belief::Down | Belief::Unknown) && *name != known.settings.name;
@@ -191,10 +191,12 @@ impl Site {
             let seen = known.view.members().get(member);
             // The generation of a member that has not returned from a restart of all nodes is not known.
             let of_member = |kind| view::member_event_id(kind, member, seen.map_or(step, |it| it.generation));
-            let id = match (app, seen.map(Member::reported_state), known.node_states.get(member)) {
+            let id = match (app, seen.map(|member| member.presence), known.node_states.get(member)) {
                 (None, ..) => of_member(kind),
-                (Some(app), Some(state), Some(report)) if state.is_active() => view::app_event_id(kind, app, report),
-                (Some(app), Some(MemberState::Left), _) => format!("{}/{app}", of_member(EventKind::MemberLeft)),
+                (Some(app), Some(Presence::Running(_)), Some(report)) => view::app_event_id(kind, app, report),
+                (Some(app), Some(Presence::Stopped { .. } | Presence::Gone(_)), _) => {
+                    format!("{}/{app}", of_member(EventKind::MemberLeft))
+                }
                 (Some(app), ..) => format!("{}/{app}", of_member(EventKind::MemberDown)),
             };
             Event::new(id, kind, None, Some(member.clone()), pass.cx.now.wall)
@@ -203,10 +205,6 @@ impl Site {
         let time = event.time.max(failed_at.unwrap_or(event.time));
         Event { app: app.or(pass.key.app.as_ref()).cloned(), time, ..event }
     }
-}
-
-const fn is_answering(state: MemberState) -> bool {
-    matches!(state, MemberState::Alive | MemberState::Degraded)
 }
 
 fn health(member: &Member, app: &AppName) -> Option<EventKind> {

@@ -6,10 +6,10 @@
 use super::site::{Finding, Site};
 use super::state::belief_after;
 use super::{Pass, apps};
+use crate::cluster::presence::{Presence, Reach};
 use crate::cluster::view::Member;
 use crate::protocol::feed::{Belief, Fate, Feed, Stamp};
 use crate::types::name::AppName;
-use crate::types::snapshot::MemberState;
 
 /// A comparison that has left nothing open.
 #[derive(Debug)]
@@ -49,7 +49,7 @@ impl Compared {
 
     /// Whether a comparison may skip `member`. The state of one that is not alive depends on time.
     pub(super) fn covers(&self, member: Option<&Member>) -> bool {
-        member.is_some_and(|it| it.revision <= self.revision && it.state == MemberState::Alive)
+        member.is_some_and(|it| it.revision <= self.revision && it.presence == Presence::Running(Reach::Direct))
     }
 }
 

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 use super::Guards;
 use super::receivers::may_report_death;
+use crate::cluster::presence::Presence;
 use crate::dispatcher::candidates::include;
 use crate::dispatcher::facts::Context;
 use crate::dispatcher::records::RecordStore;
@@ -20,7 +21,6 @@ use crate::protocol::receipt::Scope;
 use crate::types::ablation::Safeguard;
 use crate::types::delivery::ScopeKey;
 use crate::types::name::NodeName;
-use crate::types::snapshot::MemberState;
 use crate::types::time::Instant;
 
 #[derive(Debug, Default)]
@@ -33,7 +33,7 @@ pub(super) struct Probes {
 
 /// The members that are down, or have not been seen since this node's start.
 pub(super) fn silent_members(cx: Context<'_>) -> impl Iterator<Item = &NodeName> {
-    let down = cx.known.view.members().iter().filter(|(_, it)| it.state == MemberState::Down).map(|(name, _)| name);
+    let down = cx.known.view.members().iter().filter(|(_, it)| it.presence == Presence::Dead).map(|(name, _)| name);
     down.chain(cx.facts.unseen.iter().map(|(name, _)| name))
 }
 
@@ -51,7 +51,7 @@ fn writing_death(cx: Context<'_>, key: &ScopeKey) -> Option<Scope> {
 
 /// Lets a stand-in wait for the report of the failed run, which may arrive after the node state that hands `key` over.
 pub(crate) fn await_report(cx: Context<'_>, scheduler: &mut Scheduler, key: &ScopeKey) {
-    let has_failed = cx.known.view.members().values().any(|it| it.state.is_active() && include(&it.failing, key));
+    let has_failed = cx.known.view.members().values().any(|it| it.presence.is_running() && include(&it.failing, key));
     if has_failed && writing_death(cx, key).is_some() {
         scheduler.ledger.pause(key, cx.now.at + cx.known.membership.probe_timeout());
     }

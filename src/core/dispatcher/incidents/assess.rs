@@ -146,7 +146,7 @@ impl<'a> Assessment<'a> {
     /// The next notice about one server. It is no `member` if this node has not seen it since it started.
     pub(super) fn server(&mut self, server: &'a NodeName, member: Option<&'a Member>) -> Option<Notice> {
         let conditions = self.conditions(server, member);
-        if member.is_some_and(Member::is_gone) {
+        if member.is_some_and(|member| !member.presence.is_member()) {
             return self.departure(server, &conditions);
         }
 

@@ -23,13 +23,17 @@ impl Assessment<'_> {
     pub(super) fn certificates(&mut self, concerns: impl Fn(&NodeName) -> bool) -> Option<Notice> {
         let known = self.cx.known;
         let (mut findings, mut expiring) = (Vec::new(), Vec::new());
-        for (server, member) in known.view.members().iter().filter(|(server, it)| concerns(server) && !it.is_gone()) {
+        for (server, member) in
+            known.view.members().iter().filter(|(server, it)| concerns(server) && it.presence.is_member())
+        {
             let reports = known.node_states.get(server).into_iter().flat_map(|state| &state.apps);
             for report in reports.filter(|it| self.handler.sees(&it.name)) {
                 let subject = Subject::Certificate(server.clone(), report.name.clone());
                 let finding = match &report.certificate {
                     Certificate::Fine => Finding::Working(GATHER),
-                    Certificate::Expiring { host, until } if member.state.is_active() && *until > known.seen.wall => {
+                    Certificate::Expiring { host, until }
+                        if member.presence.is_running() && *until > known.seen.wall =>
+                    {
                         expiring.push((*until, server, host, subject.clone()));
                         Finding::Failing(Grade::Usual, GATHER)
                     }

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::cluster::known::Known;
+use crate::cluster::presence::{Presence, Reach};
 use crate::cluster::view::Member;
 use crate::dispatcher::facts::Context;
 use crate::dispatcher::records::{Failure, Records};
 use crate::governor::Gate;
 use crate::protocol::node_state::AppState;
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::MemberState;
 
 /// A DNS failure is worth a notice after this time. Before, a retry or another node may still make up for it.
 pub(super) const LASTING_FAILURE: Duration = Duration::from_secs(10);
@@ -131,12 +131,12 @@ pub(super) fn lasting_failure<'a>(known: &Known, records: &Records<'a>) -> Optio
 
 fn health<'a>(known: &'a Known, server: &NodeName, member: &Member, app: Option<&AppName>) -> Health<'a> {
     let state = app.and_then(|name| Some((name, member.apps.get(name)?)));
-    Health::Down(match (member.reported_state(), state) {
-        (MemberState::Left, _) => Cause::Stop,
-        (MemberState::Down, _) => Cause::Unreachable,
-        (MemberState::Suspect, _) => return Health::Unknown,
-        (_, None) => return Health::Up,
-        (_, Some((name, app))) => match app.state {
+    Health::Down(match (member.presence, state) {
+        (Presence::Stopped { .. } | Presence::Gone(_), _) => Cause::Stop,
+        (Presence::Dead | Presence::Lost, _) => Cause::Unreachable,
+        (Presence::Running(Reach::Suspect), _) => return Health::Unknown,
+        (Presence::Running(_), None) => return Health::Up,
+        (Presence::Running(_), Some((name, app))) => match app.state {
             _ if app.up => return Health::Up,
             AppState::Unknown => return Health::Unknown,
             AppState::Maintenance if known.is_stopping(server) => Cause::Stop,

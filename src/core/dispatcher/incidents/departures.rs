@@ -12,12 +12,11 @@ use super::condition::Condition;
 use super::subject::Subject;
 use super::{RECENT, wording};
 use crate::cluster::known::Known;
-use crate::cluster::view::Member;
+use crate::cluster::presence::Presence;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::Reported;
 use crate::types::event::EventKind;
 use crate::types::name::{HandlerName, NodeName};
-use crate::types::snapshot::Departure;
 use crate::types::time::Instant;
 
 /// The last notice about a lost member waits this long. If the member is only cut off, it reports its lost majority
@@ -31,10 +30,10 @@ pub(super) struct Departures(BTreeMap<NodeName, Instant>);
 impl Departures {
     pub(super) fn track(&mut self, known: &Known, now: Instant) {
         let members = known.view.members();
-        self.0.retain(|name, _| members.get(name).is_some_and(Member::is_gone));
+        self.0.retain(|name, _| members.get(name).is_some_and(|member| !member.presence.is_member()));
 
         for (name, member) in members {
-            if member.is_gone() && !self.0.contains_key(name) {
+            if !member.presence.is_member() && !self.0.contains_key(name) {
                 self.0.insert(name.clone(), now);
             }
         }
@@ -80,7 +79,7 @@ impl<'a> Assessment<'a> {
         }
 
         let notice = self.removal(server, conditions, is_deferred)?;
-        let is_lost = known.view.members().get(server).is_some_and(|member| member.is_lost);
+        let is_lost = known.view.presence(server) == Some(Presence::Lost);
         if is_lost && self.departures.age(server, self.cx.now.at) < LAST_NOTICE_DELAY {
             // A wait makes the notifier look again.
             self.waited(Wait::Lost(server.clone()));
@@ -98,8 +97,7 @@ impl<'a> Assessment<'a> {
         let known: &'a Known = self.cx.known;
         for state in known.node_states.iter() {
             let server = &state.node;
-            if !state.has_no_vote()
-                || state.departure == Some(Departure::Stopped)
+            if !known.is_former_member(server)
                 || known.view.members().contains_key(server)
                 || self.cx.facts.unseen.iter().any(|(unseen, _)| unseen == server)
                 || self.open_subjects(server).is_empty()
@@ -136,9 +134,9 @@ impl<'a> Assessment<'a> {
             return None;
         }
 
-        let reason = match known.node_states.get(server).and_then(|state| state.departure) {
+        let reason = match known.node_states.get(server) {
             _ if is_deferred => "became unreachable, and was forgotten",
-            Some(Departure::Forgotten) => "was forgotten",
+            Some(state) if state.says_forgotten() => "was forgotten",
             _ => "has left the cluster",
         };
         let dns = wording::dns(known, &Vec::from_iter(conditions));

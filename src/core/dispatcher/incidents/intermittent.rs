@@ -25,7 +25,7 @@ impl Assessment<'_> {
     pub(super) fn intermittent(&mut self, server: &NodeName, member: &Member) -> Option<Notice> {
         let mut apps = Vec::new();
         for (name, app) in &member.apps {
-            if app.symptom == Symptom::Intermittent && member.state.is_active() && self.handler.sees(name) {
+            if app.symptom == Symptom::Intermittent && member.presence.is_running() && self.handler.sees(name) {
                 apps.push(name);
             }
         }

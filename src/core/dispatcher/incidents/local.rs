@@ -18,8 +18,10 @@ impl Assessment<'_> {
     pub(super) fn local_work(&mut self, concerns: impl Fn(&NodeName) -> bool) -> Option<Notice> {
         let known = self.cx.known;
         let mut findings = Vec::new();
-        for (server, member) in known.view.members().iter().filter(|(server, it)| concerns(server) && !it.is_gone()) {
-            let state = known.node_states.get(server).filter(|_| member.state.is_active());
+        for (server, member) in
+            known.view.members().iter().filter(|(server, it)| concerns(server) && it.presence.is_member())
+        {
+            let state = known.node_states.get(server).filter(|_| member.presence.is_running());
             let finding = match state.map(|state| state.local_health) {
                 Some(LocalHealth::Failing) => Finding::Failing(Grade::Usual, GATHER),
                 Some(LocalHealth::Warning) => Finding::Failing(Grade::Minor, GATHER),

@@ -18,7 +18,6 @@ use crate::dispatcher::scheduler::Scheduler;
 use crate::protocol::node_state::ShortDigest;
 use crate::types::event::{Event, EventKind, Origin};
 use crate::types::name::{HandlerName, NodeName};
-use crate::types::snapshot::MemberState;
 use crate::types::status::{TurnPhase, TurnWork};
 use crate::types::time::Instant;
 
@@ -63,7 +62,7 @@ pub(super) fn list_key(handler: &Handler) -> ShortDigest {
 }
 
 fn answers(member: &Member) -> bool {
-    matches!(member.state, MemberState::Alive | MemberState::Degraded)
+    member.presence.answers()
 }
 
 fn reached_count(known: &Known) -> usize {
@@ -109,7 +108,7 @@ struct Sides<'a> {
 impl<'a> Sides<'a> {
     fn of(cx: Context<'a>) -> Self {
         let (own, members) = (&cx.known.settings.name, cx.known.view.members());
-        let counted = members.iter().filter(|(_, member)| member.counts()).map(|(name, _)| name);
+        let counted = members.iter().filter(|(_, member)| member.presence.has_vote()).map(|(name, _)| name);
         let all: BTreeSet<_> = counted.chain(cx.facts.unseen.iter().map(|(name, _)| name)).chain([own]).collect();
         let is_reached = |name: &&NodeName| *name == own || members.get(*name).is_some_and(answers);
         let (reached, missing) = all.into_iter().partition(is_reached);
@@ -210,7 +209,7 @@ impl Incidents {
             !self.majority.has_existed && facts.unseen.is_empty() && known.receipts.iter().next().is_none();
         // A node that has lost many members finds them one by one, and takes minutes to declare them down.
         let (sides, (count, since)) = (Sides::of(cx), self.majority.reached);
-        let has_suspects = known.view.members().values().any(|member| member.state == MemberState::Suspect);
+        let has_suspects = known.view.members().values().any(|member| member.presence.is_suspect());
         let wait = if has_suspects { known.membership.probe_period() * STEADY_PROBES } else { STEADY_TIME };
         let is_settled = count == reached_count(known) && known.seen.at.since(since) >= wait;
         if is_first_setup || !is_settled || !sides.has_lost_majority(cx) || !sides.is_sender(known, handler) {

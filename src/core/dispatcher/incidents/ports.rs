@@ -59,7 +59,7 @@ impl Assessment<'_> {
             (Finding::Unknown, String::new())
         } else {
             // The server, its address or its watchers are gone.
-            let is_gone = known.view.members()[server].is_gone();
+            let is_gone = !known.view.members()[server].presence.is_member();
             let finding = if is_gone { Finding::WORKING } else { Finding::Working(MAX_UNREPORTED) };
             (finding, format!("Update: the closed port on {server} is no longer reported, but may still be closed."))
         };

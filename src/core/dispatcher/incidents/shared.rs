@@ -35,7 +35,7 @@ impl Assessment<'_> {
     pub(super) fn may_become_shared(&self, condition: &Condition<'_>) -> bool {
         let (Some(app), Health::Down(Cause::Check(_))) = (condition.app, condition.health) else { return false };
         let members = self.cx.known.view.members().iter();
-        let mut others = members.filter(|(name, member)| *name != condition.server && member.state.is_active());
+        let mut others = members.filter(|(name, member)| *name != condition.server && member.presence.is_running());
         self.cx.facts.governor.may_share_failure(self.cx.known.seen.at, app, condition.server)
             && others.any(|(_, member)| member.apps.get(app).is_some_and(|it| it.symptom == Symptom::Intermittent))
     }

@@ -80,7 +80,7 @@ impl Troubles {
 
 fn current(Sources { cx, records, .. }: Sources<'_>) -> BTreeSet<Subject> {
     let mut found = BTreeSet::new();
-    for (server, member) in cx.known.view.members().iter().filter(|(_, member)| !member.is_gone()) {
+    for (server, member) in cx.known.view.current() {
         for app in member.apps.keys().map(Some).chain([None]) {
             let condition = Condition::of(cx, (&[], &BTreeSet::new()), (server, Some(member)), app);
             if let Health::Down(cause) = condition.health

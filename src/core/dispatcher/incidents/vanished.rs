@@ -48,7 +48,7 @@ impl Assessment<'_> {
             return true;
         }
 
-        let are_described = known.view.members().values().all(|it| it.is_gone() || it.handlers.is_some());
+        let are_described = known.view.members().values().all(|it| !it.presence.is_member() || it.handlers.is_some());
         are_described && self.cx.facts.unseen.is_empty() && !known.awaits_returns
     }
 
@@ -56,11 +56,11 @@ impl Assessment<'_> {
     fn absence(&self, subject: &Subject) -> Option<String> {
         let known = self.cx.known;
         if let Some(server) = subject.server() {
-            let Some(member) = known.view.members().get(server).filter(|it| !it.is_gone()) else {
+            let Some(member) = known.view.members().get(server).filter(|it| it.presence.is_member()) else {
                 return self.has_left(subject, server).then(|| format!("{server} is no longer in the cluster"));
             };
             // Only a running server can have changed its config.
-            if !member.state.is_active() {
+            if !member.presence.is_running() {
                 return None;
             }
             if let Some(app) = subject.app().filter(|app| !member.apps.contains_key(*app)) {
@@ -109,7 +109,7 @@ impl Assessment<'_> {
 
         // The role of a handler is not certain until its component is loaded.
         let own = known.node_states.get(&known.settings.name)?.handler(digest).filter(|it| it.component.is_some())?;
-        let members = known.view.members().values().filter(|member| !member.is_gone());
+        let members = known.view.members().values().filter(|member| member.presence.is_member());
         let mut sections = members.flat_map(|member| member.handlers.iter().flatten()).filter(|it| it.name == digest);
         sections.all(|it| it.config == own.config).then(|| format!("{handler} no longer publishes {apps}"))
     }

@@ -61,7 +61,7 @@ impl WarningTimes {
         self.had_closed_port = has_closed_port;
 
         for state in known.node_states.iter().filter(|state| !state.warnings.is_empty()) {
-            if known.view.members().get(&state.node).is_none_or(|member| member.is_gone()) {
+            if known.view.members().get(&state.node).is_none_or(|member| !member.presence.is_member()) {
                 continue;
             }
 

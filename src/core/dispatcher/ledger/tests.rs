@@ -1,6 +1,7 @@
 //! The rules of the ledger, one by one.
 
 use super::*;
+use crate::types::name::AppName;
 use crate::types::time::Wall;
 use rand::SeedableRng;
 use rand::rngs::StdRng;

@@ -14,7 +14,7 @@ use crate::types::name::{AppName, NodeName};
 impl RecordStore {
     /// The handlers that send visitors to `app`, including those that only dead members have.
     pub(crate) fn publishers(&self, known: &Known, app: &AppName) -> Vec<AppPublisher> {
-        let members = || known.view.members().iter().filter(|(_, member)| !member.is_gone());
+        let members = || known.view.current();
         let own = known.settings.handlers.iter().filter(|it| known.publishes(it, app));
         let is_somewhere = |tag| members().any(|(_, it)| it.handlers.iter().flatten().any(|it| it.name == tag));
         let written = known.receipts.iter().map(|receipt| receipt.scope()).chain(self.reports.keys().cloned());
