@@ -22,6 +22,7 @@ use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::config::Mode;
 use crate::protocol::node_state::Symptom;
 use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::Endpoint;
 
 /// Removals that follow each other within this time belong to one failure, as when load moves from server to server.
 const MAX_GAP: Duration = Duration::from_secs(60);
@@ -37,41 +38,49 @@ impl Governor {
 impl Governed {
     /// The members to publish although none is healthy. The other published members leave through the gates.
     pub(super) fn last_resort(&self, role: Role, claims: &BTreeMap<NodeName, AppHealth>) -> Published {
-        let mut kept = self.published.clone();
-        // An operator's order to take a member out applies if another member is held.
-        let is_taken_out =
-            |member: &NodeName| claims.get(member).is_none_or(|it| it.standing == AppCondition::TakenOut);
-        if kept.keys().any(|member| !is_taken_out(member) && claims[member].is_held) {
-            kept.retain(|member, _| !is_taken_out(member));
-        }
-        let mut running = kept.clone();
-        running.retain(|member, _| claims.get(member).is_some_and(|claim| claim.is_running));
+        let last = self.last_members(claims);
+
+        let mut serving = last.clone();
+        serving.retain(|member, _| claims.get(member).is_some_and(|claim| claim.is_running));
+
         if role == Role::Leads && !self.standby.follows_primary() && self.may_add(claims) {
-            let added = self.additions(claims, &running);
-            running.extend(added.into_iter().map(|member| (member.clone(), claims[member].endpoints.clone())));
-        }
-        let accepts = |it: &AppHealth| {
-            it.standing == AppCondition::CheckFailed && matches!(it.symptom, Symptom::Steady | Symptom::Intermittent)
-        };
-        if running.keys().any(|member| accepts(&claims[member])) {
-            running.retain(|member, _| claims[member].symptom != Symptom::Refused);
-        }
-        for (member, endpoints) in &mut running {
-            // A server that has moved is not at its old addresses.
-            let current = &claims[member].endpoints;
-            if claims[member].standing.fails_check()
-                && !current.is_empty()
-                && !current.iter().any(|it| endpoints.contains(it))
-            {
-                endpoints.clone_from(current);
+            for member in self.additions(claims, &serving) {
+                serving.insert(member.clone(), claims[member].endpoints.clone());
             }
         }
-        for (member, endpoints) in &kept {
+
+        // A member that refuses connections counts as off, if another one accepts them.
+        if serving.keys().any(|member| accepts_connections(&claims[member])) {
+            serving.retain(|member, _| claims[member].symptom != Symptom::Refused);
+        }
+
+        // A server that has moved is not at its old addresses.
+        for (member, endpoints) in &mut serving {
+            let claim = &claims[member];
+            if claim.standing.fails_check() && has_moved(claim, endpoints) {
+                endpoints.clone_from(&claim.endpoints);
+            }
+        }
+
+        // A site may have outlived its daemon.
+        for (member, endpoints) in &last {
             if claims.get(member).is_some_and(|claim| claim.may_serve) {
-                running.insert(member.clone(), endpoints.clone());
+                serving.insert(member.clone(), endpoints.clone());
             }
         }
-        if running.is_empty() { kept } else { running }
+
+        // The record never becomes empty, even if all its servers are off.
+        if serving.is_empty() { last } else { serving }
+    }
+
+    /// The published members that may stay. An operator's order to take a member out applies if another member is held.
+    fn last_members(&self, claims: &BTreeMap<NodeName, AppHealth>) -> Published {
+        let mut last = self.published.clone();
+        let is_another_held = last.keys().any(|member| !is_taken_out(claims, member) && claims[member].is_held);
+        if is_another_held {
+            last.retain(|member, _| !is_taken_out(claims, member));
+        }
+        last
     }
 
     /// Whether it is certain that the record has no healthy server. An application that was never up has no record.
@@ -126,4 +135,19 @@ impl Governed {
         });
         chain.map(|(member, _)| member).collect()
     }
+}
+
+/// Whether `member` was taken out, or no longer has the application.
+fn is_taken_out(claims: &BTreeMap<NodeName, AppHealth>, member: &NodeName) -> bool {
+    claims.get(member).is_none_or(|claim| claim.standing == AppCondition::TakenOut)
+}
+
+/// Whether a member is known to accept connections, although its check fails.
+fn accepts_connections(claim: &AppHealth) -> bool {
+    claim.standing == AppCondition::CheckFailed && matches!(claim.symptom, Symptom::Steady | Symptom::Intermittent)
+}
+
+/// Whether a member has endpoints, but none of the `published` ones.
+fn has_moved(claim: &AppHealth, published: &[Endpoint]) -> bool {
+    !claim.endpoints.is_empty() && !claim.endpoints.iter().any(|endpoint| published.contains(endpoint))
 }
