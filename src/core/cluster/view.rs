@@ -95,16 +95,26 @@ impl Member {
         member
     }
 
-    /// The member's entry for this handler, if the member is active and has it.
+    /// The member's entry for this handler, if the member is running and has it.
     pub fn handler(&self, name: ShortDigest) -> Option<&HandlerTag> {
-        self.handlers.iter().flatten().find(|tag| tag.name == name && self.presence.is_running())
+        if !self.presence.is_running() {
+            return None;
+        }
+        self.handlers.as_ref()?.iter().find(|tag| tag.name == name)
     }
 
-    /// Whether the view of this member is complete: it is gone, or has reported the state of its applications, now or
+    /// Whether it has reported this handler, even if it does not run now.
+    pub(crate) fn has_handler(&self, name: ShortDigest) -> bool {
+        self.handlers.iter().flatten().any(|tag| tag.name == name)
+    }
+
+    /// Whether the view of this member is complete: it is away, or has reported the state of its applications, now or
     /// in an earlier generation.
     fn is_known(&self) -> bool {
-        let all_known = self.apps.values().all(|app| app.up || app.state != AppState::Unknown);
-        !self.presence.is_running() || (self.handlers.is_some() && all_known)
+        if !self.presence.is_running() {
+            return true;
+        }
+        self.handlers.is_some() && self.apps.values().all(|app| app.up || app.state != AppState::Unknown)
     }
 }
 
@@ -197,6 +207,11 @@ impl View {
         self.members.values().all(Member::is_known)
     }
 
+    /// Whether any member has this handler, even a dead or stopped one.
+    pub(crate) fn has_handler(&self, handler: ShortDigest) -> bool {
+        self.current().any(|(_, member)| member.has_handler(handler))
+    }
+
     /// Whether any member can run this handler.
     pub fn has_runner(&self, handler: ShortDigest) -> bool {
         self.members.values().any(|member| member.ready && member.handler(handler).is_some())
@@ -264,15 +279,22 @@ impl View {
             Dirty::These(names) => names.iter().filter_map(|name| self.members.remove_entry(name)).collect(),
             Dirty::All => std::mem::take(&mut self.members),
         };
-        before.iter().filter(|(name, _)| *name != own).for_each(|(_, member)| self.tags.remove(member));
+        for (name, member) in &before {
+            if name != own {
+                self.tags.remove(member);
+            }
+        }
 
         for fact in facts.filter(|fact| dirty.includes(fact.name)) {
             let before = before.get(fact.name);
             let member_event = member_event(wall, own, before, &fact);
             let apps = apps_after(wall, before, &fact);
-            fact.node_state.into_iter().for_each(|node_state| self.record_claims(node_state));
+            if let Some(node_state) = fact.node_state {
+                self.record_claims(node_state);
+            }
             events.extend(member_event.clone());
             events.extend(app_events(wall, before, &apps, &fact, member_event.as_ref()));
+
             if before.is_none() {
                 self.seen.insert(fact.name.clone());
             }
@@ -317,20 +339,23 @@ fn member_event(wall: Wall, own: &NodeName, before: Option<&Member>, fact: &Fact
 }
 
 fn apps_after(wall: Wall, before: Option<&Member>, fact: &Fact<'_>) -> BTreeMap<AppName, MemberApp> {
-    let apps = fact.node_state.into_iter().flat_map(|node_state| &node_state.apps);
+    let mut apps = BTreeMap::new();
+    let Some(node_state) = fact.node_state else { return apps };
+
+    let is_running = fact.presence.is_running();
     // A report from an earlier generation says nothing about this one.
-    let is_said_now = fact.node_state.is_some_and(|node_state| node_state.is_of_life(fact.generation));
-    let has_symptoms = fact.node_state.is_some_and(|node_state| node_state.release.reports_symptoms());
-    apps.map(|app| {
-        let was_up = before.and_then(|member| member.apps.get(&app.name)).filter(|before| before.up);
-        let is_there = fact.presence.is_running();
-        let said = if is_said_now || !is_there { app.state } else { AppState::Unknown };
-        let observed = fact.observed.get(&app.name).copied().filter(|_| said == AppState::Up && is_there);
-        let after = MemberApp {
+    let is_outdated = is_running && !node_state.is_of_life(fact.generation);
+    let has_symptoms = node_state.release.reports_symptoms();
+
+    for app in &node_state.apps {
+        let state = if is_outdated { AppState::Unknown } else { app.state };
+        let reports_up = is_running && state == AppState::Up;
+        let observed = if reports_up { fact.observed.get(&app.name).copied() } else { None };
+        let mut after = MemberApp {
             digest: ShortDigest::of_sight(&app.name, fact.name),
-            state: said,
+            state,
             symptom: if has_symptoms { app.symptom } else { Symptom::Unreported },
-            up: said == AppState::Up && is_there && observed.is_none(),
+            up: reports_up && observed.is_none(),
             since: None,
             health: Health::Unknown,
             health_since: wall,
@@ -339,20 +364,27 @@ fn apps_after(wall: Wall, before: Option<&Member>, fact: &Fact<'_>) -> BTreeMap<
             observers: app.observers,
             observed,
         };
-        let after = match (said, was_up) {
+
+        let earlier = before.and_then(|member| member.apps.get(&app.name));
+        if let Some(earlier) = earlier {
             // The application stays as it was, at its old address: at a new one it was never seen to be up.
-            (AppState::Unknown, Some(before)) => {
-                MemberApp { up: is_there, port: before.port, publish: before.publish.clone(), ..after }
+            if earlier.up && state == AppState::Unknown {
+                after.up = is_running;
+                after.port = earlier.port;
+                after.publish.clone_from(&earlier.publish);
             }
-            _ => after,
-        };
-        let before = before.and_then(|member| member.apps.get(&app.name));
-        let since = before.and_then(|before| if before.up == after.up { before.since } else { Some(wall) });
-        let health = health::health(fact, &after, before);
-        let health_since = before.filter(|before| before.health == health).map_or(wall, |before| before.health_since);
-        (app.name.clone(), MemberApp { since, health, health_since, ..after })
-    })
-    .collect()
+            after.since = if earlier.up == after.up { earlier.since } else { Some(wall) };
+        }
+
+        after.health = health::health(fact, &after, earlier);
+        if let Some(earlier) = earlier
+            && earlier.health == after.health
+        {
+            after.health_since = earlier.health_since;
+        }
+        apps.insert(app.name.clone(), after);
+    }
+    apps
 }
 
 fn app_events(

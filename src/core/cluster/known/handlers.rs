@@ -78,9 +78,17 @@ impl Known {
 
     /// Whether no member has the handler with this name, not even a dead one.
     pub(crate) fn is_handler_removed(&self, name: ShortDigest) -> bool {
-        let mut members = self.view.members().values().filter(|member| member.presence.is_member());
-        self.settings.handlers.iter().all(|handler| ShortDigest::of_name(&handler.name) != name)
-            && members.all(|member| member.handlers.as_ref().is_some_and(|tags| tags.iter().all(|it| it.name != name)))
+        if self.settings.handlers.iter().any(|handler| ShortDigest::of_name(&handler.name) == name) {
+            return false;
+        }
+
+        for (_, member) in self.view.current() {
+            let Some(tags) = &member.handlers else { return false };
+            if tags.iter().any(|tag| tag.name == name) {
+                return false;
+            }
+        }
+        true
     }
 
     fn has_earned_role(&self, handler: &Handler) -> bool {
@@ -115,13 +123,12 @@ impl Known {
         self.handler(key).map(|handler| self.mode(handler))
     }
 
-    /// The handlers that only other nodes have, each with the active nodes that have it.
+    /// The handlers that only other nodes have, each with the running nodes that have it.
     pub(crate) fn remote_handlers(&self) -> BTreeMap<ShortDigest, Vec<&NodeName>> {
         let own: Vec<_> = self.settings.handlers.iter().map(|handler| ShortDigest::of_name(&handler.name)).collect();
+
         let mut remote: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        let others =
-            self.view.members().iter().filter(|(name, it)| **name != self.settings.name && it.presence.is_running());
-        for (name, member) in others {
+        for (name, member) in self.running_others() {
             for tag in member.handlers.iter().flatten().filter(|tag| !own.contains(&tag.name)) {
                 remote.entry(tag.name).or_default().push(name);
             }

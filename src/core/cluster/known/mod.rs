@@ -19,7 +19,7 @@ pub(crate) use self::observers::Tally;
 use crate::cluster::dynamic_addresses::DynamicAddresses;
 use crate::cluster::presence::Presence;
 use crate::cluster::settings::Settings;
-use crate::cluster::view::View;
+use crate::cluster::view::{Member, View};
 use crate::config::Handler;
 use crate::membership::Membership;
 use crate::protocol::envelope::{self, MAX_DATAGRAM, MAX_FRAME};
@@ -203,6 +203,11 @@ impl Known {
         self.view.presence(member).is_some_and(Presence::is_running)
     }
 
+    /// The members whose daemons run, without this node.
+    pub(crate) fn running_others(&self) -> impl Iterator<Item = (&NodeName, &Member)> {
+        self.view.running().filter(|(name, _)| **name != self.settings.name)
+    }
+
     /// Whether there was a leader at the last look.
     pub(crate) const fn sees_majority(&self) -> bool {
         self.led_since.is_some()
@@ -270,10 +275,19 @@ impl Known {
 
     /// Why the check of `app` on `member` fails: its own check, or else that of an observer.
     pub(crate) fn check_failure(&self, app: &AppName, member: &NodeName) -> Option<&str> {
-        let observers =
-            self.view.members().iter().filter(|(_, it)| it.presence.is_running() && !it.sees_down.is_empty());
-        let mut checkers = std::iter::once(member).chain(observers.map(|(name, _)| name));
-        checkers.find_map(|checker| self.node_states.get(checker)?.reasons.of(ShortDigest::of_sight(app, member)))
+        let reason_of = |checker| self.node_states.get(checker)?.reasons.of(ShortDigest::of_sight(app, member));
+        if let Some(reason) = reason_of(member) {
+            return Some(reason);
+        }
+
+        for (name, observer) in self.view.running() {
+            if !observer.sees_down.is_empty()
+                && let Some(reason) = reason_of(name)
+            {
+                return Some(reason);
+            }
+        }
+        None
     }
 
     /// Why the check of `app` fails on `member` while its turn drains. No work can be the cause yet.
@@ -315,9 +329,13 @@ impl Known {
 
     /// Whether `member` was stopped and should be back by now. A turn reports that itself.
     pub(crate) fn is_overdue(&self, member: &NodeName) -> bool {
-        self.view.presence(member).is_some_and(Presence::is_stopped)
-            && self.turn(member).is_none_or(|turn| !turn.phase.is_open())
-            && self.membership.verdict(member).is_some_and(|it| self.outlasts_reboot(member, it.since, self.seen))
+        let is_stopped = self.view.presence(member).is_some_and(Presence::is_stopped);
+        if !is_stopped || self.turn(member).is_some_and(|turn| turn.phase.is_open()) {
+            return false;
+        }
+
+        let Some(verdict) = self.membership.verdict(member) else { return false };
+        self.outlasts_reboot(member, verdict.since, self.seen)
     }
 
     /// Whether an absence `since` then is longer than a reboot may take, and no maintenance explains it.

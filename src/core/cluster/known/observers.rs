@@ -42,12 +42,11 @@ impl Known {
         observers(app, member, running, count).len() >= MIN_OBSERVERS
     }
 
-    /// The active members that count as outside observers of some application.
+    /// The running members that count as outside observers of some application.
     pub(crate) fn outside_observers(&self) -> Vec<&NodeState> {
-        let active = self.view.running();
-        let active = active.filter_map(|(name, _)| self.node_states.get(name));
-        let outside: Vec<_> = active.clone().filter(|it| !it.observes.is_empty()).collect();
-        if outside.is_empty() || counts_outside_observers(active) { outside } else { Vec::new() }
+        let running = self.view.running().filter_map(|(name, _)| self.node_states.get(name));
+        let outside: Vec<_> = running.clone().filter(|state| !state.observes.is_empty()).collect();
+        if outside.is_empty() || counts_outside_observers(running) { outside } else { Vec::new() }
     }
 
     /// A tally for each failure that an observer reports or the leader upholds. Nearly always there is none.
@@ -55,32 +54,50 @@ impl Known {
         if self.verdicts.is_empty() && self.node_states.iter().all(|node_state| node_state.sees_down.is_empty()) {
             return Vec::new();
         }
-        let own = self.node_states.get(&self.settings.name).filter(|_| !self.is_leaving);
-        let others = self.membership.active().filter(|identity| !self.node_states.has_left(identity));
-        let others = others.filter_map(|identity| self.node_states.get(&identity.name));
-        let active: BTreeMap<_, _> =
-            own.into_iter().chain(others).map(|node_state| (&node_state.node, node_state)).collect();
-        let reported: BTreeSet<_> = active.values().flat_map(|node_state| &node_state.sees_down).collect();
+
+        let running = self.running_states();
+        let reported: BTreeSet<_> = running.values().flat_map(|node_state| &node_state.sees_down).collect();
+
         let mut tallies = Vec::new();
         for node_state in self.node_states.iter().filter(|node_state| !node_state.has_no_vote()) {
             let member = &node_state.node;
             for report in node_state.apps.iter().filter(|report| report.observers > 0) {
                 let app = &report.name;
-                let families =
-                    Family::ALL.into_iter().filter(|it| report.publish.iter().any(|a| Family::of(*a) == *it));
+                let is_published = |family: &Family| report.publish.iter().any(|ip| Family::of(*ip) == *family);
+                let families = Family::ALL.into_iter().filter(is_published);
                 for family in std::iter::once(None).chain(families.map(Some)) {
                     let tag = ShortDigest::of_observation(app, member, family);
                     if !reported.contains(&tag) && self.verdicts.since(tag).is_none() {
                         continue;
                     }
-                    let count = if active.contains_key(member) { report.observers } else { 0 };
-                    let chosen = observers(app, member, active.values().copied(), count);
-                    let observers = chosen.into_iter().map(|name| active[name]).collect();
+
+                    let count = if running.contains_key(member) { report.observers } else { 0 };
+                    let chosen = observers(app, member, running.values().copied(), count);
+                    let observers = chosen.into_iter().map(|name| running[name]).collect();
                     tallies.push(Tally { app, member, family, tag, observers });
                 }
             }
         }
         tallies
+    }
+
+    /// The node states of the running members, according to the membership. The view may not have caught up with it.
+    fn running_states(&self) -> BTreeMap<&NodeName, &NodeState> {
+        let mut running = BTreeMap::new();
+        if !self.is_leaving
+            && let Some(own) = self.node_states.get(&self.settings.name)
+        {
+            running.insert(&own.node, own);
+        }
+
+        for identity in self.membership.active() {
+            if !self.node_states.has_left(identity)
+                && let Some(state) = self.node_states.get(&identity.name)
+            {
+                running.insert(&state.node, state);
+            }
+        }
+        running
     }
 }
 

@@ -12,14 +12,13 @@ impl Known {
 
     /// The member that has handed its vote over at a stop, if no other one counts. Of several, it is the last to stop.
     pub(crate) fn find_stopped_peer(&self) -> Option<&NodeName> {
-        let others =
-            || self.view.members().iter().filter(|(name, it)| **name != self.settings.name && it.presence.is_member());
-        if others().any(|(_, member)| member.presence.has_vote()) {
+        let others = self.view.current().filter(|(name, _)| **name != self.settings.name);
+        if others.clone().any(|(_, member)| member.presence.has_vote()) {
             return None;
         }
 
-        let stopped_at = |name: &&NodeName| self.membership.verdict(name).map_or(self.seen.at, |it| it.since);
-        others().map(|(name, _)| name).max_by_key(stopped_at)
+        let stopped_at = |name: &&NodeName| self.membership.verdict(name).map_or(self.seen.at, |verdict| verdict.since);
+        others.map(|(name, _)| name).max_by_key(stopped_at)
     }
 
     /// The other one of two servers, while it is silent or stopped.

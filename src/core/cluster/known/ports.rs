@@ -104,13 +104,13 @@ impl Known {
     /// Whether `member` runs, and says that it serves `app`.
     pub(crate) fn serves(&self, member: &NodeName, app: &AppName) -> bool {
         let Some(member) = self.view.members().get(member) else { return false };
-        member.presence.is_running() && member.apps.get(app).is_some_and(|it| it.up && it.state == AppState::Up)
+        member.presence.is_running() && member.apps.get(app).is_some_and(|app| app.up && app.state == AppState::Up)
     }
 
     /// The ports that running members report as closed, including those of servers that are out of service by now.
     pub(crate) fn closed_ports(&self) -> Vec<ClosedPort> {
-        let watchers = self.node_states.iter().filter(|state| has_failure_report(state) && self.is_active(&state.node));
-        let watchers = Vec::from_iter(watchers);
+        let is_watcher = |state: &&NodeState| has_failure_report(state) && self.is_active(&state.node);
+        let watchers: Vec<_> = self.node_states.iter().filter(is_watcher).collect();
         if watchers.is_empty() {
             return Vec::new();
         }
@@ -122,10 +122,10 @@ impl Known {
                 continue;
             }
 
-            for server in
-                self.view.claims(app).keys().filter(|server| self.view.members()[*server].presence.is_member())
-            {
-                closed.extend(reported_port(&watchers, app, server, PortState::Closed));
+            for server in self.view.claims(app).keys() {
+                if self.view.members()[server].presence.is_member() {
+                    closed.extend(reported_port(&watchers, app, server, PortState::Closed));
+                }
             }
         }
         closed

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use super::Known;
 use crate::cluster::app_health::{AppCondition, AppHealth};
-use crate::cluster::view::Member;
 use crate::config::Handler;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Receipt;
@@ -18,15 +17,24 @@ impl Known {
     /// Ends the wait for the members from before this node's start, once there has been a leader for as long as it takes
     /// to find a dead member. Returns the applications whose records may now lose addresses.
     pub(crate) fn end_wait_for_returns(&mut self, now: Instant) -> Vec<AppName> {
-        let failover = self.failover_time();
-        // A member that is back may not have said yet which addresses it has.
-        let is_arriving = |member: &Member| member.presence.is_running() && member.handlers.is_none();
-        if !self.awaits_returns || self.majority_for(now) < failover || self.view.members().values().any(is_arriving) {
+        if !self.awaits_returns || self.majority_for(now) < self.failover_time() {
             return Vec::new();
         }
+        // A member that is back may not have said yet which addresses it has.
+        if self.view.running().any(|(_, member)| member.handlers.is_none()) {
+            return Vec::new();
+        }
+
         let before: Vec<_> = self.claims.keys().map(|app| (app.clone(), self.claimed(app))).collect();
         self.awaits_returns = false;
-        before.into_iter().filter(|(app, before)| self.claimed(app) != *before).map(|(app, _)| app).collect()
+
+        let mut changed = Vec::new();
+        for (app, addresses) in before {
+            if self.claimed(&app) != addresses {
+                changed.push(app);
+            }
+        }
+        changed
     }
 
     /// Every address that a member ever claimed for `app`. Addresses from before this node's start are left out while
@@ -34,20 +42,40 @@ impl Known {
     /// they may be all that is left, unless there is a fallback.
     pub(crate) fn claimed(&self, app: &AppName) -> Vec<IpAddr> {
         let mut claimed: BTreeSet<_> = self.view.claimed(app).map(|(address, _)| *address).collect();
-        let is_checked = |claim: &AppHealth| claim.standing == AppCondition::Up || claim.standing.fails_check();
-        let has_server = self.view.claims(app).values().any(is_checked);
-        let mut selections = self.node_states.iter().filter_map(|state| state.app(app)?.selection.as_deref());
-        if let Some(kept) = self.claims.get(app).filter(|_| has_server || selections.any(|it| !it.fallback.is_empty()))
+
+        if let Some(stored) = self.claims.get(app)
+            && self.has_checked_server_or_fallback(app)
         {
-            // A member that is back has said what it publishes now, and nobody waits for one that was forgotten.
-            let members = self.view.members();
-            let is_back = |name: &NodeName| members.get(name).is_some_and(|member| member.handlers.is_some());
-            let is_settled = |name: &NodeName| is_back(name) || self.has_lost_its_vote(name);
-            let awaited = kept.iter().filter(|(_, member)| !member.as_ref().is_some_and(is_settled));
-            let awaited: BTreeSet<_> = awaited.filter(|_| self.awaits_returns).map(|(address, _)| address).collect();
-            claimed.extend(kept.iter().map(|(address, _)| address).filter(|address| !awaited.contains(address)));
+            let mut awaited = BTreeSet::new();
+            for (address, member) in stored {
+                if self.awaits_returns && member.as_ref().is_none_or(|name| self.may_return_with_addresses(name)) {
+                    awaited.insert(address);
+                }
+            }
+
+            for (address, _) in stored {
+                if !awaited.contains(address) {
+                    claimed.insert(*address);
+                }
+            }
         }
         claimed.into_iter().collect()
+    }
+
+    fn has_checked_server_or_fallback(&self, app: &AppName) -> bool {
+        let is_checked = |claim: &AppHealth| claim.standing == AppCondition::Up || claim.standing.fails_check();
+        if self.view.claims(app).values().any(is_checked) {
+            return true;
+        }
+
+        let mut selections = self.node_states.iter().filter_map(|state| state.app(app)?.selection.as_deref());
+        selections.any(|selection| !selection.fallback.is_empty())
+    }
+
+    /// A member that is back has said what it publishes now, and nobody waits for one that has lost its vote.
+    pub(crate) fn may_return_with_addresses(&self, name: &NodeName) -> bool {
+        let is_back = self.view.members().get(name).is_some_and(|member| member.handlers.is_some());
+        !is_back && !self.has_lost_its_vote(name)
     }
 
     /// Whether `member` has published an address for `app`, also before this node's start.
