@@ -174,6 +174,6 @@ pub(super) fn include(tags: &[ShortDigest], key: &ScopeKey) -> bool {
 
 /// The members that say that they cannot reach the provider of `handler`.
 pub(super) fn refused<'a>(known: &'a Known, handler: &HandlerName) -> impl Iterator<Item = &'a NodeName> {
-    let failing = known.view.members().iter().filter(|(_, it)| !it.failing.is_empty() && it.presence.is_member());
-    failing.filter(|(_, it)| it.failing.contains(&ShortDigest::of_refusal(handler))).map(|(name, _)| name)
+    let failing = known.view.current().filter(|(_, member)| !member.failing.is_empty());
+    failing.filter(|(_, member)| member.failing.contains(&ShortDigest::of_refusal(handler))).map(|(name, _)| name)
 }

@@ -61,13 +61,14 @@ impl Replicas {
         }
     }
 
-    /// Follows the active members that `is_replica` accepts. One that was away starts over.
+    /// Follows the running members that `is_replica` accepts. One that was away starts over.
     pub(super) fn follow(&mut self, known: &Known, is_replica: impl Fn(&NodeName) -> bool) {
-        let members = known.view.members();
         self.0.retain(|name, replica| {
-            members.get(name).is_some_and(|it| it.presence.is_running() && it.generation == replica.generation)
+            let Some(member) = known.view.members().get(name) else { return false };
+            member.presence.is_running() && member.generation == replica.generation
         });
-        for (name, _) in members.iter().filter(|(name, it)| it.presence.is_running() && **name != known.settings.name) {
+
+        for (name, _) in known.running_others() {
             if !self.0.contains_key(name) && is_replica(name) {
                 self.include(known, name);
             }

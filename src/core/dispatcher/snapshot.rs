@@ -19,27 +19,45 @@ use crate::types::tag::Tags;
 /// member has it any more.
 pub(crate) fn snapshot(cx: Context<'_>, handler: &Handler, about: Option<&AppName>) -> Snapshot {
     let Context { known, facts, .. } = cx;
-    let gone = about.filter(|about| !known.view.apps().any(|app| app == *about));
-    let sets = known.view.apps().chain(gone).filter(|app| handler.sees(app)).filter_map(|app| {
-        let endpoints = facts.governor.wanted(app).map(<[_]>::to_vec).or_else(|| taken_out(known, handler, app))?;
-        let revision = rendezvous::revision(&endpoints);
-        let unpublished = unpublished(cx, handler, app, &endpoints);
-        Some((app.clone(), EndpointSet { revision, endpoints, claimed: known.claimed(app), unpublished }))
-    });
-    let apps: BTreeMap<_, _> = sets.collect();
+    let removed = about.filter(|about| !known.view.apps().any(|app| app == *about));
+    let mut apps = BTreeMap::new();
+    for app in known.view.apps().chain(removed) {
+        if handler.sees(app)
+            && let Some(set) = endpoint_set(cx, handler, app)
+        {
+            apps.insert(app.clone(), set);
+        }
+    }
+
     let tags = |name: &NodeName| granted(handler, known.node_states.get(name).map(|node_state| &node_state.tags));
-    let info = |(name, member): (&NodeName, &Member)| {
+    let mut members = Vec::with_capacity(known.view.members().len());
+    for (name, member) in known.view.members() {
         let (state, departure) = shown_presence(known, handler, member).spelling();
-        MemberInfo { name: name.clone(), state, departure, address: member.address.ip(), tags: tags(name) }
-    };
-    let members = known.view.members().iter().map(info).collect();
+        let address = member.address.ip();
+        members.push(MemberInfo { name: name.clone(), state, departure, address, tags: tags(name) });
+    }
+
     let own = known.membership.identity();
-    let (name, address) = (own.name.clone(), own.address.ip());
+    let name = own.name.clone();
+    let address = own.address.ip();
     let node = MemberInfo { tags: tags(&name), name, state: MemberState::Alive, departure: None, address };
+
     let app_tags = app_tags(known, handler, &apps);
     let values = granted_values(facts, handler);
     let instances = granted_instances(cx, handler);
     with_revision(Snapshot { node, members, apps, app_tags, instances, values, revision: String::new() })
+}
+
+/// The endpoints of `app` as `handler` reads them.
+fn endpoint_set(cx: Context<'_>, handler: &Handler, app: &AppName) -> Option<EndpointSet> {
+    let endpoints = match cx.facts.governor.wanted(app) {
+        Some(wanted) => wanted.to_vec(),
+        None => taken_out(cx.known, handler, app)?,
+    };
+
+    let revision = rendezvous::revision(&endpoints);
+    let unpublished = unpublished(cx, handler, app, &endpoints);
+    Some(EndpointSet { revision, endpoints, claimed: cx.known.claimed(app), unpublished })
 }
 
 fn granted_instances(cx: Context<'_>, handler: &Handler) -> BTreeMap<AppName, Vec<Instance>> {
@@ -98,21 +116,28 @@ fn unpublished(
     if !known.mode(handler).changes_machine {
         return endpoints;
     }
+
     for (name, claim) in known.view.claims(app) {
-        let Some(member) = known.view.members().get(name).filter(|member| member.presence.is_member()) else {
+        let Some(member) = known.view.members().get(name) else { continue };
+        if !member.presence.is_member() {
             continue;
-        };
+        }
+
         let state = match claim.standing {
             AppCondition::TakenOut if member.presence.has_departed() || known.is_stopping(name) => Unpublished::Stopped,
             AppCondition::TakenOut => Unpublished::Maintenance,
             AppCondition::Up if facts.governor.is_standby(app, name) => Unpublished::Standby,
             _ => Unpublished::Failing,
         };
+
         // A published endpoint keeps its old port until the leader decides, and must not be listed twice meanwhile.
-        let is_published = |it: &Endpoint| {
-            published.binary_search_by(|other| (&other.member, other.address).cmp(&(&it.member, it.address))).is_ok()
-        };
-        endpoints.extend(claim.endpoints.iter().filter(|it| !is_published(it)).map(|it| (it.clone(), state)));
+        for endpoint in claim.endpoints.iter() {
+            let place = (&endpoint.member, endpoint.address);
+            let is_published = published.binary_search_by_key(&place, |other| (&other.member, other.address)).is_ok();
+            if !is_published {
+                endpoints.insert(endpoint.clone(), state);
+            }
+        }
     }
     endpoints
 }
@@ -144,6 +169,7 @@ pub(super) fn with_revision(snapshot: Snapshot) -> Snapshot {
         text.extend(tags.iter().flat_map(|(key, text)| [" ", key.as_str(), "=", text.as_str()]));
         text.push('\n');
     };
+
     for (app, set) in &snapshot.apps {
         line([app.as_str(), &set.revision], &Tags::new());
         for (Endpoint { member, address, port }, state) in &set.unpublished {
@@ -159,5 +185,6 @@ pub(super) fn with_revision(snapshot: Snapshot) -> Snapshot {
     for (key, value) in &snapshot.values {
         line([key.as_str(), &value.revision], &Tags::new());
     }
+
     Snapshot { revision: rendezvous::short_hash(text.as_bytes()), ..snapshot }
 }

@@ -33,7 +33,7 @@ fn dead_generation(event: &Owed) -> Option<u64> {
 
 fn is_false_death(known: &Known, event: &Owed) -> bool {
     let Some(generation) = dead_generation(event) else { return false };
-    let Some(member) = known.view.members().get(&event.member).filter(|it| it.presence.is_running()) else {
+    let Some(member) = known.view.members().get(&event.member).filter(|member| member.presence.is_running()) else {
         let answers = event.app.as_ref().is_some_and(|app| known.site_answers(app, &event.member));
         return answers && event.kind == EventKind::AppDown;
     };

@@ -26,7 +26,7 @@ pub(super) fn lacks_feeds(known: &Known, member: &NodeName) -> bool {
 
 /// Whether any member lacks feeds, even one that is down.
 pub(super) fn is_mixed(known: &Known) -> bool {
-    known.view.members().iter().any(|(name, member)| member.presence.is_member() && lacks_feeds(known, name))
+    known.view.current().any(|(name, _)| lacks_feeds(known, name))
 }
 
 /// The name of an event in reports.

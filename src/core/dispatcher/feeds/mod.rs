@@ -312,6 +312,33 @@ impl Scope {
             (lead.head_step, lead.is_committed) = (feed.stamp.step, false);
         }
     }
+
+    fn is_stored(&self) -> bool {
+        self.feed.as_ref().is_some_and(|feed| feed.stamp != Stamp::default())
+    }
+
+    fn has_deaths_or_owed_events(&self) -> bool {
+        !self.deaths.is_empty() || self.feed.as_ref().is_some_and(|feed| !feed.owed.is_empty())
+    }
+
+    /// Whether the scope stays although this node does not use it.
+    fn outlives_its_use(&self, known: &Known) -> bool {
+        let Some(feed) = &self.feed else {
+            // Only a promise, whose feed is on its way.
+            return known.seen.at.since(self.claim_at) < known.failover_time();
+        };
+        self.is_stored() && (known.awaits_returns || feed.handler.is_some_and(|tag| known.view.has_handler(tag)))
+    }
+
+    fn to_stored(&self) -> Option<StoredFeed> {
+        if !self.is_stored() {
+            return None;
+        }
+
+        let feed = self.feed.as_ref()?.cut(MAX_FEED)?;
+        let deaths = self.deaths.iter().map(|(death, _)| death.clone()).collect();
+        Some(StoredFeed { feed, deaths })
+    }
 }
 
 impl Feeds {
@@ -456,43 +483,28 @@ impl Feeds {
 
     /// Drops the feeds that no node uses, and persists the others if they have changed.
     fn prune_and_persist(&mut self, known: &Known, used: &BTreeSet<ShortDigest>, scheduler: &mut Scheduler) {
-        let is_anywhere = |handler| {
-            let mut members = known.view.members().values().filter(|it| it.presence.is_member());
-            members.any(|it| it.handlers.iter().flatten().any(|tag| tag.name == handler))
-        };
-        let is_stored = |scope: &Scope| scope.feed.as_ref().is_some_and(|feed| feed.stamp != Stamp::default());
         let mut is_dirty = false;
         self.scopes.retain(|tag, scope| {
             scope.lead.take_if(|_| !used.contains(tag));
-            let stays = used.contains(tag)
-                || match &scope.feed {
-                    // Only a promise, whose feed is on its way.
-                    None => known.seen.at.since(scope.claim_at) < known.failover_time(),
-                    Some(feed) => is_stored(scope) && (known.awaits_returns || feed.handler.is_some_and(is_anywhere)),
-                };
-            is_dirty |= std::mem::take(&mut scope.is_dirty) || !stays && is_stored(scope);
+            let stays = used.contains(tag) || scope.outlives_its_use(known);
+            is_dirty |= std::mem::take(&mut scope.is_dirty) || !stays && scope.is_stored();
             stays
         });
         if is_dirty {
             self.dirty_since.get_or_insert(known.seen.at);
         }
 
-        let has_work = |it: &Scope| !it.deaths.is_empty() || it.feed.as_ref().is_some_and(|feed| !feed.owed.is_empty());
-        let (now, may_batch) = (known.seen.at, !known.is_leaving && !self.scopes.values().any(has_work));
         let Some(since) = self.dirty_since else { return };
-        if may_batch && self.is_batching && now < since + batch_time(known) {
+        let may_batch = !known.is_leaving && !self.scopes.values().any(Scope::has_deaths_or_owed_events);
+        if may_batch && self.is_batching && known.seen.at < since + batch_time(known) {
             self.is_timed = true;
-        } else {
-            (self.dirty_since, self.is_batching) = (None, may_batch);
-            let stored =
-                self.scopes.values().filter(|it| is_stored(it)).filter_map(|Scope { feed, deaths, .. }| {
-                    Some(StoredFeed {
-                        feed: feed.as_ref()?.cut(MAX_FEED)?,
-                        deaths: deaths.iter().map(|it| it.0.clone()).collect(),
-                    })
-                });
-            scheduler.out.output(Output::PersistFeeds(stored.collect()));
+            return;
         }
+
+        self.dirty_since = None;
+        self.is_batching = may_batch;
+        let stored = self.scopes.values().filter_map(Scope::to_stored).collect();
+        scheduler.out.output(Output::PersistFeeds(stored));
     }
 
     /// Whether a delivery must go on waiting, because this node may not send it yet.

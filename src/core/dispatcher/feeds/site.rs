@@ -49,15 +49,18 @@ pub(super) struct Site {
 
 impl Site {
     pub(super) fn record(&mut self, known: &Known, events: &[Event]) {
-        for (event, member) in events.iter().filter_map(|it| Some((it, it.member.as_ref()?))) {
+        for event in events {
+            let Some(member) = &event.member else { continue };
             self.latest.insert(subject(event.kind, member, event.app.as_ref()), event.clone());
         }
+
         let members = known.view.members();
         if self.pruned < known.view.last_removal() {
-            self.latest.retain(|_, event| event.member.as_ref().is_some_and(|it| members.contains_key(it)));
+            self.latest.retain(|_, event| event.member.as_ref().is_some_and(|name| members.contains_key(name)));
             self.pruned = known.view.revision();
         }
-        self.returns.retain(|name, _| members.get(name).is_some_and(|it| it.presence.answers()));
+
+        self.returns.retain(|name, _| members.get(name).is_some_and(|member| member.presence.answers()));
     }
 
     /// The subjects of a scope, each member before its applications.
@@ -76,49 +79,56 @@ impl Site {
         let Pass { cx: Context { known, facts, .. }, handler, key, mode, .. } = *pass;
         let members = known.view.members();
         let unseen = facts.unseen.iter().map(|(name, _)| name).filter(|name| !members.contains_key(*name));
-        let mut all: BTreeMap<_, _> = BTreeMap::new();
+        let mut all = BTreeMap::new();
         let seen = members.iter().map(|(name, member)| (name, Some(member)));
         all.extend(seen.chain(unseen.map(|name| (name, None))).filter(|(_, member)| is_wanted(*member)));
         all.retain(|name, _| !mode.is_for_subject || **name == known.settings.name);
+
         let is_in_scope =
             |app: &&AppName| key.app.as_ref() == Some(app) || mode.has_single_scope() && handler.sees(app);
         let mut apps_with_set = super::apps(known);
         let apps: Vec<_> = apps_with_set.iter().copied().filter(is_in_scope).collect();
         apps_with_set.retain(|app| pass.has_set(app));
+
         let mut findings = Vec::new();
         for (member, seen) in all {
-            let described = seen.filter(|it| it.handlers.is_some());
-            let has = |app: &AppName| {
-                described.map_or_else(|| known.has_claimed(member, app), |it| it.apps.contains_key(app))
+            let described = seen.filter(|seen| seen.handlers.is_some());
+            let has = |app: &AppName| match described {
+                Some(described) => described.apps.contains_key(app),
+                None => known.has_claimed(member, app),
             };
             let is_for_all = key.app.is_none() && handler.apps.is_empty();
             let belongs = apps.iter().any(|app| has(app))
                 || is_for_all && (mode.has_single_scope() || !apps_with_set.iter().any(|app| has(app)));
-            let subject = seen.map_or_else(|| ShortDigest::of_node(member), |it| it.digest);
+
+            let subject = seen.map_or_else(|| ShortDigest::of_node(member), |seen| seen.digest);
             let belief = feed.expected(subject).belief;
             if !belongs && belief == Belief::Untold {
                 continue;
             }
+
             let presence = self.presence(pass, (member, seen), belief, out);
             findings.push(Finding { subject, member, app: None, kind: presence, belongs });
+
             // A suspect still reports its own checks.
             let is_present = presence == Some(EventKind::MemberUp)
-                || belief == Belief::Up && seen.is_some_and(|it| it.presence.is_suspect());
+                || belief == Belief::Up && seen.is_some_and(|seen| seen.presence.is_suspect());
             for app in apps.iter().copied() {
                 let kind = match presence {
                     Some(EventKind::MemberDown) if known.site_answers(app, member) => None,
                     Some(EventKind::MemberDown | EventKind::MemberLeft) => Some(EventKind::AppDown),
-                    _ => described.filter(|_| is_present).and_then(|it| health(it, app)),
+                    _ if is_present => described.and_then(|described| health(described, app)),
+                    _ => None,
                 };
-                let on_member = seen.and_then(|it| it.apps.get(app));
-                let subject = on_member.map_or_else(|| ShortDigest::of_sight(app, member), |it| it.digest);
+                let on_member = seen.and_then(|seen| seen.apps.get(app));
+                let subject = on_member.map_or_else(|| ShortDigest::of_sight(app, member), |app| app.digest);
                 findings.push(Finding { subject, member, app: Some(app), kind, belongs: has(app) });
             }
         }
 
-        for finding in findings.iter_mut().filter(|it| mode.only_failures && planned::is_hidden(pass, it)) {
+        for finding in findings.iter_mut().filter(|finding| mode.only_failures && planned::is_hidden(pass, finding)) {
             // The maintenance of a dead server runs out without any message.
-            self.is_waiting |= members.get(finding.member).is_some_and(|it| it.presence == Presence::Dead);
+            self.is_waiting |= members.get(finding.member).is_some_and(|member| member.presence == Presence::Dead);
             finding.kind = None;
         }
         findings
@@ -132,22 +142,28 @@ impl Site {
         out: &mut Outbox,
     ) -> Option<EventKind> {
         let known = pass.cx.known;
-        let (kind, is_certain) = match member.map(|it| it.presence) {
-            None => (EventKind::MemberDown, !known.awaits_returns),
-            Some(Presence::Dead) => (EventKind::MemberDown, self.is_dead(pass, name)),
-            Some(Presence::Lost) => (EventKind::MemberDown, true),
-            Some(Presence::Stopped { .. } | Presence::Gone(_)) => (EventKind::MemberLeft, true),
+        let kind = match member.map(|member| member.presence) {
+            None | Some(Presence::Dead | Presence::Lost) => EventKind::MemberDown,
+            Some(Presence::Stopped { .. } | Presence::Gone(_)) => EventKind::MemberLeft,
             Some(Presence::Running(Reach::Suspect)) => return None,
-            _ if member.is_some_and(|it| it.handlers.is_none()) => return None,
-            _ => {
-                let was_gone = matches!(belief, Belief::Down | Belief::Unknown) && *name != known.settings.name;
-                (EventKind::MemberUp, !was_gone || self.is_back(pass, name, out))
-            }
+            Some(Presence::Running(_)) if member?.handlers.is_none() => return None,
+            Some(Presence::Running(_)) => EventKind::MemberUp,
         };
+
+        let was_away = matches!(belief, Belief::Down | Belief::Unknown) && *name != known.settings.name;
+        let is_certain = match member {
+            None => !known.awaits_returns,
+            Some(member) if member.presence == Presence::Dead => self.is_dead(pass, name),
+            Some(member) if member.presence.is_running() && was_away => self.is_back(pass, name, out),
+            Some(_) => true,
+        };
+
         let awaits_probe = kind == EventKind::MemberDown && pass.is_probing && pass.mode.is_receiver();
-        let is_certain = is_certain && !awaits_probe;
-        self.is_waiting |= !is_certain;
-        is_certain.then_some(kind)
+        if !is_certain || awaits_probe {
+            self.is_waiting = true;
+            return None;
+        }
+        Some(kind)
     }
 
     /// Whether a member that is down in the view is dead. The leader has asked the voters about a published one.
@@ -186,24 +202,36 @@ impl Site {
 
     /// The event that gives `finding` this `kind`. It has the id of the view's event, if this node has seen one.
     pub(super) fn event(&self, pass: &Pass<'_>, finding: &Finding<'_>, kind: EventKind, step: u64) -> Event {
-        let (known, member, app) = (pass.cx.known, finding.member, finding.app);
-        let event = self.latest.get(&finding.subject).filter(|it| it.kind == kind).cloned().unwrap_or_else(|| {
-            let seen = known.view.members().get(member);
-            // The generation of a member that has not returned from a restart of all nodes is not known.
-            let of_member = |kind| view::member_event_id(kind, member, seen.map_or(step, |it| it.generation));
-            let id = match (app, seen.map(|member| member.presence), known.node_states.get(member)) {
-                (None, ..) => of_member(kind),
-                (Some(app), Some(Presence::Running(_)), Some(report)) => view::app_event_id(kind, app, report),
-                (Some(app), Some(Presence::Stopped { .. } | Presence::Gone(_)), _) => {
-                    format!("{}/{app}", of_member(EventKind::MemberLeft))
-                }
-                (Some(app), ..) => format!("{}/{app}", of_member(EventKind::MemberDown)),
-            };
-            Event::new(id, kind, None, Some(member.clone()), pass.cx.now.wall)
-        });
-        let failed_at = if pass.mode.only_failures { planned::failed_at(pass, finding) } else { None };
-        let time = event.time.max(failed_at.unwrap_or(event.time));
-        Event { app: app.or(pass.key.app.as_ref()).cloned(), time, ..event }
+        let mut event = match self.latest.get(&finding.subject) {
+            Some(latest) if latest.kind == kind => latest.clone(),
+            _ => {
+                let id = Self::event_id(pass.cx.known, finding, kind, step);
+                Event::new(id, kind, None, Some(finding.member.clone()), pass.cx.now.wall)
+            }
+        };
+
+        event.app = finding.app.or(pass.key.app.as_ref()).cloned();
+        if pass.mode.only_failures
+            && let Some(failed_at) = planned::failed_at(pass, finding)
+        {
+            event.time = event.time.max(failed_at);
+        }
+        event
+    }
+
+    /// The id of an event that this node's view has not seen.
+    fn event_id(known: &Known, finding: &Finding<'_>, kind: EventKind, step: u64) -> String {
+        let name = finding.member;
+        // The generation of a member that has not returned from a restart of all nodes is not known.
+        let generation = known.view.members().get(name).map_or(step, |member| member.generation);
+        let Some(app) = finding.app else { return view::member_event_id(kind, name, generation) };
+
+        let cause = match (known.view.presence(name), known.node_states.get(name)) {
+            (Some(Presence::Running(_)), Some(report)) => return view::app_event_id(kind, app, report),
+            (Some(Presence::Stopped { .. } | Presence::Gone(_)), _) => EventKind::MemberLeft,
+            _ => EventKind::MemberDown,
+        };
+        format!("{}/{app}", view::member_event_id(cause, name, generation))
     }
 }
 

@@ -49,7 +49,8 @@ impl Compared {
 
     /// Whether a comparison may skip `member`. The state of one that is not alive depends on time.
     pub(super) fn covers(&self, member: Option<&Member>) -> bool {
-        member.is_some_and(|it| it.revision <= self.revision && it.presence == Presence::Running(Reach::Direct))
+        let Some(member) = member else { return false };
+        member.revision <= self.revision && member.presence == Presence::Running(Reach::Direct)
     }
 }
 

@@ -33,8 +33,9 @@ pub(super) struct Probes {
 
 /// The members that are down, or have not been seen since this node's start.
 pub(super) fn silent_members(cx: Context<'_>) -> impl Iterator<Item = &NodeName> {
-    let down = cx.known.view.members().iter().filter(|(_, it)| it.presence == Presence::Dead).map(|(name, _)| name);
-    down.chain(cx.facts.unseen.iter().map(|(name, _)| name))
+    let dead = cx.known.view.members().iter().filter(|(_, member)| member.presence == Presence::Dead);
+    let unseen = cx.facts.unseen.iter().map(|(name, _)| name);
+    dead.map(|(name, _)| name).chain(unseen)
 }
 
 /// The scope of `key`, if its next run would remove a member for being silent.
@@ -51,7 +52,7 @@ fn writing_death(cx: Context<'_>, key: &ScopeKey) -> Option<Scope> {
 
 /// Lets a stand-in wait for the report of the failed run, which may arrive after the node state that hands `key` over.
 pub(crate) fn await_report(cx: Context<'_>, scheduler: &mut Scheduler, key: &ScopeKey) {
-    let has_failed = cx.known.view.members().values().any(|it| it.presence.is_running() && include(&it.failing, key));
+    let has_failed = cx.known.view.running().any(|(_, member)| include(&member.failing, key));
     if has_failed && writing_death(cx, key).is_some() {
         scheduler.ledger.pause(key, cx.now.at + cx.known.membership.probe_timeout());
     }

@@ -150,8 +150,13 @@ impl<'a> Assessment<'a> {
             return self.departure(server, &conditions);
         }
 
-        let failure = self.failure(server, &conditions);
-        failure.or_else(|| self.dns_update(server, &conditions)).or_else(|| self.recovery(server, &conditions))
+        if let Some(notice) = self.failure(server, &conditions) {
+            return Some(notice);
+        }
+        if let Some(notice) = self.dns_update(server, &conditions) {
+            return Some(notice);
+        }
+        self.recovery(server, &conditions)
     }
 
     /// The conditions on one server that concern the handler.

@@ -22,12 +22,11 @@ impl Assessment<'_> {
     /// The next notice about the certificates of the servers that `concerns` accepts.
     pub(super) fn certificates(&mut self, concerns: impl Fn(&NodeName) -> bool) -> Option<Notice> {
         let known = self.cx.known;
-        let (mut findings, mut expiring) = (Vec::new(), Vec::new());
-        for (server, member) in
-            known.view.members().iter().filter(|(server, it)| concerns(server) && it.presence.is_member())
-        {
-            let reports = known.node_states.get(server).into_iter().flat_map(|state| &state.apps);
-            for report in reports.filter(|it| self.handler.sees(&it.name)) {
+        let mut findings = Vec::new();
+        let mut expiring = Vec::new();
+        for (server, member) in known.view.current().filter(|(server, _)| concerns(server)) {
+            let Some(state) = known.node_states.get(server) else { continue };
+            for report in state.apps.iter().filter(|report| self.handler.sees(&report.name)) {
                 let subject = Subject::Certificate(server.clone(), report.name.clone());
                 let finding = match &report.certificate {
                     Certificate::Fine => Finding::Working(GATHER),
@@ -44,7 +43,8 @@ impl Assessment<'_> {
         }
         let change = self.compare(findings)?;
 
-        let (changed, remaining) = (places(&change.subjects), places(&change.remaining));
+        let changed = places(&change.subjects);
+        let remaining = places(&change.remaining);
         let first = expiring.into_iter().filter(|(.., subject)| change.subjects.contains(subject)).min();
         let text = if let Some((until, server, host, _)) = first {
             let until = until.rfc3339()[.."2026-01-31T12:00".len()].replace('T', " ");

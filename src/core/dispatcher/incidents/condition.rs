@@ -130,21 +130,28 @@ pub(super) fn lasting_failure<'a>(known: &Known, records: &Records<'a>) -> Optio
 }
 
 fn health<'a>(known: &'a Known, server: &NodeName, member: &Member, app: Option<&AppName>) -> Health<'a> {
-    let state = app.and_then(|name| Some((name, member.apps.get(name)?)));
-    Health::Down(match (member.presence, state) {
-        (Presence::Stopped { .. } | Presence::Gone(_), _) => Cause::Stop,
-        (Presence::Dead | Presence::Lost, _) => Cause::Unreachable,
-        (Presence::Running(Reach::Suspect), _) => return Health::Unknown,
-        (Presence::Running(_), None) => return Health::Up,
-        (Presence::Running(_), Some((name, app))) => match app.state {
-            _ if app.up => return Health::Up,
-            AppState::Unknown => return Health::Unknown,
-            AppState::Maintenance if known.is_stopping(server) => Cause::Stop,
-            AppState::Maintenance => {
-                known.failure_before_work(name, server).map_or(Cause::Maintenance, |it| Cause::Check(Some(it)))
-            }
-            AppState::Down => Cause::Check(known.check_failure(name, server)),
-            AppState::Up => Cause::Observers(known.check_failure(name, server)),
+    match member.presence {
+        Presence::Stopped { .. } | Presence::Gone(_) => return Health::Down(Cause::Stop),
+        Presence::Dead | Presence::Lost => return Health::Down(Cause::Unreachable),
+        Presence::Running(Reach::Suspect) => return Health::Unknown,
+        Presence::Running(_) => {}
+    }
+
+    let Some(app) = app else { return Health::Up };
+    let Some(seen) = member.apps.get(app) else { return Health::Up };
+    if seen.up {
+        return Health::Up;
+    }
+
+    let cause = match seen.state {
+        AppState::Unknown => return Health::Unknown,
+        AppState::Maintenance if known.is_stopping(server) => Cause::Stop,
+        AppState::Maintenance => match known.failure_before_work(app, server) {
+            Some(reason) => Cause::Check(Some(reason)),
+            None => Cause::Maintenance,
         },
-    })
+        AppState::Down => Cause::Check(known.check_failure(app, server)),
+        AppState::Up => Cause::Observers(known.check_failure(app, server)),
+    };
+    Health::Down(cause)
 }

@@ -65,11 +65,14 @@ impl<'a> Assessment<'a> {
         let is_news = has_seen_it_go
             && self.departures.age(server, self.cx.now.at) < RECENT
             && !self.tombstones.contains(&tombstone(known, &self.handler.name, server));
+
         if !self.is_out(server, conditions) {
             // A record that is merely unconfirmed does not revive the incidents of all earlier servers.
-            let may_open = is_news || conditions.iter().any(|it| it.is_in_dns == Some(true));
-            let failure = if may_open { self.failure(server, conditions) } else { None };
-            return failure.or_else(|| self.dns_update(server, conditions));
+            let may_open = is_news || conditions.iter().any(|condition| condition.is_in_dns == Some(true));
+            if may_open && let Some(notice) = self.failure(server, conditions) {
+                return Some(notice);
+            }
+            return self.dns_update(server, conditions);
         }
 
         let unreported = if is_news { self.new_failures(server, conditions) } else { Vec::new() };

@@ -18,11 +18,9 @@ impl Assessment<'_> {
     pub(super) fn local_work(&mut self, concerns: impl Fn(&NodeName) -> bool) -> Option<Notice> {
         let known = self.cx.known;
         let mut findings = Vec::new();
-        for (server, member) in
-            known.view.members().iter().filter(|(server, it)| concerns(server) && it.presence.is_member())
-        {
-            let state = known.node_states.get(server).filter(|_| member.presence.is_running());
-            let finding = match state.map(|state| state.local_health) {
+        for (server, member) in known.view.current().filter(|(server, _)| concerns(server)) {
+            let finding = match known.node_states.get(server).map(|state| state.local_health) {
+                _ if !member.presence.is_running() => Finding::Unknown,
                 Some(LocalHealth::Failing) => Finding::Failing(Grade::Usual, GATHER),
                 Some(LocalHealth::Warning) => Finding::Failing(Grade::Minor, GATHER),
                 Some(LocalHealth::Working) => Finding::Working(GATHER),
@@ -32,15 +30,14 @@ impl Assessment<'_> {
         }
         let change = self.compare(findings)?;
 
-        let [servers, remaining] =
-            [&change.subjects, &change.remaining].map(|it| Vec::from_iter(it.iter().filter_map(Subject::server)));
+        let servers: Vec<_> = change.subjects.iter().filter_map(Subject::server).collect();
+        let remaining: Vec<_> = change.remaining.iter().filter_map(Subject::server).collect();
         let names = list(&servers, MAX_NAMES);
         let text = if change.is_failure {
-            let fails = |server: &&&NodeName| {
-                known.node_states.get(server).is_some_and(|it| it.local_health == LocalHealth::Failing)
-            };
-            let (first, problem) =
-                servers.iter().find(fails).map_or((servers[0], "needs attention"), |it| (*it, "fails"));
+            let health = |server: &NodeName| Some(known.node_states.get(server)?.local_health);
+            let failing = servers.iter().copied().find(|server| health(server) == Some(LocalHealth::Failing));
+            let first = failing.unwrap_or(servers[0]);
+            let problem = if failing.is_some() { "fails" } else { "needs attention" };
             let source = if servers.len() > 1 { format!(". {first} reports") } else { String::new() };
             format!("A file or action {problem} on {names}{source}: {}", known.fault(first).unwrap_or_default())
         } else if remaining.is_empty() {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::{Incidents, Sources, wording};
 use crate::cluster::known::Known;
-use crate::cluster::view::Member;
+use crate::cluster::presence::Presence;
 use crate::config::Handler;
 use crate::dispatcher::facts::Context;
 use crate::dispatcher::instances::instance;
@@ -61,12 +61,8 @@ pub(super) fn list_key(handler: &Handler) -> ShortDigest {
     ShortDigest::of_scope(&handler.name, "lost majority")
 }
 
-fn answers(member: &Member) -> bool {
-    member.presence.answers()
-}
-
 fn reached_count(known: &Known) -> usize {
-    known.view.members().values().filter(|member| answers(member)).count()
+    known.view.members().values().filter(|member| member.presence.answers()).count()
 }
 
 /// Whether each record, as it was last confirmed, has a server that this node knows to work.
@@ -107,10 +103,18 @@ struct Sides<'a> {
 
 impl<'a> Sides<'a> {
     fn of(cx: Context<'a>) -> Self {
-        let (own, members) = (&cx.known.settings.name, cx.known.view.members());
-        let counted = members.iter().filter(|(_, member)| member.presence.has_vote()).map(|(name, _)| name);
-        let all: BTreeSet<_> = counted.chain(cx.facts.unseen.iter().map(|(name, _)| name)).chain([own]).collect();
-        let is_reached = |name: &&NodeName| *name == own || members.get(*name).is_some_and(answers);
+        let own = &cx.known.settings.name;
+        let view = &cx.known.view;
+
+        let mut all = BTreeSet::from([own]);
+        for (name, member) in view.members() {
+            if member.presence.has_vote() {
+                all.insert(name);
+            }
+        }
+        all.extend(cx.facts.unseen.iter().map(|(name, _)| name));
+
+        let is_reached = |name: &&NodeName| *name == own || view.presence(name).is_some_and(Presence::answers);
         let (reached, missing) = all.into_iter().partition(is_reached);
         Self { reached, missing }
     }
@@ -207,24 +211,34 @@ impl Incidents {
         let Context { known, facts, .. } = cx;
         let is_first_setup =
             !self.majority.has_existed && facts.unseen.is_empty() && known.receipts.iter().next().is_none();
+
         // A node that has lost many members finds them one by one, and takes minutes to declare them down.
-        let (sides, (count, since)) = (Sides::of(cx), self.majority.reached);
+        let (count, since) = self.majority.reached;
         let has_suspects = known.view.members().values().any(|member| member.presence.is_suspect());
         let wait = if has_suspects { known.membership.probe_period() * STEADY_PROBES } else { STEADY_TIME };
         let is_settled = count == reached_count(known) && known.seen.at.since(since) >= wait;
-        if is_first_setup || !is_settled || !sides.has_lost_majority(cx) || !sides.is_sender(known, handler) {
+        if is_first_setup || !is_settled {
             return None;
         }
+
+        let sides = Sides::of(cx);
+        if !sides.has_lost_majority(cx) || !sides.is_sender(known, handler) {
+            return None;
+        }
+
         // One of two servers reboots in its turn. That fails if it takes too long.
         let reboots = |name: &&NodeName| {
-            turns.holders.get(*name).is_some_and(|it| (it.work, it.phase) == (TurnWork::Reboot, TurnPhase::Working))
+            let Some(turn) = turns.holders.get(*name) else { return false };
+            turn.work == TurnWork::Reboot && turn.phase == TurnPhase::Working
         };
         if sides.missing.iter().all(reboots) {
             return None;
         }
-        let (own, Sides { reached, missing }) = (&known.settings.name, sides);
-        let records: Vec<_> = records.records(known).into_iter().flat_map(Records::by_state).collect();
-        let records: Vec<_> = records.iter().filter(|it| handler.sees(&it.scope.1)).collect();
+
+        let own = &known.settings.name;
+        let Sides { reached, missing } = sides;
+        let all_records: Vec<_> = records.records(known).into_iter().flat_map(Records::by_state).collect();
+        let records: Vec<_> = all_records.iter().filter(|record| handler.sees(&record.scope.1)).collect();
         let names = match missing.len() <= wording::MAX_NAMES {
             true => missing.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(" "),
             false => "NAME...".into(),

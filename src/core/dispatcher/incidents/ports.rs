@@ -38,8 +38,9 @@ impl Assessment<'_> {
     }
 
     fn port(&mut self, server: &NodeName, closed: &[ClosedPort]) -> Option<Notice> {
-        let (known, subject) = (self.cx.known, Subject::Port(server.clone()));
-        let served = closed.iter().find(|it| it.server == *server && known.serves(server, &it.app));
+        let known = self.cx.known;
+        let subject = Subject::Port(server.clone());
+        let served = closed.iter().find(|port| port.server == *server && known.serves(server, &port.app));
         // The search for a reopened port visits all members.
         if served.is_none() && !self.is_open(&subject) {
             return None;
@@ -51,7 +52,7 @@ impl Assessment<'_> {
         } else if let Some(port) = served.filter(|port| self.needs_own_incident(port, closed)) {
             let text = format!("{}. {} {}", port.text(), port.remedy(), acceptance_advice(self.handler));
             (Finding::Failing(Grade::Usual, GATHER), text)
-        } else if closed.iter().any(|it| it.server == *server) {
+        } else if closed.iter().any(|port| port.server == *server) {
             (Finding::Unknown, String::new())
         } else if apps.iter().any(|app| known.is_port_reopened(app, server)) {
             (Finding::WORKING, format!("All clear: the site on {server} accepts connections again."))
@@ -59,8 +60,8 @@ impl Assessment<'_> {
             (Finding::Unknown, String::new())
         } else {
             // The server, its address or its watchers are gone.
-            let is_gone = !known.view.members()[server].presence.is_member();
-            let finding = if is_gone { Finding::WORKING } else { Finding::Working(MAX_UNREPORTED) };
+            let is_member = known.view.members()[server].presence.is_member();
+            let finding = if is_member { Finding::Working(MAX_UNREPORTED) } else { Finding::WORKING };
             (finding, format!("Update: the closed port on {server} is no longer reported, but may still be closed."))
         };
         Some(self.compare([(subject, finding)])?.notice(&text))

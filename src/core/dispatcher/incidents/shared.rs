@@ -34,10 +34,18 @@ impl Assessment<'_> {
     /// Whether checks come and go on another server, so that this failed check may soon be part of a shared failure.
     pub(super) fn may_become_shared(&self, condition: &Condition<'_>) -> bool {
         let (Some(app), Health::Down(Cause::Check(_))) = (condition.app, condition.health) else { return false };
-        let members = self.cx.known.view.members().iter();
-        let mut others = members.filter(|(name, member)| *name != condition.server && member.presence.is_running());
-        self.cx.facts.governor.may_share_failure(self.cx.known.seen.at, app, condition.server)
-            && others.any(|(_, member)| member.apps.get(app).is_some_and(|it| it.symptom == Symptom::Intermittent))
+        let known = self.cx.known;
+        if !self.cx.facts.governor.may_share_failure(known.seen.at, app, condition.server) {
+            return false;
+        }
+
+        for (name, member) in known.view.running() {
+            let Some(seen) = member.apps.get(app) else { continue };
+            if name != condition.server && seen.symptom == Symptom::Intermittent {
+                return true;
+            }
+        }
+        false
     }
 
     /// The next notice about a shared failure of `app`.

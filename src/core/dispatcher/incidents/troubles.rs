@@ -97,15 +97,18 @@ fn current(Sources { cx, records, .. }: Sources<'_>) -> BTreeSet<Subject> {
     }
 
     for (app, _) in cx.facts.governor.shared_failures() {
-        if cx.known.view.claims(app).values().any(|it| it.standing.fails_check() || it.symptom == Symptom::Intermittent)
-        {
+        let mut claims = cx.known.view.claims(app).values();
+        if claims.any(|claim| claim.standing.fails_check() || claim.symptom == Symptom::Intermittent) {
             found.insert(Subject::Shared(app.clone()));
         }
     }
 
     if records.failing(cx.known).next().is_some() {
-        let failing = records.maintained(cx.known).into_iter().filter(|it| it.failure.is_some());
-        found.extend(failing.map(|it| Subject::Updates(it.scope)));
+        for record in records.maintained(cx.known) {
+            if record.failure.is_some() {
+                found.insert(Subject::Updates(record.scope));
+            }
+        }
     }
     found
 }

@@ -12,6 +12,7 @@ use super::subject::Subject;
 use super::{Incidents, wording};
 use crate::boundary::effect::AddressState;
 use crate::cluster::known::Known;
+use crate::cluster::presence::Presence;
 use crate::config::{Handler, Source};
 use crate::dispatcher::facts::Context;
 use crate::types::name::NodeName;
@@ -46,7 +47,8 @@ pub(super) struct WarningTimes {
 
 impl WarningTimes {
     pub(super) fn track(&mut self, cx: Context<'_>) {
-        let (known, now) = (cx.known, cx.now.at);
+        let known = cx.known;
+        let now = cx.now.at;
         if !cx.facts.unseen.is_empty() {
             self.last_unseen = now;
         }
@@ -54,21 +56,24 @@ impl WarningTimes {
         let mut before = std::mem::take(&mut self.since);
         // A closed port has its own incident, and must not be reported again ten minutes later. Its watchers still gossip the
         // warning, because a runner of 0.8.0 knows nothing else.
-        let has_closed_port = known.closed_ports().iter().any(|it| known.serves(&it.server, &it.app));
+        let has_closed_port = known.closed_ports().iter().any(|port| known.serves(&port.server, &port.app));
         if has_closed_port || self.had_closed_port {
             before.retain(|(warning, _), _| *warning != Warning::UNREACHABLE_ADDRESS);
         }
         self.had_closed_port = has_closed_port;
 
         for state in known.node_states.iter().filter(|state| !state.warnings.is_empty()) {
-            if known.view.members().get(&state.node).is_none_or(|member| !member.presence.is_member()) {
+            if !known.view.presence(&state.node).is_some_and(Presence::is_member) {
                 continue;
             }
 
             for warning in Warning::all().filter(|warning| state.warnings.contains(*warning)) {
                 let key = (warning, state.node.clone());
-                let since = before.remove(&key).filter(|_| known.is_active(&state.node));
-                self.since.insert(key, since.unwrap_or(now));
+                let since = match before.remove(&key) {
+                    Some(since) if known.is_active(&state.node) => since,
+                    _ => now,
+                };
+                self.since.insert(key, since);
             }
         }
 

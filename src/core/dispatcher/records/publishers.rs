@@ -14,17 +14,28 @@ use crate::types::name::{AppName, NodeName};
 impl RecordStore {
     /// The handlers that send visitors to `app`, including those that only dead members have.
     pub(crate) fn publishers(&self, known: &Known, app: &AppName) -> Vec<AppPublisher> {
-        let members = || known.view.current();
-        let own = known.settings.handlers.iter().filter(|it| known.publishes(it, app));
-        let is_somewhere = |tag| members().any(|(_, it)| it.handlers.iter().flatten().any(|it| it.name == tag));
+        let mut scopes = BTreeSet::new();
+        for handler in &known.settings.handlers {
+            if known.publishes(handler, app) {
+                scopes.insert((ShortDigest::of_name(&handler.name), app.clone()));
+            }
+        }
+
         let written = known.receipts.iter().map(|receipt| receipt.scope()).chain(self.reports.keys().cloned());
-        let remote = written.filter(|scope| scope.1 == *app && known.is_published_by(scope) && is_somewhere(scope.0));
-        let scopes: BTreeSet<_> = own.map(|it| (ShortDigest::of_name(&it.name), app.clone())).chain(remote).collect();
+        for scope in written {
+            if scope.1 == *app && known.is_published_by(&scope) && known.view.has_handler(scope.0) {
+                scopes.insert(scope);
+            }
+        }
         let mut publishers: Vec<_> = scopes.into_iter().filter_map(|scope| self.publisher(known, scope)).collect();
+
         // Nodes say that they maintain files, but not with which handlers or for which applications. A node with such
         // handlers of its own assumes that the others have the same.
-        let has_files = |name: &NodeName| known.node_states.get(name).is_some_and(|it| it.has_files);
-        if publishers.is_empty() && !has_files(&known.settings.name) && members().any(|(name, _)| has_files(name)) {
+        let has_files = |name: &NodeName| known.node_states.get(name).is_some_and(|state| state.has_files);
+        if publishers.is_empty()
+            && !has_files(&known.settings.name)
+            && known.view.current().any(|(name, _)| has_files(name))
+        {
             publishers.push(AppPublisher { is_confirmed: true, ..AppPublisher::default() });
         }
         publishers

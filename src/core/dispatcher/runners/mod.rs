@@ -128,8 +128,7 @@ impl Runners {
 
     /// Records whether nodes of an earlier release are members. They follow no leader.
     pub(crate) fn record_releases(&mut self, known: &Known, has_had_leader: bool, out: &mut Outbox) {
-        let mut members = known.view.members().iter();
-        let has_earlier = members.any(|(name, member)| member.presence.is_running() && !known.can_answer(name));
+        let has_earlier = known.view.running().any(|(name, _)| !known.can_answer(name));
         let is_mixed = has_earlier && has_had_leader;
         if std::mem::replace(&mut self.is_mixed, is_mixed) != is_mixed {
             out.push(Effect::Announce);

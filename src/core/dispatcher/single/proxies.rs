@@ -57,8 +57,8 @@ fn maintained(known: &Known, member: &NodeName) -> Maintained {
 
 /// The running proxies. A proxy that is down gets no visitors, and must not prevent maintenance.
 fn proxies(known: &Known) -> impl Iterator<Item = &NodeName> {
-    let active = known.view.running().map(|(name, _)| name);
-    active.filter(|name| known.node_states.get(name).is_some_and(|state| state.has_files))
+    let running = known.view.running().map(|(name, _)| name);
+    running.filter(|name| known.node_states.get(name).is_some_and(|state| state.has_files))
 }
 
 impl SingleScopes {
