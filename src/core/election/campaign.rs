@@ -75,12 +75,12 @@ impl Election {
     /// The elected leader, if it is a member. It may lead no more.
     pub(crate) fn leader(&self, known: &Known) -> Option<&NodeName> {
         let ballot = self.lead.state().ballot.as_ref()?;
-        let is_there = match known.view.members().get(&ballot.node) {
-            _ if self.lead.is_own(ballot) => !known.is_leaving,
-            Some(member) => ballot.node != known.settings.name && member.presence.is_running(),
-            None => false,
+        let is_running = if self.lead.is_own(ballot) {
+            !known.is_leaving
+        } else {
+            ballot.node != known.settings.name && known.is_active(&ballot.node)
         };
-        Some(&ballot.node).filter(|_| is_there)
+        is_running.then_some(&ballot.node)
     }
 
     /// Whether this node is the leader.
@@ -110,20 +110,23 @@ impl Election {
     fn campaigns_at(&self, known: &Known, facts: &Facts<'_>) -> Option<Instant> {
         let own = &known.settings.name;
         let is_free = known.is_ready() && !facts.is_reuniting && self.lead.is_voter(own);
-        if self.is_one_of_two(known) && !facts.is_trusted {
+        if !is_free || self.is_one_of_two(known) && !facts.is_trusted {
             return None;
         }
-        let rank = self.attempts.rank.filter(|_| is_free)?;
-        let is_there = |leader: &NodeName| known.view.members().get(leader).is_some_and(|it| !it.presence.is_suspect());
-        let leader = self.leader(known).filter(|leader| *leader != own && is_there(leader));
+        let rank = self.attempts.rank?;
+
+        let is_unsuspected = |name: &NodeName| known.view.presence(name).is_some_and(|presence| !presence.is_suspect());
+        let has_leader = self.leader(known).is_some_and(|leader| leader != own && is_unsuspected(leader));
         let led_until = match self.follow.heard {
-            Some(told) => leader.map(|_| told + self.lead.lease() * 2),
+            Some(told) if has_leader => Some(told + self.lead.lease() * 2),
+            Some(_) => None,
             None if known.remembered.len() < 2 || self.attempts.resigned.is_some() => None,
             // A node that has restarted must not disturb a leader that it has not heard yet.
-            None if leader.is_some() || !self.has_had_leader() => Some(known.started + self.lead.lease()),
+            None if has_leader || !self.has_had_leader() => Some(known.started + self.lead.lease()),
             // It lets the others try first, as they know what has happened in the meantime.
             None => Some(known.started + self.lead.lease() / 4),
         };
+
         let free_at = [Some(self.attempts.next_try), self.lead.bound_until(), led_until].into_iter().flatten().max()?;
         Some(free_at + self.lead.lease() / AGAIN * rank)
     }
@@ -131,13 +134,15 @@ impl Election {
     /// Finds out how many members try to lead before this node does. `None` if too few voters are there: a minority would
     /// only try in vain.
     pub(super) fn rank(&mut self, known: &Known) {
-        let members = known.view.members();
-        let there = members.iter().filter(|(name, it)| it.presence.is_running() && self.can_vote(known, name));
-        let before = members.range::<NodeName, _>(..&known.settings.name);
-        let rank =
-            before.filter(|(_, member)| member.presence == Presence::Running(Reach::Direct)).count().min(5) as u32;
-        let has_enough = there.count() > self.lead.needed() && !self.size.misses_old_majority;
-        self.attempts.rank = has_enough.then_some(rank);
+        let voters = known.view.running().filter(|(name, _)| self.can_vote(known, name)).count();
+        if voters <= self.lead.needed() || self.size.misses_old_majority {
+            self.attempts.rank = None;
+            return;
+        }
+
+        let before = known.view.members().range::<NodeName, _>(..&known.settings.name);
+        let rank = before.filter(|(_, member)| member.presence == Presence::Running(Reach::Direct)).count();
+        self.attempts.rank = Some(rank.min(5) as u32);
     }
 
     /// Does what is due for the election.
@@ -188,9 +193,10 @@ impl Election {
     /// know that there is a leader. Some members may never reach each other, so this ends after a while.
     fn answers_wanted(&self, known: &Known, now: Instant) -> usize {
         let is_over = self.size.enough_since.is_none_or(|enough| now.since(enough) >= MAX_SETTLE_TIME);
-        let members = known.view.members().iter();
-        let members = members.filter(|(name, member)| member.presence.is_running() && known.can_answer(name));
-        if is_over { 0 } else { members.count() }
+        if is_over {
+            return 0;
+        }
+        known.view.running().filter(|(name, _)| known.can_answer(name)).count()
     }
 
     /// Whether a member has a vote and can use it.
@@ -211,7 +217,9 @@ impl Election {
 
     /// Asks this node's own voter and the others. To renew a lease, it asks only as many as a majority needs, in turns.
     fn ask_voters(&mut self, known: &Known, now: Now, is_renewal: bool) {
-        (self.attempts.asked, self.attempts.early_retry) = (now.at, None);
+        self.attempts.asked = now.at;
+        self.attempts.early_retry = None;
+
         let own = known.settings.name.clone();
         let Some(ask) = self.lead.ask(now.at, &own) else { return };
         let answer = self.lead.on_ask(now.at, &ask);
@@ -219,22 +227,22 @@ impl Election {
         if is_elected {
             return self.begin_to_lead(known, now);
         }
-        let is_open = |name: &NodeName| !self.lead.has_answered(name, self.attempts.round);
-        let members = known.view.members().iter().filter(|(name, member)| {
-            **name != own
-                && known.can_answer(name)
-                && self.lead.is_voter(name)
-                && member.presence.is_running()
-                && (is_renewal || is_open(name))
-        });
-        let asked = |name: &NodeName| self.lead.asked(name);
-        let mut voters: Vec<_> = members
-            .map(|(name, it)| (it.presence != Presence::Running(Reach::Direct), asked(name), name.clone()))
-            .collect();
+
+        let mut voters = Vec::new();
+        for (name, member) in known.running_others() {
+            if !known.can_answer(name) || !self.lead.is_voter(name) {
+                continue;
+            }
+            if is_renewal || !self.lead.has_answered(name, self.attempts.round) {
+                let is_hard_to_reach = member.presence != Presence::Running(Reach::Direct);
+                voters.push((is_hard_to_reach, self.lead.asked(name), name.clone()));
+            }
+        }
         if is_renewal {
             voters.sort();
             voters.truncate(self.lead.needed());
         }
+
         for (.., name) in voters {
             self.ask_voter(known, now.at, &name);
         }
@@ -294,13 +302,17 @@ impl Election {
     pub(super) fn announce_to_all(&mut self, known: &Known, now: Now) {
         self.attempts.round = now.at;
         self.ask_voters(known, now, false);
-        // A leader that leaves waits until it hears of the next one.
-        let waits = |name: &NodeName| self.has_resigned(known, name);
-        let others = known.view.members().iter().filter(|(name, member)| {
-            let is_there = member.presence.is_running() && !self.lead.is_voter(name) || waits(name);
-            **name != known.settings.name && is_there
-        });
-        let others: Vec<_> = others.map(|(_, member)| member.address).collect();
+
+        let mut others = Vec::new();
+        for (name, member) in known.view.members() {
+            let runs_without_vote = member.presence.is_running() && !self.lead.is_voter(name);
+            // A leader that leaves waits until it hears of the next one.
+            let needs_news = runs_without_vote || self.has_resigned(known, name);
+            if needs_news && *name != known.settings.name {
+                others.push(member.address);
+            }
+        }
+
         for address in others {
             self.send_word(known, now.at, address.into(), &Default::default(), Duration::ZERO);
         }
@@ -309,10 +321,17 @@ impl Election {
     /// Whether this node would be a better leader than a candidate that asks over TCP: it exchanges datagrams with a
     /// majority. A leader without gossip would learn of failures late.
     fn has_better_connectivity(&self, known: &Known, candidate: &NodeName) -> bool {
-        let others = known.view.members().iter().filter(|(name, _)| *name != candidate);
-        let heard =
-            others.filter(|(name, it)| it.presence == Presence::Running(Reach::Direct) && self.can_vote(known, name));
-        known.is_ready() && heard.count() > self.lead.needed()
+        if !known.is_ready() {
+            return false;
+        }
+
+        let mut heard = 0;
+        for (name, member) in known.view.members() {
+            if name != candidate && member.presence == Presence::Running(Reach::Direct) && self.can_vote(known, name) {
+                heard += 1;
+            }
+        }
+        heard > self.lead.needed()
     }
 
     pub(crate) fn on_ask(
@@ -329,6 +348,7 @@ impl Election {
         if is_late || !known.is_joined() || ask.ballot.node != *sender || *sender == known.settings.name {
             return;
         }
+
         let is_unfit = matches!(ask.phase, Phase::Promise(_))
             && from.connection().is_some()
             && self.has_better_connectivity(known, sender);
@@ -337,27 +357,19 @@ impl Election {
                 Phase::Promise((ballot, _)) => ballot.is_none() && !self.has_had_leader() || self.doubts_voters(known),
                 Phase::Lease(..) => false,
             };
+
         let before = self.lead.stamp();
         let is_new = self.lead.promised() != Some(&ask.ballot);
         let mut answer = if is_unfit || is_early { self.lead.refuse(ask) } else { self.lead.on_ask(now.at, ask) };
+
         // A candidate that is not heard repeats its question. That must not keep others from trying.
         if answer.granted && (is_new || matches!(ask.phase, Phase::Lease(..))) {
-            let is_over = ask.lease.is_zero();
-            if matches!(ask.phase, Phase::Lease(..)) {
-                // If this leader fails, the attempts before it must not delay the next one.
-                (self.attempts.failed, self.attempts.next_try) = (0, now.at);
-            }
-            self.attempts.next_try = if is_over { now.at } else { self.attempts.next_try.max(now.at + self.pause()) };
-            if is_over {
-                self.follow.heard = None;
-                self.follow.end_permit();
-                self.attempts.resigned = Some(ask.ballot.clone());
-                self.out.push(Effect::Govern);
-            }
+            self.defer_attempts(now.at, ask);
         }
         if ask.leads && self.lead.state().ballot.as_ref() == Some(&ask.ballot) {
             self.follow.heard = Some(now.at);
         }
+
         // A voter that takes even the leader for dead is no witness.
         if known.view.presence(sender).is_some_and(Presence::is_running) {
             answer.silent = self.silent(known, facts, now.at);
@@ -366,6 +378,7 @@ impl Election {
             answer.state = None;
         }
         self.out.send(from, Message::VoteResponse(answer));
+
         let asked = match &ask.phase {
             Phase::Lease(step, None) => (Some(ask.ballot.clone()), *step),
             Phase::Promise(theirs) if !self.has_had_leader() => theirs.clone(),
@@ -375,6 +388,25 @@ impl Election {
             self.fetch_decisions(now.at, from);
         }
         self.record_decisions(known, now, &before);
+    }
+
+    /// Moves this node's next attempt to lead after it has granted `ask`. A lease of zero is a hand-over.
+    fn defer_attempts(&mut self, now: Instant, ask: &VoteRequest) {
+        if matches!(ask.phase, Phase::Lease(..)) {
+            // If this leader fails, the attempts before it must not delay the next one.
+            self.attempts.failed = 0;
+            self.attempts.next_try = now;
+        }
+        if !ask.lease.is_zero() {
+            self.attempts.next_try = self.attempts.next_try.max(now + self.pause());
+            return;
+        }
+
+        self.attempts.next_try = now;
+        self.follow.heard = None;
+        self.follow.end_permit();
+        self.attempts.resigned = Some(ask.ballot.clone());
+        self.out.push(Effect::Govern);
     }
 
     pub(crate) fn on_answer(
@@ -435,17 +467,16 @@ impl Election {
 
     /// Gives up the lead, so that another node can have it at once. The process is about to end.
     pub(crate) fn hand_over(&mut self, known: &Known, now: Instant) {
-        if self.lead.is_elected() {
-            let others = known.view.members().iter();
-            let others = others.filter(|(name, member)| **name != known.settings.name && member.presence.is_running());
-            let asks = others.filter_map(|(name, member)| {
-                let ask = self.lead.ask(now, name)?;
-                Some((member.address, VoteRequest { lease: Duration::ZERO, leads: false, ..ask }))
-            });
-            let asks: Vec<_> = asks.collect();
-            self.lead.give_up();
-            asks.into_iter().for_each(|(address, ask)| self.out.send(address, Message::VoteRequest(ask)));
+        if !self.lead.is_elected() {
+            return;
         }
+
+        for (name, member) in known.running_others() {
+            let Some(ask) = self.lead.ask(now, name) else { continue };
+            let resignation = VoteRequest { lease: Duration::ZERO, leads: false, ..ask };
+            self.out.send(member.address, Message::VoteRequest(resignation));
+        }
+        self.lead.give_up();
     }
 
     /// Whether this node led until now, and no other one has taken over yet.

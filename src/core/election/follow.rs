@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use super::campaign::AGAIN;
-use super::voters::is_seen;
 use super::{Election, Facts};
 use crate::boundary::Notice;
 use crate::boundary::effect::Effect;
@@ -108,6 +107,7 @@ impl Election {
         if !self.follows(known) || known.is_leaving {
             return None;
         }
+
         let lease = self.lead.lease();
         let again = self.follow.questioned + lease / AGAIN;
 
@@ -117,15 +117,18 @@ impl Election {
         }
 
         if facts.is_busy {
-            Some(if self.is_accepted() { again.max(self.renewal_at()) } else { again })
-        } else if self.lead.is_voter(&known.settings.name) {
-            // The leader renews its lease with the voters that get datagrams.
-            let is_degraded =
-                known.view.members().get(self.leader(known)?)?.presence == Presence::Running(Reach::TcpOnly);
-            is_degraded.then(|| self.follow.heard.map_or(again, |told| again.max(told + lease)))
-        } else {
-            Some(self.follow.heard.map_or(again, |told| again.max(told + PERIOD)))
+            return Some(if self.is_accepted() { again.max(self.renewal_at()) } else { again });
         }
+
+        // The leader renews its lease with the voters that get datagrams.
+        let is_voter = self.lead.is_voter(&known.settings.name);
+        if is_voter && known.view.presence(self.leader(known)?)? != Presence::Running(Reach::TcpOnly) {
+            return None;
+        }
+
+        let Some(told) = self.follow.heard else { return Some(again) };
+        let interval = if is_voter { lease } else { PERIOD };
+        Some(again.max(told + interval))
     }
 
     /// Asks the leader whether it leads, and what it has decided, if that is due.
@@ -220,8 +223,9 @@ impl Election {
     /// The leader and its voters, for people.
     pub(crate) fn leader_status(&self, known: &Known) -> Option<LeaderStatus> {
         let leader = self.leader(known).filter(|_| self.has_quorum(known, known.seen.at))?;
-        let is_there =
-            |(name, member): &(&NodeName, &Member)| is_seen(member) && self.lead.is_voter(name) || *name == leader;
+        let is_there = |(name, member): &(&NodeName, &Member)| {
+            member.presence.answers() && self.lead.is_voter(name) || *name == leader
+        };
         let voters = known.view.members().iter().filter(is_there).map(|(name, _)| name.to_string());
         let since = self.lead.state().ballot.as_ref().map_or(0, |ballot| ballot.time.min(self.follow.known_since.0));
         Some(LeaderStatus { name: leader.to_string(), since: Wall(since).rfc3339(), voters: voters.collect() })

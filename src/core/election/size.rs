@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Election, Facts};
 use crate::cluster::known::{Census, Known};
 use crate::cluster::presence::Presence;
-use crate::protocol::identity::Place;
 use crate::protocol::vote::MAX_VOTERS;
 use crate::types::name::NodeName;
 use crate::types::time::Instant;
@@ -94,34 +93,52 @@ impl Election {
     }
 
     fn record_left(&mut self, known: &Known, now: Instant) {
-        let is_back = |name: &NodeName| known.view.members().get(name).is_some_and(|it| !it.presence.has_departed());
-        let left = known.node_states.iter().filter(|node_state| node_state.has_no_vote() && !is_back(&node_state.node));
-        let before = &self.size.left_since;
-        let left = left.map(|node_state| (node_state.node.clone(), *before.get(&node_state.node).unwrap_or(&now)));
-        self.size.left_since = left.filter(|(name, _)| *name != known.settings.name).collect();
-        let stopped = known.view.members().iter().filter(|(name, it)| {
-            it.presence == (Presence::Stopped { has_vote: true }) && **name != known.settings.name
-        });
-        let before = &self.size.stopped_since;
-        self.size.stopped_since = stopped.map(|(name, _)| (name.clone(), *before.get(name).unwrap_or(&now))).collect();
+        let own = &known.settings.name;
+
+        let left_before = std::mem::take(&mut self.size.left_since);
+        for node_state in known.node_states.iter() {
+            let name = &node_state.node;
+            if node_state.has_no_vote() && name != own && known.view.presence(name).is_none_or(Presence::has_departed) {
+                let since = left_before.get(name).copied().unwrap_or(now);
+                self.size.left_since.insert(name.clone(), since);
+            }
+        }
+
+        let stopped_before = std::mem::take(&mut self.size.stopped_since);
+        for (name, member) in known.view.members() {
+            if matches!(member.presence, Presence::Stopped { has_vote: true }) && name != own {
+                let since = stopped_before.get(name).copied().unwrap_or(now);
+                self.size.stopped_since.insert(name.clone(), since);
+            }
+        }
     }
 
     /// Whether at least half of the members from before this node's start are missing. In a cluster in which not all
     /// vote, they say nothing about the voters.
     fn misses_remembered(&self, known: &Known, renamed: &BTreeSet<NodeName>) -> bool {
-        let (members, remembered) = (known.view.members(), &known.remembered);
-        if remembered.len() > MAX_VOTERS {
+        if known.remembered.len() > MAX_VOTERS {
             return false;
         }
-        let is_missing = |name: &NodeName| match members.get(name) {
-            Some(member) => member.presence.has_vote() && !member.presence.is_running() && !renamed.contains(name),
-            None => self.size.unseen.contains(name),
-        };
-        let is_there = |(name, address): &&Place| {
-            members.iter().any(|(other, it)| it.presence.is_running() && (other == name || it.address == *address))
-        };
-        let missing = remembered.iter().filter(|(name, _)| is_missing(name)).count();
-        missing > 0 && missing >= remembered.iter().filter(is_there).count()
+
+        let mut missing = 0;
+        for (name, _) in &known.remembered {
+            let is_missing = match known.view.presence(name) {
+                Some(presence) => presence.has_vote() && !presence.is_running() && !renamed.contains(name),
+                None => self.size.unseen.contains(name),
+            };
+            missing += usize::from(is_missing);
+        }
+        if missing == 0 {
+            return false;
+        }
+
+        let mut running = 0;
+        for (name, address) in &known.remembered {
+            if known.view.running().any(|(other, member)| other == name || member.address == *address) {
+                running += 1;
+            }
+        }
+        missing >= running
     }
 
     /// When to count again, because the vote of a member that has left ends.

@@ -74,44 +74,44 @@ impl Election {
 
     /// The members that should vote from now on.
     fn wanted_voters(&self, known: &Known, now: Instant) -> BTreeSet<NodeName> {
-        let is_dead = |name: &NodeName| {
-            known.membership.verdict(name).is_some_and(|verdict| now.since(verdict.since) >= REPLACE_AFTER)
-        };
-        // Nodes of an earlier release cannot answer yet. They will when they are upgraded.
-        let can_vote = |name: &NodeName| known.node_states.get(name).is_some();
-        let is_new = |name: &NodeName| !self.lead.is_voter(name);
-        // A voter keeps its vote while it is dead or stopped, and while its node state is still on the way.
-        let stays = |name: &NodeName, member: &Member| member.presence.has_vote() && !self.is_long_stopped(name, now);
-        let members = known.view.members().iter();
-        let members =
-            members.filter(|(name, it)| if is_new(name) { can_vote(name) && is_seen(it) } else { stays(name, it) });
-        let mut there: Vec<_> = members
-            .map(|(name, it)| {
-                (
-                    name != &known.settings.name,
-                    it.presence == (Presence::Stopped { has_vote: true }) || is_dead(name),
-                    is_new(name),
-                    name,
-                )
-            })
-            .collect();
+        // The order of the fields is the order of preference: this node, then members that are there, then voters.
+        let mut candidates = Vec::new();
+        for (name, member) in known.view.members() {
+            let is_new = !self.lead.is_voter(name);
+            let may_vote = if is_new {
+                // Nodes of an earlier release cannot answer yet. They will when they are upgraded.
+                known.node_states.get(name).is_some() && member.presence.answers()
+            } else {
+                // A voter keeps its vote while it is dead or stopped, and while its node state is still on the way.
+                member.presence.has_vote() && !self.is_long_stopped(name, now)
+            };
+            if !may_vote {
+                continue;
+            }
+
+            let is_other = *name != known.settings.name;
+            let is_away = matches!(member.presence, Presence::Stopped { has_vote: true })
+                || known.membership.verdict(name).is_some_and(|verdict| now.since(verdict.since) >= REPLACE_AFTER);
+            candidates.push((is_other, is_away, is_new, name));
+        }
+
         // A voter that this node has not seen since its start is like a dead one.
-        let mut unseen: BTreeSet<_> = self.size.unseen.iter().filter(|name| !is_new(name)).collect();
+        let mut unseen: BTreeSet<_> = self.size.unseen.iter().filter(|name| self.lead.is_voter(name)).collect();
         if now.since(known.started) < FORGET_AFTER {
             // Also if this node's disk is newer than the voter's last appearance.
-            let is_remembered = |name: &NodeName| known.remembered.iter().any(|(it, _)| it == name);
+            let is_remembered = |name: &NodeName| known.remembered.iter().any(|(other, _)| other == name);
             unseen.extend(self.unseen_voters(known).filter(|name| !is_remembered(name)));
         }
-        there.extend(unseen.into_iter().map(|name| (true, true, false, name)));
+        candidates.extend(unseen.into_iter().map(|name| (true, true, false, name)));
 
         if let Some(lost) = &self.lost_voter {
-            let remaining = there.iter().filter(|(.., name)| *name != lost && self.lead.counts(name)).count();
-            there.retain(|(.., name)| *name != lost || remaining < MIN_VOTERS);
+            let remaining = candidates.iter().filter(|(.., name)| *name != lost && self.lead.counts(name)).count();
+            candidates.retain(|(.., name)| *name != lost || remaining < MIN_VOTERS);
         }
 
-        there.sort();
-        there.truncate(MAX_VOTERS);
-        there.into_iter().map(|(.., name)| name.clone()).collect()
+        candidates.sort();
+        candidates.truncate(MAX_VOTERS);
+        candidates.into_iter().map(|(.., name)| name.clone()).collect()
     }
 
     fn is_long_stopped(&self, name: &NodeName, now: Instant) -> bool {
@@ -132,9 +132,18 @@ impl Election {
 
     /// The voters that count and do not answer this node.
     pub(crate) fn missing_votes<'a>(&'a self, known: &'a Known) -> BTreeSet<&'a NodeName> {
-        let away = known.view.members().iter().filter(|(_, member)| member.presence.has_vote() && !is_seen(member));
-        let away = away.map(|(name, _)| name).chain(&self.size.unseen).chain(self.unseen_voters(known));
-        away.filter(|name| **name != known.settings.name && self.lead.counts(name)).collect()
+        let counts = |name: &NodeName| *name != known.settings.name && self.lead.counts(name);
+
+        let mut missing = BTreeSet::new();
+        for (name, member) in known.view.members() {
+            if member.presence.has_vote() && !member.presence.answers() && counts(name) {
+                missing.insert(name);
+            }
+        }
+
+        let unseen = self.size.unseen.iter().chain(self.unseen_voters(known));
+        missing.extend(unseen.filter(|name| counts(name)));
+        missing
     }
 
     /// The members that have been suspected or down for most of a suspicion, have not refuted it, and have not answered
@@ -170,8 +179,8 @@ impl Election {
         if self.known_size(known) > MAX_VOTERS {
             let Some(since) = facts.doubts_since else { return GivenUp::new() };
 
-            let members = known.view.members().iter();
-            let there = members.filter(|(name, it)| is_seen(it) && Self::was_heard(known, facts, name, since)).count();
+            let answering = known.view.members().iter().filter(|(_, member)| member.presence.answers());
+            let there = answering.filter(|(name, _)| Self::was_heard(known, facts, name, since)).count();
             if !self.are_most_members(known, there) {
                 return GivenUp::new();
             }
@@ -217,19 +226,29 @@ impl Election {
 
     /// The members that a dead one did not answer when the leader took it out of DNS.
     pub(crate) fn agreed_on(&self, known: &Known, name: &NodeName, member: &Member) -> Vec<String> {
+        if member.presence != Presence::Dead {
+            return Vec::new();
+        }
+
         let tag = ShortDigest::of_node(name);
-        let agreed = self.decisions().agreed.iter().find(|it| member.presence == Presence::Dead && it.member == tag);
-        let is_one = |name: &&NodeName| agreed.is_some_and(|it| it.voters.contains(&ShortDigest::of_node(name)));
-        known.view.members().keys().filter(is_one).map(ToString::to_string).collect()
+        let Some(agreed) = self.decisions().agreed.iter().find(|agreed| agreed.member == tag) else {
+            return Vec::new();
+        };
+
+        let has_agreed = |voter: &&NodeName| agreed.voters.contains(&ShortDigest::of_node(voter));
+        known.view.members().keys().filter(has_agreed).map(ToString::to_string).collect()
     }
 
     /// In a larger cluster than there are voters, asks all members that were not heard since then.
     pub(super) fn poll_all_members(&mut self, known: &Known, facts: &Facts<'_>, since: Instant) {
-        if self.known_size(known) > MAX_VOTERS {
-            let members = known.view.members().iter();
-            let silent =
-                members.filter(|(name, it)| it.presence.is_running() && !Self::was_heard(known, facts, name, since));
-            silent.for_each(|(name, _)| self.out.push(Effect::Challenge(name.clone())));
+        if self.known_size(known) <= MAX_VOTERS {
+            return;
+        }
+
+        for (name, _) in known.view.running() {
+            if !Self::was_heard(known, facts, name, since) {
+                self.out.push(Effect::Challenge(name.clone()));
+            }
         }
     }
 
@@ -239,11 +258,20 @@ impl Election {
 
     /// Whether enough others are alive to elect another leader when this node has ended.
     pub(crate) fn can_be_replaced(&self, known: &Known) -> bool {
-        let others = known.view.members().iter().filter(|(name, _)| **name != known.settings.name);
-        let mut voters = others.filter(|(name, it)| it.presence.is_running() && self.can_vote(known, name));
-        let alive = voters.clone().filter(|(_, it)| is_seen(it)).count();
+        let mut has_other_voter = false;
+        let mut answering = 0;
+        for (name, member) in known.running_others() {
+            if self.can_vote(known, name) {
+                has_other_voter = true;
+                answering += usize::from(member.presence.answers());
+            }
+        }
+        if !has_other_voter {
+            return true;
+        }
+
         let still_counts = known.announced_departure(&known.settings.name).is_some_and(Presence::has_vote);
-        voters.next().is_none() || alive * 2 > self.known_size(known) - usize::from(!still_counts)
+        answering * 2 > self.known_size(known) - usize::from(!still_counts)
     }
 
     /// Whether there is a leader now, but none without this node.
@@ -281,9 +309,4 @@ impl Election {
         };
         self.attempts.resigned.as_ref().is_some_and(is_its)
     }
-}
-
-/// Whether a member answers.
-pub(super) fn is_seen(member: &Member) -> bool {
-    member.presence.answers()
 }
