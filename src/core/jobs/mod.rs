@@ -128,13 +128,11 @@ impl Jobs {
     }
 
     fn ask_through_member(&mut self, known: &Known, facts: &Facts<'_>, id: u64, app: &AppName) {
-        let others = known.view.members().iter().filter(|(name, member)| {
-            member.presence.is_running() && **name != known.settings.name && Some(*name) != facts.leader
-        });
-        if let Some((member, _)) = others.choose(&mut self.rng) {
-            let relay = JobRelay { id, app: app.clone(), asker: known.settings.name.clone(), choice: None };
-            self.out.push(Effect::Tell(member.clone(), Message::JobRelay(relay)));
-        }
+        let others = known.running_others().filter(|(name, _)| Some(*name) != facts.leader);
+        let Some((member, _)) = others.choose(&mut self.rng) else { return };
+
+        let relay = JobRelay { id, app: app.clone(), asker: known.settings.name.clone(), choice: None };
+        self.out.push(Effect::Tell(member.clone(), Message::JobRelay(relay)));
     }
 
     /// Handles a relayed message as its asker, as the leader, or as the one member between them.
