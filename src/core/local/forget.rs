@@ -42,22 +42,22 @@ impl Local {
         turn: Option<Version>,
     ) -> Result<(), ForgetError> {
         let generation = match known.view.members().get(name) {
-            Some(member)
-                if matches!(member.presence, Presence::Gone(_)) && member.holding.is_empty() && turn.is_none() =>
-            {
-                return Ok(());
-            }
-            Some(member) if !member.presence.is_running() => member.generation,
-            Some(member) => return Err(ForgetError::NotDown(name.clone(), member.presence.spelling().0)),
+            Some(member) => match member.presence {
+                Presence::Running(_) => return Err(ForgetError::NotDown(name.clone(), member.presence.spelling().0)),
+                Presence::Gone(_) if member.holding.is_empty() && turn.is_none() => return Ok(()),
+                _ => member.generation,
+            },
             // A member that was not seen since this node started is missed all the same. Other nodes may have heard of
             // its last generation.
             None if known.has_lost_its_vote(name) && turn.is_none() => return Ok(()),
-            None => match known.node_states.get(name) {
-                Some(node_state) => node_state.boot.saturating_add(RENEWALS),
-                None if is_unseen || turn.is_some() => turn.map_or(0, |(boot, _)| boot.saturating_add(RENEWALS)),
-                None => return Err(ForgetError::Unknown(name.clone())),
+            None => match (known.node_states.get(name), turn) {
+                (Some(node_state), _) => node_state.boot.saturating_add(RENEWALS),
+                (None, Some((boot, _))) => boot.saturating_add(RENEWALS),
+                (None, None) if is_unseen => 0,
+                (None, None) => return Err(ForgetError::Unknown(name.clone())),
             },
         };
+
         let state = Self::gone_state(known, name, generation);
         known.spread(now.at, without_turn(state, turn));
         Ok(())
@@ -89,12 +89,19 @@ impl Local {
 
     /// The members that have been down or stopped for that long, with their generation.
     pub(crate) fn long_gone(known: &Known, now: Instant) -> Vec<(NodeName, u64)> {
-        let is_long = |name: &NodeName| {
-            known.membership.verdict(name).is_some_and(|verdict| now.since(verdict.since) >= FORGET_AFTER)
-        };
-        let down = known.view.members().iter().filter(|(_, it)| it.presence.has_failed() || it.presence.is_stopped());
-        let gone = down.filter(|(name, _)| known.may_forget() && is_long(name));
-        gone.map(|(name, member)| (name.clone(), member.generation)).collect()
+        let mut overdue = Vec::new();
+        for (name, member) in known.view.members() {
+            let is_away = member.presence.has_failed() || member.presence.is_stopped();
+            if !is_away || !known.may_forget() {
+                continue;
+            }
+
+            let Some(verdict) = known.membership.verdict(name) else { continue };
+            if now.since(verdict.since) >= FORGET_AFTER {
+                overdue.push((name.clone(), member.generation));
+            }
+        }
+        overdue
     }
 
     /// Gossips that a stopped member counts no more, as the leader has dropped it from the voters. Its holds stay.

@@ -18,6 +18,7 @@ use super::Local;
 use crate::boundary::Output;
 use crate::boundary::effect::{Effect, Tick};
 use crate::cluster::known::Known;
+use crate::cluster::presence::Presence;
 use crate::protocol::identity::Place;
 use crate::types::name::NodeName;
 use crate::types::snapshot::Departure;
@@ -79,7 +80,8 @@ impl Local {
     pub(crate) fn end_leave(&mut self, known: &Known, now: Instant, is_needed: bool) {
         let Some(leaving) = &mut self.leaving else { return };
         // A member that has stopped too will not answer.
-        leaving.ignorant.retain(|name, _| known.view.members().get(name).is_none_or(|it| !it.presence.has_departed()));
+        leaving.ignorant.retain(|name, _| !known.view.presence(name).is_some_and(Presence::has_departed));
+
         if now >= leaving.until || (leaving.ignorant.is_empty() && !is_needed) {
             leaving.told = true;
             self.out.output(Output::Left);

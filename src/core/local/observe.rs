@@ -26,7 +26,7 @@ use crate::cluster::known::Known;
 use crate::cluster::rendezvous;
 use crate::config::{App, Check};
 use crate::local::health::Health;
-use crate::protocol::node_state::{AppState, RESERVED_SEES_DOWN, ShortDigest, Version};
+use crate::protocol::node_state::{AppState, NodeState, RESERVED_SEES_DOWN, ShortDigest, Version};
 use crate::protocol::overflow;
 use crate::protocol::restart::Checked;
 use crate::protocol::verdicts::Verdicts;
@@ -73,20 +73,23 @@ impl Local {
         if own().next().is_none() && self.observe.sights.is_empty() && self.observe.recalled.is_empty() {
             return;
         }
-        let active = || known.view.running();
+
         let outside = known.outside_observers();
-        let observers = own().map(|app| {
-            let having =
-                active().filter_map(|(name, member)| Some((name.clone(), member.apps.get(&app.name)?.observers)));
-            let outside = outside.iter().filter(|it| it.only_observes(&app.name)).map(|it| (it.node.clone(), 0));
-            (app.name.clone(), outside.chain(having.filter(|(_, observers)| *observers > 0)).collect())
-        });
-        let observers: BTreeMap<AppName, Observers> = observers.collect();
+        let mut observers = BTreeMap::new();
+        for app in own() {
+            observers.insert(app.name.clone(), Self::possible_observers(known, &outside, &app.name));
+        }
         let is_same = observers == self.observe.chosen_from;
+
         let mut sights = BTreeMap::new();
         for app in own() {
-            let (Some(observe), Some(observers)) = (&app.observe, observers.get(&app.name)) else { continue };
-            for (name, count) in observers.iter().filter(|(name, count)| **name != known.settings.name && **count > 0) {
+            let Some(observe) = &app.observe else { continue };
+            let Some(observers) = observers.get(&app.name) else { continue };
+            for (name, count) in observers {
+                if *name == known.settings.name || *count == 0 {
+                    continue;
+                }
+
                 let key = (app.name.clone(), name.clone());
                 let is_chosen = if is_same {
                     self.observe.sights.contains_key(&key)
@@ -101,8 +104,28 @@ impl Local {
                 }
             }
         }
+
         self.observe.chosen_from = observers;
         self.set_observed_apps(known, now, sights);
+    }
+
+    /// The members that can observe `app`, each with the number of observers that it wants for itself.
+    fn possible_observers(known: &Known, outside: &[&NodeState], app: &AppName) -> Observers {
+        let mut observers = Observers::new();
+        for state in outside {
+            if state.only_observes(app) {
+                observers.insert(state.node.clone(), 0);
+            }
+        }
+
+        for (name, member) in known.view.running() {
+            if let Some(seen) = member.apps.get(app)
+                && seen.observers > 0
+            {
+                observers.insert(name.clone(), seen.observers);
+            }
+        }
+        observers
     }
 
     /// Observes these applications from now on.
@@ -110,25 +133,28 @@ impl Local {
         let mut before = std::mem::take(&mut self.observe.sights);
         let mut ended = Vec::new();
         for (key, app) in apps {
-            let reported = |family| {
-                let tag = ShortDigest::of_observation(&key.0, &key.1, family);
-                known.verdicts.since(tag).is_some()
-                    || known.view.members().values().any(|it| it.presence.is_running() && it.sees_down.contains(&tag))
-            };
+            let reported = |family| Self::is_reported_down(known, ShortDigest::of_observation(&key.0, &key.1, family));
             let recalled = self.observe.recalled.get(&key).map(Vec::as_slice).unwrap_or_default();
             let mut sight = before.remove(&key).unwrap_or_default();
             ended.extend(sight.aim(now, &app, recalled, reported));
             self.observe.sights.insert(key, sight);
         }
         ended.extend(before.into_values().flat_map(|sight| sight.probes));
+
         if known.is_joined() {
             let is_awaited =
-                |member: &NodeName| known.view.members().get(member).is_none_or(|it| it.handlers.is_none());
+                |member: &NodeName| known.view.members().get(member).is_none_or(|seen| seen.handlers.is_none());
             self.observe.recalled.retain(|(_, member), _| is_awaited(member));
         }
+
         let unwanted = ended.iter().filter_map(|probe| probe.health.running());
         self.out.outputs(unwanted.map(|number| Output::EndCheck { number }));
         self.publish_observations(known);
+    }
+
+    /// Whether the leader upholds this failure, or a running member reports it.
+    fn is_reported_down(known: &Known, tag: ShortDigest) -> bool {
+        known.verdicts.since(tag).is_some() || known.view.running().any(|(_, member)| member.sees_down.contains(&tag))
     }
 
     pub(super) fn start_observing(&mut self, now: Instant) {

@@ -61,13 +61,17 @@ impl Local {
         if !seen.presence.is_running() {
             return Err(RemoteMaintenanceError::Absent(member.clone()));
         }
-        if let Some(app) = order.app.as_ref().filter(|app| !seen.apps.contains_key(*app)) {
+        if let Some(app) = &order.app
+            && !seen.apps.contains_key(app)
+        {
             return Err(RemoteMaintenanceError::NoSuchApp(member.clone(), app.clone()));
         }
         if self.orders.pending.len() >= MAX_PENDING {
             return Err(RemoteMaintenanceError::Busy);
         }
-        let (id, member) = (self.rng.random(), member.clone());
+
+        let id = self.rng.random();
+        let member = member.clone();
         let pending = Pending { member, order, resend_at: now, deadline: now + TIMEOUT, applied_in: None };
         self.orders.pending.insert(id, pending);
         Ok(id)

@@ -14,7 +14,6 @@ use super::Local;
 use crate::boundary::effect::Effect;
 use crate::boundary::{Notice, Output};
 use crate::cluster::known::Known;
-use crate::cluster::view::Member;
 use crate::config::{App, Check, TcpCheck, TwoNode};
 use crate::local::health::Health;
 use crate::protocol::node_state::{AppState, SurvivorRule};
@@ -90,13 +89,22 @@ impl Witness {
 
 /// Whether the witness is given as an address that another member has, and this node has not.
 fn is_witness_on_peer(known: &Known) -> bool {
-    let witness = known.settings.witness.as_ref().and_then(|it| it.host.parse::<IpAddr>().ok());
-    witness.filter(|it| !it.is_loopback()).is_some_and(|witness| {
-        let has_it =
-            |it: &Member| it.address.ip() == witness || it.apps.values().any(|app| app.publish.contains(&witness));
-        let mut owners = known.view.members().iter().filter(|(_, it)| it.presence.is_member() && has_it(it)).peekable();
-        owners.peek().is_some() && owners.all(|(name, _)| *name != known.settings.name)
-    })
+    let Some(witness) = &known.settings.witness else { return false };
+    let Ok(address) = witness.host.parse::<IpAddr>() else { return false };
+    if address.is_loopback() {
+        return false;
+    }
+
+    let mut is_on_peer = false;
+    for (name, member) in known.view.current() {
+        if member.address.ip() == address || member.apps.values().any(|app| app.publish.contains(&address)) {
+            if *name == known.settings.name {
+                return false;
+            }
+            is_on_peer = true;
+        }
+    }
+    is_on_peer
 }
 
 impl Local {
