@@ -251,6 +251,7 @@ impl Membership {
     /// Runs all timers that are due. A member that has left according to `node_states` is not expected to answer.
     pub fn handle_timeout(&mut self, now: Instant, node_states: &NodeStates) {
         self.record_lateness(now);
+
         while let Some(timer) = self.timers.pop_due(now) {
             let is_stopped = |member: &Identity| node_states.get(&member.name).is_some_and(NodeState::says_stopped);
             if matches!(&timer, foca::Timer::RemoveDown(member) if self.is_cut_off || is_stopped(member)) {
@@ -260,11 +261,13 @@ impl Membership {
                 self.fire(now, timer);
             }
         }
+
         self.look_for_more(now);
         self.ask_others(now);
         if let Some((_, timer)) = self.probe.take_if(|(due, _)| *due <= now) {
             self.end_probe(now, timer, node_states);
         }
+
         self.give_up(now);
         if let Some((_, timer)) = self.round.take_if(|(due, _)| self.has_gossip && *due <= now) {
             self.fire(now, timer);
