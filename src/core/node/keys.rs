@@ -29,16 +29,22 @@ impl Node {
         let own = self.keys();
         // A member that announces no keys has a release with room for one. It has joined, so that is this node's.
         let assumed = Fingerprints { secondary: None, ..own };
+
         let listed = self.known.view.members().iter().filter(|(_, member)| !member.presence.has_departed());
-        let listed = listed.map(|(name, member)| (name, member.presence.is_running()));
-        let members = listed.chain(self.unseen().into_iter().map(|name| (name, false)));
+        let unseen = self.unseen().into_iter().map(|name| (name, false));
+        let members = listed.map(|(name, member)| (name, member.presence.is_running())).chain(unseen);
+
         let mut impact = KeyImpact::default();
-        for (name, is_active) in members.filter(|(name, _)| **name != self.known.settings.name) {
+        for (name, is_running) in members {
             let theirs = self.known.node_states.get(name).and_then(|state| state.keys).unwrap_or(assumed);
-            match (new.can_talk_to(theirs), is_active && own.can_talk_to(theirs)) {
-                (true, _) => {}
-                (false, true) => impact.cut_off.push(name.clone()),
-                (false, false) => impact.locked_out.push(name.clone()),
+            if *name == self.known.settings.name || new.can_talk_to(theirs) {
+                continue;
+            }
+
+            if is_running && own.can_talk_to(theirs) {
+                impact.cut_off.push(name.clone());
+            } else {
+                impact.locked_out.push(name.clone());
             }
         }
         impact

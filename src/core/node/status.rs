@@ -28,48 +28,18 @@ impl Node {
             (.., true) => state::Node::Joined,
             (.., false) => state::Node::Joining,
         };
-        let members = self.known.view.members().iter().map(|(name, member)| MemberStatus {
-            name: name.to_string(),
-            address: member.address.to_string(),
-            state: member.presence.spelling().0.as_str().into(),
-            departure: member.presence.spelling().1.map(|departure| departure.as_str().into()),
-            generation: member.generation,
-            release: self.known.node_states.get(name).map(|node_state| node_state.release.to_string()),
-            stopping: member.presence.is_running() && self.known.is_stopping(name),
-            protocol: if *name == self.known.settings.name { Some(VERSION) } else { self.peers.protocol(name) },
-            round_trip_us: self.known.membership.round_trip(name).and_then(|took| u64::try_from(took.as_micros()).ok()),
-            evidence: self.known.evidence(self.known.seen, name).filter(|_| !member.presence.has_departed()),
-            agreed: self.election.agreed_on(&self.known, name, member),
-            tags: self.known.node_states.get(name).map(|node_state| node_state.tags.clone()).unwrap_or_default(),
-            keys: self.key_status(name),
-            apps: member.apps.keys().map(|app| self.app_status(name, member, app)).collect(),
-        });
-        let holds = self.known.view.all_apps().flat_map(|app| {
-            self.publisher.governor().delays(app).map(move |(member, gate)| HoldStatus {
-                app: app.to_string(),
-                member: member.to_string(),
-                reason: gate.to_string(),
-            })
-        });
+        let members = self.known.view.members().iter().map(|(name, member)| self.member_status(name, member));
         let (name_claim, renewed) = self.peers.name_status(&self.known);
         let facts = super::wiring::rollout_facts(self.known.seen.at, &self.known, &self.election);
         let (turns, deploys) = self.turn_status();
-        let reported =
-            self.peers.problem_status(&self.known).into_iter().chain(self.dispatcher.scheduler.versions.problems());
-        let reported = reported.chain(self.peers.name_conflicts(self.known.seen.at));
-        let reported = reported.chain(self.publisher.problems(self.known.seen));
-        let reported = reported.chain(self.dispatcher.role_problems(&self.known));
-        let reported = reported.chain(self.dispatcher.guards.split_problems(&self.known));
-        let reported = reported.chain(self.split_risks());
-        let reported = reported.chain(self.dispatcher.records.served().problems());
-        let reported = reported.chain(self.visits.problems(&self.known));
-        let reported = reported.chain(self.dispatcher.incidents.overflows(&self.known));
         let (protection, gaps) = self.protection_status();
-        let reported = reported.chain(gaps).chain(self.overdue_stops());
         let dns = self.dispatcher.records.dns_status(&self.known);
         let drills = self.drill_status(&dns);
-        let reported = reported.chain(drills.iter().filter_map(|drill| self.drill_problem(drill)));
+
+        let drill_problems = drills.iter().filter_map(|drill| self.drill_problem(drill));
+        let reported = self.reported_problems().chain(gaps).chain(self.overdue_stops()).chain(drill_problems);
         let (notes, problems) = reported.partition(|problem| problem.level == Level::Note);
+
         Status {
             name_claim,
             renewed,
@@ -86,7 +56,7 @@ impl Node {
             missing_votes: self.election.missing_votes(&self.known).into_iter().map(ToString::to_string).collect(),
             leader: self.election.leader_status(&self.known),
             witness: self.local.witness_status(),
-            holds: holds.collect(),
+            holds: self.hold_status(),
             selections: self.publisher.selection_status(&self.known, self.election.leader(&self.known)),
             operator_holds: Local::operator_holds(&self.known),
             receipts: self
@@ -116,6 +86,57 @@ impl Node {
         }
     }
 
+    fn member_status(&self, name: &NodeName, member: &Member) -> MemberStatus {
+        let known = &self.known;
+        let node_state = known.node_states.get(name);
+        let (state, departure) = member.presence.spelling();
+
+        MemberStatus {
+            name: name.to_string(),
+            address: member.address.to_string(),
+            state: state.as_str().into(),
+            departure: departure.map(|departure| departure.as_str().into()),
+            generation: member.generation,
+            release: node_state.map(|node_state| node_state.release.to_string()),
+            stopping: member.presence.is_running() && known.is_stopping(name),
+            protocol: if *name == known.settings.name { Some(VERSION) } else { self.peers.protocol(name) },
+            round_trip_us: known.membership.round_trip(name).and_then(|took| u64::try_from(took.as_micros()).ok()),
+            evidence: if member.presence.has_departed() { None } else { known.evidence(known.seen, name) },
+            agreed: self.election.agreed_on(known, name, member),
+            tags: node_state.map(|node_state| node_state.tags.clone()).unwrap_or_default(),
+            keys: self.key_status(name),
+            apps: member.apps.keys().map(|app| self.app_status(name, member, app)).collect(),
+        }
+    }
+
+    /// The changes that a gate delays.
+    fn hold_status(&self) -> Vec<HoldStatus> {
+        let mut holds = Vec::new();
+        for app in self.known.view.all_apps() {
+            for (member, gate) in self.publisher.governor().delays(app) {
+                holds.push(HoldStatus { app: app.to_string(), member: member.to_string(), reason: gate.to_string() });
+            }
+        }
+        holds
+    }
+
+    /// The problems and notes that the parts of this node report.
+    fn reported_problems(&self) -> impl Iterator<Item = ProblemStatus> {
+        let known = &self.known;
+        self.peers
+            .problem_status(known)
+            .into_iter()
+            .chain(self.dispatcher.scheduler.versions.problems())
+            .chain(self.peers.name_conflicts(known.seen.at))
+            .chain(self.publisher.problems(known.seen))
+            .chain(self.dispatcher.role_problems(known))
+            .chain(self.dispatcher.guards.split_problems(known))
+            .chain(self.split_risks())
+            .chain(self.dispatcher.records.served().problems())
+            .chain(self.visits.problems(known))
+            .chain(self.dispatcher.incidents.overflows(known))
+    }
+
     /// The members that count for the majority although this node has not seen them since it started.
     pub(super) fn unseen(&self) -> BTreeSet<&NodeName> {
         self.peers.unseen().iter().map(|(name, _)| name).chain(self.election.unseen_voters(&self.known)).collect()
@@ -140,34 +161,42 @@ impl Node {
     }
 
     fn faults(&self) -> Vec<FaultStatus> {
-        let active = self.known.view.running();
-        let faults = active.filter_map(|(name, _)| {
-            let health =
-                Some(self.known.node_states.get(name)?.local_health).filter(|it| *it >= LocalHealth::Warning)?;
+        let mut faults = Vec::new();
+        for (name, _) in self.known.view.running() {
+            let Some(state) = self.known.node_states.get(name) else { continue };
+            let health = state.local_health;
+            if health < LocalHealth::Warning {
+                continue;
+            }
+
             // The text in the node state may be shortened.
-            let own = (*name == self.known.settings.name).then(|| self.dispatcher.fault_text(&self.known)).flatten();
+            let own = if *name == self.known.settings.name { self.dispatcher.fault_text(&self.known) } else { None };
             let text = own.unwrap_or_else(|| self.known.fault(name).unwrap_or_default().to_owned());
-            Some(FaultStatus { node: name.to_string(), is_warning: health == LocalHealth::Warning, text })
-        });
-        faults.collect()
+            faults.push(FaultStatus { node: name.to_string(), is_warning: health == LocalHealth::Warning, text });
+        }
+        faults
     }
 
     /// The certificates of running members that expire soon. An expired one fails its check, which reports the reason.
     fn certificates(&self) -> Vec<CertificateStatus> {
-        let active = self.known.view.running();
-        let states = active.filter_map(|(name, _)| self.known.node_states.get(name));
-        let apps = states.flat_map(|state| state.apps.iter().map(move |app| (&state.node, app)));
-        let expiring = apps.filter_map(|(node, app)| match &app.certificate {
-            Certificate::Expiring { host, until } if *until > self.known.seen.wall => Some(CertificateStatus {
-                node: node.to_string(),
-                app: Some(app.name.to_string()),
-                handler: None,
-                host: host.clone(),
-                until: until.rfc3339(),
-            }),
-            _ => None,
-        });
-        expiring.collect()
+        let mut expiring = Vec::new();
+        for (name, _) in self.known.view.running() {
+            let Some(state) = self.known.node_states.get(name) else { continue };
+            for app in &state.apps {
+                if let Certificate::Expiring { host, until } = &app.certificate
+                    && *until > self.known.seen.wall
+                {
+                    expiring.push(CertificateStatus {
+                        node: state.node.to_string(),
+                        app: Some(app.name.to_string()),
+                        handler: None,
+                        host: host.clone(),
+                        until: until.rfc3339(),
+                    });
+                }
+            }
+        }
+        expiring
     }
 
     fn key_status(&self, member: &NodeName) -> Vec<String> {
@@ -180,16 +209,19 @@ impl Node {
         let tag = ShortDigest::of_sight(app, member);
         let seen = &state.apps[app];
         let report = self.known.node_states.get(member).and_then(|node_state| node_state.app(app));
+
         let own_failure = self.local.check_failure(&self.known, app).filter(|_| *member == self.known.settings.name);
         let has_failed = state.presence.is_running() && (seen.state == AppState::Down || seen.observed.is_some())
             || self.known.failure_before_work(app, member).is_some();
-        let check_failure = has_failed.then(|| own_failure.or_else(|| self.known.check_failure(app, member)));
+        let check_failure =
+            if has_failed { own_failure.or_else(|| self.known.check_failure(app, member)) } else { None };
+
         AppStatus {
             wanted: self.publisher.governor().published(app).any(|published| published == member),
             standby: self.publisher.governor().is_standby(app, member)
                 || state.presence.is_running() && self.known.is_turn_standby(member, app),
-            priority: self.publisher.governor().policy(app).and_then(|it| it.priorities.get(member).copied()),
-            check_failure: check_failure.flatten().map(str::to_owned),
+            priority: self.publisher.governor().policy(app).and_then(|policy| policy.priorities.get(member).copied()),
+            check_failure: check_failure.map(str::to_owned),
             name: app.to_string(),
             state: seen.state.as_str().into(),
             publish: seen.publish.clone(),
@@ -210,8 +242,14 @@ impl Node {
     /// The observers that report this failure. While the leader upholds it, those that are away count too.
     fn reporters(&self, tag: ShortDigest) -> Vec<String> {
         let is_upheld = self.known.verdicts.since(tag).is_some();
-        let reports = |it: &Member| (is_upheld || it.presence.is_running()) && it.sees_down.contains(&tag);
-        self.known.view.members().iter().filter(|(_, it)| reports(it)).map(|(name, _)| name.to_string()).collect()
+
+        let mut reporters = Vec::new();
+        for (name, member) in self.known.view.members() {
+            if (is_upheld || member.presence.is_running()) && member.sees_down.contains(&tag) {
+                reporters.push(name.to_string());
+            }
+        }
+        reporters
     }
 
     fn unreached_family(&self, member: &NodeName, seen: &MemberApp, app: &AppName) -> Option<UnreachedFamily> {

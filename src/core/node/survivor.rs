@@ -32,9 +32,13 @@ impl Node {
         if !(self.may_become_survivor() && self.election.is_one_of_two(&self.known)) {
             return None;
         }
-        let mut members = self.known.view.members().iter();
-        let silent = members.find(|(_, it)| it.presence.is_suspect() || it.presence == Presence::Dead);
-        silent.map(|(name, _)| name).or_else(|| self.unseen().pop_first())
+
+        for (name, member) in self.known.view.members() {
+            if member.presence.is_suspect() || member.presence == Presence::Dead {
+                return Some(name);
+            }
+        }
+        self.unseen().pop_first()
     }
 
     fn visit_missing(&mut self, now: Now) {
