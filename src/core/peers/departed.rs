@@ -27,7 +27,8 @@ fn is_former_member(state: &NodeState) -> bool {
 
 impl<'a> Departed<'a> {
     pub(super) fn new(known: &'a Known) -> Self {
-        let mut boots: Vec<_> = known.node_states.iter().filter(|it| is_former_member(it)).map(|it| it.boot).collect();
+        let former = known.node_states.iter().filter(|state| is_former_member(state));
+        let mut boots: Vec<_> = former.map(|state| state.boot).collect();
         boots.sort_unstable();
 
         Self { known, oldest_boot: boots.into_iter().nth_back(MAX_PASSED_ON - 1).unwrap_or_default() }
@@ -35,10 +36,12 @@ impl<'a> Departed<'a> {
 
     /// Whether this is the standing of an older departed member, which no node needs.
     pub(super) fn is_obsolete(&self, name: &NodeName, standing: Standing) -> bool {
-        let is_old = |state: &NodeState| {
-            is_former_member(state) && state.boot < self.oldest_boot && state.leaving >= Some(standing.generation)
-        };
-        standing.down && self.known.node_states.get(name).is_some_and(is_old)
+        if !standing.down {
+            return false;
+        }
+
+        let Some(state) = self.known.node_states.get(name) else { return false };
+        is_former_member(state) && state.boot < self.oldest_boot && state.leaving >= Some(standing.generation)
     }
 
     /// A former seed is always passed on, because its address would otherwise count as a missing server.

@@ -187,9 +187,14 @@ impl State {
     /// the members. A name without an address stands for one node.
     pub(crate) fn count_seeds(&mut self, own: SocketAddr, has_vote: &BTreeMap<SocketAddr, bool>) -> usize {
         let addresses: BTreeSet<_> = self.seed_addresses.iter().chain(self.named.values().flatten()).copied().collect();
+
         self.deserted.retain(|address| !has_vote.contains_key(address));
-        let has_left = |address: &&SocketAddr| has_vote.get(*address) == Some(&false);
-        self.deserted.extend(addresses.iter().filter(has_left));
+        for address in &addresses {
+            if has_vote.get(address) == Some(&false) {
+                self.deserted.insert(*address);
+            }
+        }
+
         let others = addresses.difference(&self.deserted).filter(|address| !self.is_own(**address, own)).count();
         others + self.unresolved().count()
     }
@@ -230,28 +235,15 @@ impl Peers {
     fn contact(&mut self, known: &mut Known, now: Instant) {
         let joined = known.is_joined();
         self.exchange.greetings.retain(|_, (sent, _)| now.since(*sent) < FORGET_GREETING);
-        let active: BTreeSet<SocketAddr> = known.membership.active().map(|identity| identity.address).collect();
-        let mut addresses: Vec<_> = self.exchange.seed_addresses.difference(&active).copied().collect();
-        let missing = known
-            .membership
-            .members()
-            .filter(|(identity, standing)| standing.down && !known.has_lost_its_vote(&identity.name));
-        let missing: Vec<_> = missing.map(|(identity, _)| identity.address).collect();
-        addresses.extend(missing.into_iter().sample(&mut self.rng, MISSING_AT_ONCE));
-        addresses.extend(self.unmet_seeds(known).filter(|_| joined));
-        addresses.sort_unstable();
-        addresses.dedup();
-        // Members from the last run may start after this node, and know nothing of it.
-        let unseen = self.exchange.remembered.iter().map(|(_, address)| *address);
-        let is_other = |address: &SocketAddr| *address != known.settings.advertise && !active.contains(address);
-        let unseen = unseen.filter(|address| is_other(address) && !addresses.contains(address));
-        let unseen = unseen.sample(&mut self.rng, MISSING_AT_ONCE);
-        addresses.extend(unseen);
+
+        let running: BTreeSet<SocketAddr> = known.membership.active().map(|identity| identity.address).collect();
+        let addresses = self.addresses_to_greet(known, &running);
         if !joined || known.safeguards.has(Safeguard::Greeting) {
             self.greet(known, now, addresses);
         }
+
         let lookup_due = self.exchange.resolved.is_none_or(|last| now.since(last) >= RESOLVE_AGAIN);
-        if active.is_empty() || lookup_due {
+        if running.is_empty() || lookup_due {
             self.exchange.resolved = Some(now);
             for seed in &known.settings.seeds {
                 if let Seed::Name(name, port) = seed
@@ -261,44 +253,75 @@ impl Peers {
                 }
             }
         }
+
         if !joined {
             self.compare_while_joining(known, now);
             // Seeds and remembered members separately: many that are long gone must not delay a seed that is alive.
             let State { seed_addresses, remembered, .. } = &self.exchange;
-            let unseen = remembered.iter().map(|(_, address)| *address);
-            let unseen = unseen.filter(|address| !seed_addresses.contains(address)).collect();
+            let addresses = remembered.iter().map(|(_, address)| *address);
+            let unseen = addresses.filter(|address| !seed_addresses.contains(address)).collect();
             self.greet_by_stream(known, now, seed_addresses.iter().copied().collect());
             self.greet_by_stream(known, now, unseen);
         }
+
         let mut wait = if known.is_ready() { self.jittered(LOOK_FOR_MISSING) } else { RETRY };
         if self.unmet_seeds(known).next().is_some() {
             // That seed may be about to start, and to form a second cluster with its own seeds.
             wait = wait.min(RETRY.max(now.since(self.exchange.started) / LOOK_FOR_SEEDS_PART));
         }
-        let wait = self.heal.look_after(now).map_or(wait, |soon| soon.min(wait));
+        if let Some(soon) = self.heal.look_after(now) {
+            wait = wait.min(soon);
+        }
         self.exchange.next_contact = now + wait;
+    }
+
+    /// The seeds at which no member is `running`, and a random few of the members that are missing.
+    fn addresses_to_greet(&mut self, known: &Known, running: &BTreeSet<SocketAddr>) -> Vec<SocketAddr> {
+        let mut missing = Vec::new();
+        for (identity, standing) in known.membership.members() {
+            if standing.down && !known.has_lost_its_vote(&identity.name) {
+                missing.push(identity.address);
+            }
+        }
+
+        let mut addresses: Vec<_> = self.exchange.seed_addresses.difference(running).copied().collect();
+        addresses.extend(missing.into_iter().sample(&mut self.rng, MISSING_AT_ONCE));
+        if known.is_joined() {
+            addresses.extend(self.unmet_seeds(known));
+        }
+        addresses.sort_unstable();
+        addresses.dedup();
+
+        // Members from the last run may start after this node, and know nothing of it.
+        let remembered = self.exchange.remembered.iter().map(|(_, address)| *address);
+        let is_other = |address: &SocketAddr| *address != known.settings.advertise && !running.contains(address);
+        let unseen = remembered.filter(|address| is_other(address) && !addresses.contains(address));
+        let chosen = unseen.sample(&mut self.rng, MISSING_AT_ONCE);
+        addresses.extend(chosen);
+        addresses
     }
 
     /// Whether a new server with this node's config could not join, because its seeds were servers that have gone. Only a
     /// node with `leave_on_stop` expects such servers.
     pub(crate) fn has_lost_all_seeds(&self, known: &Known) -> bool {
-        let (settings, exchange) = (&known.settings, &self.exchange);
+        let settings = &known.settings;
+        let exchange = &self.exchange;
         let is_seed = settings.seeds.contains(&Seed::Address(settings.advertise));
         if !settings.leave_on_stop || is_seed || !exchange.named.is_empty() || !known.sees_majority() {
             return false;
         }
 
-        let mut gone = &exchange.seed_addresses & &exchange.deserted;
-        for (name, member) in known.view.members().iter().filter(|(_, it)| exchange.is_seed(&it.address)) {
+        let mut deserted = &exchange.seed_addresses & &exchange.deserted;
+        for (name, member) in known.view.members().iter().filter(|(_, member)| exchange.is_seed(&member.address)) {
             let is_expected_back = member.presence.is_member() && !known.is_transient(name);
             if member.presence.is_running() || is_expected_back {
                 return false;
             }
-            gone.insert(member.address);
+            deserted.insert(member.address);
         }
 
         // A seed that has answered may be a member at another of its addresses.
-        !gone.is_empty() && exchange.seed_addresses.difference(&gone).all(|seed| !self.reach.has_answered(seed))
+        !deserted.is_empty() && exchange.seed_addresses.difference(&deserted).all(|seed| !self.reach.has_answered(seed))
     }
 
     /// Seeds that have never answered since this node started to look for them, and whose address no member has.

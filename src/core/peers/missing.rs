@@ -15,8 +15,7 @@ use crate::cluster::known::{Census, Known};
 use crate::cluster::presence::{Presence, Reach};
 use crate::cluster::view::Member;
 use crate::membership::FORGET_AFTER;
-use crate::protocol::identity::{Identity, Place};
-use crate::protocol::node_state::NodeState;
+use crate::protocol::identity::Place;
 use crate::protocol::vote::MAX_VOTERS;
 use crate::protocol::wire;
 use crate::types::name::NodeName;
@@ -70,28 +69,38 @@ impl Peers {
         if !known.is_joined() || known.is_leaving {
             return;
         }
+
         // A dead or stopped member may return, and counts until then unless another one is at its address. So does a
         // member that was not seen since the start.
         let taken = LazyCell::new(|| Self::taken(known));
-        let is_replaced = |identity: &Identity| taken.since(identity.address, identity.generation);
         let stopped_peer = known.find_stopped_peer().filter(|_| known.may_act_alone());
-        let is_gone = |name: &NodeName| known.has_lost_its_vote(name) && stopped_peer != Some(name);
-        let there = known.membership.members().filter(|(identity, standing)| {
+        let is_dropped = |name: &NodeName| known.has_lost_its_vote(name) && stopped_peer != Some(name);
+        let mut places = BTreeSet::new();
+        for (identity, standing) in known.membership.members() {
             let has_left = known.node_states.has_left(identity);
-            let is_away = has_left || standing.down;
-            !(has_left && is_gone(&identity.name) || is_away && is_replaced(identity))
-        });
-        let there = there.map(|(identity, _)| identity).chain([known.membership.identity()]);
-        let there = there.map(|identity| (identity.name.clone(), identity.address));
-        let mut there: BTreeSet<_> = there.chain(self.exchange.unseen.iter().cloned()).collect();
+            if has_left && is_dropped(&identity.name) {
+                continue;
+            }
+            if (has_left || standing.down) && taken.since(identity.address, identity.generation) {
+                continue;
+            }
+            places.insert((identity.name.clone(), identity.address));
+        }
+
+        let own = known.membership.identity();
+        places.insert((own.name.clone(), own.address));
+        places.extend(self.exchange.unseen.iter().cloned());
+
         if self.heal.look_after(now).is_some() {
-            there.retain(|(name, _)| self.exchange.remembered.iter().all(|(kept, _)| kept != name));
-            there.extend(self.exchange.remembered.iter().filter(|(name, _)| !is_gone(name)).cloned());
+            places.retain(|(name, _)| self.exchange.remembered.iter().all(|(kept, _)| kept != name));
+            places.extend(self.exchange.remembered.iter().filter(|(name, _)| !is_dropped(name)).cloned());
         }
         if known.is_fleet() {
-            there.retain(|(name, _)| self.is_admitted(known, name));
+            places.retain(|(name, _)| self.is_admitted(known, name));
         }
-        let (old, new) = (there.intersection(&self.exchange.remembered), there.difference(&self.exchange.remembered));
+
+        let old = places.intersection(&self.exchange.remembered);
+        let new = places.difference(&self.exchange.remembered);
         let members: BTreeSet<_> = old.chain(new).take(MAX_REMEMBERED).cloned().collect();
         if members != self.exchange.remembered {
             self.out.output(Output::Remember(members.iter().cloned().collect()));
@@ -150,35 +159,53 @@ impl Peers {
     }
 
     /// Adds to the `size` of the cluster the members that are not there, and are known by their names or addresses alone.
-    /// `gone` are the members that have another name now.
-    fn count_missing(&mut self, known: &Known, now: Instant, size: usize, gone: &BTreeSet<NodeName>) -> usize {
-        let (members, remembered) = (known.view.members(), &known.remembered);
-        let exchange = &self.exchange;
+    /// `renamed` are the members that have another name now.
+    fn count_missing(&mut self, known: &Known, now: Instant, size: usize, renamed: &BTreeSet<NodeName>) -> usize {
+        let at_seeds = self.votes_at_seeds(known, renamed);
+        let hidden = self.hidden(known, now).len();
+        let seeds = self.exchange.count_seeds(known.settings.advertise, &at_seeds);
+
+        let is_known = |place: &Place| Self::is_accounted_for(known, place);
+        let unseen = self.exchange.count_unseen(now, known.may_forget(), is_known).max(hidden);
+        (size + unseen).max(seeds + 1)
+    }
+
+    /// The seed addresses at which a server is known, each with whether a server there has a vote.
+    fn votes_at_seeds(&self, known: &Known, renamed: &BTreeSet<NodeName>) -> BTreeMap<SocketAddr, bool> {
         let mut at_seeds = BTreeMap::new();
-        // A seed that leaves before this node has joined may have had a cluster, so it is still missed.
-        let counts = |member: &Member| member.presence.has_vote() || known.is_joined();
-        let seeds = members.iter().filter(|(name, it)| !gone.contains(*name) && exchange.is_seed(&it.address));
-        for (name, member) in seeds.filter(|(_, member)| counts(member)) {
+        for (name, member) in known.view.members() {
+            if renamed.contains(name) || !self.exchange.is_seed(&member.address) {
+                continue;
+            }
+            // A seed that leaves before this node has joined may have had a cluster, so it is still missed.
+            if !member.presence.has_vote() && !known.is_joined() {
+                continue;
+            }
             // Another member may have taken the address of one that has left.
             *at_seeds.entry(member.address).or_insert(false) |= counted_presence(known, name, member).has_vote();
         }
 
-        let forgotten = exchange.unseen.iter().filter(|(name, _)| known.has_lost_its_vote(name));
-        for (_, address) in forgotten.filter(|(_, address)| exchange.is_seed(address)) {
-            at_seeds.entry(*address).or_insert(false);
+        for (name, address) in &self.exchange.unseen {
+            if known.has_lost_its_vote(name) && self.exchange.is_seed(address) {
+                at_seeds.entry(*address).or_insert(false);
+            }
         }
-        let is_new = |address: &SocketAddr| {
-            let is_known = |name: &NodeName| remembered.iter().any(|(it, _)| it == name);
-            !remembered.is_empty() && members.iter().any(|(name, it)| it.address == *address && !is_known(name))
-        };
+        at_seeds
+    }
+
+    /// Whether this node knows what has become of a member from before its start.
+    fn is_accounted_for(known: &Known, (name, address): &Place) -> bool {
+        let members = known.view.members();
+        if members.contains_key(name) || known.has_lost_its_vote(name) {
+            return true;
+        }
+        if known.remembered.is_empty() {
+            return false;
+        }
+
         // A new member at the address of a missing one is that node under a new name.
-        let is_known =
-            |(name, address): &Place| members.contains_key(name) || known.has_lost_its_vote(name) || is_new(address);
-        let (hidden, has_majority) = (self.hidden(known, now).len(), known.may_forget());
-        let exchange = &mut self.exchange;
-        let seeds = exchange.count_seeds(known.settings.advertise, &at_seeds);
-        let unseen = exchange.count_unseen(now, has_majority, is_known).max(hidden);
-        (size + unseen).max(seeds + 1)
+        let is_new = |name: &NodeName| known.remembered.iter().all(|(remembered, _)| remembered != name);
+        members.iter().any(|(other, member)| member.address == *address && is_new(other))
     }
 
     /// The members that are known by their node state alone. A node in one part of a split cluster does not tell
@@ -187,36 +214,45 @@ impl Peers {
         if known.node_states.len() <= known.view.members().len() || !self.exchange.is_recent(now) {
             return Vec::new();
         }
-        let hidden = |node_state: &&NodeState| !node_state.has_no_vote() && !known.view.has_seen(&node_state.node);
-        known.node_states.iter().filter(hidden).map(|node_state| &node_state.node).collect()
+
+        let mut hidden = Vec::new();
+        for node_state in known.node_states.iter() {
+            if !node_state.has_no_vote() && !known.view.has_seen(&node_state.node) {
+                hidden.push(&node_state.node);
+            }
+        }
+        hidden
     }
 
     /// Counts the members.
     pub(crate) fn census(&mut self, known: &Known, now: Instant) -> Census {
-        let (mut seen, mut size) = (0, 0);
+        let mut seen = 0;
+        let mut listed = 0;
         let taken = LazyCell::new(|| Self::taken(known));
         let mut missed_at = BTreeSet::new();
-        let mut gone = BTreeSet::new();
+        let mut renamed = BTreeSet::new();
         for (name, member) in known.view.members() {
             let presence = counted_presence(known, name, member);
-            let mut is_other = || taken.since(member.address, member.generation) || !missed_at.insert(member.address);
-            if presence.has_vote() && !presence.is_running() && is_other() {
+            let is_missed = presence.has_vote() && !presence.is_running();
+            if is_missed && (taken.since(member.address, member.generation) || !missed_at.insert(member.address)) {
                 // Another member is at its address now: the same node under a new name.
-                gone.insert(name.clone());
+                renamed.insert(name.clone());
                 continue;
             }
             seen += usize::from(presence.answers());
-            size += usize::from(presence.has_vote());
+            listed += usize::from(presence.has_vote());
         }
+
         self.forget_heard(known.view.members());
-        let (listed, size) = (size, self.count_missing(known, now, size, &gone));
+        let size = self.count_missing(known, now, listed, &renamed);
         let named = listed + self.exchange.unseen.len();
         if std::mem::replace(&mut self.exchange.named_members, named) > named {
             // Otherwise a member that has left would count again after a restart.
             self.remember(known, now);
         }
+
         let unseen = self.exchange.unseen.iter().map(|(name, _)| name).chain(self.hidden(known, now));
-        Census { seen, listed, size, unseen: unseen.cloned().collect(), renamed: gone }
+        Census { seen, listed, size, unseen: unseen.cloned().collect(), renamed }
     }
 }
 

@@ -14,10 +14,9 @@ use super::reachability::Seed;
 use super::stream::Unanswered;
 use crate::boundary::Notice;
 use crate::cluster::known::Known;
-use crate::cluster::presence::Presence;
 use crate::protocol::envelope::Refusal;
 use crate::protocol::node_state::ShortDigest;
-use crate::types::name::{HandlerName, NodeName};
+use crate::types::name::HandlerName;
 use crate::types::status::{ProblemKind, ProblemStatus};
 use crate::types::text::list;
 use crate::types::time::{Instant, Now};
@@ -86,17 +85,24 @@ type Words = (String, String);
 
 /// The problem that a node state or the leader's decision was cut.
 fn overflow(known: &Known) -> Option<Words> {
-    let is_active = |name: &&NodeName| known.view.presence(*name).is_some_and(Presence::is_running);
-    let cut = known.node_states.iter().filter(|state| state.has_overflow()).map(|state| &state.node).filter(is_active);
-    let senders: Vec<_> =
-        known.has_cut_decision.then_some("the leader").into_iter().chain(cut.map(NodeName::as_str)).collect();
-    (!senders.is_empty()).then(|| {
-        let text = format!(
-            "the messages of {} have no room for all applications, so some changes may be late or missing",
-            list(&senders, 5)
-        );
-        (text, "Repair or forget the servers that fail, or use one application for several sites.".into())
-    })
+    let mut senders = Vec::new();
+    if known.has_cut_decision {
+        senders.push("the leader");
+    }
+    for state in known.node_states.iter() {
+        if state.has_overflow() && known.is_active(&state.node) {
+            senders.push(state.node.as_str());
+        }
+    }
+    if senders.is_empty() {
+        return None;
+    }
+
+    let text = format!(
+        "the messages of {} have no room for all applications, so some changes may be late or missing",
+        list(&senders, 5)
+    );
+    Some((text, "Repair or forget the servers that fail, or use one application for several sites.".into()))
 }
 
 #[derive(Debug)]
@@ -229,36 +235,58 @@ impl Peers {
         if !known.is_joined() || known.membership.active().next().is_none() {
             return Vec::new();
         }
-        let members = || known.view.members().iter().filter(|(_, member)| !member.presence.has_departed());
         if known.settings.handlers.is_empty() {
-            let has_some = |name: &&NodeName| {
-                known.node_states.get(name).is_some_and(|node_state| !node_state.handlers.is_empty())
-            };
-            let holders: Vec<_> = members().filter(|(name, _)| has_some(name)).collect();
-            return match holders[..] {
-                [(holder, _), ..] if holders.iter().all(|(_, member)| member.presence == Presence::Dead) => {
-                    let text = "all servers with handlers are down: nothing updates the DNS record".to_owned();
-                    let remedy = format!("Repair {holder}, or give this server its [[handler]] sections and reload.");
-                    vec![(Subject::NoHandler, (text, remedy))]
-                }
-                _ => Vec::new(),
-            };
+            return Vec::from_iter(Self::dead_handlers(known));
         }
-        let for_one =
-            known.settings.handlers.iter().filter(|it| known.mode(it).has_one_runner() && !known.mode(it).publishes);
-        let is_lone = |name: &HandlerName| {
-            let name = ShortDigest::of_name(name);
-            let has_it = |member: &NodeName| known.node_states.get(member).is_some_and(|it| it.handler(name).is_some());
-            !members().any(|(member, _)| member != own && has_it(member))
-        };
-        let lone = for_one.map(|handler| &handler.name).filter(|name| is_lone(name));
-        let problem = |name: &HandlerName| {
+
+        let mut problems = Vec::new();
+        for handler in &known.settings.handlers {
+            let name = &handler.name;
+            let mode = known.mode(handler);
+            if !mode.has_one_runner() || mode.publishes || Self::is_on_other_server(known, name) {
+                continue;
+            }
+
             let text = format!("only {own} has the handler {name}: if this server dies, no other server runs it");
             let remedy = format!(
                 "Give a second server the same [[handler]] section for {name}: it takes over when the first one dies."
             );
-            (Subject::Handler(name.clone()), (text, remedy))
-        };
-        lone.map(problem).collect()
+            problems.push((Subject::Handler(name.clone()), (text, remedy)));
+        }
+        problems
+    }
+
+    /// The problem that all servers with handlers are dead.
+    fn dead_handlers(known: &Known) -> Option<(Subject, Words)> {
+        let mut first_dead = None;
+        for (name, member) in known.view.members() {
+            let has_handlers = known.node_states.get(name).is_some_and(|state| !state.handlers.is_empty());
+            if !has_handlers || member.presence.has_departed() {
+                continue;
+            }
+            if member.presence.is_running() {
+                return None;
+            }
+            first_dead.get_or_insert(name);
+        }
+
+        let holder = first_dead?;
+        let text = "all servers with handlers are down: nothing updates the DNS record".to_owned();
+        let remedy = format!("Repair {holder}, or give this server its [[handler]] sections and reload.");
+        Some((Subject::NoHandler, (text, remedy)))
+    }
+
+    /// Whether another server that is running or dead has `handler`.
+    fn is_on_other_server(known: &Known, handler: &HandlerName) -> bool {
+        let tag = ShortDigest::of_name(handler);
+        for (name, member) in known.view.members() {
+            if member.presence.has_departed() || *name == known.settings.name {
+                continue;
+            }
+            if known.node_states.get(name).is_some_and(|state| state.handler(tag).is_some()) {
+                return true;
+            }
+        }
+        false
     }
 }

@@ -45,10 +45,12 @@ impl Peers {
 
     /// Sends the receipts to the members whose turn waits for one. Gossip may have missed them, and is not repeated.
     pub(crate) fn repeat_receipts(&mut self, known: &Known, now: Instant) {
-        let waits = |name: &NodeName| known.turn(name).is_some_and(|turn| turn.phase == TurnPhase::Returning);
-        let others =
-            known.view.members().iter().filter(|(name, it)| **name != known.settings.name && it.presence.is_running());
-        for (name, member) in others.filter(|(name, _)| waits(name)) {
+        for (name, member) in known.running_others() {
+            let waits = known.turn(name).is_some_and(|turn| turn.phase == TurnPhase::Returning);
+            if !waits {
+                continue;
+            }
+
             for told in in_parts(known.receipts.iter().cloned(), known.budget(member.address.into())) {
                 self.tell(known, now, name, &Message::Receipts { told, rest: None });
             }

@@ -121,37 +121,50 @@ impl Peers {
     /// view takes the change.
     pub(super) fn record_losses(&mut self, known: &mut Known, now: Instant) {
         let taken = LazyCell::new(|| Self::taken(known));
-        let is_missed = |identity: &Identity| {
-            !known.node_states.has_left(identity) && !taken.since(identity.address, identity.generation)
-        };
-        let down = known.membership.members().filter(|(identity, standing)| standing.down && is_missed(identity));
-        let (down, places): (BTreeSet<_>, BTreeSet<_>) =
-            down.map(|(identity, _)| (identity.name.clone(), identity.address)).unzip();
+        let mut down = BTreeSet::new();
+        let mut places = BTreeSet::new();
+        for (identity, standing) in known.membership.members() {
+            if standing.down
+                && !known.node_states.has_left(identity)
+                && !taken.since(identity.address, identity.generation)
+            {
+                down.insert(identity.name.clone());
+                places.insert(identity.address);
+            }
+        }
         if down.is_empty() && self.heal.down.is_empty() {
             return;
         }
-        let was_there = |name: &&NodeName| known.view.presence(*name).is_some_and(Presence::is_running);
-        let newly: Vec<_> = down.difference(&self.heal.down).filter(was_there).cloned().collect();
+
         // A suspect answers no more than a dead member. A member that has left is neither there nor missing.
         let is_member = |identity: &&Identity| !known.node_states.has_left(identity);
         let suspects = known.membership.suspects().map(|(identity, _)| identity).filter(is_member).count();
         let left = known.membership.active().filter(is_member).count() + 1 - suspects;
-        self.heal.lost.retain(|name, _| down.contains(name));
+
         let heal = &mut self.heal;
-        heal.lost.extend(newly.into_iter().map(|name| (name, now)));
-        if heal.cut_off_since.is_some() && known.membership.active().any(|it| heal.down.contains(&it.name)) {
+        heal.lost.retain(|name, _| down.contains(name));
+        for name in down.difference(&heal.down) {
+            let was_running = known.view.presence(name).is_some_and(Presence::is_running);
+            if was_running {
+                heal.lost.insert(name.clone(), now);
+            }
+        }
+        if heal.cut_off_since.is_some() && known.membership.active().any(|identity| heal.down.contains(&identity.name))
+        {
             // The way to the other members may be open again too.
             self.hearing.awake_since = now;
         }
         heal.down = down;
+
         let is_cut_off = !heal.down.is_empty() && places.len() + suspects >= left;
         let is_new = is_cut_off && heal.cut_off_since.is_none();
         if is_new {
             heal.cut_off_since = Some(now);
-        } else if let Some(since) = heal.cut_off_since.take_if(|_| !is_cut_off) {
+        } else if !is_cut_off && let Some(since) = heal.cut_off_since.take() {
             heal.was_cut_off = Some((since, now));
         }
         known.membership.set_cut_off(is_cut_off);
+
         let at_once = heal.lost.values().filter(|lost| now.since(**lost) < AT_ONCE).count();
         let had_lost_most = heal.has_lost_most;
         heal.has_lost_most = is_cut_off && (had_lost_most || at_once > 0 && at_once + suspects > left);
@@ -163,6 +176,7 @@ impl Peers {
             }
             _ => {}
         }
+
         if is_new {
             self.contact_soon(now);
         }
