@@ -17,6 +17,7 @@ use self::gap::{Absence, Gap, StandbyCheck};
 use crate::boundary::effect::{AppPublisher, Doubt, ProtectionNews, Unprotected};
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::known::Known;
+use crate::cluster::presence::Presence;
 use crate::cluster::view::Member;
 use crate::config::Handler;
 use crate::governor::{Gate, Governor};
@@ -92,15 +93,19 @@ fn holders<'a>(known: &'a Known, app: &AppName) -> impl Iterator<Item = &'a Node
 
 /// Why a whole server does not take part now, if it is expected back.
 fn planned_absence(known: &Known, name: &NodeName, member: &Member) -> Option<Absence> {
-    let reboots = known.turn(name).is_some_and(|it| (it.work, it.phase) == (TurnWork::Reboot, TurnPhase::Working));
     if known.is_overdue(name) {
-        None
-    } else if member.presence.is_stopped() {
-        Some(Absence::Stopped)
-    } else if member.presence.is_running() {
-        (!member.ready).then_some(Absence::Starting)
-    } else {
-        (reboots && member.presence.has_vote()).then_some(Absence::Rebooting)
+        return None;
+    }
+
+    match member.presence {
+        Presence::Running(_) => (!member.ready).then_some(Absence::Starting),
+        Presence::Stopped { .. } => Some(Absence::Stopped),
+        Presence::Dead => {
+            let turn = known.turn(name)?;
+            let reboots = turn.work == TurnWork::Reboot && turn.phase == TurnPhase::Working;
+            reboots.then_some(Absence::Rebooting)
+        }
+        Presence::Lost | Presence::Gone(_) => None,
     }
 }
 
@@ -177,15 +182,26 @@ impl<'a> Question<'_, 'a> {
     /// A server that is away on purpose, as a whole or with this application.
     fn planned_work(&self) -> Option<(&'a NodeName, Absence)> {
         let members = self.known.view.members();
-        let is_expected = |name: &NodeName| members[name].presence.has_vote() || self.facts.size == 1;
-        let of_app = |name: &'a NodeName| match members[name].apps[self.app].state {
-            _ if !members[name].presence.is_running() => None,
-            AppState::Maintenance => Some((name, Absence::Maintenance)),
-            AppState::Unknown if !members[name].apps[self.app].up => Some((name, Absence::Starting)),
-            AppState::Unknown | AppState::Up | AppState::Down => None,
-        };
-        let of_server = self.absences.iter().map(|(name, absence)| (*name, *absence)).find(|it| is_expected(it.0));
-        of_server.or_else(|| holders(self.known, self.app).find_map(of_app))
+        for (&name, &absence) in self.absences.iter() {
+            if members[name].presence.has_vote() || self.facts.size == 1 {
+                return Some((name, absence));
+            }
+        }
+
+        for name in holders(self.known, self.app) {
+            let member = &members[name];
+            if !member.presence.is_running() {
+                continue;
+            }
+
+            let app = &member.apps[self.app];
+            match app.state {
+                AppState::Maintenance => return Some((name, Absence::Maintenance)),
+                AppState::Unknown if !app.up => return Some((name, Absence::Starting)),
+                AppState::Unknown | AppState::Up | AppState::Down => {}
+            }
+        }
+        None
     }
 
     /// The most serious gap now, or `after_work` has ended.
@@ -195,41 +211,60 @@ impl<'a> Question<'_, 'a> {
         let is_back =
             |name: &NodeName| after_work && self.absences.contains_key(name) && members[name].presence.has_vote();
         let running: Running<'a> =
-            members.keys().filter(|it| members[*it].presence.is_running() || is_back(it)).collect();
+            members.keys().filter(|name| members[*name].presence.is_running() || is_back(name)).collect();
+
         let mut claims = known.view.claims(app).clone();
         for (name, claim) in &mut claims {
             let is_waiting = matches!(claim.standing, AppCondition::TakenOut | AppCondition::Unknown);
             if after_work && (is_back(name) && !claim.is_running || is_waiting && running.contains(name)) {
-                (claim.standing, claim.is_running) = (AppCondition::Up, true);
+                claim.standing = AppCondition::Up;
+                claim.is_running = true;
             }
-            claim.is_unusable = self.publishers.iter().any(|it| it.unusable.contains(name));
+            claim.is_unusable = self.publishers.iter().any(|publisher| publisher.unusable.contains(name));
         }
         let governor = facts.governor.what_if(known.settings.governor, app, &claims);
-        let is_served = |name: &&NodeName| match governor.follows_primary(app) {
-            // Any replica may become the primary.
-            true => running.contains(*name),
-            false => claims[*name].standing == AppCondition::Up && governor.is_published(app, name),
-        };
+
         // Servers that the rules cannot tell apart have the same answer. So a large cluster needs only a few questions.
         let mut kinds = BTreeSet::new();
-        let is_new_kind = |name: &&NodeName| {
-            let (member, priority) = (&members[*name], governor.policy(app).map(|it| it.priority(name)));
-            let rules = ((facts.is_voter)(name), claims[*name].is_held, member.apps[app].observers, priority);
-            facts.size <= 2
+        let mut servers = Vec::new();
+        for name in holders(known, app) {
+            let is_served = if governor.follows_primary(app) {
+                // Any replica may become the primary.
+                running.contains(name)
+            } else {
+                claims[name].standing == AppCondition::Up && governor.is_published(app, name)
+            };
+            if !is_served {
+                continue;
+            }
+
+            let member = &members[name];
+            let priority = governor.policy(app).map(|policy| policy.priority(name));
+            let rules = ((facts.is_voter)(name), claims[name].is_held, member.apps[app].observers, priority);
+            if facts.size <= 2
                 || kinds.insert((rules, self.has_ipv4(name), member.ready, &member.handlers, &member.failing))
-        };
-        let servers: Vec<_> = holders(known, app).filter(is_served).filter(is_new_kind).collect();
-        let gaps = servers.iter().flat_map(|server| {
-            let others: Running<'a> = running.iter().copied().filter(|it| it != server).collect();
-            let writers = others.iter().copied().filter(|it| members[*it].ready || is_back(it)).collect();
-            [
+            {
+                servers.push(name);
+            }
+        }
+        if servers.is_empty() {
+            return Some(Gap::NoneHealthy);
+        }
+
+        let mut worst = None;
+        for server in servers {
+            let others: Running<'a> = running.iter().copied().filter(|name| *name != server).collect();
+            let writers = others.iter().copied().filter(|name| members[*name].ready || is_back(name)).collect();
+            let gaps = [
+                worst,
                 self.majority_gap(server, &others, is_back),
                 self.writer_gap(server, &writers),
                 self.record_gap(server, &governor, &claims),
                 self.observer_gap(server, &others).filter(|_| !governor.follows_primary(app)),
-            ]
-        });
-        gaps.flatten().chain(servers.is_empty().then_some(Gap::NoneHealthy)).min()
+            ];
+            worst = gaps.into_iter().flatten().min();
+        }
+        worst
     }
 
     /// Would the `others` decide that `server` is dead?
@@ -258,21 +293,27 @@ impl<'a> Question<'_, 'a> {
 
     /// Could one of the `others` run each publisher?
     fn writer_gap(&self, server: &'a NodeName, others: &Running<'a>) -> Option<Gap<'a>> {
-        let shared = self.publishers.iter().filter_map(|it| Some((it.tag?, &it.name)));
-        let gaps = shared.filter_map(|(tag, handler)| {
-            let has_it = |it: &Member| it.presence.is_member() && it.handlers.iter().flatten().any(|it| it.name == tag);
-            let is_only_one = || self.known.view.members().iter().all(|(name, it)| has_it(it) == (name == server));
-            let own = self.known.settings.handlers.iter().find(|it| Some(&it.name) == handler.as_ref());
-            match (self.facts.can_run)(tag, others) {
-                Some(true) => None,
-                Some(false) => Some(Gap::NoWriter { server, handler: handler.clone(), is_only_one: is_only_one() }),
-                None if own.is_some_and(|it| !(self.facts.is_verifiable)(it)) => {
-                    Some(Gap::Unverifiable(handler.clone()))
-                }
-                None => Some(Gap::Unverified(server, handler.clone())),
+        self.publishers.iter().filter_map(|publisher| self.publisher_gap(publisher, server, others)).min()
+    }
+
+    /// Could one of the `others` run this publisher?
+    fn publisher_gap(&self, publisher: &AppPublisher, server: &'a NodeName, others: &Running<'a>) -> Option<Gap<'a>> {
+        let tag = publisher.tag?;
+        let handler = &publisher.name;
+
+        match (self.facts.can_run)(tag, others) {
+            Some(true) => None,
+            Some(false) => {
+                let has_handler = |member: &Member| member.presence.is_member() && member.has_handler(tag);
+                let mut members = self.known.view.members().iter();
+                let is_only_one = members.all(|(name, member)| has_handler(member) == (name == server));
+                Some(Gap::NoWriter { server, handler: handler.clone(), is_only_one })
             }
-        });
-        gaps.min()
+            None => match self.known.settings.handlers.iter().find(|own| Some(&own.name) == handler.as_ref()) {
+                Some(own) if !(self.facts.is_verifiable)(own) => Some(Gap::Unverifiable(handler.clone())),
+                _ => Some(Gap::Unverified(server, handler.clone())),
+            },
+        }
     }
 
     /// Would the provider of each publisher outlive each published server? If it runs at an address that a server
@@ -372,9 +413,15 @@ pub(crate) fn problems(known: &Known, facts: &Facts<'_>, answers: &[Answer<'_>])
 
 /// The servers that are expected, and have failed.
 fn missing<'a>(known: &'a Known, facts: &Facts<'a>) -> Vec<&'a NodeName> {
-    let away = known.view.members().iter().filter(|(_, it)| !it.presence.is_running() && it.presence.is_member());
-    let failed = away.filter(|(name, it)| planned_absence(known, name, it).is_none()).map(|(name, _)| name);
-    failed.chain(facts.unseen.iter().copied()).collect()
+    let mut missing = Vec::new();
+    for (name, member) in known.view.current() {
+        if !member.presence.is_running() && planned_absence(known, name, member).is_none() {
+            missing.push(name);
+        }
+    }
+
+    missing.extend(facts.unseen.iter().copied());
+    missing
 }
 
 /// What notifiers need to know about these answers.
