@@ -70,8 +70,8 @@ impl Publisher {
 
 /// Whether a member is suspected, down or stopped, and still belongs to the cluster.
 fn is_away(known: &Known, name: &NodeName) -> bool {
-    let Some(member) = known.view.members().get(name) else { return false };
-    member.presence.is_suspect() || !member.presence.is_running() && member.presence.is_member()
+    let Some(presence) = known.view.presence(name) else { return false };
+    presence.is_member() && !presence.answers()
 }
 
 /// By when the site of a stopped member has been asked.

@@ -96,11 +96,13 @@ impl Publisher {
             let receipts = known.published_last().filter(|(receipt, _)| receipt.app == *app);
             receipts.map(|(receipt, _)| receipt.has_published(member)).max().unwrap_or(published.contains(member))
         };
+
         // It adds the member only in place of this node. With one server at a time, that would be a switch for good.
         let needs_other = claims.get(&known.settings.name).is_some_and(|own| own.standing == AppCondition::CheckFailed)
             && self.governor.policy(app).is_none_or(|policy| policy.mode == Mode::All);
         // A cancelled server's address may answer with a stranger's page, which is worse for visitors than this node's error.
         let may_add = needs_other && (known.recognised.contains(app) || !known.safeguards.has(Safeguard::SitePage));
+
         for (member, claim) in &mut claims {
             match claim.standing {
                 // The view keeps it up through a restart or a pause. That is enough to stay, but not to enter.
@@ -109,28 +111,21 @@ impl Publisher {
                 }
                 _ if *member == known.settings.name => {}
                 AppCondition::Up if !published.contains(member) => {
-                    let failure = self.governor.failure(app, member, now);
-                    let since = failure.map(|(ago, _)| now.before(ago)).unwrap_or_default();
-                    let is_suspect = known.view.presence(member).is_some_and(Presence::is_suspect);
-                    let heard = facts.heard.get(member).filter(|_| !facts.outdated.contains(member));
-                    if is_suspect || heard.is_none_or(|heard| *heard < since) {
-                        let new = Unheard { since: now, asked: None, looked: now };
-                        let unheard = self.unheard.entry(member.clone()).or_insert(new);
-                        unheard.looked = now;
-                        // Perhaps only the way between the two is broken.
-                        if is_suspect || now.since(unheard.since) < known.membership.probe_period() * HEARSAY_PROBES {
-                            claim.standing = AppCondition::Unknown;
-                        }
+                    let must_wait = self.await_sign_of_life(known, facts, now, app, member);
+                    if must_wait {
+                        claim.standing = AppCondition::Unknown;
                     }
                 }
                 AppCondition::MemberDown if known.site_answers(app, member) && (may_add || is_in_dns(member)) => {
-                    (claim.standing, claim.is_answering) = (AppCondition::Up, true);
+                    claim.standing = AppCondition::Up;
+                    claim.is_answering = true;
                 }
                 AppCondition::TakenOut
                     if known.stopped_site_answers(app, member)
                         && (may_add || (needs_other || known.is_peer_back) && is_in_dns(member)) =>
                 {
-                    (claim.standing, claim.is_answering) = (AppCondition::Up, true);
+                    claim.standing = AppCondition::Up;
+                    claim.is_answering = true;
                 }
                 AppCondition::MemberDown if published.contains(member) && !self.given_up.contains(member) => {
                     let since = *self.unconfirmed.entry(member.clone()).or_insert(now);
@@ -144,6 +139,32 @@ impl Publisher {
             }
         }
         claims
+    }
+
+    /// Records a healthy `member` that is suspected, or was not heard since its failure. Returns whether it must still
+    /// wait before it is published.
+    fn await_sign_of_life(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        now: Instant,
+        app: &AppName,
+        member: &NodeName,
+    ) -> bool {
+        let failure = self.governor.failure(app, member, now);
+        let failed_at = failure.map(|(ago, _)| now.before(ago)).unwrap_or_default();
+        let is_suspect = known.view.presence(member).is_some_and(Presence::is_suspect);
+        let was_heard = facts.heard.get(member).is_some_and(|heard| *heard >= failed_at);
+        if was_heard && !is_suspect && !facts.outdated.contains(member) {
+            return false;
+        }
+
+        let new = Unheard { since: now, asked: None, looked: now };
+        let unheard = self.unheard.entry(member.clone()).or_insert(new);
+        unheard.looked = now;
+
+        // Perhaps only the way between the two is broken.
+        is_suspect || now.since(unheard.since) < known.membership.probe_period() * HEARSAY_PROBES
     }
 
     /// Marks shared failures. The leader also hides the failed checks that it has not confirmed yet.
@@ -185,24 +206,35 @@ impl Publisher {
     /// Updates the published sets, and returns the applications whose set changed.
     pub(crate) fn govern(&mut self, known: &Known, facts: &Facts<'_>, time: Now) -> Vec<AppName> {
         let now = time.at;
-        (self.has_news, self.has_check_result, self.looked) = (false, false, now);
+        self.has_news = false;
+        self.has_check_result = false;
+        self.looked = now;
+
         let Facts { role, given_up, .. } = *facts;
-        let is_down = |name: &NodeName| known.view.members().get(name).is_some_and(|it| it.presence == Presence::Dead);
-        self.unconfirmed.retain(|name, _| role == Role::Leads && is_down(name));
+        let is_dead = |name: &NodeName| known.view.presence(name) == Some(Presence::Dead);
+        self.unconfirmed.retain(|name, _| role == Role::Leads && is_dead(name));
         let unconfirmed = self.unconfirmed.len();
         if role != Role::Leads {
             self.unheard.clear();
         }
-        let is_given_up =
-            |name: &NodeName| self.given_up.contains(name) || given_up.contains_key(&ShortDigest::of_node(name));
-        let down = known.view.members().keys().filter(|name| role == Role::Leads && is_down(name));
-        self.given_up = down.filter(|name| is_given_up(name)).cloned().collect();
+
+        let given_up_before = std::mem::take(&mut self.given_up);
+        if role == Role::Leads {
+            for name in known.view.members().keys().filter(|name| is_dead(name)) {
+                if given_up_before.contains(name) || given_up.contains_key(&ShortDigest::of_node(name)) {
+                    self.given_up.insert(name.clone());
+                }
+            }
+        }
+
         let apps: Vec<_> = known.view.all_apps().cloned().collect();
         let fallbacks: Vec<_> = apps.iter().filter(|app| self.governor.fallback(app).is_some()).cloned().collect();
-        let (mut seen, mut awaits_recorded) = (Vec::new(), false);
         self.reunion.update(known, now);
         self.waiting.clear();
         self.away.clear();
+
+        let mut seen = Vec::new();
+        let mut awaits_recorded = false;
         for app in apps {
             let claims = known.view.claims(&app);
             self.adopt_with_policy(known, facts, time, &app, claims);
@@ -218,6 +250,7 @@ impl Publisher {
                 self.governor.watch_shared_failure(now, &app, claims);
             }
             self.governor.set_abandoned(&app, is_abandoned(known, time, &app, claims));
+
             let mut claims = match role {
                 Role::Leads => Cow::Owned(self.app_claims(known, facts, now, &app, claims.clone())),
                 Role::Follows | Role::Waits => Cow::Borrowed(claims),
@@ -226,16 +259,22 @@ impl Publisher {
                 self.keep_away_members(known, now, &app, &mut claims);
             }
             self.compare(known, role, time, &app, &mut claims);
-            if let Some(unusable) = facts.unusable.get(&app).filter(|_| mode == Mode::Single) {
-                claims.to_mut().iter_mut().for_each(|(member, claim)| claim.is_unusable = unusable.contains(member));
+            if mode == Mode::Single
+                && let Some(unusable) = facts.unusable.get(&app)
+            {
+                for (member, claim) in claims.to_mut() {
+                    claim.is_unusable = unusable.contains(member);
+                }
             }
             seen.push((app, claims));
         }
         self.must_adopt &= role != Role::Leads;
         self.unconfirmed.retain(|name, _| !self.given_up.contains(name));
+
         let conditions = Conditions { now, role, rules: known.settings.governor };
         let updates = self.governor.update(&conditions, seen.into_iter());
         self.governor.record_removals(now, facts.ttl);
+
         let mut changed = Vec::new();
         for (app, update) in updates {
             for (member, reason, standing) in update.delayed {
@@ -255,16 +294,19 @@ impl Publisher {
                 changed.push(app);
             }
         }
+
         // A member that may return and is alive answers within one probe period.
         let period = known.membership.probe_period();
-        let may_return = self.unheard.values().any(|it| it.looked == now && now.since(it.since) < period);
+        let may_return =
+            self.unheard.values().any(|unheard| unheard.looked == now && now.since(unheard.since) < period);
         let is_told_soon = role == Role::Follows && self.governor.is_undecided();
         let doubted =
             self.comparisons.values().flat_map(|comparison| comparison.doubted()).map(|(_, since)| since).max();
         self.is_comparing = doubted.is_some_and(|since| now.since(since) < Self::decided_within(known));
         let is_undecided =
             self.is_asking(known, now) || self.is_comparing || may_return || is_told_soon || awaits_recorded;
-        self.undecided_since = self.undecided_since.or(Some(now)).filter(|_| is_undecided);
+        self.undecided_since = if is_undecided { self.undecided_since.or(Some(now)) } else { None };
+
         if role == Role::Leads {
             self.ask_unheard(known, now);
             let epochs = self.issue_receipts(known, facts, time);

@@ -29,32 +29,42 @@ use crate::types::time::Now;
 /// The policy of `app`, from the settings of its members. Where they disagree, a setting wins over the default: the
 /// primary or else the single mode if any member has it, the highest `min_up`, and the first member's fallback.
 fn policy(known: &Known, app: &AppName) -> Option<Policy> {
-    if !known.node_states.iter().any(|node_state| node_state.app(app).is_some_and(|it| it.selection.is_some())) {
+    let mut all_reports = known.node_states.iter().filter_map(|node_state| node_state.app(app));
+    if !all_reports.any(|report| report.selection.is_some()) {
         return None;
     }
+
     let default = Selection::default();
-    let reports = known.view.members().iter().filter_map(|(name, member)| {
-        let report = known.node_states.get(name)?.app(app)?;
-        Some((name, member.presence, report.port, report.selection.as_deref().unwrap_or(&default)))
-    });
-    let mut reports: Vec<_> = reports.collect();
-    let priorities = reports.iter().map(|(name, .., it)| ((*name).clone(), it.priority)).collect();
+    let mut reports = Vec::new();
+    for (name, member) in known.view.members() {
+        let Some(report) = known.node_states.get(name).and_then(|state| state.app(app)) else { continue };
+        let selection = report.selection.as_deref().unwrap_or(&default);
+        reports.push((name, member.presence, report.port, selection));
+    }
+    let priorities = reports.iter().map(|(name, .., selection)| ((*name).clone(), selection.priority)).collect();
+
     // The config of a member that is away may be outdated.
     if reports.iter().any(|(_, presence, ..)| !presence.has_departed()) {
         reports.retain(|(_, presence, ..)| !presence.has_departed());
     }
     reports.sort_by_key(|(_, presence, ..)| !presence.is_running());
-    let fallback = reports.iter().find(|(.., it)| !it.fallback.is_empty());
-    let member = NodeName::new(FALLBACK).expect("letters");
-    let endpoints = fallback.into_iter().flat_map(|(_, _, port, it)| {
-        it.fallback.iter().map(|&address| Endpoint { member: member.clone(), address, port: *port })
-    });
+
+    let mut fallback = Vec::new();
+    let mut fallback_after = default.fallback_after;
+    if let Some(&(_, _, port, selection)) = reports.iter().find(|(.., selection)| !selection.fallback.is_empty()) {
+        let member = NodeName::new(FALLBACK).expect("letters");
+        for &address in &selection.fallback {
+            fallback.push(Endpoint { member: member.clone(), address, port });
+        }
+        fallback_after = selection.fallback_after;
+    }
+
     Some(Policy {
         priorities,
-        min_up: reports.iter().map(|(.., it)| it.min_up).max()?.into(),
-        mode: reports.iter().map(|(.., it)| it.mode).max()?,
-        fallback: endpoints.collect(),
-        fallback_after: fallback.map_or(default.fallback_after, |(.., it)| it.fallback_after),
+        min_up: reports.iter().map(|(.., selection)| selection.min_up).max()?.into(),
+        mode: reports.iter().map(|(.., selection)| selection.mode).max()?,
+        fallback,
+        fallback_after,
     })
 }
 
@@ -215,8 +225,15 @@ impl Publisher {
 /// Whether `receipt` lists a member that has not returned since this node started, and still has time to.
 fn is_awaited(known: &Known, receipt: &Receipt) -> bool {
     let Members::These(listed) = &receipt.published else { return false };
-    let is_back = |name: &NodeName| known.view.members().get(name).is_some_and(|member| member.handlers.is_some());
-    let settled =
-        || known.node_states.iter().map(|it| &it.node).filter(|it| is_back(it) || known.has_lost_its_vote(it));
-    known.awaits_returns && listed.iter().any(|tag| settled().all(|name| ShortDigest::of_node(name) != *tag))
+    if !known.awaits_returns {
+        return false;
+    }
+
+    for tag in listed {
+        let mut settled = known.node_states.iter().filter(|state| !known.may_return_with_addresses(&state.node));
+        if !settled.any(|state| ShortDigest::of_node(&state.node) == *tag) {
+            return true;
+        }
+    }
+    false
 }

@@ -69,10 +69,15 @@ impl Publisher {
 
 /// The settings that differ among the members. A member whose release lacks them has no opinion.
 fn differences(known: &Known, app: &AppName) -> BTreeMap<String, BTreeMap<String, Vec<String>>> {
-    let (default, mut keys) = (Selection::default(), BTreeMap::<_, BTreeMap<_, Vec<_>>>::new());
-    let members = known.view.members().iter().filter(|(_, member)| !member.presence.has_departed());
-    let node_states = members.filter_map(|(name, _)| known.node_states.get(name)).filter(|it| it.has_selection());
-    for (member, report) in node_states.filter_map(|node_state| Some((&node_state.node, node_state.app(app)?))) {
+    let default = Selection::default();
+    let mut keys: BTreeMap<_, BTreeMap<_, Vec<_>>> = BTreeMap::new();
+    for (name, member) in known.view.members() {
+        let Some(node_state) = known.node_states.get(name) else { continue };
+        if member.presence.has_departed() || !node_state.has_selection() {
+            continue;
+        }
+        let Some(report) = node_state.app(app) else { continue };
+
         let Selection { min_up, mode, fallback, fallback_after, .. } = report.selection.as_deref().unwrap_or(&default);
         let addresses: Vec<_> = fallback.iter().map(ToString::to_string).collect();
         let values = [
@@ -82,9 +87,10 @@ fn differences(known: &Known, app: &AppName) -> BTreeMap<String, BTreeMap<String
             (!fallback.is_empty()).then(|| ("fallback_after", format!("\"{}\"", Spoken(*fallback_after)))),
         ];
         for (key, value) in values.into_iter().flatten() {
-            keys.entry(key.to_owned()).or_default().entry(value).or_default().push(member.to_string());
+            keys.entry(key.to_owned()).or_default().entry(value).or_default().push(name.to_string());
         }
     }
+
     keys.retain(|_, values| values.len() > 1);
     keys
 }
