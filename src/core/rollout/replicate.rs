@@ -62,9 +62,7 @@ impl Check {
 
 /// The other members that are up and take part in rollouts, each with the digest of its report.
 pub(super) fn participants(known: &Known) -> impl Iterator<Item = (&NodeName, u64)> {
-    let members = known.view.members().iter();
-    let others = members.filter(|(name, member)| member.presence.is_running() && **name != known.settings.name);
-    others.filter_map(|(name, _)| Some((name, known.node_states.get(name)?.rollouts?)))
+    known.running_others().filter_map(|(name, _)| Some((name, known.node_states.get(name)?.rollouts?)))
 }
 
 impl Rollouts {

@@ -15,13 +15,15 @@ impl Rollouts {
         rollout: &'a Rollout,
     ) -> impl Iterator<Item = (&'a NodeName, Step, &'a str)> {
         known.view.members().iter().map(move |(name, member)| {
-            let (step, reason) = if *name == known.settings.name {
-                (self.own_step(rollout), rollout.refusal.as_ref().map_or("", |(_, reason)| reason.as_str()))
-            } else if member.presence.is_running() {
-                self.reported_step(known, name, rollout)
-            } else {
-                (Step::Offline, "")
-            };
+            if *name == known.settings.name {
+                let refusal = rollout.refusal.as_ref().map_or("", |(_, reason)| reason.as_str());
+                return (name, self.own_step(rollout), refusal);
+            }
+            if !member.presence.is_running() {
+                return (name, Step::Offline, "");
+            }
+
+            let (step, reason) = self.reported_step(known, name, rollout);
             (name, step, reason)
         })
     }
