@@ -14,7 +14,7 @@ use crate::cluster::view::Member;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::turn::{DoneCalls, StoredTurns};
 use crate::types::ablation::Safeguard;
-use crate::types::name::{AppName, HandlerName, NodeName};
+use crate::types::name::{HandlerName, NodeName};
 use crate::types::status::TurnPhase;
 use crate::types::time::Instant;
 
@@ -93,20 +93,29 @@ impl Done {
 
 /// A standby counts like a published member, because another member's turn can make it one.
 fn fingerprint(known: &Known, facts: &Facts<'_>, name: &NodeName, member: &Member) -> Fingerprint {
-    let (mut setup, mut health, state) = (DefaultHasher::new(), DefaultHasher::new(), known.node_states.get(name));
-    let handlers = || known.settings.handlers.iter().filter(|handler| known.settings.turns.is_rolling(handler));
-    let is_seen = |app: &AppName| handlers().any(|handler| handler.sees(app));
-    (member.presence.is_running(), !member.presence.is_member(), member.address, state.map(|it| &it.tags))
-        .hash(&mut setup);
-    for report in state.into_iter().flat_map(|state| &state.apps).filter(|report| is_seen(&report.name)) {
-        let (app, governor) = (&report.name, facts.governor);
-        let is_up = member.apps.get(app).is_some_and(|it| it.up);
-        let is_healthy_anywhere = || known.view.members().values().any(|it| it.apps.get(app).is_some_and(|it| it.up));
+    let governor = facts.governor;
+    let state = known.node_states.get(name);
+    let mut setup = DefaultHasher::new();
+    let mut health = DefaultHasher::new();
+
+    let tags = state.map(|state| &state.tags);
+    (member.presence.is_running(), !member.presence.is_member(), member.address, tags).hash(&mut setup);
+
+    for report in state.into_iter().flat_map(|state| &state.apps) {
+        let app = &report.name;
+        let mut handlers = known.settings.handlers.iter();
+        if !handlers.any(|handler| known.settings.turns.is_rolling(handler) && handler.sees(app)) {
+            continue;
+        }
+
+        let is_up = |member: &Member| member.apps.get(app).is_some_and(|seen| seen.up);
         // Among members that all fail, turns also change which ones are published.
-        let serves = match governor.is_published(app, name) {
-            true => is_up || is_healthy_anywhere(),
-            false => is_up && governor.is_standby(app, name),
+        let serves = if governor.is_published(app, name) {
+            is_up(member) || known.view.members().values().any(is_up)
+        } else {
+            is_up(member) && governor.is_standby(app, name)
         };
+
         (app, &report.publish, report.port, &report.tags).hash(&mut setup);
         serves.hash(&mut health);
     }

@@ -53,18 +53,12 @@ impl fmt::Display for Obstacle {
     }
 }
 
-fn answers(known: &Known, member: &NodeName) -> bool {
-    known.view.presence(member).is_some_and(Presence::answers)
-}
-
 /// The other running members that have `app`.
 pub(super) fn others_with<'a>(
     known: &'a Known,
     app: &'a AppName,
 ) -> impl Iterator<Item = (&'a NodeName, &'a MemberApp)> {
-    let others =
-        known.view.members().iter().filter(|(name, it)| **name != known.settings.name && it.presence.is_running());
-    others.filter_map(move |(name, member)| Some((name, member.apps.get(app)?)))
+    known.running_others().filter_map(move |(name, member)| Some((name, member.apps.get(app)?)))
 }
 
 /// Whether its own checks or those of its observers fail.
@@ -77,11 +71,17 @@ pub(super) fn other_servers(known: &Known, facts: &Facts<'_>, member: &NodeName,
     if !known.safeguards.has(Safeguard::TurnCover) {
         return 0;
     }
-    let members = known.view.members().iter();
-    let seen = members.filter(|(name, it)| *name != member && it.presence.is_member() && it.apps.contains_key(app));
-    let has_claimed =
-        |name: &NodeName| known.claims.get(app).into_iter().flatten().any(|(_, it)| it.as_ref() == Some(name));
-    seen.count() + facts.unseen.iter().filter(|name| has_claimed(name)).count()
+
+    let mut count =
+        known.view.current().filter(|(name, other)| *name != member && other.apps.contains_key(app)).count();
+
+    let Some(claims) = known.claims.get(app) else { return count };
+    for name in facts.unseen.iter() {
+        if claims.iter().any(|(_, owner)| owner.as_ref() == Some(name)) {
+            count += 1;
+        }
+    }
+    count
 }
 
 /// The applications that `member` may be serving, according to its node state.
@@ -92,8 +92,8 @@ pub(super) fn serving<'a>(known: &'a Known, member: &NodeName) -> Vec<&'a AppNam
 
 /// A member whose release knows no turns.
 pub(super) fn old_release(known: &Known) -> Option<&NodeName> {
-    let is_old = |name: &NodeName| known.node_states.get(name).is_some_and(|it| !it.release.has_turns());
-    known.view.members().iter().find(|(name, it)| it.presence.is_member() && is_old(name)).map(|(name, _)| name)
+    let is_old = |name: &&NodeName| known.node_states.get(name).is_some_and(|state| !state.release.has_turns());
+    known.view.current().map(|(name, _)| name).find(is_old)
 }
 
 /// Whether a running member has done `job` well, and is healthy with all applications that work on `member`. A server
@@ -109,7 +109,7 @@ fn is_proven(known: &Known, member: &NodeName, job: ShortDigest) -> bool {
     };
     known.node_states.iter().any(|state| {
         state.turn.is_some_and(|turn| turn.phase == TurnPhase::Done && turn.job == job)
-            && answers(known, &state.node)
+            && known.view.presence(&state.node).is_some_and(Presence::answers)
             && apps().all(|app| state.app(&app.name).is_some_and(|it| it.state == AppState::Up))
     })
 }
@@ -160,11 +160,13 @@ impl Turns {
     fn rival(&self, known: &Known, member: &NodeName, job: ShortDigest) -> Option<Obstacle> {
         let mut rivals = self.registry.iter().filter(|(holder, _)| *holder != member);
         let (first, _) = rivals.clone().next()?;
-        let size = known.view.members().values().filter(|it| it.presence.is_member()).count();
+
+        let size = known.view.current().count();
         let limit = ((size as f64 * known.settings.turns.together_ratio) as usize).min(MAX_TURNS);
-        let has_room =
-            rivals.clone().count() < limit && rivals.all(|(_, it)| it.turn.job == job) && is_proven(known, member, job);
-        (!has_room).then(|| Obstacle::Busy(first.clone()))
+        let has_room = rivals.clone().count() < limit
+            && rivals.all(|(_, rival)| rival.turn.job == job)
+            && is_proven(known, member, job);
+        if has_room { None } else { Some(Obstacle::Busy(first.clone())) }
     }
 
     /// Why the site or the majority might not survive without `member` and the other holders.
@@ -198,7 +200,10 @@ impl Turns {
 
     /// Whether `other` can be relied on while `member` is away.
     fn stays(&self, known: &Known, member: &NodeName, other: &NodeName) -> bool {
-        other != member && answers(known, other) && self.registry.get(other).is_none() && !known.is_stopping(other)
+        other != member
+            && known.view.presence(other).is_some_and(Presence::answers)
+            && self.registry.get(other).is_none()
+            && !known.is_stopping(other)
     }
 
     /// How many servers would serve `app` while `member` is away.

@@ -15,9 +15,7 @@ const STEP: Duration = Duration::from_secs(1);
 
 /// The turns of the other running members.
 fn others(known: &Known) -> impl Iterator<Item = (&NodeName, Turn)> {
-    let others =
-        known.view.members().iter().filter(|(name, it)| **name != known.settings.name && it.presence.is_running());
-    others.filter_map(|(name, _)| Some((name, known.turn(name)?)))
+    known.running_others().filter_map(|(name, _)| Some((name, known.turn(name)?)))
 }
 
 fn waiting(known: &Known) -> impl Iterator<Item = (&NodeName, Turn)> {

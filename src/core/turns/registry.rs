@@ -78,12 +78,15 @@ pub(super) fn open_turn(state: &NodeState) -> Option<OpenTurn> {
 
 /// Whether `member` has reported the failure of this turn, and has started since without knowing of it.
 fn is_lost(known: &Known, member: &NodeName, turn: &OpenTurn) -> bool {
-    let later = known.node_states.get(member).filter(|state| turn.is_reported && state.boot > turn.version.0);
-    later.is_some_and(|state| {
-        let is_cleared = state.work.as_ref().is_some_and(|report| report.cleared >= Some(turn.version));
-        let is_known = is_cleared || state.turn.is_some_and(|turn| turn.has_failed);
-        !is_known && state.release.reports_work() && !state.says_forgotten()
-    })
+    let Some(state) = known.node_states.get(member) else { return false };
+    let has_restarted = state.boot > turn.version.0;
+    if !turn.is_reported || !has_restarted {
+        return false;
+    }
+
+    let is_cleared = state.work.as_ref().is_some_and(|report| report.cleared >= Some(turn.version));
+    let is_known = is_cleared || state.turn.is_some_and(|turn| turn.has_failed);
+    !is_known && state.release.reports_work() && !state.says_forgotten()
 }
 
 /// Whether a later node state of `member` has ended this turn.
@@ -128,21 +131,27 @@ impl Registry {
 
     /// Follows the node states.
     fn update(&mut self, known: &Known) {
-        for (member, turn) in known.node_states.iter().filter_map(|state| Some((&state.node, open_turn(state)?))) {
+        for state in known.node_states.iter() {
+            let member = &state.node;
+            let Some(turn) = open_turn(state) else { continue };
+
             // A new sequence number alone is not worth a write to the disk.
             let with_sequence = |(_, sequence): Version| OpenTurn { version: (turn.version.0, sequence), ..turn };
-            if self.get(member).is_none_or(|it| it.turn != with_sequence(it.turn.version)) {
+            if self.get(member).is_none_or(|record| record.turn != with_sequence(record.turn.version)) {
                 self.insert(known, member, turn);
             }
         }
+
         self.0.retain(|member, record| {
-            let is_there = known.view.presence(member).is_some_and(Presence::is_running);
-            let is_absent = known.is_joined() && !is_there;
-            record.absent_since = is_absent.then(|| record.absent_since.unwrap_or(known.seen.at));
+            let is_running = known.view.presence(member).is_some_and(Presence::is_running);
+            let is_absent = known.is_joined() && !is_running;
+            record.absent_since = if is_absent { record.absent_since.or(Some(known.seen.at)) } else { None };
+
             // An overdue turn is stored as failed, so that a restart does not hide it. It counts until the holder is back.
-            let announced = known.node_states.get(member).filter(|_| is_there).and_then(open_turn);
+            let announced = if is_running { known.node_states.get(member).and_then(open_turn) } else { None };
             record.turn.has_failed =
                 record.turn.is_reported || announced.map_or(record.has_failed(known), |turn| turn.has_failed);
+
             let is_known = known.safeguards.has(Safeguard::TurnRecords) || known.node_states.get(member).is_some();
             is_known && !has_ended(known, member, &record.turn)
         });

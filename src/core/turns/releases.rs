@@ -30,9 +30,12 @@ fn abbreviate(text: &Text) -> String {
 
 /// The running members whose releases are known, each with its report if it has one.
 fn reports(known: &Known) -> impl Iterator<Item = (&NodeName, Option<&WorkReport>)> {
-    let active = known.view.running();
-    let states = active.filter_map(|(name, _)| known.node_states.get(name)).filter(|it| it.release.reports_work());
-    states.map(|it| (&it.node, it.work.as_deref())).filter(|(_, it)| it.is_none_or(|it| it.deployed.is_some()))
+    known.view.running().filter_map(|(name, _)| {
+        let state = known.node_states.get(name)?;
+        let report = state.work.as_deref();
+        let is_known = state.release.reports_work() && report.is_none_or(|report| report.deployed.is_some());
+        is_known.then_some((&state.node, report))
+    })
 }
 
 /// The running members that deploy `key`, each with its release. That is empty before its first deploy.

@@ -163,12 +163,11 @@ impl Turns {
 
     /// The running members that wait.
     fn waiting<'a>(&'a self, known: &'a Known) -> impl Iterator<Item = (&'a NodeName, Turn)> {
-        let active = known
-            .view
-            .members()
-            .iter()
-            .filter(|(name, it)| it.presence.is_running() && self.registry.get(name).is_none());
-        active.filter_map(|(name, _)| Some((name, known.turn(name).filter(|it| it.phase == TurnPhase::Waiting)?)))
+        known.view.running().filter_map(|(name, _)| {
+            let turn = known.turn(name)?;
+            let waits = turn.phase == TurnPhase::Waiting && self.registry.get(name).is_none();
+            waits.then_some((name, turn))
+        })
     }
 
     /// The holders, and then the running members that wait, in the order of the queue.

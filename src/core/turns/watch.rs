@@ -89,12 +89,15 @@ impl Watch {
 
 /// The members that are watched after this work, each with whether it has got worse or has died.
 fn watched(known: &Known, job: ShortDigest) -> impl Iterator<Item = (&NodeName, bool)> {
-    known.view.members().iter().filter(|(_, it)| it.presence.is_member() || it.presence.has_failed()).filter_map(
-        move |(name, member)| {
-            let report = known.work(name).filter(|report| report.watched == Some(job))?;
-            Some((name, report.is_worse || member.presence.has_failed()))
-        },
-    )
+    known.view.members().iter().filter_map(move |(name, member)| {
+        let has_failed = member.presence.has_failed();
+        if !member.presence.is_member() && !has_failed {
+            return None;
+        }
+
+        let report = known.work(name)?;
+        (report.watched == Some(job)).then_some((name, report.is_worse || has_failed))
+    })
 }
 
 pub(super) fn is_watched_elsewhere(known: &Known, job: ShortDigest) -> bool {
