@@ -13,7 +13,6 @@ use crate::cluster::known::Known;
 use crate::cluster::presence::Presence;
 use crate::cluster::service::{Downtime, Service};
 use crate::node::Node;
-use crate::protocol::receipt::Receipt;
 use crate::types::name::{AppName, NodeName};
 use crate::types::status::{TurnPhase, TurnStatus, TurnWork};
 use crate::types::time::{Instant, Now};
@@ -64,24 +63,39 @@ impl Absences {
 
     /// Records who is away now.
     pub(super) fn update(&mut self, node: &Node, now: Instant) {
-        let (known, mut away) = (node.known(), node.unseen_members());
-        let members = known.view.members().iter();
-        away.extend(members.filter(|(_, it)| it.presence.is_stopped()).map(|(name, _)| name));
-        self.0.retain(|server, absence| match away.contains(server) {
-            true => absence.returned.is_none(),
-            false => now.since(*absence.returned.get_or_insert(now)) < known.settings.turns.recover_within,
-        });
-        for server in away {
-            self.0.entry(server.clone()).or_insert_with(|| {
-                let names_it = |it: &Receipt| it.has_published(server) || it.failure(Duration::ZERO, server).is_some();
-                let has_failed = match known.view.members().get(server) {
-                    Some(member) => member.apps.keys().any(|app| known.check_failure(app, server).is_some()),
-                    // The stored receipts wait in the settings until the node has joined.
-                    None => known.receipts.iter().chain(&known.stored_receipts).any(names_it),
-                };
-                Absence { since: now, has_failed, returned: None }
-            });
+        let known = node.known();
+        let mut away = node.unseen_members();
+        for (name, member) in known.view.members() {
+            if member.presence.is_stopped() {
+                away.insert(name);
+            }
         }
+
+        self.0.retain(|server, absence| {
+            if away.contains(server) {
+                return absence.returned.is_none();
+            }
+            let returned = *absence.returned.get_or_insert(now);
+            now.since(returned) < known.settings.turns.recover_within
+        });
+
+        for server in away {
+            if !self.0.contains_key(server) {
+                let has_failed = Self::begins_as_failure(known, server);
+                self.0.insert(server.clone(), Absence { since: now, has_failed, returned: None });
+            }
+        }
+    }
+
+    /// Whether the absence of `server` counts as a failure from its start.
+    fn begins_as_failure(known: &Known, server: &NodeName) -> bool {
+        if let Some(member) = known.view.members().get(server) {
+            return member.apps.keys().any(|app| known.check_failure(app, server).is_some());
+        }
+
+        // The stored receipts wait in the settings until the node has joined.
+        let mut receipts = known.receipts.iter().chain(&known.stored_receipts);
+        receipts.any(|receipt| receipt.has_published(server) || receipt.failure(Duration::ZERO, server).is_some())
     }
 
     /// The state of `app` on a member of the view, which was `last` before.

@@ -156,31 +156,43 @@ impl Recorder {
 impl Recording {
     fn sample(&mut self, node: &Node, absences: &mut Absences, now: Now) {
         absences.update(node, now.at);
-        let (known, turns) = (node.known(), node.turns_of_absent());
-        let (mut shares, mut unseen) = (node.shares(), unseen_servers(node));
-        let (before, start) = (std::mem::replace(&mut self.sampled, now.at), self.start.at);
+        let known = node.known();
+        let turns = node.turns_of_absent();
+        let mut shares = node.shares();
+        let mut unseen = unseen_servers(node);
+
+        let before = std::mem::replace(&mut self.sampled, now.at);
+        let start = self.start.at;
         // A timestamp that is not between the two samples is about an earlier change, or from a wrong clock.
         let instant = |wall: Wall| Some(now.at - now.wall.since(wall)).filter(|at| *at + MAX_DRIFT >= before);
+
         for name in known.view.apps().chain(unseen.keys().copied()) {
             // Without a record, it would show 100% even while it passes nowhere. The published application has its outages.
             if !known.is_primary_check(name) {
                 self.apps.entry(name.clone()).or_default();
             }
         }
+
         for (name, App { traffic, tracks }) in &mut self.apps {
             let shares = shares.remove(name);
-            let written = shares.as_ref().map(|it| it.written).filter(|at| *at >= before).unwrap_or(now.at);
+            let written = match &shares {
+                Some(shares) if shares.written >= before => shares.written,
+                _ => now.at,
+            };
             let mut is_site_known = shares.is_some();
             if let Some(shares) = shares {
                 traffic.record(written, shares.ttl, shares.by_server.into_iter().collect());
             }
+
             let unseen = unseen.remove(name).unwrap_or_default();
-            let members = known.view.members().iter().filter(|(_, it)| it.apps.contains_key(name));
+            let members = known.view.members().iter().filter(|(_, member)| member.apps.contains_key(name));
             for server in members.map(|(server, _)| server).chain(unseen.iter().copied()) {
                 tracks.entry(Some(server.clone())).or_default();
             }
+
             let follows_primary = node.follows_primary(name);
-            for (server, track) in tracks.iter_mut().filter_map(|(server, track)| Some((server.as_ref()?, track))) {
+            for (server, track) in tracks.iter_mut() {
+                let Some(server) = server else { continue };
                 let has_visitors = || traffic.is_cached(Some(server), now.at);
                 // Visitors may still have it from a record that this node has not seen.
                 let may_hide_losses = || !traffic.is_complete(now.at) && !has_visitors();
@@ -189,12 +201,15 @@ impl Recording {
                     push(track, now.at, absences.of_unseen((known, &turns), server, now));
                     continue;
                 }
-                let member = known.view.members().get(server).filter(|it| it.presence.is_member() || has_visitors());
-                let Some(seen) = member.and_then(|it| it.apps.get(name)) else {
+
+                let member =
+                    known.view.members().get(server).filter(|member| member.presence.is_member() || has_visitors());
+                let Some(seen) = member.and_then(|member| member.apps.get(name)) else {
                     push(track, now.at, Service::Unknown);
                     continue;
                 };
-                let last = track.last().map_or(&Service::Unknown, |it| &it.state);
+
+                let last = track.last().map_or(&Service::Unknown, |entry| &entry.state);
                 let state = match absences.of_member((known, &turns), (server, name), last, now) {
                     // A restarted server stays as it was until it is checked.
                     Service::Unknown => {
@@ -202,20 +217,25 @@ impl Recording {
                         is_site_known &= !(seen.state == AppState::Down && may_hide_losses());
                         continue;
                     }
-                    Service::Down(it) if it.cause == Cause::Check && follows_primary && !has_visitors() => Service::Up,
+                    Service::Down(down) if down.cause == Cause::Check && follows_primary && !has_visitors() => {
+                        Service::Up
+                    }
                     Service::Up if node.shows_saved_pages(name, server) && has_visitors() => {
                         Service::Down(Downtime::saved_pages())
                     }
                     state => state,
                 };
-                is_site_known &= !(matches!(&state, Service::Down(it) if !it.is_serving) && may_hide_losses());
+                is_site_known &= !(matches!(&state, Service::Down(down) if !down.is_serving) && may_hide_losses());
+
                 let delay = match (last, &state) {
                     (Service::Up, Service::Down(down)) => down.detection_time(known, server, name),
                     (Service::Down(down), Service::Up) if seen.up => down.recovery_time(known, name),
                     _ => Duration::ZERO,
                 };
-                push(track, start.max(seen.since.and_then(instant).unwrap_or(now.at) - delay), state);
+                let noticed = seen.since.and_then(instant).unwrap_or(now.at);
+                push(track, start.max(noticed - delay), state);
             }
+
             let site = match (is_site_known, traffic.is_cached(None, now.at)) {
                 (false, _) => Service::Unknown,
                 (true, false) => Service::Up,
