@@ -100,16 +100,20 @@ impl Values {
 
     /// The members that may have something new, each with the digest that it has announced.
     fn sources(&self, known: &Known) -> Vec<(NodeName, u64)> {
-        let announced =
-            known.node_states.iter().filter_map(|node_state| Some((&node_state.node, node_state.values?.digest)));
-        let unknown = announced.filter(|(node, digest)| {
-            ![0, self.summary.digest].contains(digest)
-                && !self.pull.merged.contains(digest)
-                && self.pull.pulled.get(*node) != Some(digest)
-                && **node != known.settings.name
-                && known.view.presence(*node).is_some_and(Presence::is_running)
-        });
-        unknown.map(|(node, digest)| (node.clone(), digest)).collect()
+        let mut sources = Vec::new();
+        for node_state in known.node_states.iter() {
+            let Some(values) = node_state.values else { continue };
+            let node = &node_state.node;
+            let digest = values.digest;
+
+            let is_news = ![0, self.summary.digest].contains(&digest)
+                && !self.pull.merged.contains(&digest)
+                && self.pull.pulled.get(node) != Some(&digest);
+            if is_news && *node != known.settings.name && known.is_active(node) {
+                sources.push((node.clone(), digest));
+            }
+        }
+        sources
     }
 
     /// Follows the node states: starts a transfer if none is under way and a member may have something new.
@@ -134,16 +138,18 @@ impl Values {
     fn request_page(&mut self, known: &Known, now: Instant, mut transfer: Transfer) {
         transfer.requests += 1;
         transfer.retry_at = now + known.membership.probe_period() / 2;
-        let (request, after) = (transfer.request, transfer.received.entries.keys().next_back().cloned());
-        let request = Message::ValuesRequest { request, after };
+        let after = transfer.received.entries.keys().next_back().cloned();
+        let request = Message::ValuesRequest { request: transfer.request, after };
+
         // A node that gets no datagrams takes longer to notice that than its handlers wait for the values.
         let is_repeated = transfer.requests > 1 || !self.pull.silent.is_empty();
-        if let Some(member) =
-            known.view.members().get(&transfer.member).filter(|it| it.presence != Presence::Running(Reach::TcpOnly))
-            && is_repeated
+        if is_repeated
+            && let Some(member) = known.view.members().get(&transfer.member)
+            && member.presence != Presence::Running(Reach::TcpOnly)
         {
             self.out.push(Effect::Fetch(member.address, request.clone()));
         }
+
         self.out.push(Effect::Tell(transfer.member.clone(), request));
         self.pull.transfer = Some(transfer);
     }

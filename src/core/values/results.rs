@@ -46,25 +46,29 @@ impl Values {
         unseen: &BTreeSet<NodeName>,
     ) -> Option<ValueResults> {
         let write = self.status_of(key, self.store.entries.get(key)?);
-        let mut results =
-            BTreeMap::from([(known.settings.name.clone(), self.own_result(known.seen.wall, key, handlers))]);
+        let own = self.own_result(known.seen.wall, key, handlers);
+        let mut results = BTreeMap::from([(known.settings.name.clone(), own)]);
+
         let poll = self.polls.entry(key.clone()).or_default();
         let may_ask = poll.asked.is_none_or(|asked| now.since(asked) >= ASK_INTERVAL);
         if may_ask {
             poll.asked = Some(now);
         }
+
         let members = known.view.members().iter().map(|(name, member)| (name, member.presence));
         for (name, presence) in members.chain(unseen.iter().map(|name| (name, Presence::Dead))) {
             if results.contains_key(name) {
                 continue;
             }
+
             let is_too_old = known.node_states.get(name).is_some_and(|node_state| node_state.values.is_none());
             // A deploy can fail after it was done.
-            let is_in_doubt =
-                known.turn(name).is_some_and(|it| it.has_failed) || known.work(name).is_some_and(|it| it.is_worse);
+            let is_in_doubt = known.turn(name).is_some_and(|turn| turn.has_failed)
+                || known.work(name).is_some_and(|work| work.is_worse);
             if is_in_doubt && may_ask && presence.is_running() {
                 self.out.push(Effect::Tell(name.clone(), Message::ResultRequest(key.clone())));
             }
+
             let result = match poll.answers.get(name) {
                 Some(answer) if matches!(answer.state, ResultState::Done | ResultState::NoHandler) => answer.clone(),
                 _ if presence == Presence::Dead => {
@@ -85,6 +89,7 @@ impl Values {
             };
             results.insert(name.clone(), result);
         }
+
         let results = results.into_iter().map(|(node, result)| NodeResult { node, result });
         Some(ValueResults { write, results: results.collect(), similar: self.similar(known, key) })
     }
