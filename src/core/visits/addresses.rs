@@ -120,15 +120,20 @@ fn judge(visit: &Visit<'_>, target: &Target, result: &AddressResult) -> Option<V
 
 /// The addresses of this node and of the members that it visits, as far as their own checks pass.
 fn targets(known: &Known, app: &App) -> Vec<Target> {
-    let (own, members) = (&known.settings.name, known.view.members());
+    let own = &known.settings.name;
+    let members = known.view.members();
     let serves = |(name, _): &(&NodeName, &Member)| known.serves(name, &app.name);
-    let others = members.range::<NodeName, _>((Excluded(own), Unbounded)).chain(members.range::<NodeName, _>(..own));
-    let chosen = members.get_key_value(own).filter(serves).into_iter().chain(others.filter(serves).take(MAX_VISITED));
+
+    let after = members.range::<NodeName, _>((Excluded(own), Unbounded));
+    let before = members.range::<NodeName, _>(..own);
+    let visited = after.chain(before).filter(serves).take(MAX_VISITED);
+    let chosen = members.get_key_value(own).filter(serves).into_iter().chain(visited);
+
     let own_addresses = known.addresses.published(app);
     let mut targets: Vec<Target> = Vec::new();
     for (name, member) in chosen {
         for &address in &member.apps[&app.name].publish {
-            if targets.iter().all(|it| it.address != address) {
+            if targets.iter().all(|target| target.address != address) {
                 targets.push(Target {
                     member: name.clone(),
                     generation: member.generation,

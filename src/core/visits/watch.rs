@@ -69,8 +69,7 @@ struct Port {
 
 /// The other members that have `app`, each with one of its addresses.
 fn others<'a>(known: &'a Known, app: &'a App) -> impl Iterator<Item = (&'a NodeName, IpAddr)> {
-    let members =
-        known.view.members().iter().filter(|(name, it)| **name != known.settings.name && it.presence.is_member());
+    let members = known.view.current().filter(|(name, _)| **name != known.settings.name);
     let having = members.filter_map(|(name, member)| Some((name, member.apps.get(&app.name)?)));
     having.flat_map(|(name, app)| app.publish.iter().map(move |address| (name, *address)))
 }
@@ -110,7 +109,7 @@ impl Port {
         };
 
         let is_arriving = member.handlers.is_none();
-        let has_address = member.apps.get(&app.name).is_some_and(|it| it.publish.contains(&self.address.ip()));
+        let has_address = member.apps.get(&app.name).is_some_and(|seen| seen.publish.contains(&self.address.ip()));
         member.presence.is_member() && (is_arriving || has_address)
     }
 
@@ -252,8 +251,8 @@ impl Watch {
             }
         }
 
-        let is_heard = |port: &Port| port.server(known, app).is_some_and(|it| !it.presence.is_suspect());
-        let port = self.ports.iter_mut().find(|it| it.schedule.is_due(now) && is_heard(it))?;
+        let is_heard = |port: &Port| port.server(known, app).is_some_and(|server| !server.presence.is_suspect());
+        let port = self.ports.iter_mut().find(|port| port.schedule.is_due(now) && is_heard(port))?;
         port.schedule.start(now, number);
         Some(port.control.clone().unwrap_or(Question::Port(port.address)))
     }
