@@ -90,6 +90,6 @@ fn remembered_health(known: &Known, app: &AppName, name: &NodeName) -> Option<(H
         return None;
     }
 
-    let may_report = known.awaits_returns || known.is_active(name);
+    let may_report = known.awaits_returns || known.is_running(name);
     Some((if may_report { Health::Unknown } else { Health::Unreachable }, known.started_wall))
 }

@@ -78,7 +78,7 @@ impl Election {
         let is_running = if self.lead.is_own(ballot) {
             !known.is_leaving
         } else {
-            ballot.node != known.settings.name && known.is_active(&ballot.node)
+            ballot.node != known.settings.name && known.is_running(&ballot.node)
         };
         is_running.then_some(&ballot.node)
     }

@@ -97,7 +97,7 @@ impl Node {
             self.local.doubt_witness(now.at);
         }
         self.known.dirty.add(&member);
-        if !self.known.is_active(&member) {
+        if !self.known.is_running(&member) {
             self.carry_out(now, Effect::Reconcile(changed));
         }
     }

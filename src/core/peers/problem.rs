@@ -90,7 +90,7 @@ fn overflow(known: &Known) -> Option<Words> {
         senders.push("the leader");
     }
     for state in known.node_states.iter() {
-        if state.has_overflow() && known.is_active(&state.node) {
+        if state.has_overflow() && known.is_running(&state.node) {
             senders.push(state.node.as_str());
         }
     }

@@ -154,7 +154,7 @@ impl Publisher {
         let is_listed = |app: &&AppName| {
             self.governor.policy(app).is_some()
                 || self.governor.delays(app).any(|(_, gate)| matches!(gate, Gate::NeverEmpty | Gate::Shared))
-                || self.away.iter().any(|(member, of)| of == *app && !known.is_active(member))
+                || self.away.iter().any(|(member, of)| of == *app && !known.is_running(member))
         };
         let apps = known.view.apps().filter(|app| is_listed(app) && !self.waiting.contains(*app));
         let list = |app| {

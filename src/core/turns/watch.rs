@@ -114,7 +114,7 @@ pub(super) fn worse<'a>(
 ) -> Option<&'a NodeName> {
     let has_done_it = known.work(member).is_some_and(|report| report.watched == Some(job));
     let is_catching_up = || known.work(member).is_some_and(|it| it.is_pending) && releases::is_rolled_out(known, facts);
-    let is_excused = |name: &NodeName| known.is_transient(name) && !known.is_active(name) && is_catching_up();
+    let is_excused = |name: &NodeName| known.is_transient(name) && !known.is_running(name) && is_catching_up();
     watched(known, job).find(|(name, is_worse)| *is_worse && !has_done_it && !is_excused(name)).map(|(name, _)| name)
 }
 

@@ -109,7 +109,7 @@ impl Values {
             let is_news = ![0, self.summary.digest].contains(&digest)
                 && !self.pull.merged.contains(&digest)
                 && self.pull.pulled.get(node) != Some(&digest);
-            if is_news && *node != known.settings.name && known.is_active(node) {
+            if is_news && *node != known.settings.name && known.is_running(node) {
                 sources.push((node.clone(), digest));
             }
         }

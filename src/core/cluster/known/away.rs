@@ -45,7 +45,7 @@ impl Known {
         let subject = ShortDigest::of_away_site(app, member);
         let mut found = self.away_sites.get(&subject).copied();
 
-        for state in self.node_states.iter().filter(|state| self.is_active(&state.node)) {
+        for state in self.node_states.iter().filter(|state| self.is_running(&state.node)) {
             let text = state.reasons.of(subject);
             if text == Some(AwaySite::Answers.as_str()) {
                 return Some(AwaySite::Answers);

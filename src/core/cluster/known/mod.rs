@@ -199,7 +199,7 @@ impl Known {
     }
 
     /// Whether `member` is alive or only suspected.
-    pub(crate) fn is_active(&self, member: &NodeName) -> bool {
+    pub(crate) fn is_running(&self, member: &NodeName) -> bool {
         self.view.presence(member).is_some_and(Presence::is_running)
     }
 
@@ -293,7 +293,7 @@ impl Known {
     /// Why the check of `app` fails on `member` while its turn drains. No work can be the cause yet.
     pub(crate) fn failure_before_work(&self, app: &AppName, member: &NodeName) -> Option<&str> {
         self.turn(member).filter(|turn| turn.phase == TurnPhase::Draining && !turn.has_failed)?;
-        self.check_failure(app, member).filter(|_| self.is_active(member))
+        self.check_failure(app, member).filter(|_| self.is_running(member))
     }
 
     /// Which files or actions fail on `member`, and why.

@@ -28,7 +28,7 @@ impl Known {
 
     /// The [absent](Self::absent) member, once it is more than a suspect.
     pub(crate) fn lost_peer(&self) -> Option<&NodeName> {
-        self.absent.as_ref().filter(|other| !self.is_active(other))
+        self.absent.as_ref().filter(|other| !self.is_running(other))
     }
 
     /// Whether `member` is silent, while `app` still answers at its published address.

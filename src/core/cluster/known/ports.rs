@@ -109,7 +109,7 @@ impl Known {
 
     /// The ports that running members report as closed, including those of servers that are out of service by now.
     pub(crate) fn closed_ports(&self) -> Vec<ClosedPort> {
-        let is_watcher = |state: &&NodeState| has_failure_report(state) && self.is_active(&state.node);
+        let is_watcher = |state: &&NodeState| has_failure_report(state) && self.is_running(&state.node);
         let watchers: Vec<_> = self.node_states.iter().filter(is_watcher).collect();
         if watchers.is_empty() {
             return Vec::new();
@@ -158,7 +158,7 @@ impl Known {
     /// Whether a running member has just found the closed port of `app` on `server` open again.
     pub(crate) fn is_port_reopened(&self, app: &AppName, server: &NodeName) -> bool {
         let subject = ShortDigest::of_port(app, server);
-        self.node_states.iter().any(|it| it.reasons.of(subject) == Some(REOPENED) && self.is_active(&it.node))
+        self.node_states.iter().any(|it| it.reasons.of(subject) == Some(REOPENED) && self.is_running(&it.node))
     }
 
     /// A notifier of this node that reports closed ports.

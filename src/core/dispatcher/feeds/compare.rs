@@ -42,7 +42,7 @@ impl Scope {
     pub(super) fn forget_false_deaths(&mut self, known: &Known, quorum: &Quorum<'_>) {
         let is_false = |(death, at): &mut (Death, Instant)| {
             let is_heard = quorum.heard.get(&death.member).is_some_and(|heard| heard > at);
-            is_heard && known.is_active(&death.member) && !has_restarted(known, death)
+            is_heard && known.is_running(&death.member) && !has_restarted(known, death)
                 || !known.awaits_returns && !known.view.members().contains_key(&death.member)
         };
         self.is_dirty |= self.deaths.extract_if(.., is_false).count() > 0;

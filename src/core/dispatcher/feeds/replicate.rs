@@ -73,7 +73,7 @@ impl Lead {
         quorum.is_majority(|name| {
             *name == known.settings.name
                 || self.replicas.answered(name) >= Some(step)
-                || known.is_active(name) && earlier::lacks_feeds(known, name)
+                || known.is_running(name) && earlier::lacks_feeds(known, name)
         })
     }
 }

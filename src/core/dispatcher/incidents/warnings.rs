@@ -70,7 +70,7 @@ impl WarningTimes {
             for warning in Warning::all().filter(|warning| state.warnings.contains(*warning)) {
                 let key = (warning, state.node.clone());
                 let since = match before.remove(&key) {
-                    Some(since) if known.is_active(&state.node) => since,
+                    Some(since) if known.is_running(&state.node) => since,
                     _ => now,
                 };
                 self.since.insert(key, since);
@@ -140,7 +140,7 @@ impl Assessment<'_> {
 
         let mut servers: Vec<_> = self.warnings.servers(warning).filter(|(server, _)| concerns(server)).collect();
         let is_over = servers.is_empty() && self.has_stayed_away(warning, concerns);
-        servers.retain(|(server, _)| known.is_active(server));
+        servers.retain(|(server, _)| known.is_running(server));
         servers.sort_by_key(|(_, since)| *since);
         let has_lasted = servers.first().is_some_and(|(_, since)| now.since(*since) >= LASTING);
 
