@@ -222,7 +222,7 @@ impl Prober {
             }
         };
         let verdict = self.timer.timeout(app.timeout, pin!(work)).await;
-        verdict.unwrap_or_else(|| Err(format!("timed out after {:?} {doing}", app.timeout).into()))
+        verdict.unwrap_or_else(|| Err(Failure::timeout(format!("timed out after {:?} {doing}", app.timeout))))
     }
 
     /// Returns a warning for each secret or key of a check that every user can read.
@@ -231,7 +231,7 @@ impl Prober {
     }
 
     /// Like [`Self::probe`], but probes another server's application from outside, at any of its published addresses.
-    pub async fn observe(&self, app: &App) -> Result<(), String> {
+    pub async fn observe(&self, app: &App) -> Result<(), Failure> {
         let Check::Http(check) = &app.check else { return Err("only HTTP checks can be observed".into()) };
         let config = self.tls(app).await?;
         let (port, limit, timer) = (http::port(check)?, app.timeout, self.timer);
@@ -247,10 +247,13 @@ impl Prober {
                     http::ask(&request, config, transport, &mut doing).await.map_err(|failure| failure.text)?.verdict
                 };
                 let verdict = timer.timeout(limit, pin!(work)).await;
-                verdict.unwrap_or_else(|| Err(format!("timed out after {limit:?} {doing}")))
+                match verdict {
+                    Some(verdict) => verdict.map_err(Failure::from),
+                    None => Err(Failure::timeout(format!("timed out after {limit:?} {doing}"))),
+                }
             });
         }
-        let mut verdict = Err("the server publishes no address".to_owned());
+        let mut verdict = Err("the server publishes no address".into());
         while let Some(Ok(other)) = asked.join_next().await {
             verdict = other;
             if verdict.is_ok() {

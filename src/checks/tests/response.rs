@@ -40,7 +40,7 @@ fn expecting(text: &str, check: HttpCheck) -> HttpCheck {
 
 async fn observe(check: HttpCheck, limit: Duration) -> Result<(), String> {
     let app = App { publish: vec![Ipv4Addr::LOCALHOST.into()], ..app(Check::Http(check), limit) };
-    stepping_prober(&[]).observe(&app).await
+    stepping_prober(&[]).observe(&app).await.map_err(|failure| failure.text)
 }
 
 #[tokio::test]

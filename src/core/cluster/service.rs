@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::cluster::known::Known;
 use crate::cluster::presence::Presence;
 use crate::config::Check;
-use crate::protocol::node_state::AppState;
+use crate::protocol::node_state::{AppState, ShortDigest};
 use crate::types::name::{AppName, NodeName};
 use crate::types::status::{TurnPhase, TurnWork};
 use crate::types::text::shorten;
@@ -22,6 +22,8 @@ pub(crate) struct Downtime {
     pub(crate) detail: String,
     /// Whether visitors who still arrive get an answer, as during a drain.
     pub(crate) is_serving: bool,
+    /// Whether its checks use up their time, so that the failure is noticed later.
+    is_timeout: bool,
 }
 
 #[derive(Debug)]
@@ -40,36 +42,63 @@ impl Service {
         if seen.up || known.site_answers(app, server) {
             return Self::Up;
         }
+
         let is_running = member.presence.is_running();
         let is_standby = is_running && known.is_turn_standby(server, app);
-        let turn = known.turn(server).filter(|it| it.has_failed || it.phase.is_maintenance());
-        let reason = || known.check_failure(app, server).unwrap_or_default();
-        let term = known.node_states.get(server).and_then(|state| state.app(app)?.maintenance.as_ref());
-        let note = term.and_then(|term| term.note.as_ref()).map(ToString::to_string).unwrap_or_default();
-        let (cause, detail, is_serving) = match (member.presence, seen.state, turn) {
-            (Presence::Dead | Presence::Lost, ..) if turn.is_none_or(|it| it.work != TurnWork::Reboot) => {
-                (Cause::Unreachable, "", false)
+        let turn = known.turn(server).filter(|turn| turn.has_failed || turn.phase.is_maintenance());
+        let is_rebooting = turn.is_some_and(|turn| turn.work == TurnWork::Reboot);
+
+        let mut downtime = match (member.presence, turn) {
+            (Presence::Dead | Presence::Lost, _) if !is_rebooting => Downtime::new(Cause::Unreachable, ""),
+            (_, Some(turn)) if turn.has_failed || is_overdue => {
+                Downtime { is_serving: is_standby, ..Downtime::new(Cause::FailedTurn, turn.work.noun()) }
             }
-            (.., Some(turn)) if turn.has_failed || is_overdue => (Cause::FailedTurn, turn.work.noun(), is_standby),
-            (.., Some(turn)) => (Cause::Turn, turn.work.noun(), is_running && turn.phase != TurnPhase::Working),
-            (Presence::Stopped { .. } | Presence::Gone(_), ..) => (Cause::Stop, "", false),
-            (_, AppState::Unknown, _) => return Self::Unknown,
-            (_, AppState::Maintenance, _) if known.is_stopping(server) => (Cause::Stop, "", true),
-            (_, AppState::Maintenance, _) if is_standby => return Self::Up,
-            (_, AppState::Maintenance, _) => (Cause::Maintenance, note.as_str(), true),
-            (_, AppState::Down, _) => (Cause::Check, reason(), false),
-            (_, AppState::Up, _) => (Cause::Observers, reason(), false),
+            (_, Some(turn)) => {
+                let is_serving = is_running && turn.phase != TurnPhase::Working;
+                Downtime { is_serving, ..Downtime::new(Cause::Turn, turn.work.noun()) }
+            }
+            (Presence::Stopped { .. } | Presence::Gone(_), None) => Downtime::new(Cause::Stop, ""),
+            (_, None) => match seen.state {
+                AppState::Unknown => return Self::Unknown,
+                AppState::Maintenance if known.is_stopping(server) => {
+                    Downtime { is_serving: true, ..Downtime::new(Cause::Stop, "") }
+                }
+                AppState::Maintenance if is_standby => return Self::Up,
+                AppState::Maintenance => Downtime::maintenance(known, server, app),
+                AppState::Down => Downtime::failed_check(Cause::Check, known, server, app),
+                AppState::Up => Downtime::failed_check(Cause::Observers, known, server, app),
+            },
         };
+
         // Checks go on during planned work.
-        let is_serving = is_serving && known.check_failure(app, server).is_none();
-        Self::Down(Downtime { cause, detail: shorten(detail, MAX_DETAIL), is_serving })
+        downtime.is_serving = downtime.is_serving && known.check_failure(app, server).is_none();
+        Self::Down(downtime)
     }
 }
 
 impl Downtime {
+    /// A time in which the application serves nobody.
+    pub(crate) fn new(cause: Cause, detail: &str) -> Self {
+        Self { cause, detail: shorten(detail, MAX_DETAIL), is_serving: false, is_timeout: false }
+    }
+
+    fn maintenance(known: &Known, server: &NodeName, app: &AppName) -> Self {
+        let note = known.node_states.get(server).and_then(|state| state.app(app)?.maintenance.as_ref()?.note.as_ref());
+        let note = note.map(ToString::to_string).unwrap_or_default();
+        Self { is_serving: true, ..Self::new(Cause::Maintenance, &note) }
+    }
+
+    fn failed_check(cause: Cause, known: &Known, server: &NodeName, app: &AppName) -> Self {
+        let Some(reporter) = known.failure_reporter(app, server) else { return Self::new(cause, "") };
+
+        let check = ShortDigest::of_sight(app, server);
+        let reason = reporter.reasons.of(check).unwrap_or_default();
+        Self { is_timeout: reporter.reasons.is_timeout(check, reporter.release), ..Self::new(cause, reason) }
+    }
+
     /// A standby that has visitors, but can accept no write.
     pub(crate) fn saved_pages() -> Self {
-        Self { cause: Cause::Fallback, detail: "read-only saved pages".to_owned(), is_serving: false }
+        Self::new(Cause::Fallback, "read-only saved pages")
     }
 
     /// The expected time from the failure until the cluster's verdict. Other servers are assumed to check as this one does.
@@ -81,9 +110,9 @@ impl Downtime {
                 suspected.map_or(known.failover_time(), |time| time + known.membership.probe_period() * 3 / 2)
             }
             (Cause::Check | Cause::Observers, Some(app)) => match (app.time_to_down(), &app.check) {
-                (Some((_, hanging)), _) if self.detail.contains("timed out") => app.interval / 2 + hanging,
+                (Some((_, hanging)), _) if self.is_timeout => app.interval / 2 + hanging,
                 (Some((refusing, _)), _) => app.interval / 2 + refusing,
-                (None, Check::Ttl(ttl)) if self.detail.starts_with("no beat") => *ttl / 2,
+                (None, Check::Ttl(ttl)) if self.is_timeout => *ttl / 2,
                 (None, _) => Duration::ZERO,
             },
             _ => Duration::ZERO,

@@ -19,7 +19,7 @@ use rand::RngExt;
 use crate::config::{App, Check, Spoken};
 use crate::protocol::node_state::{AppState, Symptom};
 use crate::protocol::restart::Checked;
-use crate::types::failure::Failure;
+use crate::types::failure::{Failure, FailureKind};
 use crate::types::time::Instant;
 
 /// If this node looks for a beat this much too late, it was asleep itself, and may not have read the beat yet.
@@ -48,6 +48,8 @@ pub struct Health {
     reason: String,
     /// Whether the last failed check found that nothing listens.
     is_refused: bool,
+    /// Whether it has used up its time.
+    is_timeout: bool,
     /// When the latest check started.
     started: Instant,
     schedule: Schedule,
@@ -104,6 +106,7 @@ impl Health {
             passed_at: None,
             reason: String::new(),
             is_refused: false,
+            is_timeout: false,
             started: now,
             schedule: Schedule::first(now, check),
             running: Vec::new(),
@@ -192,6 +195,11 @@ impl Health {
     /// Whether the last result agrees with the state, so that the next check waits for the `interval`.
     pub fn is_settled(&self) -> bool {
         self.state == if self.last_was_good == Some(true) { AppState::Up } else { AppState::Down }
+    }
+
+    /// Whether the last failed check has used up its time.
+    pub(super) const fn is_timeout(&self) -> bool {
+        self.is_timeout
     }
 
     /// The reason of the last failed check.
@@ -295,7 +303,7 @@ impl Health {
             }
             Schedule::Beat(by) | Schedule::LastCall(by) if by <= now => {
                 self.schedule = Schedule::Late;
-                self.count(&Err(format!("no beat within {}", Spoken(ttl)).into()), app.rise, 1)
+                self.count(&Err(Failure::timeout(format!("no beat within {}", Spoken(ttl)))), app.rise, 1)
             }
             _ => false,
         }
@@ -319,6 +327,7 @@ impl Health {
         if let Err(failure) = result {
             self.reason.clone_from(&failure.text);
             self.is_refused = failure.is_refusal();
+            self.is_timeout = failure.kind == FailureKind::Timeout;
         }
         let (verdict, needed) = if good { (AppState::Up, rise) } else { (AppState::Down, fall) };
         let changed = self.state != verdict && self.in_a_row >= needed;

@@ -160,15 +160,25 @@ impl Local {
 
     fn reasons(&self, known: &Known, faults: &[(ShortDigest, String)], ports: &[(ShortDigest, String)]) -> Reasons {
         let own = known.settings.apps.iter().zip(&self.health).map(|(app, it)| (&app.name, &known.settings.name, it));
-        let failed = own.chain(self.observed_health()).filter(|(.., health)| health.state() == AppState::Down);
-        let failed = failed.map(|(app, member, health)| (app, member, health.reason()));
+        let mut failed = Vec::new();
+        let mut timeouts = Vec::new();
+        for (app, member, health) in own.chain(self.observed_health()) {
+            if health.state() != AppState::Down {
+                continue;
+            }
+            failed.push((app, member, health.reason()));
+            if health.is_timeout() {
+                timeouts.push(health.reason());
+            }
+        }
+
         let unaddressed = known.settings.apps.iter().filter_map(|app| Some((&app.name, known.addresses.failure(app)?)));
         let unaddressed: Vec<_> = unaddressed.collect();
         let checks = unaddressed.iter().map(|(app, why)| (*app, &known.settings.name, why.as_str())).chain(failed);
         let checks = checks.map(|(app, member, reason)| (ShortDigest::of_sight(app, member), reason));
         let [faults, ports] = [faults, ports].map(|all| all.iter().map(|(subject, text)| (*subject, text.as_str())));
         let sites = known.away_sites.iter().map(|(subject, site)| (*subject, site.as_str()));
-        Reasons::new(faults.chain(checks).chain(sites).chain(ports))
+        Reasons::new(faults.chain(checks).chain(sites).chain(ports), &timeouts)
     }
 
     /// Why the last check of this node's `app` failed, in full, while it is down.

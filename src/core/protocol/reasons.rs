@@ -1,6 +1,6 @@
 //! Why a node's checks, files and actions fail. The reasons are part of its node state, so they arrive together with the failure.
 
-use crate::protocol::node_state::ShortDigest;
+use crate::protocol::node_state::{Release, ShortDigest};
 use crate::types::text::shorten;
 
 /// With more failed checks, the others have no reason.
@@ -10,7 +10,7 @@ const MAX_TEXTS: usize = 3;
 
 /// Each reason with the checks that fail for it. A check is named by `ShortDigest::of_sight`, and the node's files and
 /// actions by `ShortDigest::of_fault`. Another member's port is named by `ShortDigest::of_port`, and its site by
-/// `ShortDigest::of_away_site`.
+/// `ShortDigest::of_away_site`. The reason of a timeout also lists `ShortDigest::of_timeout`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reasons(pub(super) Vec<(String, Vec<ShortDigest>)>);
 
@@ -18,8 +18,9 @@ impl Reasons {
     /// The maximum size on the wire, in bytes.
     pub(crate) const MAX_SIZE: usize = 210;
 
-    /// Groups and shortens the reasons of failed checks so that they fit into [`Self::MAX_SIZE`].
-    pub(crate) fn new<'a>(failed: impl Iterator<Item = (ShortDigest, &'a str)>) -> Self {
+    /// Groups and shortens the reasons of failed checks so that they fit into [`Self::MAX_SIZE`]. Those among
+    /// `timeouts` are marked.
+    pub(crate) fn new<'a>(failed: impl Iterator<Item = (ShortDigest, &'a str)>, timeouts: &[&str]) -> Self {
         let mut groups: Vec<(String, Vec<ShortDigest>)> = Vec::new();
         for (check, reason) in failed.filter(|(_, reason)| !reason.is_empty()).take(MAX_CHECKS) {
             match groups.iter_mut().find(|(text, _)| text == reason) {
@@ -28,6 +29,12 @@ impl Reasons {
             }
         }
         groups.truncate(MAX_TEXTS);
+        for (text, checks) in &mut groups {
+            if timeouts.contains(&text.as_str()) {
+                checks.push(ShortDigest::of_timeout());
+            }
+        }
+
         // Short texts come first, and leave the rest of their share to the longer ones.
         groups.sort_by_key(|(text, _)| text.len());
         let overhead = 1 + groups.iter().map(|(_, checks)| 3 + 4 * checks.len()).sum::<usize>();
@@ -43,10 +50,26 @@ impl Reasons {
         self.0.iter().map(|(text, _)| text.as_str())
     }
 
+    /// Whether `check` fails because it uses up its time. The reasons are from a node of this `release`.
+    pub(crate) fn is_timeout(&self, check: ShortDigest, release: Release) -> bool {
+        let Some((text, checks)) = self.0.iter().find(|(_, checks)| checks.contains(&check)) else { return false };
+
+        if release.marks_timeouts() {
+            checks.contains(&ShortDigest::of_timeout())
+        } else {
+            is_old_timeout_sentence(text)
+        }
+    }
+
     /// Why `subject` fails.
     pub(crate) fn of(&self, subject: ShortDigest) -> Option<&str> {
         self.0.iter().find(|(_, subjects)| subjects.contains(&subject)).map(|(text, _)| text.as_str())
     }
+}
+
+/// Releases up to 0.9 tell of a timeout only in words.
+fn is_old_timeout_sentence(text: &str) -> bool {
+    text.contains("timed out") || text.starts_with("no beat")
 }
 
 #[cfg(test)]
@@ -56,12 +79,27 @@ mod tests {
     use crate::types::name::{AppName, NodeName};
 
     #[test]
+    fn a_timeout_is_known_by_its_mark_and_only_from_old_releases_by_its_words() {
+        let hanging = ShortDigest::of_held("hanging");
+        let quoting = ShortDigest::of_held("quoting");
+        let failed = [(hanging, "too slow"), (quoting, "status 504: upstream timed out")];
+        let reasons = Reasons::new(failed.into_iter(), &["too slow"]);
+
+        assert!(reasons.is_timeout(hanging, Release::OWN));
+        assert!(!reasons.is_timeout(quoting, Release::OWN));
+        assert!(reasons.is_timeout(quoting, Release { major: 0, minor: 9, patch: 0 }));
+    }
+
+    #[test]
     fn reasons_share_their_room() {
         let member = NodeName::new("web1").unwrap();
         let apps: Vec<_> = (0..64).map(|number| AppName::new(&format!("app{number}")).unwrap()).collect();
         let checks: Vec<_> = apps.iter().map(|app| ShortDigest::of_sight(app, &member)).collect();
         let of = |texts: &[String]| {
-            let reasons = Reasons::new(checks.iter().copied().zip(texts.iter().map(String::as_str)));
+            let reasons = Reasons::new(
+                checks.iter().copied().zip(texts.iter().map(String::as_str)),
+                &Vec::from_iter(texts.iter().map(String::as_str)),
+            );
             assert!(wire::size(&reasons) <= Reasons::MAX_SIZE, "{reasons:?}");
             checks.iter().filter_map(|check| reasons.of(*check).map(str::to_owned)).collect::<Vec<_>>()
         };

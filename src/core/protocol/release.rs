@@ -46,6 +46,11 @@ impl Release {
         (self.major, self.minor) >= (0, 10)
     }
 
+    /// Whether nodes of this release mark the reasons of checks that time out.
+    pub fn marks_timeouts(self) -> bool {
+        (self.major, self.minor) >= (0, 10)
+    }
+
     /// Whether nodes of this release keep copies of feeds. Earlier ones each make events from their own view.
     pub fn has_feeds(self) -> bool {
         (self.major, self.minor) >= (0, 6)

@@ -161,6 +161,11 @@ impl ShortDigest {
         Self::of_bytes(b"\0protection\0")
     }
 
+    /// Marks a reason as that of a timeout.
+    pub(crate) fn of_timeout() -> Self {
+        Self::of_bytes(b"\0timeout\0")
+    }
+
     fn of_bytes(bytes: &[u8]) -> Self {
         let hash = digest::digest(&digest::SHA256, bytes);
         Self::new(hash.as_ref().try_into().expect("SHA-256 has 32 bytes"))

@@ -17,6 +17,8 @@ pub struct Failure {
 pub enum FailureKind {
     /// Nothing listens at the port or socket.
     Refused,
+    /// No answer, or no beat, has come in time.
+    Timeout,
     /// The server's certificate is not accepted.
     Certificate {
         /// Why not.
@@ -48,6 +50,11 @@ impl Failure {
     /// A refused connection.
     pub fn refused() -> Self {
         Self { kind: FailureKind::Refused, text: "connection refused".into() }
+    }
+
+    /// A check that has used up its time.
+    pub const fn timeout(text: String) -> Self {
+        Self { kind: FailureKind::Timeout, text }
     }
 
     /// A failure that a command has printed, or an application has reported. Those have only words to tell of a refusal.

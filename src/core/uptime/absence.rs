@@ -35,7 +35,7 @@ fn is_stopped(known: &Known, server: &NodeName) -> bool {
 }
 
 fn down(cause: Cause, detail: String) -> Service {
-    Service::Down(Downtime { cause, detail, is_serving: false })
+    Service::Down(Downtime::new(cause, &detail))
 }
 
 /// The servers of each application that this node has not seen since it started.

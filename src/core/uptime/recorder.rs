@@ -239,9 +239,7 @@ impl Recording {
             let site = match (is_site_known, traffic.is_cached(None, now.at)) {
                 (false, _) => Service::Unknown,
                 (true, false) => Service::Up,
-                (true, true) => {
-                    Service::Down(Downtime { cause: Cause::Fallback, detail: String::new(), is_serving: false })
-                }
+                (true, true) => Service::Down(Downtime::new(Cause::Fallback, "")),
             };
             push(tracks.entry(None).or_default(), start.max(written), site);
         }

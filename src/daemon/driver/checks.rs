@@ -40,7 +40,7 @@ impl Driver {
     /// Checks another member's application from outside.
     pub(super) fn observe(&mut self, number: u64, app: App) {
         let prober = self.prober.clone();
-        self.start_check(number, async move { prober.observe(&app).await.map_err(Failure::from) });
+        self.start_check(number, async move { prober.observe(&app).await });
     }
 
     /// Makes a test visit.

@@ -72,7 +72,7 @@ impl Simulation {
         let (took, result) = if server.refuses {
             (GOOD_CHECK, Err(Failure::refused()))
         } else if !is_answered || wait > app.timeout {
-            (app.timeout, Err("timed out".into()))
+            (app.timeout, Err(Failure::timeout("timed out".into())))
         } else if server.load.errors > 0.0 && self.rng.random_bool(server.load.errors) {
             (wait, Err("status 502".into()))
         } else {
@@ -83,7 +83,8 @@ impl Simulation {
     }
 
     fn answer_check(&mut self, machine: usize, number: u64, app: &App, is_good: bool) {
-        let (took, result) = if is_good { (GOOD_CHECK, Ok(())) } else { (app.timeout, Err("timed out".into())) };
+        let (took, result) =
+            if is_good { (GOOD_CHECK, Ok(())) } else { (app.timeout, Err(Failure::timeout("timed out".into()))) };
         self.schedule_input(machine, took, Input::CheckDone { number, result });
     }
 }

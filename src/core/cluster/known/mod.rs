@@ -275,16 +275,18 @@ impl Known {
 
     /// Why the check of `app` on `member` fails: its own check, or else that of an observer.
     pub(crate) fn check_failure(&self, app: &AppName, member: &NodeName) -> Option<&str> {
-        let reason_of = |checker| self.node_states.get(checker)?.reasons.of(ShortDigest::of_sight(app, member));
-        if let Some(reason) = reason_of(member) {
-            return Some(reason);
-        }
+        self.failure_reporter(app, member)?.reasons.of(ShortDigest::of_sight(app, member))
+    }
 
-        for (name, observer) in self.view.running() {
-            if !observer.sees_down.is_empty()
-                && let Some(reason) = reason_of(name)
-            {
-                return Some(reason);
+    /// The node state that gives that reason: the member's own, or else an observer's.
+    pub(crate) fn failure_reporter(&self, app: &AppName, member: &NodeName) -> Option<&NodeState> {
+        let check = ShortDigest::of_sight(app, member);
+        let observers = self.view.running().filter(|(_, observer)| !observer.sees_down.is_empty());
+
+        for checker in std::iter::once(member).chain(observers.map(|(name, _)| name)) {
+            let Some(state) = self.node_states.get(checker) else { continue };
+            if state.reasons.of(check).is_some() {
+                return Some(state);
             }
         }
         None

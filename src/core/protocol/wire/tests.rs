@@ -345,7 +345,8 @@ fn the_largest_config_fits() {
 #[test]
 fn optional_fields_follow_the_released_bytes() {
     let plain = node_state("web1", 1, 7, AppState::Down);
-    let reasons = Reasons::new([(ShortDigest::of_sight(&plain.apps[0].name, &plain.node), "status 502")].into_iter());
+    let reasons =
+        Reasons::new([(ShortDigest::of_sight(&plain.apps[0].name, &plain.node), "status 502")].into_iter(), &[]);
     let said = NodeState { reasons, ..plain.clone() };
     let (released, bytes) = (bytes(&Report::from(&plain)), bytes(&Report::from(&said)));
     // The first byte is the length.
