@@ -33,6 +33,9 @@ impl NodeState {
             return self;
         }
         self.reasons = Reasons::default();
+        if let Some(report) = &mut self.work {
+            report.release_length = 0;
+        }
         if self.excess() > 0 {
             self.work.iter_mut().for_each(|report| report.deployed = None);
         }

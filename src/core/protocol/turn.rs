@@ -50,6 +50,8 @@ pub struct WorkReport {
     pub is_stuck: bool,
     /// Its failed turns up to this node state have ended. A node that has lost its disk cannot say so.
     pub cleared: Option<Version>,
+    /// If its deploy has failed: how many bytes at the start of the reason name the release. Otherwise 0.
+    pub release_length: u8,
 }
 
 /// A turn that a member holds or claims, as the other nodes record it.

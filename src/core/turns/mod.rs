@@ -250,6 +250,7 @@ impl Turns {
             standby: facts.map_or(0, |facts| standby::standby_bits(known, facts, &restrictions)),
             is_stuck: self.stuck.is_reported(),
             cleared: self.cleared,
+            release_length: self.own.as_ref().map_or(0, |own| own.failed_release_length()),
         };
         let is_empty = report == WorkReport { deployed: Some(BTreeMap::new()), ..WorkReport::default() };
         Announced { turn: self.own_turn(), report: (!is_empty).then(|| Box::new(report)), restrictions }

@@ -158,6 +158,16 @@ impl Own {
         self.drain = Draining::default();
     }
 
+    /// How many bytes at the start of the failure name the release. During a repair, `release` is already another one.
+    pub(super) fn failed_release_length(&self) -> u8 {
+        let rest = self.failure.as_ref().and_then(|failure| failure.strip_prefix(&self.release));
+        if !rest.is_some_and(|rest| rest.starts_with(':')) {
+            return 0;
+        }
+
+        u8::try_from(self.release.len()).unwrap_or(0)
+    }
+
     /// The turn as it was before further work, such as a repair, was prepared in it.
     fn before_follow_up(&self) -> Option<Turn> {
         let phase = if self.turn.has_failed { TurnPhase::Failed } else { TurnPhase::Recovering };

@@ -119,7 +119,16 @@ impl Turns {
         let is_stuck = known.work(member).is_some_and(|report| report.is_stuck);
         let stuck = is_stuck.then(|| self.reason(known, member).unwrap_or("makes no progress").to_owned());
         let remedy = is_stuck.then(|| stuck_remedy(member, phase, work));
-        TurnStatus { node: member.to_string(), work, phase, text: activity(phase, work), failure: None, stuck, remedy }
+        TurnStatus {
+            node: member.to_string(),
+            work,
+            phase,
+            text: activity(phase, work),
+            failure: None,
+            failed_release: None,
+            stuck,
+            remedy,
+        }
     }
 
     fn holder_status(&self, known: &Known, facts: &Facts<'_>, holder: &NodeName, record: &Record) -> TurnStatus {
@@ -133,7 +142,16 @@ impl Turns {
         if !record.has_failed(known) {
             return status;
         }
-        let failure = match self.reason(known, holder).filter(|_| known.turn(holder).is_some_and(|it| it.has_failed)) {
+        let reported = self.reason(known, holder).filter(|_| known.turn(holder).is_some_and(|turn| turn.has_failed));
+        if let Some(reason) = reported
+            && let Some(report) = known.work(holder)
+            && report.release_length > 0
+            && work == TurnWork::Action
+        {
+            status.failed_release = reason.get(..report.release_length.into()).map(str::to_owned);
+        }
+
+        let failure = match reported {
             Some(reason) => reason,
             None if !is_absent => "`picored status` there has the reason",
             None if work == TurnWork::Reboot => "the server has not come back from its reboot",

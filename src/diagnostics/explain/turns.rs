@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use picored_core::types::status::{ProblemKind, ProblemStatus, Status, TurnPhase, TurnStatus, TurnWork, failed_deploy};
+use picored_core::types::status::{ProblemKind, ProblemStatus, Status, TurnPhase, TurnStatus, TurnWork};
 use picored_core::types::text::list;
 
 /// A list names this many servers.
@@ -36,10 +36,10 @@ pub(super) fn findings(status: &Status) -> Vec<ProblemStatus> {
         0 => "No other server gets a turn".to_owned(),
         count => format!("{} {} for it", list(&waiting, MAX_NAMES), if count == 1 { "waits" } else { "wait" }),
     };
-    let keys: Vec<_> = status.deploys.iter().map(|it| it.key.as_str()).collect();
-    let finding = |TurnStatus { node, work, failure, remedy, .. }: &TurnStatus| {
+    let finding = |turn: &TurnStatus| {
+        let TurnStatus { node, work, failure, remedy, .. } = turn;
         let failure = failure.as_ref()?;
-        let text = match failed_deploy(failure, &keys).filter(|_| *work == TurnWork::Action) {
+        let text = match turn.failed_deploy() {
             Some((release, reason)) => format!("the deploy of {release} has failed on {node}: {reason}. {effect}"),
             None => format!("the turn of {node} for {} has failed: {failure}. {effect}", work.noun()),
         };
@@ -60,7 +60,6 @@ pub(super) fn findings(status: &Status) -> Vec<ProblemStatus> {
 
 #[cfg(test)]
 mod tests {
-    use picored_core::types::status::DeployStatus;
 
     use super::*;
 
@@ -72,6 +71,7 @@ mod tests {
             phase: TurnPhase::Waiting,
             text: "waits".into(),
             failure: None,
+            failed_release: None,
             stuck: None,
             remedy: None,
         };
@@ -83,8 +83,8 @@ mod tests {
         assert_eq!(findings(&status), [ProblemKind::Turn.about("web1", text, "Repair it.")]);
         assert_eq!(lines(&status), ["web1: is down (for a deploy)", "web2 and web3: waits"]);
 
-        let deploys = vec![DeployStatus { key: "release".into(), ..DeployStatus::default() }];
-        let mut status = Status { node: "web1".into(), deploys, ..status };
+        let mut status = Status { node: "web1".into(), ..status };
+        status.turns[0].failed_release = Some("release v3".into());
         status.turns[0].failure = Some("release v3: deploy: action `deploy`: failed: disk full".into());
         let text = "the deploy of release v3 has failed on web1: the action `deploy` failed (disk full).";
         assert!(findings(&status)[0].text.starts_with(text));

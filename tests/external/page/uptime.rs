@@ -190,6 +190,7 @@ async fn a_deploy_is_progress_and_red_only_if_it_fails(browser: &Browser) {
         phase,
         text: text.into(),
         failure: None,
+        failed_release: None,
         stuck: None,
         remedy: None,
     };

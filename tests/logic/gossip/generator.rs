@@ -108,6 +108,7 @@ impl Generator {
             is_worse: self.rng.random(),
             standby: self.rng.random(),
             cleared: Some((boot, self.rng.random())),
+            release_length: 10,
             ..WorkReport::default()
         };
         let blind_check = Some(BlindCheck { check: short, time: picored_core::types::time::Wall(boot) });

@@ -9,8 +9,8 @@ use super::subject::Subject;
 use super::wording::MAX_NAMES;
 use crate::boundary::effect::TurnNews;
 use crate::cluster::known::Known;
-use crate::types::name::{NodeName, ValueKey};
-use crate::types::status::{TurnPhase, TurnStatus, TurnWork, failed_deploy};
+use crate::types::name::NodeName;
+use crate::types::status::{TurnPhase, TurnStatus, TurnWork};
 use crate::types::text::list;
 
 /// Whether the turn of `server` accounts for this failure. A server that dies during other work than a reboot is news.
@@ -66,16 +66,15 @@ impl Assessment<'_> {
         Some(self.compare([(subject, Finding::WORKING)])?.notice(&format!("All clear: the turn of {server} {end}.")))
     }
 
-    fn failed_turn(&self, server: &NodeName, TurnStatus { work, failure, remedy, .. }: &TurnStatus) -> String {
+    fn failed_turn(&self, server: &NodeName, status: &TurnStatus) -> String {
+        let TurnStatus { work, failure, remedy, .. } = status;
         let is_waiting =
             |name: &&NodeName| self.cx.known.turn(name).is_some_and(|turn| turn.phase == TurnPhase::Waiting);
         let waiting: Vec<_> = self.cx.known.view.members().keys().filter(is_waiting).map(NodeName::as_str).collect();
         let waiting =
             if waiting.is_empty() { String::new() } else { format!(" Waiting: {}.", list(&waiting, MAX_NAMES)) };
         let [failure, remedy] = [failure, remedy].map(|text| text.as_deref().unwrap_or_default());
-        let keys = self.cx.known.work(server).and_then(|it| it.deployed.as_ref()).into_iter().flat_map(|it| it.keys());
-        let keys: Vec<_> = keys.map(ValueKey::as_str).collect();
-        let problem = match failed_deploy(failure, &keys).filter(|_| *work == TurnWork::Action) {
+        let problem = match status.failed_deploy() {
             Some((release, reason)) => format!("The deploy of {release} has failed on {server}: {reason}"),
             None => format!("The turn of {server} for {} has failed: {failure}", work.noun()),
         };

@@ -5,7 +5,10 @@ use crate::protocol::turn::{OpenTurn, Turn, TurnResponse, WorkReport};
 use crate::types::status::{TurnPhase, TurnWork};
 
 fields!(growing Turn { work, job, phase, ticket, has_failed });
-fields!(growing WorkReport { deployed, is_pending, watched, is_worse, is_held_back, standby, is_stuck, cleared });
+fields!(growing WorkReport {
+    deployed, is_pending, watched, is_worse, is_held_back, standby, is_stuck, cleared;
+    optional release_length
+});
 fields!(growing TurnResponse { round, is_granted, open, is_recorded });
 kinds!(TurnWork { 0 Action, 1 Command, 2 Reboot });
 kinds!(TurnPhase { 0 Waiting, 1 Claiming, 2 Draining, 3 Working, 4 Recovering, 5 Returning, 6 Failed, 7 Done });

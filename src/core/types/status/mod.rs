@@ -33,7 +33,7 @@ pub use self::protection::{Protection, ProtectionStatus};
 pub use self::rollout::{NodeProgress, Phase, RejectedOrder, RolloutStatus, SignedStatus, Step};
 pub use self::selection::SelectionStatus;
 pub(crate) use self::turn::failed_action;
-pub use self::turn::{DeployStatus, TurnPhase, TurnProgress, TurnStatus, TurnStep, TurnWork, failed_deploy};
+pub use self::turn::{DeployStatus, TurnPhase, TurnProgress, TurnStatus, TurnStep, TurnWork};
 pub use self::warning::{Warning, Warnings};
 use crate::types::stored_delivery::{LastEnd, StoredDelivery};
 use crate::types::tag::Tags;

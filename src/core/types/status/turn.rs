@@ -88,6 +88,9 @@ pub struct TurnStatus {
     pub text: String,
     /// Why the turn has failed. This stays set during a repair.
     pub failure: Option<String>,
+    /// The release with which `failure` begins, if a deploy has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_release: Option<String>,
     /// Why it needs attention although it has not failed, to follow the node's name in a sentence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stuck: Option<String>,
@@ -143,19 +146,21 @@ pub enum TurnStep {
     Failed(String),
 }
 
-/// The release and the reason in the failure that a server gossips, if it begins with one of the `keys` that it deploys.
-pub fn failed_deploy<'a>(failure: &'a str, keys: &[&str]) -> Option<(&'a str, String)> {
-    let (release, reason) = failure.split_once(": ")?;
-    release.split_once(' ').filter(|(key, _)| keys.contains(key))?;
+impl TurnStatus {
+    /// The release and the reason, if a deploy has failed.
+    pub fn failed_deploy(&self) -> Option<(&str, String)> {
+        let release = self.failed_release.as_deref()?;
+        let reason = self.failure.as_ref()?.strip_prefix(release)?.strip_prefix(": ")?;
 
-    let reason = match failed_action(reason) {
-        Some((action, error)) => format!("the {action} failed ({error})"),
-        None => reason.to_owned(),
-    };
-    Some((release, reason))
+        let reason = match failed_action(reason) {
+            Some((action, error)) => format!("the {action} failed ({error})"),
+            None => reason.to_owned(),
+        };
+        Some((release, reason))
+    }
 }
 
-/// The action and its error, if `reason` is a handler's report of a failed action.
+/// The action and its error, if `reason` is a handler's report of a failed action. This only shortens a quotation.
 pub(crate) fn failed_action(reason: &str) -> Option<(&str, &str)> {
     match reason.splitn(4, ": ").collect::<Vec<_>>()[..] {
         [_handler, action, "failed", error] if action.starts_with("action `") => Some((action, error)),
@@ -169,9 +174,20 @@ mod tests {
 
     #[test]
     fn failure_of_a_deploy_is_split_into_release_and_reason() {
-        let failure = "release v9: deploy: action `deploy`: failed: sh exited with 1: disk full";
+        let mut status = TurnStatus {
+            node: "web1".into(),
+            work: TurnWork::Action,
+            phase: TurnPhase::Failed,
+            text: String::new(),
+            failure: Some("release fix: v9: deploy: action `deploy`: failed: sh exited with 1: disk full".into()),
+            failed_release: Some("release fix: v9".into()),
+            stuck: None,
+            remedy: None,
+        };
         let reason = "the action `deploy` failed (sh exited with 1: disk full)";
-        assert_eq!(failed_deploy(failure, &["release"]), Some(("release v9", reason.into())));
-        assert_eq!(failed_deploy("www is not healthy after 2m: timed out", &["release"]), None);
+        assert_eq!(status.failed_deploy(), Some(("release fix: v9", reason.into())));
+
+        status.failed_release = None;
+        assert_eq!(status.failed_deploy(), None);
     }
 }
