@@ -107,6 +107,7 @@ impl Assessment<'_> {
 
             match finding {
                 Finding::Failing(grade, wait) if is_news(&subject, before, grade) => {
+                    debug_assert!(subject.is_found_by_its_names(), "add {subject:?} to `Subject::with_names`");
                     let is_deferred = before.is_none() && self.may_defer(&subject);
                     is_failure_due |= self.has_lasted(&subject, true, wait) && !is_deferred;
                     failed.push((subject, Some(grade)));

@@ -45,6 +45,21 @@ impl Subject {
         }
     }
 
+    /// Whether [`Self::with_names`] finds it. Otherwise its incident would stay open when its server or application vanishes.
+    pub(super) fn is_found_by_its_names(&self) -> bool {
+        let mut names =
+            SubjectNames { server: self.server().cloned(), app: self.app().cloned(), ..SubjectNames::default() };
+        if let Self::Updates((handler, _)) = self {
+            names.handler_digest = Some(*handler);
+        }
+        if let Self::Takeover(handler) = self {
+            names.handler = Some(handler.clone());
+            names.handler_digest = Some(ShortDigest::of_name(handler));
+        }
+
+        Self::with_names(&names).contains(self)
+    }
+
     /// Its key in the list of `notifier`.
     pub(super) fn digest(&self, notifier: &HandlerName) -> ShortDigest {
         match self {
@@ -112,7 +127,14 @@ impl Subject {
             | Self::Port(server)
             | Self::Local(server)
             | Self::Turn(server) => Some(server),
-            _ => None,
+            Self::Updates(_)
+            | Self::Fallback(_)
+            | Self::Primary(_)
+            | Self::Shared(_)
+            | Self::Takeover(_)
+            | Self::Served
+            | Self::Protection
+            | Self::Warning(_) => None,
         }
     }
 
@@ -124,7 +146,15 @@ impl Subject {
             | Self::Shared(app)
             | Self::Server(_, Some(app))
             | Self::Certificate(_, app) => Some(app),
-            _ => None,
+            Self::Takeover(_)
+            | Self::Served
+            | Self::Protection
+            | Self::Server(_, None)
+            | Self::Intermittent(_)
+            | Self::Port(_)
+            | Self::Local(_)
+            | Self::Turn(_)
+            | Self::Warning(_) => None,
         }
     }
 }
