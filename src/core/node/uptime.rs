@@ -61,8 +61,12 @@ impl Node {
 
     /// All turns, if a member may be away in its turn. Such a member cannot report that it is overdue.
     pub(crate) fn turns_of_absent(&self) -> Vec<TurnStatus> {
-        let mut members = self.known.view.members().iter();
-        let is_away = members.any(|(name, it)| !it.presence.is_running() && self.known.turn(name).is_some());
-        if is_away || !self.unseen().is_empty() { self.turn_status().0 } else { Vec::new() }
+        for (name, member) in self.known.view.members() {
+            if !member.presence.is_running() && self.known.turn(name).is_some() {
+                return self.turn_status().0;
+            }
+        }
+
+        if self.unseen().is_empty() { Vec::new() } else { self.turn_status().0 }
     }
 }

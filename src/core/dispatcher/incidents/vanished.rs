@@ -48,7 +48,7 @@ impl Assessment<'_> {
             return true;
         }
 
-        let are_described = known.view.members().values().all(|it| !it.presence.is_member() || it.handlers.is_some());
+        let are_described = known.view.current().all(|(_, member)| member.handlers.is_some());
         are_described && self.cx.facts.unseen.is_empty() && !known.awaits_returns
     }
 
@@ -56,7 +56,7 @@ impl Assessment<'_> {
     fn absence(&self, subject: &Subject) -> Option<String> {
         let known = self.cx.known;
         if let Some(server) = subject.server() {
-            let Some(member) = known.view.members().get(server).filter(|it| it.presence.is_member()) else {
+            let Some(member) = known.view.members().get(server).filter(|member| member.presence.is_member()) else {
                 return self.has_left(subject, server).then(|| format!("{server} is no longer in the cluster"));
             };
             // Only a running server can have changed its config.
