@@ -57,10 +57,15 @@ impl Node {
         self.dispatcher(now, |_, cx| crate::dispatcher::Dispatcher::trial(cx, handler, is_notifier))
     }
 
-    /// The members whose release has neither `instances` nor `only-failures`, even if they are down.
+    /// The members whose release has neither `instances` nor `only-failures`, even if they are down or stopped.
     pub fn members_without_instances(&self) -> Vec<NodeName> {
-        let members = self.known.node_states.iter().filter(|state| !state.has_no_vote());
-        members.filter(|state| !state.release.has_instances()).map(|state| state.node.clone()).collect()
+        let mut outdated = Vec::new();
+        for state in self.known.node_states.iter() {
+            if !state.release.has_instances() && !self.known.is_former_member(&state.node) {
+                outdated.push(state.node.clone());
+            }
+        }
+        outdated
     }
 
     pub(super) fn advance_rollouts(&mut self, now: Now) {

@@ -1,13 +1,14 @@
 //! Another version of a handler takes over while its node runs. If it fails, the previous one comes back.
 
 use picored_core::node::{Input, Notice};
+use picored_core::types::ablation::{Safeguard, Safeguards};
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{EventKind, Outcome, RunEnd, StopReason};
 use picored_core::types::name::HandlerName;
 use picored_core::types::status::HeldStatus;
 use picored_sim::{DiskState, Line, What};
 
-use crate::net::{Net, chat, names, seeds};
+use crate::net::{Net, chat, names, node_name, seeds};
 
 const OLD: Digest = Digest::new([1; 32]);
 const NEW: Digest = Digest::new([2; 32]);
@@ -278,4 +279,21 @@ fn a_node_on_which_both_versions_fail_does_not_keep_others_from_running() {
     net.run_until("it is back", 1_200_000, |net| running(net)[unlucky] == OLD);
     net.set_apps((unlucky + 1) % 3, false);
     net.run_until("the new version removes it", 15_000, |net| net.record().len() == 2);
+}
+
+#[test]
+fn stopped_server_of_an_old_release_counts_until_it_is_forgotten() {
+    let mut net = Net::new(1);
+    net.start(0);
+    // Without this safeguard, a node says that it is 0.5.0.
+    net.safeguards = Safeguards::without(Safeguard::SharedFeed);
+    net.start(1);
+    net.run_until("both are up", 30_000, |net| net.all_see_up(2));
+
+    net.stop(1);
+    net.run_until("web2 has ended", 300_000, |net| !net.is_running(1));
+    assert_eq!(net.node(0).members_without_instances(), [node_name(1)]);
+
+    net.forget(0, 1).unwrap();
+    assert_eq!(net.node(0).members_without_instances(), []);
 }
