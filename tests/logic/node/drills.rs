@@ -216,3 +216,22 @@ fn each_server_can_tell_a_refused_writer_from_a_passing_error() {
         assert_eq!(refused_on(&net), [None, None, None]);
     }
 }
+
+#[test]
+fn finding_of_a_stopped_server_counts_until_it_is_forgotten() {
+    for is_forgotten in [false, true] {
+        let mut net = Net::settled(1, 2);
+        change_check(&mut net, 1, 8000);
+        drill_on(&mut net, 1, Failed, Some(Check), WITHOUT_STOP);
+        // One of two servers gives its vote up when it stops.
+        net.stop(1);
+        net.run_until("web2 has ended", 300_000, |net| !net.is_running(1));
+        if is_forgotten {
+            net.forget(0, 1).unwrap();
+        }
+
+        change_check(&mut net, 0, 8000);
+
+        assert_eq!(warning(&net).is_some(), !is_forgotten);
+    }
+}

@@ -103,10 +103,10 @@ impl Node {
     fn news_of_others(&self, app: &AppName) -> Vec<(&NodeName, &DrillNews)> {
         let mut found = Vec::new();
         for state in self.known.node_states.iter().filter(|state| !state.drills.is_empty()) {
-            if state.node == self.known.settings.name || state.has_no_vote() {
+            if state.node == self.known.settings.name || self.known.is_former_member(&state.node) {
                 continue;
             }
-            if let Some(news) = state.drills.iter().find(|it| it.app == ShortDigest::of_app(app)) {
+            if let Some(news) = state.drills.iter().find(|news| news.app == ShortDigest::of_app(app)) {
                 found.push((&state.node, news));
             }
         }
