@@ -1,6 +1,8 @@
 //! The boundary between a node and its shell: what a node starts with ([`Stored`]), its inputs ([`Input`]), the
 //! effects that it wants ([`Output`]), and what a person may want to know ([`Notice`]).
 //!
+//! `effect` is the inner boundary: what the parts of a node ask of each other.
+//!
 //! There are only values here. The node gives them their meaning.
 
 pub(crate) mod effect;

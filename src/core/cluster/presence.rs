@@ -1,4 +1,4 @@
-//! Whether a server is still there. Every rule that depends on it asks [`Presence`].
+//! Whether a server is still there.
 //!
 //! This is the life of web2, as the other servers see it:
 //!
@@ -7,22 +7,26 @@
 //! 2. **It is killed**, or loses power. When the suspicion is over, it is *dead*. It leaves the record once a majority of
 //!    the voters cannot reach it (`election/voters.rs`). It keeps its vote, because it may only be cut off: otherwise both
 //!    sides of a split could be a majority.
-//! 3. **Or its daemon is stopped**, as for a reboot. It first takes itself out of the record (`local/drain.rs`) and says
-//!    goodbye (`local/leave.rs`), so nobody takes it for dead. It is *stopped*, and keeps its vote until the leader drops
-//!    that after an hour. One of only two servers gives its vote up at once, so that the other can go on.
-//! 4. **It is forgotten**, by `picored forget` or after 72 hours of being dead or stopped (`local/forget.rs`). Now it is
-//!    *gone*: no member, and without a vote. It has normally left the record long before. `picored leave` and a stop with
-//!    `leave_on_stop` lead here directly.
-//! 5. **If it had `leave_on_stop` and died**, it is forgotten early and is *lost* (`node/lost.rs`). It has no vote either,
-//!    but handlers and the history still see a dead server.
+//! 3. **Or its daemon is stopped**, as for a reboot. It asks to be taken out of the record, and waits briefly for that
+//!    (`local/drain.rs`). Then it says goodbye (`local/leave.rs`), so nobody takes it for dead. It is *stopped*, and keeps
+//!    its vote until the leader drops that after an hour.
+//! 4. **It is forgotten**, by `picored forget`, or by a majority after 72 hours of being dead or stopped (`local/forget.rs`).
+//!    Now it is *gone*: no member, without a vote, and out of the record. `picored leave` and a stop with `leave_on_stop`
+//!    lead here directly.
+//! 5. **If it had `leave_on_stop` and died**, it is forgotten early, once it is out of the record and if three voters remain
+//!    (`node/lost.rs`). For the rest of the 72 hours it is *lost*: it has no vote, but handlers still see a dead server.
 //! 6. **It returns** from any of these by starting again. It gets its vote back, and enters the record when its check passes.
 //!
-//! Only a leader changes the record, and its gates may delay a removal (`governor`). Three rules keep a server in the record
-//! although its daemon does not run:
+//! With only two voters, one alone is no majority. That changes three steps:
 //!
-//! - The record never becomes empty, even if its last server is gone (`governor/outage.rs`).
-//! - While no server is healthy, a dead or stopped one stays if its site may still work (`publisher/away.rs`).
-//! - The survivor of two servers keeps the dead one while its site answers (`visits/absent.rs`).
+//! - If web2 is killed, nobody leads, and it stays in the record. But with a witness that answers, or with
+//!   `trust-survivor`, web1 makes itself the only voter. It removes web2 unless the site there answers (`visits/absent.rs`).
+//! - If web2 is stopped, it gives its vote up at once, so that web1 can lead.
+//! - Only an operator can forget web2.
+//!
+//! In a cluster of any size, only a leader decides on a removal, and a gate such as an operator's hold may delay it
+//! (`governor`). The record never becomes empty, even if its last server is gone (`governor/outage.rs`). While no server is
+//! healthy, a dead or stopped one may also stay because its site could still work (`publisher/away.rs`).
 //!
 //! | | running | dead | stopped | lost | gone |
 //! |---|---|---|---|---|---|
@@ -32,7 +36,8 @@
 //! | `has_failed` | | yes | | yes | |
 //! | `has_departed` | | | yes | yes | yes |
 //!
-//! A server that this node has not seen since its start is not in the view. Only [`Presence::announced`] knows of it.
+//! A server that this node has not seen since its start is not in the view, and counts like a dead voter
+//! (`peers/missing.rs`). [`Presence::announced`] tells whether it has said goodbye.
 
 use crate::protocol::node_state::NodeState;
 use crate::types::snapshot::{Departure, MemberState};

@@ -1,4 +1,6 @@
 //! Which members are published for each application. The leader decides, and the other nodes follow it.
+//!
+//! The rules are in `governor`. This module gives it the facts, and turns its results into decisions.
 
 mod away;
 mod comparison;
