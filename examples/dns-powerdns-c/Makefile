@@ -3,5 +3,5 @@ NAME = target/dns-powerdns-c
 WIT = ../../wit
 SDK = ../../handlers-wasm/sdk/c
 SOURCES = $(sort $(wildcard *.c *.h $(SDK)/*.c $(SDK)/*.h))
-include ../../handlers-wasm/templates/c/Makefile
+include ../../handlers-wasm/starters/c/Makefile
 CFLAGS += -I$(SDK)

@@ -1,7 +1,7 @@
 // The SDK's `dns`: reads the settings of a DNS script, and updates its names one after the other.
 //
 // The script supplies only its provider's requests, so a fix here reaches every script with an upgrade of picored.
-// templates/python-script/dns/picored_dns.py has the same logic, and both must pass tests/fixtures/dns_template.toml.
+// starters/python-script/dns/picored_dns.py has the same logic, and both must pass tests/fixtures/dns_template.toml.
 
 import { app, dnsRecord, ensureOk, invalid, number, optional, outcome, permanent, required, retry, retryAfter } from "picored";
 import { require } from "picored:engine/native";

@@ -17,8 +17,8 @@ use crate::storage::config_file;
 
 /// The files that `{"sdk": NAME}` stands for. They come from this program, so an upgrade brings their fixes to a project.
 const SDK_FILES: [(&str, &str); 2] = [
-    ("prelude.py", include_str!("templates/python-script/prelude.py")),
-    ("picored_dns.py", include_str!("templates/python-script/dns/picored_dns.py")),
+    ("prelude.py", include_str!("starters/python-script/prelude.py")),
+    ("picored_dns.py", include_str!("starters/python-script/dns/picored_dns.py")),
 ];
 
 /// Store a description in a plain WASI program

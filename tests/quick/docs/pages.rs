@@ -23,7 +23,7 @@ pub(crate) fn files(extensions: &[&str]) -> Vec<PathBuf> {
         for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
             let (path, name) = (entry.path(), entry.file_name());
             let is_built =
-                ["target", "node_modules", "vendor", ".venv", ".git", "templates"].iter().any(|built| name == *built);
+                ["target", "node_modules", "vendor", ".venv", ".git", "starters"].iter().any(|built| name == *built);
             match entry.file_type().unwrap() {
                 kind if kind.is_dir() && !is_built => find(&path, extensions, pages),
                 kind if kind.is_file() && extensions.iter().any(|it| path.extension() == Some(it.as_ref())) => {

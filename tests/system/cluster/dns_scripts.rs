@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::upgrade::{said, stop, upgrade};
 
-const TEMPLATE: &str = include_str!("../../../handlers-wasm/templates/script/dns/notify.js");
+const TEMPLATE: &str = include_str!("../../../handlers-wasm/starters/script/dns/notify.js");
 
 fn with_engine(setup: Setup) -> Setup {
     warm_cache::create_empty_state_dir(&setup.state_dir);

@@ -1,4 +1,4 @@
-//! Part of the build script: turns the folders in `handlers-wasm/templates` into the constants that `mod.rs` includes.
+//! Part of the build script: turns the folders in `handlers-wasm/starters` into the constants that `mod.rs` includes.
 //! The README there documents the format.
 //!
 //! Each key of a `language.toml` becomes the field of the same name, so the compiler rejects unknown keys and wrong
@@ -11,8 +11,8 @@ use std::{env, fs};
 
 use toml::de::{DeTable, DeValue};
 
-/// A symlink to `handlers-wasm/templates`, because Cargo packages nothing below another `Cargo.toml`.
-const TEMPLATES: &str = "src/cli/handler/templates";
+/// A symlink to `handlers-wasm/starters`, because Cargo packages nothing below another `Cargo.toml`.
+const TEMPLATES: &str = "src/cli/handler/starters";
 const METADATA: &str = "language.toml";
 
 /// A file's path and content.

@@ -1,7 +1,7 @@
 //! The guest languages: for each one, the files of a new project and the command that builds it. `new` and `build` use
 //! them.
 //!
-//! A language is a folder in `handlers-wasm/templates`, whose README documents the fields below. The build script embeds
+//! A language is a folder in `handlers-wasm/starters`, whose README documents the fields below. The build script embeds
 //! these folders (`embed.rs`), so no language is named here.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -16,7 +16,7 @@ pub(super) const NETCUP: &str = "examples/dns-netcup/dns-netcup.js";
 
 #[tokio::test]
 async fn script_template() {
-    check_with_ids("handlers-wasm/templates/script/dns/notify.js", &[], template_api).await;
+    check_with_ids("handlers-wasm/starters/script/dns/notify.js", &[], template_api).await;
 }
 
 #[tokio::test]
