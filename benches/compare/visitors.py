@@ -148,7 +148,7 @@ class Run:
         """Fails unless the lag reached the visitors, and the losses of new visitors ended with the cached answers."""
         lag = removal.served - removal.accepted
         if abs(lag - site.lab.lag) > TOLERANCE:
-            raise RuntimeError(f"{site.fault}: the lag was {lag:.1f} s instead of {site.lab.lag} s")
+            raise RuntimeError(f"{site.fault}: the change was first seen after {lag:.1f} s, but the lag is {site.lab.lag} s")
 
         earliest = min(removal.served, self.seconds) - TOLERANCE
         latest = removal.served + self.ttl + TOLERANCE
