@@ -288,14 +288,14 @@ pub enum Output {
     PersistProven(ProvenByHandler),
     /// Keep exactly these applications as in maintenance for the next start.
     Maintain(Vec<Maintained>),
-    /// An order of [`super::Node::order_maintenance`] is over.
+    /// An order of [`crate::node::Node::order_maintenance`] is over.
     MaintenanceDone {
         /// The order.
         id: u64,
         /// The other node's maintenance now.
         result: Box<Result<Maintenance, RemoteMaintenanceError>>,
     },
-    /// The answer to [`super::Node::ask_chosen`].
+    /// The answer to [`crate::node::Node::ask_chosen`].
     JobVerdict {
         /// The question.
         id: u64,

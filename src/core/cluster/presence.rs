@@ -37,7 +37,7 @@
 //! | `has_departed` | | | yes | yes | yes |
 //!
 //! A server that this node has not seen since its start is not in the view, and counts like a dead voter
-//! (`peers/missing.rs`). [`Presence::announced`] tells whether it has said goodbye.
+//! (`peers/missing.rs`). `Presence::announced` tells whether it has said goodbye.
 
 use crate::protocol::node_state::NodeState;
 use crate::types::snapshot::{Departure, MemberState};

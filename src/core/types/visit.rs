@@ -100,7 +100,7 @@ pub enum Reply {
     Silent(String),
     /// The server has refused the connection or sent no response, for this reason.
     Failed(String),
-    /// The site answers, but not under one of its [aliases](Site::aliases), which this text names.
+    /// The site answers, but not under one of its aliases, which this text names.
     LacksName(String),
     /// The site answers, but browsers refuse its certificate, unlike that at another address.
     Untrusted {
