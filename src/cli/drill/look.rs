@@ -142,10 +142,10 @@ fn announce(drill: &Drill, plan: &Plan, status: &Status, report: &Report) {
 
     if drill.commands.is_some() && plan.sites.iter().any(Site::is_published_here) {
         report.note(format!(
-            "Visitors who stay connected to {} will get errors while the application is stopped. To let them move first, \
-             see `picored help open-pages`.",
-        drill.server
-    ));
+            "Visitors who stay connected to {} will get errors while the application is stopped, unless you have limited \
+             how long connections stay open: see `picored help open-pages`.",
+            drill.server
+        ));
     }
 
     let ttl = plan.reported_ttl(status).max(plan.served_ttl);

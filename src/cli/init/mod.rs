@@ -294,5 +294,5 @@ fn key(args: &Args, answers: &Answers, has_key: bool, files: &mut NewFiles) -> a
     }
     folder?;
     files.secret(&args.key, &(state_dir::encode_key(&state_dir::new_key()) + "\n"))?;
-    Ok(format!("made the cluster's key {path}: copy it to every other server, and keep it secret"))
+    Ok(format!("made the cluster's key {path}: keep it secret. `picored join-script` copies it to each new server"))
 }
