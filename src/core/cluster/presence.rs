@@ -21,12 +21,15 @@
 //!
 //! - If web2 is killed, nobody leads, and it stays in the record. But with a witness that answers, or with
 //!   `trust-survivor`, web1 makes itself the only voter. It removes web2 unless the site there answers (`visits/absent.rs`).
-//! - If web2 is stopped, it gives its vote up at once, so that web1 can lead.
+//!   If the witness stops answering, web1 stops leading (`node/survivor.rs`).
+//! - If web2 is stopped, it gives its vote up at once, so that web1 can lead. If web1 then restarts, it needs the witness
+//!   or `trust-survivor` to lead again.
 //! - Only an operator can forget web2.
 //!
-//! In a cluster of any size, only a leader decides on a removal, and a gate such as an operator's hold may delay it
-//! (`governor`). The record never becomes empty, even if its last server is gone (`governor/outage.rs`). While no server is
-//! healthy, a dead or stopped one may also stay because its site could still work (`publisher/away.rs`).
+//! In a cluster of any size, only a leader decides on a removal. A gate such as an operator's hold may delay the removal of
+//! a failed server, but not of a stopped or gone one (`governor`). The record never becomes empty, even if its last server
+//! is gone (`governor/outage.rs`). While no server is healthy, a dead or stopped one may also stay because its site could
+//! still work (`publisher/away.rs`).
 //!
 //! | | running | dead | stopped | lost | gone |
 //! |---|---|---|---|---|---|
