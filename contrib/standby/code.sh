@@ -15,23 +15,37 @@ working_directory() {
     [[ $directory == ?(/|/etc|/home|/root|/run|/tmp|/usr|/var) ]] || echo "$directory"
 }
 
+environment_files() { unit_property "$1" EnvironmentFiles | sed 's/ (ignore_errors=.*//'; }
+
+# A program in a virtual environment of Python is only a launcher for the packages there.
+program_path() { if [[ -e ${1%/bin/*}/pyvenv.cfg ]]; then echo "${1%/bin/*}"; else type -P "$1" || true; fi; }
+
 # The working directory, environment files and program of the service $1, and the scripts and configs in its arguments.
 service_paths() {
     local command program
     working_directory "$1"
-    unit_property "$1" EnvironmentFiles | sed 's/ (ignore_errors=.*//'
+    environment_files "$1"
 
     command=$(unit_property "$1" ExecStart)
-    sed -n 's/^{ path=\([^;]*\) ;.*/\1/p' <<<"$command" | while IFS= read -r program; do
-        # A program in a virtual environment of Python is only a launcher for the packages there.
-        if [[ -e ${program%/bin/*}/pyvenv.cfg ]]; then echo "${program%/bin/*}"; else type -P "$program" || true; fi
-    done
+    sed -n 's/^{ path=\([^;]*\) ;.*/\1/p' <<<"$command" | while IFS= read -r program; do program_path "$program"; done
     tr ' =' '\n' <<<"$command" | grep -xE "/$CODE_FILES" || true
+}
+
+# The programs and scripts in the guarded cron jobs. This script and picored reach the two servers at different times.
+cron_paths() {
+    local path
+    guarded_cron_jobs | cut -f 3 | tr -s " =;&|()\"'" '\n' | while IFS= read -r path; do
+        [[ $path == /* && -f $path && $path != @("$PROGRAM"|*/picored) ]] || continue
+        if [[ $path =~ ^$CODE_FILES$ ]]; then echo "$path"; elif [[ -x $path ]]; then program_path "$path"; fi
+    done
 }
 
 uncopied_paths() {
     local service path
-    for service in $(all_services); do service_paths "$service"; done | sort -u | while IFS= read -r path; do
+    {
+        for service in $(all_services); do service_paths "$service"; done
+        cron_paths
+    } | sort -u | while IFS= read -r path; do
         [[ -e $path && $path != /run/* ]] || continue
         is_in_data "$(realpath "$path")" || echo "$path"
     done
@@ -43,7 +57,7 @@ outward_targets() {
     { find_in_data -type l -print0 | xargs -0 --no-run-if-empty realpath --canonicalize-existing --quiet --zero || true; } |
         sort -zu | while IFS= read -r -d '' target; do
         if is_in_data "$target" || [[ -n $CERTIFICATES && $target/ == "$CERTIFICATES"/* ]]; then continue; fi
-        [[ $target/ == /@(dev|proc|run|sys|tmp|var/cache|var/log)/* ]] || echo "${target//[[:cntrl:]]/?}"
+        holds_nothing_lasting "$target" || echo "${target//[[:cntrl:]]/?}"
     done
 }
 
@@ -144,6 +158,7 @@ compare_fact() {
     image) text="$HOSTNAME lacks the image ${name#* } as $OTHER has it. Pull or load the same image on both." ;;
     log) text="$HOSTNAME lacks $name with the owner $there, so the application may not start. Create it there." ;;
     cron) text="the cron jobs with \`standby is-active\` differ between the servers. Install the same ones on both." ;;
+    cron_daemon) text="cron runs on only one server, so a takeover changes which jobs run. Start and enable it on both." ;;
     services) text="SERVICE in $CONFIG differs between the servers. Run \`standby set-up\` on the active one." ;;
     user | group) text="the $kind $name owns files in DATA, but is missing on $HOSTNAME. Create it there." ;;
     esac

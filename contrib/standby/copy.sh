@@ -48,7 +48,15 @@ copy_of() {
 }
 
 require_other_data() {
-    on_other env "STANDBY_CONFIG=$(config_checksum)" "$PROGRAM" require-data || fail "$OTHER cannot send its data"
+    local reason status=0 refused=1
+    reason=$(on_other "env STANDBY_CONFIG=$(config_checksum) $PROGRAM require-data 2>&1") || status=$?
+    ((status != 0)) || return 0
+
+    # Without a finding, `status` and the alert would say only that the copy is late.
+    if ((status == refused)) && [[ ! -v locks[takeover] ]]; then
+        fail_with_findings "no copy was made: ${reason##*$'\n'}"
+    fi
+    fail "$OTHER cannot send its data${reason:+: $reason}"
 }
 
 # Three symlinks name copies: `copy` the last one, `good` the last without a finding, and `tried` the last that was

@@ -83,14 +83,21 @@ cron_jobs() {
     done
 }
 
-measure_cron() { cron_jobs | cut -f 2- | sed -n '/standby is-active/p' | LC_ALL=C sort | checksum; }
+# Each job that follows the application as its user, schedule and command.
+guarded_cron_jobs() { cron_jobs | cut -f 2- | sed -n '/standby is-active/p'; }
+
+measure_cron() { guarded_cron_jobs | LC_ALL=C sort | checksum; }
+measure_cron_daemon() { if grep -qsixE 'crond?' /proc/[0-9]*/comm; then echo running; fi; }
+
+# Whether a job with the user $1 and the command $2 is the application's: it has one of the users $3, or names the
+# working directory $4.
+is_application_job() { has_line "$3" "$1" || [[ -n $4 && "$2 " == *"$4"[/\ \;]* ]]; }
 
 find_unguarded_cron_jobs() {
-    local users=$1 home file user command
-    home=$(working_directory "$SERVICE")
+    local users=$1 home=$2 file user command
     cron_jobs | while IFS=$'\t' read -r file user _ command; do
         [[ $command != *@(standby is-active|picored chosen)* ]] || continue
-        has_line "$users" "$user" || [[ -n $home && "$command " == *"$home"[/\ \;]* ]] || continue
+        is_application_job "$user" "$command" "$users" "$home" || continue
         notice "cron $file $(checksum <<<"$command")" \
             "a job in $file on $HOSTNAME does not follow the application. Begin it with \`$PROGRAM is-active &&\`."
     done
@@ -108,8 +115,8 @@ find_broken_cron_guards() {
 }
 
 find_unlisted_units() {
-    local users=$1 listed link unit service
-    [[ -n $users ]] || return 0
+    local users=$1 home=$2 listed link unit service settings user
+    [[ -n $users$home ]] || return 0
     listed=$(all_services)
 
     for link in "$UNITS"/*.{wants,requires}/*[^@].{service,timer}; do
@@ -118,18 +125,22 @@ find_unlisted_units() {
         [[ $unit != *.timer ]] || service=$(unit_property "$unit" Unit)
         if [[ -z $service ]] || has_line "$listed" "$service"; then continue; fi
 
-        has_line "$users" "$(unit_property "$service" User)" || continue
+        settings=$(systemctl show --property User,WorkingDirectory,ExecStart -- "$service")
+        user=$(sed -n 's/^User=//p' <<<"$settings")
+        is_application_job "$user" "${settings//$'\n'/ }" "$users" "$home" || continue
         [[ " $(unit_property "$service" BindsTo) " != *" $SERVICE "* ]] || continue
         [[ $unit != *.timer || $(unit_property "$service" ExecCondition) != *'standby is-active'* ]] || continue
-        notice "unit $unit" "$unit on $HOSTNAME runs as the application's user, but does not follow it. Add it to SERVICE."
+        notice "unit $unit" \
+            "$unit on $HOSTNAME has the application's user or directory, but does not follow it. Add it to SERVICE."
     done
 }
 
 # On the standby, such a job would act on old data, and send the same mails again.
 find_stray_jobs() {
-    local users
+    local users home
     users=$(application_users)
-    find_unlisted_units "$users"
-    find_unguarded_cron_jobs "$users"
+    home=$(working_directory "$SERVICE")
+    find_unlisted_units "$users" "$home"
+    find_unguarded_cron_jobs "$users" "$home"
     find_broken_cron_guards
 }

@@ -55,6 +55,14 @@ mysql_accounts() {
             AND CONCAT(user, '@', host) != CURRENT_USER()"
 }
 
+# The databases on which one account has a grant, if it has one on the database $1.
+mysql_siblings() {
+    mysql_query "
+        SELECT DISTINCT schema_name FROM information_schema.schemata, mysql.db own JOIN mysql.db other USING (user, host)
+        WHERE '$1' LIKE own.db AND CAST(schema_name AS BINARY) LIKE other.db AND user NOT IN ('', 'PUBLIC')
+            AND schema_name NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
+}
+
 # An existing account is altered instead of replaced, so that it keeps its access to the standby's other databases.
 mysql_dump_account() {
     if [[ $1 == *"'@'"* ]]; then

@@ -23,6 +23,13 @@ postgresql_replication() { postgresql_query "SELECT 'replica' WHERE pg_is_in_rec
 # A dump has all kinds of table as of one moment.
 postgresql_conversions() { :; }
 
+# The databases that have the same owner as the database $1.
+postgresql_siblings() {
+    postgresql_query "
+        SELECT other.datname FROM pg_database own JOIN pg_database other USING (datdba)
+        WHERE own.datname = '$1' AND NOT other.datistemplate AND other.datname != 'postgres'"
+}
+
 # Runs the query $2 with the table `accounts`: the roles that the database $1 mentions, with their groups and members.
 # The server's own roles have ids below 16384. In a container, the application often logs in as the first of them.
 postgresql_query_accounts() {

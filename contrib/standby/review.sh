@@ -35,10 +35,12 @@ inspect() {
     as_fault check_databases
     find_live_database_files
     find_sqlite_problems
+    find_data_outside
     find_stray_jobs
 
     fact services SERVICE
     fact cron jobs
+    [[ -z $(guarded_cron_jobs) ]] || fact cron_daemon state
     inspect_owners
     inspect_code
     inspect_containers

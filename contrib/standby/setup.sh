@@ -113,7 +113,7 @@ list_contents() {
     echo "Nothing else is copied."
     {
         local_databases | while read -r item; do
-            [[ " ${databases[*]/#mysql:/mariadb:} " == *" ${item/#mysql:/mariadb:} "* ]] || echo "  the database $item"
+            is_listed_database "$item" || echo "  the database $item"
         done
         uncopied_paths | while IFS= read -r item; do
             is_from_package "$item" ||

@@ -11,11 +11,24 @@ mark_data() {
     mv "$STATE/marked.new" "$STATE/marked"
 }
 
+# A deploy from a fresh checkout renews the time of every file, but keeps the subdirectories.
+has_contents_from_before_marker() {
+    local marked born
+    [[ -z $(find "$1" -type f ! -newer "$STATE/marked" -print -quit) ]] || return 0
+
+    marked=$(stat --format %Y "$STATE/marked")
+    while read -r born; do
+        # 0 means that the file system does not know.
+        if ((born > 0 && born < marked)); then return 0; fi
+    done < <(find "$1" -mindepth 1 -maxdepth 1 -type d -exec stat --format %W {} +)
+    return 1
+}
+
 # A deploy with `rsync --delete` or `git clean` removes the marker. Unlike a lost volume, it leaves the same directory,
-# with some of its old files.
+# with some of its old contents.
 restore_marker() {
     [[ -d $1 ]] && grep -qsxF "$(directory_identities "$1")" "$STATE/marked" || return 1
-    [[ -n $(find "$1" -type f ! -newer "$STATE/marked" -print -quit) ]] || return 1
+    has_contents_from_before_marker "$1" || return 1
     # The application's user could have put a link there, which root must not follow.
     dd if=/dev/null of="$1/$MARKER" conv=excl status=none
 }

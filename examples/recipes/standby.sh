@@ -495,14 +495,21 @@ cron_jobs() {
     done
 }
 
-measure_cron() { cron_jobs | cut -f 2- | sed -n '/standby is-active/p' | LC_ALL=C sort | checksum; }
+# Each job that follows the application as its user, schedule and command.
+guarded_cron_jobs() { cron_jobs | cut -f 2- | sed -n '/standby is-active/p'; }
+
+measure_cron() { guarded_cron_jobs | LC_ALL=C sort | checksum; }
+measure_cron_daemon() { if grep -qsixE 'crond?' /proc/[0-9]*/comm; then echo running; fi; }
+
+# Whether a job with the user $1 and the command $2 is the application's: it has one of the users $3, or names the
+# working directory $4.
+is_application_job() { has_line "$3" "$1" || [[ -n $4 && "$2 " == *"$4"[/\ \;]* ]]; }
 
 find_unguarded_cron_jobs() {
-    local users=$1 home file user command
-    home=$(working_directory "$SERVICE")
+    local users=$1 home=$2 file user command
     cron_jobs | while IFS=$'\t' read -r file user _ command; do
         [[ $command != *@(standby is-active|picored chosen)* ]] || continue
-        has_line "$users" "$user" || [[ -n $home && "$command " == *"$home"[/\ \;]* ]] || continue
+        is_application_job "$user" "$command" "$users" "$home" || continue
         notice "cron $file $(checksum <<<"$command")" \
             "a job in $file on $HOSTNAME does not follow the application. Begin it with \`$PROGRAM is-active &&\`."
     done
@@ -520,8 +527,8 @@ find_broken_cron_guards() {
 }
 
 find_unlisted_units() {
-    local users=$1 listed link unit service
-    [[ -n $users ]] || return 0
+    local users=$1 home=$2 listed link unit service settings user
+    [[ -n $users$home ]] || return 0
     listed=$(all_services)
 
     for link in "$UNITS"/*.{wants,requires}/*[^@].{service,timer}; do
@@ -530,19 +537,23 @@ find_unlisted_units() {
         [[ $unit != *.timer ]] || service=$(unit_property "$unit" Unit)
         if [[ -z $service ]] || has_line "$listed" "$service"; then continue; fi
 
-        has_line "$users" "$(unit_property "$service" User)" || continue
+        settings=$(systemctl show --property User,WorkingDirectory,ExecStart -- "$service")
+        user=$(sed -n 's/^User=//p' <<<"$settings")
+        is_application_job "$user" "${settings//$'\n'/ }" "$users" "$home" || continue
         [[ " $(unit_property "$service" BindsTo) " != *" $SERVICE "* ]] || continue
         [[ $unit != *.timer || $(unit_property "$service" ExecCondition) != *'standby is-active'* ]] || continue
-        notice "unit $unit" "$unit on $HOSTNAME runs as the application's user, but does not follow it. Add it to SERVICE."
+        notice "unit $unit" \
+            "$unit on $HOSTNAME has the application's user or directory, but does not follow it. Add it to SERVICE."
     done
 }
 
 # On the standby, such a job would act on old data, and send the same mails again.
 find_stray_jobs() {
-    local users
+    local users home
     users=$(application_users)
-    find_unlisted_units "$users"
-    find_unguarded_cron_jobs "$users"
+    home=$(working_directory "$SERVICE")
+    find_unlisted_units "$users" "$home"
+    find_unguarded_cron_jobs "$users" "$home"
     find_broken_cron_guards
 }
 
@@ -723,6 +734,14 @@ mysql_accounts() {
             AND CONCAT(user, '@', host) != CURRENT_USER()"
 }
 
+# The databases on which one account has a grant, if it has one on the database $1.
+mysql_siblings() {
+    mysql_query "
+        SELECT DISTINCT schema_name FROM information_schema.schemata, mysql.db own JOIN mysql.db other USING (user, host)
+        WHERE '$1' LIKE own.db AND CAST(schema_name AS BINARY) LIKE other.db AND user NOT IN ('', 'PUBLIC')
+            AND schema_name NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
+}
+
 # An existing account is altered instead of replaced, so that it keeps its access to the standby's other databases.
 mysql_dump_account() {
     if [[ $1 == *"'@'"* ]]; then
@@ -807,6 +826,13 @@ postgresql_tables() { postgresql_query 'SELECT relname FROM pg_stat_user_tables'
 postgresql_replication() { postgresql_query "SELECT 'replica' WHERE pg_is_in_recovery()"; }
 # A dump has all kinds of table as of one moment.
 postgresql_conversions() { :; }
+
+# The databases that have the same owner as the database $1.
+postgresql_siblings() {
+    postgresql_query "
+        SELECT other.datname FROM pg_database own JOIN pg_database other USING (datdba)
+        WHERE own.datname = '$1' AND NOT other.datistemplate AND other.datname != 'postgres'"
+}
 
 # Runs the query $2 with the table `accounts`: the roles that the database $1 mentions, with their groups and members.
 # The server's own roles have ids below 16384. In a container, the application often logs in as the first of them.
@@ -983,11 +1009,24 @@ mark_data() {
     mv "$STATE/marked.new" "$STATE/marked"
 }
 
+# A deploy from a fresh checkout renews the time of every file, but keeps the subdirectories.
+has_contents_from_before_marker() {
+    local marked born
+    [[ -z $(find "$1" -type f ! -newer "$STATE/marked" -print -quit) ]] || return 0
+
+    marked=$(stat --format %Y "$STATE/marked")
+    while read -r born; do
+        # 0 means that the file system does not know.
+        if ((born > 0 && born < marked)); then return 0; fi
+    done < <(find "$1" -mindepth 1 -maxdepth 1 -type d -exec stat --format %W {} +)
+    return 1
+}
+
 # A deploy with `rsync --delete` or `git clean` removes the marker. Unlike a lost volume, it leaves the same directory,
-# with some of its old files.
+# with some of its old contents.
 restore_marker() {
     [[ -d $1 ]] && grep -qsxF "$(directory_identities "$1")" "$STATE/marked" || return 1
-    [[ -n $(find "$1" -type f ! -newer "$STATE/marked" -print -quit) ]] || return 1
+    has_contents_from_before_marker "$1" || return 1
     # The application's user could have put a link there, which root must not follow.
     dd if=/dev/null of="$1/$MARKER" conv=excl status=none
 }
@@ -1108,7 +1147,15 @@ copy_of() {
 }
 
 require_other_data() {
-    on_other env "STANDBY_CONFIG=$(config_checksum)" "$PROGRAM" require-data || fail "$OTHER cannot send its data"
+    local reason status=0 refused=1
+    reason=$(on_other "env STANDBY_CONFIG=$(config_checksum) $PROGRAM require-data 2>&1") || status=$?
+    ((status != 0)) || return 0
+
+    # Without a finding, `status` and the alert would say only that the copy is late.
+    if ((status == refused)) && [[ ! -v locks[takeover] ]]; then
+        fail_with_findings "no copy was made: ${reason##*$'\n'}"
+    fi
+    fail "$OTHER cannot send its data${reason:+: $reason}"
 }
 
 # Three symlinks name copies: `copy` the last one, `good` the last without a finding, and `tried` the last that was
@@ -1668,23 +1715,37 @@ working_directory() {
     [[ $directory == ?(/|/etc|/home|/root|/run|/tmp|/usr|/var) ]] || echo "$directory"
 }
 
+environment_files() { unit_property "$1" EnvironmentFiles | sed 's/ (ignore_errors=.*//'; }
+
+# A program in a virtual environment of Python is only a launcher for the packages there.
+program_path() { if [[ -e ${1%/bin/*}/pyvenv.cfg ]]; then echo "${1%/bin/*}"; else type -P "$1" || true; fi; }
+
 # The working directory, environment files and program of the service $1, and the scripts and configs in its arguments.
 service_paths() {
     local command program
     working_directory "$1"
-    unit_property "$1" EnvironmentFiles | sed 's/ (ignore_errors=.*//'
+    environment_files "$1"
 
     command=$(unit_property "$1" ExecStart)
-    sed -n 's/^{ path=\([^;]*\) ;.*/\1/p' <<<"$command" | while IFS= read -r program; do
-        # A program in a virtual environment of Python is only a launcher for the packages there.
-        if [[ -e ${program%/bin/*}/pyvenv.cfg ]]; then echo "${program%/bin/*}"; else type -P "$program" || true; fi
-    done
+    sed -n 's/^{ path=\([^;]*\) ;.*/\1/p' <<<"$command" | while IFS= read -r program; do program_path "$program"; done
     tr ' =' '\n' <<<"$command" | grep -xE "/$CODE_FILES" || true
+}
+
+# The programs and scripts in the guarded cron jobs. This script and picored reach the two servers at different times.
+cron_paths() {
+    local path
+    guarded_cron_jobs | cut -f 3 | tr -s " =;&|()\"'" '\n' | while IFS= read -r path; do
+        [[ $path == /* && -f $path && $path != @("$PROGRAM"|*/picored) ]] || continue
+        if [[ $path =~ ^$CODE_FILES$ ]]; then echo "$path"; elif [[ -x $path ]]; then program_path "$path"; fi
+    done
 }
 
 uncopied_paths() {
     local service path
-    for service in $(all_services); do service_paths "$service"; done | sort -u | while IFS= read -r path; do
+    {
+        for service in $(all_services); do service_paths "$service"; done
+        cron_paths
+    } | sort -u | while IFS= read -r path; do
         [[ -e $path && $path != /run/* ]] || continue
         is_in_data "$(realpath "$path")" || echo "$path"
     done
@@ -1696,7 +1757,7 @@ outward_targets() {
     { find_in_data -type l -print0 | xargs -0 --no-run-if-empty realpath --canonicalize-existing --quiet --zero || true; } |
         sort -zu | while IFS= read -r -d '' target; do
         if is_in_data "$target" || [[ -n $CERTIFICATES && $target/ == "$CERTIFICATES"/* ]]; then continue; fi
-        [[ $target/ == /@(dev|proc|run|sys|tmp|var/cache|var/log)/* ]] || echo "${target//[[:cntrl:]]/?}"
+        holds_nothing_lasting "$target" || echo "${target//[[:cntrl:]]/?}"
     done
 }
 
@@ -1797,6 +1858,7 @@ compare_fact() {
     image) text="$HOSTNAME lacks the image ${name#* } as $OTHER has it. Pull or load the same image on both." ;;
     log) text="$HOSTNAME lacks $name with the owner $there, so the application may not start. Create it there." ;;
     cron) text="the cron jobs with \`standby is-active\` differ between the servers. Install the same ones on both." ;;
+    cron_daemon) text="cron runs on only one server, so a takeover changes which jobs run. Start and enable it on both." ;;
     services) text="SERVICE in $CONFIG differs between the servers. Run \`standby set-up\` on the active one." ;;
     user | group) text="the $kind $name owns files in DATA, but is missing on $HOSTNAME. Create it there." ;;
     esac
@@ -1808,6 +1870,73 @@ compare_fact() {
     fi
     # Both values are in the key, so that an accepted difference does not hide the next one. Their order survives a takeover.
     notice "$kind $name $(printf '%s\n' "$here" "$there" | LC_ALL=C sort | checksum)" "$text"
+}
+
+# --- Data that the application has begun to keep outside the copy
+#
+# The keys of these notices begin with `outside`, which makes a switchover refuse to leave the data behind.
+
+readonly SETTINGS_FILES='.*(/[.]env[^/]*|[.](env|conf|cfg|ini|toml|ya?ml)|(config|settings)[^/]*(/[^/]*)?[.](py|php|rb|json))'
+
+holds_nothing_lasting() { [[ $1/ == /@(dev|proc|run|sys|tmp|var/cache|var/log|var/tmp)/* ]]; }
+
+is_listed_database() { [[ " ${databases[*]/#mysql:/mariadb:} " == *" ${1/#mysql:/mariadb:} "* ]]; }
+
+# An upgrade can give the application a second database, as for a queue. Databases of other accounts are not its own.
+find_unlisted_databases() {
+    local database name sibling
+    for database in "${databases[@]}"; do
+        while IFS= read -r name; do
+            sibling=${database%%:*}:$name
+            if [[ $name == "$TRIAL_DATABASE" ]] || is_listed_database "$sibling"; then continue; fi
+            notice "outside $sibling" "the application's account also has $sibling, which the copy lacks. Add it to DATABASE."
+        done < <(db siblings "$database" 2>/dev/null)
+    done
+}
+
+# The text of the services' environments, and of the settings near the top of the application's directories.
+application_settings() {
+    local service file places=("${directories[@]}")
+    for service in $(all_services); do
+        unit_property "$service" Environment
+        environment_files "$service" | while IFS= read -r file; do grep -ah '' "$file" || true; done
+    done
+
+    mapfile -t -O "${#places[@]}" places < <(uncopied_paths)
+    find -H "${places[@]}" -maxdepth 3 -regextype posix-extended -type f -size -65k -regex "$SETTINGS_FILES" \
+        -exec grep -ah '' {} +
+}
+
+has_data_within() {
+    local directory
+    for directory in "${directories[@]}"; do
+        [[ $directory != "$1"/* ]] || return 0
+    done
+    return 1
+}
+
+# Uploads can move to a new directory by a setting, without a link. The owner alone would not tell that directory from
+# an old release or a backup, and the setting alone would not tell it from the system's directories.
+find_named_directories() {
+    local users=$1 code path owner
+    [[ -n $users ]] || return 0
+    code=$(uncopied_paths | xargs --no-run-if-empty --delimiter '\n' realpath)
+
+    while IFS= read -r path; do
+        [[ -d $path ]] || continue
+        path=$(realpath "$path")
+        if is_in_data "$path" || has_data_within "$path" || holds_nothing_lasting "$path"; then continue; fi
+
+        owner=$(stat --format %U "$path")
+        has_line "$users" "$owner" || continue
+        if has_line "$code" "$path" || [[ $path -ef $(getent passwd "$owner" | cut -d : -f 6) ]]; then continue; fi
+        notice "outside $path" "a setting of the application names $path, which the copy lacks. Add it to DATA."
+    done < <(application_settings 2>/dev/null | grep -avE '^\s*(#|;|//)' | grep -aoE '/[[:alnum:]_.@+/-]+' | sort -u)
+}
+
+find_data_outside() {
+    find_unlisted_databases
+    find_named_directories "$(application_users)"
 }
 
 # --- Trial restores
@@ -1915,10 +2044,12 @@ inspect() {
     as_fault check_databases
     find_live_database_files
     find_sqlite_problems
+    find_data_outside
     find_stray_jobs
 
     fact services SERVICE
     fact cron jobs
+    [[ -z $(guarded_cron_jobs) ]] || fact cron_daemon state
     inspect_owners
     inspect_code
     inspect_containers
@@ -2216,7 +2347,7 @@ list_contents() {
     echo "Nothing else is copied."
     {
         local_databases | while read -r item; do
-            [[ " ${databases[*]/#mysql:/mariadb:} " == *" ${item/#mysql:/mariadb:} "* ]] || echo "  the database $item"
+            is_listed_database "$item" || echo "  the database $item"
         done
         uncopied_paths | while IFS= read -r item; do
             is_from_package "$item" ||

@@ -7,6 +7,7 @@ Each run begins with the setup. The copies are made by hand, so that a trial kno
 """
 
 import argparse
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -14,7 +15,7 @@ from internet import Internet
 from machines import USER, Machine, network, report, wait_for
 from shown import assert_shown
 from standby import FORCE, PAGE, SET_UP, STATE, STATUS, TAKE_OVER, Site, join, refuses
-from standby_shop import UNITS, Shop
+from standby_shop import ENABLED, UNITS, Shop
 
 JOBS = PAGE["Workers and scheduled jobs"]
 [LAST_GOOD] = PAGE["When the application changes"].blocks("sh")
@@ -157,6 +158,62 @@ def differences(site: Site) -> None:
     report("an accepted difference survives a switchover, but does not hide the next one")
 
 
+def fresh_checkout(site: Site) -> None:
+    """A deploy from CI renews the time of every file, and deletes the marker."""
+    site.active.run("""
+        cp -r /srv/shop /tmp/checkout; chown -R shop: /tmp/checkout; rm /tmp/checkout/.standby-marker
+        rsync -a --delete /tmp/checkout/ /srv/shop/
+    """)
+    assert site.standby.run(COPY) == ""
+
+    site.active.run("mv /srv/shop /srv/volume; cp -r /tmp/checkout /srv/shop")
+    refuses(site.standby, COPY, "lost its marker")
+    for server in site.reader.servers:
+        assert re.search("^problem: .*/srv/shop has lost its marker", server.run("standby status"), re.MULTILINE)
+
+    site.active.run("rm -r /srv/shop; mv /srv/volume /srv/shop")
+    site.standby.run(COPY)
+    report("copies go on after a deploy from a fresh checkout, and the status names a lost directory")
+
+
+def outside(site: Site) -> None:
+    active, standby = site.active, site.standby
+    sql(active, "CREATE USER blogger;\nCREATE DATABASE blog OWNER blogger;", "")
+    active.run("""
+        install -d -o shop /srv/shop-backup /srv/former /var/cache/shop /srv/photos
+        printf 'HOME=/home/shop\\nCACHE=/var/cache/shop\\nFONTS=/usr/share\\nMEDIA=/srv/shop/uploads\\n' > /srv/shop/.env
+        echo '# MEDIA=/srv/former' >> /srv/shop/.env
+    """)
+    assert standby.run(COPY) == "", "a backup, a cache and a stranger's database are not the application's data"
+
+    sql(active, "CREATE DATABASE shop_queue OWNER shop", "")
+    active.run("mkdir /srv/shop/site; echo 'MEDIA_ROOT = \"/srv/photos/\"' > /srv/shop/site/settings.py")
+    refuses(standby, COPY, "postgresql:shop_queue", "names /srv/photos")
+    refuses(standby, TAKE_OVER, "postgresql:shop_queue", "names /srv/photos", "without that data")
+
+    sql(active, "DROP DATABASE shop_queue", "")
+    active.run("rm -r /srv/shop/site /srv/photos")
+    standby.run(COPY)
+    report("a second database, and uploads that a setting has moved, are reported and stop a switchover")
+
+
+def lost_jobs(site: Site) -> None:
+    active, standby = site.active, site.standby
+    job = "/usr/local/bin/standby is-active && /usr/local/bin/invoices >>/var/log/invoices 2>&1"
+    script = r"printf '#!/bin/sh\n' | install /dev/stdin /usr/local/bin/invoices"
+    on_both(site, f"echo '@yearly shop {job}' > /etc/cron.d/invoices; echo $HOSTNAME > /var/log/invoices")
+    for name, directory in [("queue", "/srv/shop"), ("unrelated", "/srv/shopping")]:
+        active.write(f"{UNITS}/{name}.service", f"[Service]\nWorkingDirectory={directory}\nExecStart=/bin/true\n{ENABLED}")
+    active.run(f"{script}; systemctl enable queue unrelated; systemctl start cron")
+    standby.run("systemctl stop cron")
+    refuses(standby, COPY, "/usr/local/bin/invoices differs", "queue.service", "cron runs on only one")
+
+    active.run("systemctl disable queue")
+    standby.run(f"{script}; systemctl start cron")
+    assert standby.run(COPY) == ""
+    report("root's worker, a cron job's script and a stopped cron are reported, but no log or unrelated unit")
+
+
 def link(site: Site) -> None:
     active, standby = site.active, site.standby
     on_both(site, COPY)
@@ -267,7 +324,8 @@ def connections(site: Site) -> None:
     site.active, site.standby = site.standby, site.active
 
 
-TRIALS = {it.__name__: it for it in [jobs, deploy, differences, link, trial_restores, interrupt, connections, way_back]}
+CHANGES = [deploy, fresh_checkout, differences, outside, lost_jobs, link, trial_restores]
+TRIALS = {it.__name__: it for it in [jobs, *CHANGES, interrupt, connections, way_back]}
 
 
 def main() -> None:

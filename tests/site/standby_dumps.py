@@ -95,6 +95,12 @@ def round_trip(site: Site, database: DatabaseServer) -> None:
     copied, lacking = output.split("Nothing else")
     assert "clerk" in copied and "outsider" not in copied and ":other" in lacking and NAME not in lacking
 
+    database.sql(site.active, "CREATE DATABASE my_shop_queue" + " OWNER maker" * (database.kind == "postgresql"))
+    refuses(site.standby, "sudo standby copy", f"{database.kind}:my_shop_queue")
+    database.sql(site.active, "DROP DATABASE my_shop_queue; CREATE DATABASE unrelated;")
+    site.standby.run("standby copy")
+    report("a second database of the application's account is reported, and no other")
+
     checksum = "SELECT MD5(photo) FROM orders WHERE id = 1"
     photo = database.sql(site.active, checksum, NAME)
     site.take_over()

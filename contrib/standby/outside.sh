@@ -1,0 +1,66 @@
+# --- Data that the application has begun to keep outside the copy
+#
+# The keys of these notices begin with `outside`, which makes a switchover refuse to leave the data behind.
+
+readonly SETTINGS_FILES='.*(/[.]env[^/]*|[.](env|conf|cfg|ini|toml|ya?ml)|(config|settings)[^/]*(/[^/]*)?[.](py|php|rb|json))'
+
+holds_nothing_lasting() { [[ $1/ == /@(dev|proc|run|sys|tmp|var/cache|var/log|var/tmp)/* ]]; }
+
+is_listed_database() { [[ " ${databases[*]/#mysql:/mariadb:} " == *" ${1/#mysql:/mariadb:} "* ]]; }
+
+# An upgrade can give the application a second database, as for a queue. Databases of other accounts are not its own.
+find_unlisted_databases() {
+    local database name sibling
+    for database in "${databases[@]}"; do
+        while IFS= read -r name; do
+            sibling=${database%%:*}:$name
+            if [[ $name == "$TRIAL_DATABASE" ]] || is_listed_database "$sibling"; then continue; fi
+            notice "outside $sibling" "the application's account also has $sibling, which the copy lacks. Add it to DATABASE."
+        done < <(db siblings "$database" 2>/dev/null)
+    done
+}
+
+# The text of the services' environments, and of the settings near the top of the application's directories.
+application_settings() {
+    local service file places=("${directories[@]}")
+    for service in $(all_services); do
+        unit_property "$service" Environment
+        environment_files "$service" | while IFS= read -r file; do grep -ah '' "$file" || true; done
+    done
+
+    mapfile -t -O "${#places[@]}" places < <(uncopied_paths)
+    find -H "${places[@]}" -maxdepth 3 -regextype posix-extended -type f -size -65k -regex "$SETTINGS_FILES" \
+        -exec grep -ah '' {} +
+}
+
+has_data_within() {
+    local directory
+    for directory in "${directories[@]}"; do
+        [[ $directory != "$1"/* ]] || return 0
+    done
+    return 1
+}
+
+# Uploads can move to a new directory by a setting, without a link. The owner alone would not tell that directory from
+# an old release or a backup, and the setting alone would not tell it from the system's directories.
+find_named_directories() {
+    local users=$1 code path owner
+    [[ -n $users ]] || return 0
+    code=$(uncopied_paths | xargs --no-run-if-empty --delimiter '\n' realpath)
+
+    while IFS= read -r path; do
+        [[ -d $path ]] || continue
+        path=$(realpath "$path")
+        if is_in_data "$path" || has_data_within "$path" || holds_nothing_lasting "$path"; then continue; fi
+
+        owner=$(stat --format %U "$path")
+        has_line "$users" "$owner" || continue
+        if has_line "$code" "$path" || [[ $path -ef $(getent passwd "$owner" | cut -d : -f 6) ]]; then continue; fi
+        notice "outside $path" "a setting of the application names $path, which the copy lacks. Add it to DATA."
+    done < <(application_settings 2>/dev/null | grep -avE '^\s*(#|;|//)' | grep -aoE '/[[:alnum:]_.@+/-]+' | sort -u)
+}
+
+find_data_outside() {
+    find_unlisted_databases
+    find_named_directories "$(application_users)"
+}
