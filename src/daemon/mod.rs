@@ -271,7 +271,7 @@ async fn recover_files(client: Client) {
 
 /// The secrets that `handlers` use.
 fn read_secrets(config: &Config, handlers: &[Handler]) -> anyhow::Result<Arc<Secrets>> {
-    Secrets::read(&config.secrets, handlers).map_err(|errors| {
+    Secrets::read_for_daemon(config, handlers).map_err(|errors| {
         let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
         anyhow::anyhow!("{}", errors.join("\n"))
     })

@@ -359,7 +359,7 @@ async fn prepare(
         let plan = diff(&old, &config, &replaced);
         let tls = Arc::new(Tls::for_handlers(&all).map_err(|errors| lines(&errors))?);
         let prober = Prober::new(&config.apps, tls.clone()).map_err(|errors| lines(&errors))?;
-        let secrets = Secrets::read(&config.secrets, &all).map_err(|errors| lines(&errors))?;
+        let secrets = Secrets::read_for_daemon(&config, &all).map_err(|errors| lines(&errors))?;
         let keys = cluster_keys(config.cluster.key_file.as_deref()).map_err(|error| error.to_string())?;
         audit.warnings.extend(secrets.warnings().iter().map(ToString::to_string));
         audit.warnings.extend(named_files::unusable_sources(&file).iter().map(|problem| without_passwords(problem)));

@@ -43,7 +43,7 @@ impl Scene {
         fs::write(folder.path().join("token"), "s3cr3t-t0ken-0123456789").unwrap();
         let is_script = component.extension().is_some_and(|extension| extension == "js");
         let host = if is_script { script_engine::host(Limits::default()) } else { host(Limits::default()) };
-        host.replace_secrets(Secrets::read(&config.secrets, &config.handlers).unwrap());
+        host.replace_secrets(Secrets::read_for_daemon(&config, &config.handlers).unwrap());
         let client = Client::new(path, folder.path().to_owned()).with_program(env!("CARGO_BIN_EXE_picored").into());
         host.replace_managed(Managed::of(&config, client));
         let loaded = host.load(&config.handlers[0]).await.unwrap();

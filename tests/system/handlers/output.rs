@@ -19,16 +19,35 @@ async fn the_handler_gets_only_standard_output() {
     assert_eq!(done(run(&scene.loaded).await), "a said lag 0");
 }
 
-#[tokio::test]
-async fn the_handler_never_sees_a_secret() {
+/// A script that reads the file `token` through the action whose section ends `lines`.
+async fn reading_the_token(lines: &str) -> Scene {
     // picored redacts outcomes too, so the script disguises what it has read.
     let script = "import { output } from 'picored'; export default () => [...output('a')].reverse().join('');";
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("reverse.js");
     std::fs::write(&path, script).unwrap();
 
-    let lines = format!("{WITH_SECRET}\ncommand = ['/bin/cat', 'FOLDER/token']\nshare_output = true");
-    assert_eq!(done(run(&Scene::of(path, &lines).await.loaded).await), "]terces[");
+    Scene::of(path, &format!("{lines}\ncommand = ['/bin/cat', 'FOLDER/token']\nshare_output = true")).await
+}
+
+#[tokio::test]
+async fn the_handler_never_sees_a_secret_of_a_handler_or_a_health_check() {
+    const OF_CHECK: &str = "actions = ['a']
+        [secrets]
+        health = { file = 'FOLDER/token' }
+        [[app]]
+        name = 'www'
+        publish = ['192.0.2.1']
+        check = { http = 'http://127.0.0.1/', auth = { scheme = 'basic', user = 'u', secret = 'health' } }
+        [action.a]";
+
+    for lines in [WITH_SECRET, OF_CHECK] {
+        let scene = reading_the_token(lines).await;
+        assert_eq!(done(run(&scene.loaded).await), "]terces[", "{lines}");
+
+        std::fs::write(scene.path("token"), "a-new-value-that-no-request-has-used").unwrap();
+        assert_eq!(done(run(&scene.loaded).await), "]terces[", "{lines}");
+    }
 }
 
 #[tokio::test]

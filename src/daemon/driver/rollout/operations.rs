@@ -151,7 +151,7 @@ impl Context {
                 return Ok((signed, None));
             }
             others.push(signed.handler.clone());
-            let secrets = Secrets::read(&context.config.secrets, &others).map_err(|errors| first(&errors))?;
+            let secrets = Secrets::read_for_daemon(&context.config, &others).map_err(|errors| first(&errors))?;
             let tls = Tls::for_handlers(&others).map_err(|errors| first(&errors))?;
             Ok((signed, Some((secrets, Arc::new(tls)))))
         });

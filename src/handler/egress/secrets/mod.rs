@@ -27,7 +27,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use picored_core::config::{Handler, SecretSource};
+use picored_core::config::{Check, Config, Handler, SecretSource};
 use picored_core::permissions::policy::{AuthScheme, Grant, Target};
 use picored_core::types::name::SecretName;
 use tokio::sync::Semaphore;
@@ -54,10 +54,14 @@ const MAX_INLINE_SCAN_BYTES: usize = 64 << 10;
 
 /// The secrets that a config's handlers use.
 pub struct Secrets {
-    entries: BTreeMap<SecretName, Mutex<Entry>>,
+    entries: Entries,
+    /// The secrets of health checks. They are only redacted here, because the prober has its own copy.
+    of_checks: Entries,
     /// Allows only one large body to be scanned at a time.
     scan_permit: Arc<Semaphore>,
 }
+
+type Entries = BTreeMap<SecretName, Mutex<Entry>>;
 
 /// A set of values to redact.
 #[derive(Clone, Default)]
@@ -94,11 +98,15 @@ impl fmt::Debug for Secrets {
 impl Secrets {
     /// No secrets.
     pub fn none() -> Arc<Self> {
-        Self::of(BTreeMap::new())
+        Self::of(Entries::new())
     }
 
-    fn of(entries: BTreeMap<SecretName, Mutex<Entry>>) -> Arc<Self> {
-        Arc::new(Self { entries, scan_permit: Arc::new(Semaphore::new(1)) })
+    fn of(entries: Entries) -> Arc<Self> {
+        Self::with_checks(entries, Entries::new())
+    }
+
+    fn with_checks(entries: Entries, of_checks: Entries) -> Arc<Self> {
+        Arc::new(Self { entries, of_checks, scan_permit: Arc::new(Semaphore::new(1)) })
     }
 
     /// Reads each secret of `sources` that one of `handlers` uses.
@@ -109,7 +117,27 @@ impl Secrets {
         sources: &BTreeMap<SecretName, SecretSource>,
         handlers: &[Handler],
     ) -> Result<Arc<Self>, Vec<SecretError>> {
-        Self::read_as(sources, formats(handlers))
+        read_entries(sources, formats(handlers)).map(Self::of)
+    }
+
+    /// Like [`Self::read`], and also redacts the secrets of the health checks. An application may log the password of its
+    /// check, and an action may print that log for a handler.
+    ///
+    /// # Errors
+    /// As for [`Self::read`]. A check's unusable secret is left to the prober, which refuses the config.
+    pub fn read_for_daemon(config: &Config, handlers: &[Handler]) -> Result<Arc<Self>, Vec<SecretError>> {
+        let entries = read_entries(&config.secrets, formats(handlers))?;
+
+        let mut of_checks = Entries::new();
+        for app in &config.apps {
+            let Check::Http(check) = &app.check else { continue };
+            for auth in &check.options.auth {
+                if let Ok(entry) = Entry::read(&auth.secret, &auth.source, Format::Prefixed) {
+                    of_checks.insert(auth.secret.clone(), Mutex::new(entry));
+                }
+            }
+        }
+        Ok(Self::with_checks(entries, of_checks))
     }
 
     /// Reads the `used` secrets of `sources`, for health checks and actions.
@@ -117,23 +145,7 @@ impl Secrets {
         sources: &BTreeMap<SecretName, SecretSource>,
         used: BTreeSet<&SecretName>,
     ) -> Result<Arc<Self>, Vec<SecretError>> {
-        Self::read_as(sources, used.into_iter().map(|name| (name, Format::Prefixed)).collect())
-    }
-
-    fn read_as(
-        sources: &BTreeMap<SecretName, SecretSource>,
-        used: BTreeMap<&SecretName, Format>,
-    ) -> Result<Arc<Self>, Vec<SecretError>> {
-        let (mut entries, mut errors) = (BTreeMap::new(), Vec::new());
-        for (name, format) in used {
-            // Config validation ensures that every secret in use is defined.
-            let Some(source) = sources.get(name) else { continue };
-            match Entry::read(name, source, format) {
-                Ok(entry) => drop(entries.insert(name.clone(), Mutex::new(entry))),
-                Err(error) => errors.push(error),
-            }
-        }
-        if errors.is_empty() { Ok(Self::of(entries)) } else { Err(errors) }
+        read_entries(sources, used.into_iter().map(|name| (name, Format::Prefixed)).collect()).map(Self::of)
     }
 
     /// Returns a warning for each secret whose file is world-readable.
@@ -203,6 +215,11 @@ impl Secrets {
     /// The secrets to redact from what a command prints for a guest that gave it `input`. Those in the input are left
     /// out: a command may echo it, and a marker in its place would confirm a guess.
     pub(crate) fn absent_from(&self, input: &[&[u8]]) -> Known {
+        // A command can print a new value before any request has used it.
+        for (name, entry) in self.entries.iter().chain(&self.of_checks) {
+            lock(entry).refresh(name);
+        }
+
         Known(vec![Arc::new(redact::absent_from(input, &self.known(|_| true).0))])
     }
 
@@ -231,7 +248,8 @@ impl Secrets {
 
     fn known(&self, include: impl Fn(&SecretName) -> bool) -> Known {
         let mut needles = Vec::new();
-        for entry in self.entries.iter().filter(|(name, _)| include(name)).map(|(_, entry)| lock(entry)) {
+        for (_, entry) in self.entries.iter().chain(&self.of_checks).filter(|(name, _)| include(name)) {
+            let entry = lock(entry);
             needles.extend_from_slice(&entry.needles);
             entry.tokens.add_needles(&mut needles);
         }
@@ -255,6 +273,23 @@ impl Known {
         }
         redact::without(bytes, &self.0)
     }
+}
+
+fn read_entries(
+    sources: &BTreeMap<SecretName, SecretSource>,
+    used: BTreeMap<&SecretName, Format>,
+) -> Result<Entries, Vec<SecretError>> {
+    let mut entries = Entries::new();
+    let mut errors = Vec::new();
+    for (name, format) in used {
+        // Config validation ensures that every secret in use is defined.
+        let Some(source) = sources.get(name) else { continue };
+        match Entry::read(name, source, format) {
+            Ok(entry) => drop(entries.insert(name.clone(), Mutex::new(entry))),
+            Err(error) => errors.push(error),
+        }
+    }
+    if errors.is_empty() { Ok(entries) } else { Err(errors) }
 }
 
 /// The secrets that `handlers` use, each with the structure that it must have.
