@@ -91,6 +91,18 @@ export const retryAfter = (milliseconds, reason) => ({
 export const permanent = (reason) => ({ tag: "permanent", val: toReason(reason) });
 
 /**
+ * A failure with more fields, for a script that catches it. Like an error, it has a `message`, and reads as that in a text.
+ * @param {Failure} failure
+ * @param {object} details
+ * @returns {Failure}
+ */
+function catchable(failure, details) {
+  const message = typeof failure.val === "string" ? failure.val : failure.val.reason;
+  const prototype = { message, toString: () => message };
+  return Object.assign(Object.create(prototype), failure, details);
+}
+
+/**
  * A permanent failure about the value of a config key.
  * @type {(key: string, problem: string) => Failure}
  */
@@ -395,7 +407,7 @@ function locally(subject, call) {
     if (error.payload === undefined) throw error;
     const { kind, reason } = error.payload;
     const failure = ["denied", "shape"].includes(kind) ? permanent : retry;
-    throw { ...failure(`${subject}: ${kind}: ${reason}`), kind };
+    throw catchable(failure(`${subject}: ${kind}: ${reason}`), { kind });
   }
 }
 
@@ -419,7 +431,7 @@ export function send(method, url, { headers = [], json } = {}) {
     if (error.payload === undefined) throw error;
     const { kind, reason } = error.payload;
     const failure = ["denied", "invalid"].includes(kind) ? permanent : retry;
-    throw { ...failure(`${subject}: ${kind}: ${oneLine(reason)}`), kind };
+    throw catchable(failure(`${subject}: ${kind}: ${oneLine(reason)}`), { kind });
   }
   if (response.status >= 200 && response.status < 300) return decode(response.body);
   throw statusFailure(subject, response);
@@ -459,10 +471,10 @@ function statusFailure(subject, response) {
 
   const details = { status, quote: message };
   if ((status === 429 || status === 503) && /^\d+$/.test(seconds)) {
-    return { ...retryAfter(Number(seconds) * 1000, reason), ...details };
+    return catchable(retryAfter(Number(seconds) * 1000, reason), details);
   }
   const failure = [408, 429].includes(status) || (status >= 500 && status < 600) ? retry : permanent;
-  return { ...failure(reason), ...details };
+  return catchable(failure(reason), details);
 }
 
 /**
