@@ -142,6 +142,10 @@ pub(super) fn load(cx: &Context<'_>, mut candidate: Candidate, takeover: Takeove
         locked.source_sha256 = candidate.file.or(locked.source_sha256);
         return Plan { file: candidate.file, ..Plan::new(Request::Load, Next::Stop(reason)) };
     }
+    // The operator may have written the grants out instead of approving them. `status` would then ask forever for the
+    // approval of a version that runs.
+    locked.held.take_if(|held| held.sha256 == version && cx.handler.derived.deferred.is_none());
+
     let (pin, file) = (candidate.is_pinned.then(|| candidate.pin.clone()), candidate.file);
     let (is_known, mut pinning) = (digest(locked.pinned.as_ref()) == digest(pin.as_ref()), None);
     if !is_known {

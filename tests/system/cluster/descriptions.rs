@@ -74,6 +74,25 @@ async fn check_reload_and_approval_print_the_missing_on_line() {
 }
 
 #[tokio::test]
+async fn a_short_section_that_needs_an_action_is_led_to_the_long_form_which_needs_no_approval() {
+    let site = Site::cold();
+    let wants = "wants: [{ kind: 'http', value: 'POST https://api.invalid/' }, { kind: 'action', value: 'log' }, ";
+    let script = site.path("pager.js");
+    fs::write(&script, PAGER.replace("wants: [", wants)).unwrap();
+
+    let short = format!("name = 'pager'\nprovider = 'file:{}'", script.display());
+    let first = setup(&site, PAGE.as_bytes(), "");
+    let node = site.start(&first.clone().short_handler(&short));
+    node.shows_handler("pager", "a held version", |shown| shown.held.is_some()).await;
+    let (_, listed, _) = node.told(&["handler", "list"]).await;
+    assert!(listed.contains("needs `source`"), "{listed}");
+
+    site.write(&first.handler("pager", &script, ""));
+    order(&node, &["reload"]).await;
+    node.shows_handler("pager", "no held version", |shown| shown.version.is_some() && shown.held.is_none()).await;
+}
+
+#[tokio::test]
 async fn new_handler_gets_no_declined_event_from_the_time_before_it_was_loaded() {
     let site = Site::cold();
     let mut setup = setup(&site, PAGE.as_bytes(), "").app_checked("{ ttl = '1h' }", "rise = 1");

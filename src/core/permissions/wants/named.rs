@@ -90,8 +90,14 @@ impl Named {
     }
 
     fn remedy(self, name: &str, handler: &Handler) -> String {
-        let section = self.header(name).map(|header| format!("\n# the config also needs a section {header}"));
-        self.line(name, handler) + &section.unwrap_or_default()
+        let mut lines = vec![self.line(name, handler)];
+        if let Some(header) = self.header(name) {
+            lines.push(format!("# the config also needs a section {header}"));
+        }
+        if handler.derived.is_short && self != Self::Tag {
+            lines.push("# this key needs `source` and its grants instead of `provider`".to_owned());
+        }
+        lines.join("\n")
     }
 }
 
