@@ -11,6 +11,7 @@ read_config() {
     for key in SITE APP HERE OTHER; do
         [[ ${!key:-} =~ ^[[:alnum:]][[:alnum:]@:._-]*$ ]] || fail "set $key in $CONFIG to one name or address"
     done
+    PUBLISHED_APP=$APP
     # With saved pages, the check of APP also passes on the standby.
     [[ ! -e $PAGES_SETTINGS ]] || APP+=-primary
     CERTIFICATES=${CERTIFICATES:-}

@@ -33,6 +33,9 @@ application_settings() {
         -exec grep -ah '' {} +
 }
 
+# The absolute paths in the settings on the input, apart from comments.
+named_paths() { { grep -avE '^\s*(#|;|//)' | grep -aoE '/[[:alnum:]_.@+/-]+' || true; } | sort -u; }
+
 has_data_within() {
     local directory
     for directory in "${directories[@]}"; do
@@ -41,26 +44,33 @@ has_data_within() {
     return 1
 }
 
-# Uploads can move to a new directory by a setting, without a link. The owner alone would not tell that directory from
+# A setting can move the uploads or a SQLite database, without a link. The owner alone would not tell the new place from
 # an old release or a backup, and the setting alone would not tell it from the system's directories.
-find_named_directories() {
-    local users=$1 code path owner
+find_named_data() {
+    local users=$1 code path owner remedy
     [[ -n $users ]] || return 0
     code=$(uncopied_paths | xargs --no-run-if-empty --delimiter '\n' realpath)
 
     while IFS= read -r path; do
-        [[ -d $path ]] || continue
+        if [[ -d $path ]]; then
+            remedy="Add it to DATA."
+        elif [[ -f $path ]] && is_sqlite_file "$path"; then
+            remedy="Add it to SQLITE, and its directory to DATA."
+        else
+            continue
+        fi
+
         path=$(realpath "$path")
         if is_in_data "$path" || has_data_within "$path" || holds_nothing_lasting "$path"; then continue; fi
 
         owner=$(stat --format %U "$path")
         has_line "$users" "$owner" || continue
         if has_line "$code" "$path" || [[ $path -ef $(getent passwd "$owner" | cut -d : -f 6) ]]; then continue; fi
-        notice "outside $path" "a setting of the application names $path, which the copy lacks. Add it to DATA."
-    done < <(application_settings 2>/dev/null | grep -avE '^\s*(#|;|//)' | grep -aoE '/[[:alnum:]_.@+/-]+' | sort -u)
+        notice "outside $path" "a setting of the application names $path, which the copy lacks. $remedy"
+    done < <(application_settings 2>/dev/null | named_paths)
 }
 
 find_data_outside() {
     find_unlisted_databases
-    find_named_directories "$(application_users)"
+    find_named_data "$(application_users)"
 }

@@ -2,9 +2,10 @@
 #
 # Checks print records, which are lines with tabs between their fields:
 #
-#   fault   -    TEXT        an obstacle to a takeover
+#   fault   KEY  TEXT        an obstacle to a takeover, whose key is usually -
 #   notice  KEY  TEXT        the same, but it may be intended, so `set-up` accepts it with a warning
 #   fact    KIND NAME VALUE  something on the active server, for the standby to compare with its own
+#   use     UNIT DIRECTORY   a directory of DATA that a service or cron uses on the active server
 #
 # The findings are the texts of all faults, and of the notices whose keys are not accepted.
 
@@ -43,6 +44,7 @@ inspect() {
     [[ -z $(guarded_cron_jobs) ]] || fact cron_daemon state
     inspect_owners
     inspect_code
+    inspect_uses
     inspect_containers
 }
 
@@ -64,6 +66,26 @@ find_failed_start() {
     notice "start $time" "the application did not work on $HOSTNAME at $time. Correct that, and switch over again."
 }
 
+# A copy needs space only for the changes, but a takeover puts all data beside the directories that it replaces.
+find_lack_of_space() {
+    local directory copied parent mount size free
+    local -A needed
+    for directory in "${directories[@]}"; do
+        parent=$(dirname "$directory")
+        if ! copied=$(copy_of "$directory") || [[ ! -d $parent ]]; then continue; fi
+
+        mount=$(df --output=target "$parent" | tail -n 1)
+        size=$(du --summarize --block-size=1M "$copied" | cut -f 1)
+        needed[$mount]=$((${needed[$mount]:-0} + size))
+    done
+
+    for mount in "${!needed[@]}"; do
+        free=$(df --block-size=1M --output=avail "$mount" | tail -n 1)
+        ((free >= ${needed[$mount]})) || fault "a takeover needs ${needed[$mount]} MiB in $mount on $HOSTNAME, but only \
+$((free)) MiB are free. Make room there, perhaps by deleting what earlier takeovers have kept as *.until-*."
+    done
+}
+
 # Prints the faults and notices of both servers.
 inspect_both() {
     local records fields
@@ -72,6 +94,7 @@ inspect_both() {
     compare_database_versions
     find_stray_jobs
     find_failed_start
+    find_lack_of_space
 
     if has_other_old_script; then
         warn "$OTHER has an older script, so its code is not compared. See \`picored help standby\` for the upgrade."
@@ -82,6 +105,7 @@ inspect_both() {
     while IFS=$'\t' read -r -a fields; do
         case ${fields[0]:-} in
         fact) compare_fact "${fields[1]}" "${fields[2]}" "${fields[3]:-}" </dev/null ;;
+        use) compare_use "${fields[1]}" "${fields[2]}" </dev/null ;;
         fault | notice) record "${fields[@]}" ;;
         esac
     done <<<"$records"
@@ -123,7 +147,7 @@ review_switchover() {
     [[ -e $STATE/accepted ]] || return 0
     records=$(attempt inspect_both)
 
-    findings=$(findings_in "$(sed -n '/^notice\toutside /p' <<<"$records")")
+    findings=$(findings_in "$(sed -nE '/^(fault|notice)\toutside /p' <<<"$records")")
     [[ -z $findings ]] || fail "$findings To take over without that data, add --force"
     findings_in "$records" | sed 's/^/Warning: /' >&2
 }

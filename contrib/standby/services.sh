@@ -65,6 +65,12 @@ check_state() {
         jq -er --arg app "$APP" '.node as $node | .members[] | select(.name == $node).apps[] | select(.name == $app).state'
 }
 
+# Whether picored has written this server into the record. That is assumed if no handler has written one.
+is_in_record() {
+    picored status --json | jq -e --arg app "$PUBLISHED_APP" '.node as $node |
+        [.receipts[]? | select(.app == $app)] | length == 0 or any(.published | index($node))' >/dev/null
+}
+
 wait_for_check() {
     local deadline=$((SECONDS + MAX_CHECK_SECONDS))
     until [[ $(check_state) == "$1" ]]; do

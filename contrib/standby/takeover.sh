@@ -59,6 +59,7 @@ install_staged_data() {
         fi
         mv --no-target-directory "$directory.incoming" "$directory"
     done
+    renew_bind_mounts
     mark_data
     sync --file-system "${directories[@]}"
 }
@@ -168,13 +169,15 @@ use_other_data() {
 }
 
 # If this server was restored from a snapshot in which it was the standby, only the other's copy has the latest writes.
+# Alerts then advise --force on "the standby", which both servers are, so --force does not skip this.
 require_no_newer_copy_there() {
     local term
-    [[ $other_role == standby && -z $force ]] || return 0
-    term=$(on_other "cat $STATE/copy/term 2>/dev/null || echo 0" | tail -n 1)
-    ((term <= $(highest "$(own_term)" "$(copy_term)" "$other_term"))) ||
-        fail "the copy on $OTHER has the latest writes." \
-            "Run \`standby take-over --force\` on the server whose data the site should use"
+    [[ $other_role == standby ]] || return 0
+    term=$(on_other "cat $STATE/copy/term 2>/dev/null || echo 0" | tail -n 1) || [[ -n $force ]]
+    ((term > $(highest "$(own_term)" "$(copy_term)" "$other_term"))) || return 0
+
+    fail "only the copy on $OTHER has the latest writes, so run \`standby take-over --force\` there." \
+        "To give those writes up, switch that server off, and use --force here"
 }
 
 # If the application has failed because its database died, this server cannot send its data either. It stops its workers
@@ -198,6 +201,21 @@ start_or_go_back() {
         fail "the application did not work here, and runs on $OTHER again. See \`journalctl -u $SERVICE\`"
     fi
     fail "this server is active, but the application does not work. Correct that, or take over on $OTHER again"
+}
+
+# With a revoked token or without a majority, picored cannot change the record, and the site stays down.
+report_takeover() {
+    local deadline=$((SECONDS + MAX_ANSWER_SECONDS))
+    until is_in_record; do
+        if ((SECONDS >= deadline)); then
+            warn "$HOSTNAME is active, but $SITE does not lead here yet. picored says:"
+            picored status --check >&2 || true
+            return
+        fi
+        sleep 1
+    done
+
+    echo "$HOSTNAME is active. Visitors follow within the TTL of $SITE."
 }
 
 take_over() {
@@ -240,6 +258,6 @@ take_over() {
     is_active || stop_stray_web_server
     become_active
     start_or_go_back
-    echo "$HOSTNAME is active. Visitors follow within the TTL of $SITE."
     [[ $other_role == unreachable ]] || on_other systemctl start --no-block standby-copy || true
+    report_takeover
 }

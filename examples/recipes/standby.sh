@@ -88,6 +88,7 @@ read_config() {
     for key in SITE APP HERE OTHER; do
         [[ ${!key:-} =~ ^[[:alnum:]][[:alnum:]@:._-]*$ ]] || fail "set $key in $CONFIG to one name or address"
     done
+    PUBLISHED_APP=$APP
     # With saved pages, the check of APP also passes on the standby.
     [[ ! -e $PAGES_SETTINGS ]] || APP+=-primary
     CERTIFICATES=${CERTIFICATES:-}
@@ -340,6 +341,12 @@ raise_active_flag() {
 check_state() {
     picored status --json |
         jq -er --arg app "$APP" '.node as $node | .members[] | select(.name == $node).apps[] | select(.name == $app).state'
+}
+
+# Whether picored has written this server into the record. That is assumed if no handler has written one.
+is_in_record() {
+    picored status --json | jq -e --arg app "$PUBLISHED_APP" '.node as $node |
+        [.receipts[]? | select(.app == $app)] | length == 0 or any(.published | index($node))' >/dev/null
 }
 
 wait_for_check() {
@@ -1279,6 +1286,39 @@ copy() {
     report_success
 }
 
+# --- Bind mounts of the data
+
+# Each mount that has a replaced directory as its source, as its target, options and source within the file system.
+mounts_of_replaced_data() {
+    findmnt --json --list --output TARGET,VFS-OPTIONS,FSROOT |
+        jq -r '.filesystems[] | select(.fsroot // "" | contains(".until-")) | [.target, ."vfs-options", .fsroot] | @tsv'
+}
+
+# Mounts $1 on $2 with the options $3, instead of what is there.
+renew_bind_mount() {
+    # The application's user could have put a link there, through which root would mount any directory.
+    if [[ ! -e $1 || $(realpath "$1") != "$1" ]]; then
+        warn "$2 still shows this server's previous data, because $1 is missing or a link. Mount it again."
+        return
+    fi
+
+    umount --lazy "$2"
+    mount --bind --options "$3" "$1" "$2"
+}
+
+# A bind mount follows its source through a rename, so new uploads would land in the replaced directory, which no copy has.
+renew_bind_mounts() {
+    local target options root ending inner directory
+    mounts_of_replaced_data | while IFS=$'\t' read -r target options root; do
+        ending=.until-${root##*.until-}
+        inner=${ending#"${ending%%/*}"}
+        for directory in "${directories[@]}"; do
+            [[ $target -ef $directory$ending ]] || continue
+            renew_bind_mount "$(realpath "$directory")$inner" "$target" "$options"
+        done
+    done
+}
+
 # --- Takeovers
 
 # A takeover stages each directory beside the one that it replaces, and the dumps in $STATE/incoming.
@@ -1340,6 +1380,7 @@ install_staged_data() {
         fi
         mv --no-target-directory "$directory.incoming" "$directory"
     done
+    renew_bind_mounts
     mark_data
     sync --file-system "${directories[@]}"
 }
@@ -1449,13 +1490,15 @@ use_other_data() {
 }
 
 # If this server was restored from a snapshot in which it was the standby, only the other's copy has the latest writes.
+# Alerts then advise --force on "the standby", which both servers are, so --force does not skip this.
 require_no_newer_copy_there() {
     local term
-    [[ $other_role == standby && -z $force ]] || return 0
-    term=$(on_other "cat $STATE/copy/term 2>/dev/null || echo 0" | tail -n 1)
-    ((term <= $(highest "$(own_term)" "$(copy_term)" "$other_term"))) ||
-        fail "the copy on $OTHER has the latest writes." \
-            "Run \`standby take-over --force\` on the server whose data the site should use"
+    [[ $other_role == standby ]] || return 0
+    term=$(on_other "cat $STATE/copy/term 2>/dev/null || echo 0" | tail -n 1) || [[ -n $force ]]
+    ((term > $(highest "$(own_term)" "$(copy_term)" "$other_term"))) || return 0
+
+    fail "only the copy on $OTHER has the latest writes, so run \`standby take-over --force\` there." \
+        "To give those writes up, switch that server off, and use --force here"
 }
 
 # If the application has failed because its database died, this server cannot send its data either. It stops its workers
@@ -1479,6 +1522,21 @@ start_or_go_back() {
         fail "the application did not work here, and runs on $OTHER again. See \`journalctl -u $SERVICE\`"
     fi
     fail "this server is active, but the application does not work. Correct that, or take over on $OTHER again"
+}
+
+# With a revoked token or without a majority, picored cannot change the record, and the site stays down.
+report_takeover() {
+    local deadline=$((SECONDS + MAX_ANSWER_SECONDS))
+    until is_in_record; do
+        if ((SECONDS >= deadline)); then
+            warn "$HOSTNAME is active, but $SITE does not lead here yet. picored says:"
+            picored status --check >&2 || true
+            return
+        fi
+        sleep 1
+    done
+
+    echo "$HOSTNAME is active. Visitors follow within the TTL of $SITE."
 }
 
 take_over() {
@@ -1521,8 +1579,8 @@ take_over() {
     is_active || stop_stray_web_server
     become_active
     start_or_go_back
-    echo "$HOSTNAME is active. Visitors follow within the TTL of $SITE."
     [[ $other_role == unreachable ]] || on_other systemctl start --no-block standby-copy || true
+    report_takeover
 }
 
 # --- Checks of one server
@@ -1907,6 +1965,9 @@ application_settings() {
         -exec grep -ah '' {} +
 }
 
+# The absolute paths in the settings on the input, apart from comments.
+named_paths() { { grep -avE '^\s*(#|;|//)' | grep -aoE '/[[:alnum:]_.@+/-]+' || true; } | sort -u; }
+
 has_data_within() {
     local directory
     for directory in "${directories[@]}"; do
@@ -1915,28 +1976,91 @@ has_data_within() {
     return 1
 }
 
-# Uploads can move to a new directory by a setting, without a link. The owner alone would not tell that directory from
+# A setting can move the uploads or a SQLite database, without a link. The owner alone would not tell the new place from
 # an old release or a backup, and the setting alone would not tell it from the system's directories.
-find_named_directories() {
-    local users=$1 code path owner
+find_named_data() {
+    local users=$1 code path owner remedy
     [[ -n $users ]] || return 0
     code=$(uncopied_paths | xargs --no-run-if-empty --delimiter '\n' realpath)
 
     while IFS= read -r path; do
-        [[ -d $path ]] || continue
+        if [[ -d $path ]]; then
+            remedy="Add it to DATA."
+        elif [[ -f $path ]] && is_sqlite_file "$path"; then
+            remedy="Add it to SQLITE, and its directory to DATA."
+        else
+            continue
+        fi
+
         path=$(realpath "$path")
         if is_in_data "$path" || has_data_within "$path" || holds_nothing_lasting "$path"; then continue; fi
 
         owner=$(stat --format %U "$path")
         has_line "$users" "$owner" || continue
         if has_line "$code" "$path" || [[ $path -ef $(getent passwd "$owner" | cut -d : -f 6) ]]; then continue; fi
-        notice "outside $path" "a setting of the application names $path, which the copy lacks. Add it to DATA."
-    done < <(application_settings 2>/dev/null | grep -avE '^\s*(#|;|//)' | grep -aoE '/[[:alnum:]_.@+/-]+' | sort -u)
+        notice "outside $path" "a setting of the application names $path, which the copy lacks. $remedy"
+    done < <(application_settings 2>/dev/null | named_paths)
 }
 
 find_data_outside() {
     find_unlisted_databases
-    find_named_directories "$(application_users)"
+    find_named_data "$(application_users)"
+}
+
+# --- Directories of DATA that only one server's application uses
+#
+# Units, their settings and cron jobs are not copied. If a directory moves and they follow it only on the active server, a
+# takeover would put the data into the new place and run the application on the old one. So `set-up` cannot accept that.
+
+# The text with which the service $1, or `cron`, finds its directories. Files in DATA are left out, because a takeover
+# replaces them.
+uncopied_settings() {
+    local path
+    if [[ $1 == cron ]]; then
+        guarded_cron_jobs
+        return
+    fi
+
+    systemctl show --property WorkingDirectory,ExecStart,Environment,EnvironmentFiles -- "$1"
+    service_paths "$1" | while IFS= read -r path; do
+        if is_in_data "$path" || is_from_package "$path"; then continue; fi
+        is_in_data "$(realpath --canonicalize-missing "$path")" ||
+            find -H "$path" -maxdepth 0 -type f -size -65k -exec grep -ah '' {} + 2>/dev/null || true
+    done
+}
+
+# The directories of DATA that those settings name, directly or through a link.
+used_directories() {
+    local path directory
+    uncopied_settings "$1" | named_paths | while IFS= read -r path; do
+        path=$(realpath --canonicalize-missing --no-symlinks "$path")
+        # The links within DATA are old on the standby.
+        is_in_data "$path" || path=$(realpath --canonicalize-missing "$path")
+
+        for directory in "${directories[@]}"; do
+            [[ $path/ != "$directory"/* ]] || echo "$directory"
+        done
+    done | sort -u
+}
+
+inspect_uses() {
+    local user directory
+    for user in $(all_services) cron; do
+        used_directories "$user" | while IFS= read -r directory; do record use "$user" "$directory"; done
+    done
+}
+
+# Runs on the standby, if the service $1 or `cron` uses the directory $2 on the active server.
+compare_use() {
+    local remedy="Give its unit, settings and links the same paths there, and run \`systemctl daemon-reload\`."
+    ! has_line "$(used_directories "$1")" "$2" || return 0
+
+    if [[ $1 == cron ]]; then
+        # A missing job writes to no old directory, and has a notice of its own.
+        [[ -n $(guarded_cron_jobs) ]] || return 0
+        remedy="Give its jobs the same paths there."
+    fi
+    record fault "outside $2" "$1 uses $2 on $OTHER, but not on $HOSTNAME, where it would miss that data. $remedy"
 }
 
 # --- Trial restores
@@ -2011,9 +2135,10 @@ try_restore() {
 #
 # Checks print records, which are lines with tabs between their fields:
 #
-#   fault   -    TEXT        an obstacle to a takeover
+#   fault   KEY  TEXT        an obstacle to a takeover, whose key is usually -
 #   notice  KEY  TEXT        the same, but it may be intended, so `set-up` accepts it with a warning
 #   fact    KIND NAME VALUE  something on the active server, for the standby to compare with its own
+#   use     UNIT DIRECTORY   a directory of DATA that a service or cron uses on the active server
 #
 # The findings are the texts of all faults, and of the notices whose keys are not accepted.
 
@@ -2052,6 +2177,7 @@ inspect() {
     [[ -z $(guarded_cron_jobs) ]] || fact cron_daemon state
     inspect_owners
     inspect_code
+    inspect_uses
     inspect_containers
 }
 
@@ -2073,6 +2199,26 @@ find_failed_start() {
     notice "start $time" "the application did not work on $HOSTNAME at $time. Correct that, and switch over again."
 }
 
+# A copy needs space only for the changes, but a takeover puts all data beside the directories that it replaces.
+find_lack_of_space() {
+    local directory copied parent mount size free
+    local -A needed
+    for directory in "${directories[@]}"; do
+        parent=$(dirname "$directory")
+        if ! copied=$(copy_of "$directory") || [[ ! -d $parent ]]; then continue; fi
+
+        mount=$(df --output=target "$parent" | tail -n 1)
+        size=$(du --summarize --block-size=1M "$copied" | cut -f 1)
+        needed[$mount]=$((${needed[$mount]:-0} + size))
+    done
+
+    for mount in "${!needed[@]}"; do
+        free=$(df --block-size=1M --output=avail "$mount" | tail -n 1)
+        ((free >= ${needed[$mount]})) || fault "a takeover needs ${needed[$mount]} MiB in $mount on $HOSTNAME, but only \
+$((free)) MiB are free. Make room there, perhaps by deleting what earlier takeovers have kept as *.until-*."
+    done
+}
+
 # Prints the faults and notices of both servers.
 inspect_both() {
     local records fields
@@ -2081,6 +2227,7 @@ inspect_both() {
     compare_database_versions
     find_stray_jobs
     find_failed_start
+    find_lack_of_space
 
     if has_other_old_script; then
         warn "$OTHER has an older script, so its code is not compared. See \`picored help standby\` for the upgrade."
@@ -2091,6 +2238,7 @@ inspect_both() {
     while IFS=$'\t' read -r -a fields; do
         case ${fields[0]:-} in
         fact) compare_fact "${fields[1]}" "${fields[2]}" "${fields[3]:-}" </dev/null ;;
+        use) compare_use "${fields[1]}" "${fields[2]}" </dev/null ;;
         fault | notice) record "${fields[@]}" ;;
         esac
     done <<<"$records"
@@ -2132,7 +2280,7 @@ review_switchover() {
     [[ -e $STATE/accepted ]] || return 0
     records=$(attempt inspect_both)
 
-    findings=$(findings_in "$(sed -n '/^notice\toutside /p' <<<"$records")")
+    findings=$(findings_in "$(sed -nE '/^(fault|notice)\toutside /p' <<<"$records")")
     [[ -z $findings ]] || fail "$findings To take over without that data, add --force"
     findings_in "$records" | sed 's/^/Warning: /' >&2
 }

@@ -364,7 +364,7 @@ def death(site: Site) -> None:
     copied = site.copied()
     site.writer.wait_for_writes()
     site.power_off(old)
-    site.take_over(FORCE)
+    assert "Visitors follow" in site.take_over(FORCE)
     site.active.run("systemctl start standby-copy.timer")
     missing = site.missing()
     assert missing and missing.isdisjoint(copied), "exactly the writes after the last copy should be missing"
@@ -400,6 +400,18 @@ def outage(site: Site) -> None:
     assert missing <= site.application.stored(old, site.application.data)
     site.left_behind |= missing
     site.verify(f"a forced takeover from a running server, apart from {len(missing)} writes on its disk")
+
+
+def revoked_token(site: Site) -> None:
+    key = "/etc/picored/tsig-key"
+    for server in site.reader.servers:
+        server.run(f"cp -p {key} /root/tsig-key; tsig-keygen picored > {key}")
+    output = site.take_over()
+    assert "does not lead here yet" in output and "BADSIG" in output and "Visitors follow" not in output, output
+
+    for server in site.reader.servers:
+        server.run(f"cat /root/tsig-key > {key}")
+    site.verify("a switchover that DNS could not follow at first")
 
 
 def replacement(site: Site) -> None:
@@ -478,7 +490,7 @@ def stray_process(site: Site) -> None:
 
 
 CHANGES = [upgrade, more_data, live_database, renewal]
-FAULTS = [restarts, split, failed_copies, interruptions, death, outage, replacement]
+FAULTS = [restarts, split, failed_copies, interruptions, death, outage, revoked_token, replacement]
 DAMAGE = [lost_volume, broken_server, stray_process]
 TRIALS = {it.__name__: it for it in CHANGES + FAULTS + DAMAGE}
 
@@ -498,7 +510,7 @@ def main() -> None:
         if "upgrade" in chosen:
             install_released_script(site)
         join(site)
-        site.take_over()
+        assert "Visitors follow" in site.take_over()
         site.verify("a switchover")
         for name, trial in TRIALS.items():
             if name in chosen:

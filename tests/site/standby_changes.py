@@ -183,18 +183,21 @@ def outside(site: Site) -> None:
         install -d -o shop /srv/shop-backup /srv/former /var/cache/shop /srv/photos
         printf 'HOME=/home/shop\\nCACHE=/var/cache/shop\\nFONTS=/usr/share\\nMEDIA=/srv/shop/uploads\\n' > /srv/shop/.env
         echo '# MEDIA=/srv/former' >> /srv/shop/.env
+        install -o shop /etc/passwd /srv/former/list; echo LIST=/srv/former/list >> /srv/shop/.env
     """)
     assert standby.run(COPY) == "", "a backup, a cache and a stranger's database are not the application's data"
 
     sql(active, "CREATE DATABASE shop_queue OWNER shop", "")
     active.run("mkdir /srv/shop/site; echo 'MEDIA_ROOT = \"/srv/photos/\"' > /srv/shop/site/settings.py")
-    refuses(standby, COPY, "postgresql:shop_queue", "names /srv/photos")
+    active.run("runuser -u shop sqlite3 /srv/former/db 'CREATE TABLE t(x)'")
+    active.run("echo DB=sqlite:////srv/former/db > /srv/shop/site/.env")
+    refuses(standby, COPY, "postgresql:shop_queue", "names /srv/photos", "names /srv/former/db")
     refuses(standby, TAKE_OVER, "postgresql:shop_queue", "names /srv/photos", "without that data")
 
     sql(active, "DROP DATABASE shop_queue", "")
     active.run("rm -r /srv/shop/site /srv/photos")
     standby.run(COPY)
-    report("a second database, and uploads that a setting has moved, are reported and stop a switchover")
+    report("a second database, and data that a setting has moved, are reported and stop a switchover")
 
 
 def lost_jobs(site: Site) -> None:
@@ -234,6 +237,59 @@ def link(site: Site) -> None:
     on_both(site, COPY)
     wait_for("the status is OK", lambda: active.succeeds(STATUS))
     report("uploads behind a link raise an alarm, and stay in the last good copy")
+
+
+def space(site: Site) -> None:
+    site.active.run("head -c 5M /dev/urandom > /srv/shop/film")
+    site.standby.run("mount -t tmpfs -o size=4M small /srv")
+    refuses(site.standby, COPY, "MiB in /srv", "only 4 MiB")
+
+    site.standby.run("mount -o remount,size=8M /srv")
+    assert site.standby.run(COPY) == ""
+
+    site.standby.run("umount /srv")
+    site.active.run("rm /srv/shop/film")
+    report("a standby that has room for a copy, but not for a takeover, is reported")
+
+
+def bind_mount(site: Site) -> None:
+    on_both(site, """
+        mkdir /srv/public /srv/unrelated /srv/other.until-1
+        mount --bind -o ro /srv/shop/uploads /srv/public
+        mount --bind /srv/other.until-1 /srv/unrelated
+    """)
+    site.active.run("touch /srv/shop/uploads/newest")
+    site.take_over()
+    site.active.run("test -e /srv/public/newest -a /srv/public -ef /srv/shop/uploads -a /srv/unrelated -ef /srv/other.until-1")
+    assert not site.active.succeeds("touch /srv/public/forbidden")
+
+    on_both(site, "umount /srv/public /srv/unrelated; systemctl stop standby-copy")
+    site.verify("a switchover with a bind mount of the uploads")
+
+
+def moved(site: Site) -> None:
+    """This comes last in a run, because the other trials expect the old directory."""
+    active, standby = site.active, site.standby
+    active.run("mv /srv/shop /srv/new; ln -s /srv/new /srv/shop")
+    site.configure(DATA="/srv/new")
+    assert "picored will report" in active.run(SET_UP, USER)
+    on_both(site, "systemctl stop standby-copy.timer standby-copy")
+    refuses(standby, COPY, "shop.service uses /srv/new", "shop-report.service uses /srv/new", "cron uses /srv/new")
+    refuses(standby, TAKE_OVER, "shop-worker.service uses /srv/new", "without that data")
+
+    standby.run("mv /srv/shop /srv/former-shop; ln -s /srv/new /srv/shop")
+    assert standby.run(COPY) == ""
+
+    active.run("install -d -o shop /srv/media; touch /srv/media/photo; echo MEDIA=/srv/media >> /etc/shop.env")
+    site.configure(DATA="(/srv/new /srv/media)")
+    active.run(SET_UP, USER)
+    on_both(site, "systemctl stop standby-copy.timer standby-copy")
+    refuses(standby, COPY, "shop.service uses /srv/media")
+
+    standby.run("echo MEDIA=/srv/media >> /etc/shop.env")
+    assert standby.run(COPY) == ""
+    site.take_over()
+    site.verify("a switchover after two moves that set-up could not accept on one server")
 
 
 def trial_restores(site: Site) -> None:
@@ -324,7 +380,7 @@ def connections(site: Site) -> None:
     site.active, site.standby = site.standby, site.active
 
 
-CHANGES = [deploy, fresh_checkout, differences, outside, lost_jobs, link, trial_restores]
+CHANGES = [deploy, fresh_checkout, differences, outside, lost_jobs, link, space, bind_mount, trial_restores, moved]
 TRIALS = {it.__name__: it for it in [jobs, *CHANGES, interrupt, connections, way_back]}
 
 
