@@ -167,6 +167,21 @@ fn current_primary_stays_when_the_former_one_returns_from_a_split() {
 }
 
 #[test]
+fn all_clear_says_that_the_record_has_not_followed() {
+    let mut net = database(1, 3);
+    net.set_apps(0, false);
+    assert_eq!(net.messages(120), [NO_PRIMARY]);
+
+    net.handlers.is_provider_down = true;
+    net.promote(1);
+
+    let messages = net.messages(120);
+    let all_clear = "All clear: web2 is the only primary of www. www.example.org has web1. Visitors do not reach web2 yet, \
+                     because the updates of the record fail.";
+    assert!(messages.iter().any(|it| it == all_clear), "{messages:?}");
+}
+
+#[test]
 fn removal_of_the_application_ends_the_incident() {
     let mut net = database(1, 3);
     net.set_apps(0, false);

@@ -87,6 +87,33 @@ fn failed_application_pages_at_once() {
 }
 
 #[test]
+fn alert_promises_no_pages_that_the_standby_lacks() {
+    let mut net = site(1);
+    net.set_apps(1, false);
+    net.run(20_000);
+    net.kill(0);
+
+    let messages = net.messages(90).join("\n");
+    assert!(!messages.contains("saved pages") && messages.contains("take-over --force"), "{messages}");
+}
+
+#[test]
+fn switchover_pages_nobody() {
+    for seed in seeds(3) {
+        let mut net = site(seed);
+        net.set_apps(0, false);
+        beat(&mut net, 0, "www-primary", false);
+        net.run(25_000);
+
+        beat(&mut net, 1, "www-primary", true);
+        net.run(20_000);
+        net.set_apps(0, true);
+
+        assert_eq!(net.messages(600), [] as [String; 0]);
+    }
+}
+
+#[test]
 fn time_until_the_takeover_counts_as_lost() {
     for seed in seeds(3) {
         let mut net = site(seed);

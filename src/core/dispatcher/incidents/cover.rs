@@ -19,7 +19,8 @@
 //! The delay applies only while a published server works. The fallback does not count as a working server, and neither
 //! does a server whose port has closed. If a healthy backup server is just taking over, picored gives the DNS update 30
 //! seconds before it alerts you. A replica gets the same 30 seconds to take over if only the check of a database's
-//! primary has failed. For an application without a record, such as a backend, any healthy server counts as working.
+//! primary has failed, and so does a standby that shows saved pages. For an application without a record, such as a
+//! backend, any healthy server counts as working.
 //!
 //! A warning normally waits ten minutes. The warning that all seeds of an autoscaling group are gone is sent at once,
 //! because no new server can join.
@@ -106,7 +107,7 @@ impl Assessment<'_> {
     fn serves_visitors(&mut self, records: &Records<'_>) -> bool {
         // The standby passes its check with saved pages, while all writes wait for a person.
         if self.cx.known.is_read_only(&records.scope.1) {
-            return false;
+            return self.may_be_switching_over(records);
         }
 
         // At some providers, an update deletes the healthy server's record before it edits the failed one's. If it stops
@@ -141,6 +142,14 @@ impl Assessment<'_> {
             is_switching |= condition.obstacle == Some(Obstacle::Pending);
         }
         has_successor && is_switching && self.waited(Wait::Successor(records.scope.clone())) < MAX_WAIT
+    }
+
+    /// Whether saved pages may only be bridging a switchover. An alert would tell its operator to force a takeover.
+    fn may_be_switching_over(&mut self, records: &Records<'_>) -> bool {
+        let claims = self.cx.known.view.claims(&records.scope.1);
+        let is_everybody_running = self.cx.facts.unseen.is_empty() && claims.values().all(|claim| claim.is_running);
+
+        is_everybody_running && self.waited(Wait::Successor(records.scope.clone())) < MAX_WAIT
     }
 
     /// Whether the last run has failed, and should have removed a failed server from `records`.

@@ -25,8 +25,8 @@ impl Assessment<'_> {
     /// A sentence for the death of the only primary, or for a failure that leaves only saved pages. Otherwise empty.
     pub(super) fn takeover_sentence(&self, conditions: &[&Condition<'_>]) -> String {
         for condition in conditions.iter().filter(|condition| condition.has_failed()) {
-            if condition.app.is_some_and(|app| self.cx.known.is_read_only(app)) {
-                return format!(" {}{}", standby::READ_ONLY, self.takeover_advice());
+            if let Some(app) = condition.app.filter(|app| self.cx.known.is_read_only(app)) {
+                return self.read_only_advice(app);
             }
         }
 
@@ -44,6 +44,17 @@ impl Assessment<'_> {
     fn takeover_advice(&self) -> String {
         let advice = if self.cx.known.has_standby_recipe() { standby::TAKE_OVER } else { TAKE_OVER };
         format!(" {advice}")
+    }
+
+    /// What to do while no server accepts the writes of `app`. After a failed takeover, none has saved pages either.
+    fn read_only_advice(&self, app: &AppName) -> String {
+        let known = self.cx.known;
+        let has_pages = known.view.claims(app).keys().any(|server| known.serves(server, app));
+        if !has_pages {
+            return self.takeover_advice();
+        }
+
+        format!(" {}{}", standby::READ_ONLY, self.takeover_advice())
     }
 
     /// The next notice about the primary of `app`.
@@ -78,15 +89,23 @@ impl Assessment<'_> {
             _ => format!("{update}{app} has more than one primary: its check passes on {names}."),
         };
         let text = if records.is_empty() { text } else { format!("{text} {}.", wording::contents(known, &records)) };
-        let advice = if change.is_failure && passing.is_empty() { self.advice(app) } else { String::new() };
+        let advice = match passing[..] {
+            [] if change.is_failure => self.advice(app),
+            // After a takeover, this all-clear may be the last message, while the record still leads to the dead server.
+            [primary] if records.iter().any(|it| it.failure.is_some() && it.has(known, primary) == Some(false)) => {
+                format!(" Visitors do not reach {primary} yet, because the updates of the record fail.")
+            }
+            _ => String::new(),
+        };
         Some(change.notice(&(text + &advice)))
     }
 
     /// What to do while `app` has no primary.
     fn advice(&self, app: &AppName) -> String {
         let Context { known, facts, .. } = self.cx;
-        if known.view.apps().any(|site| known.primary_check(site) == Some(app) && known.is_read_only(site)) {
-            return format!(" {}{}", standby::READ_ONLY, self.takeover_advice());
+        if let Some(site) = known.view.apps().find(|it| known.primary_check(it) == Some(app) && known.is_read_only(it))
+        {
+            return self.read_only_advice(site);
         }
 
         let mut published =
