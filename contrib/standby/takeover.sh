@@ -200,6 +200,8 @@ start_or_go_back() {
             fail "the way back has failed too. Correct the error above, and run \`standby take-over --force\` on $OTHER"
         fail "the application did not work here, and runs on $OTHER again. See \`journalctl -u $SERVICE\`"
     fi
+    [[ $other_role != unreachable ]] ||
+        fail "this server is active, but the application does not work. Correct that, and start ${units[*]}"
     fail "this server is active, but the application does not work. Correct that, or take over on $OTHER again"
 }
 

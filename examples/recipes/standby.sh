@@ -1521,6 +1521,8 @@ start_or_go_back() {
             fail "the way back has failed too. Correct the error above, and run \`standby take-over --force\` on $OTHER"
         fail "the application did not work here, and runs on $OTHER again. See \`journalctl -u $SERVICE\`"
     fi
+    [[ $other_role != unreachable ]] ||
+        fail "this server is active, but the application does not work. Correct that, and start ${units[*]}"
     fail "this server is active, but the application does not work. Correct that, or take over on $OTHER again"
 }
 
@@ -1840,8 +1842,19 @@ log_paths() {
     done
 }
 
+# Apache does not start without a module that its config loads, and each release of PHP has its own.
+loaded_modules() {
+    local services
+    services=$(all_services)
+    if has_line "$services" apache2.service; then
+        sed -nE 's/^LoadModule +[^ ]+ +//p' /etc/apache2/mods-enabled/*.load 2>/dev/null || true
+    fi
+    if grep -qxE '(apache2|php.*-fpm)\.service' <<<"$services"; then compgen -G '/usr/lib/php/*/*.so' || true; fi
+}
+
 inspect_code() {
     local unit path package packaged=("${directories[@]}")
+    mapfile -t -O "${#packaged[@]}" packaged < <(loaded_modules)
     for unit in $(all_services) "${timers[@]}"; do fact unit "$unit"; done
     while IFS= read -r path; do fact log "$path"; done < <(log_paths)
 

@@ -138,6 +138,20 @@ def certbot_by_hand(site: DatabaseSite) -> None:
     site.verify("certbot on the standby")
 
 
+def modules(site: DatabaseSite) -> None:
+    """The standby has another release of PHP, which matters only if Apache runs the application."""
+    standby, status = site.standby, "/var/lib/dpkg/status"
+    standby.run("systemctl stop standby-copy.timer standby-copy")
+    standby.run(f"sed -i.before -E 's/^(Package: .*php)8/\\19/' {status}")
+    if site.service == "apache2":
+        refuses(standby, "sudo standby copy", "package libapache2-mod-php8", "-mysql is 8")
+    else:
+        standby.run("standby copy")
+
+    standby.run(f"mv {status}.before {status}; standby copy; systemctl start standby-copy.timer")
+    site.verify("another release of PHP on the standby")
+
+
 def reboot(site: DatabaseSite) -> None:
     for server in site.reader.servers:
         site.power_off(server)
@@ -214,7 +228,7 @@ def death(site: DatabaseSite) -> None:
     site.verify(f"the way back, with those {len(missing)} still on the old server's disk")
 
 
-TRIALS = {it.__name__: it for it in [failures, reboot, death, renewal, certbot_by_hand, stopped_database]}
+TRIALS = {it.__name__: it for it in [failures, reboot, death, renewal, certbot_by_hand, stopped_database, modules]}
 
 
 def main() -> None:
