@@ -88,7 +88,12 @@ preserve_copy() {
 # Both servers record the number of the copy $1, so a server that is restored from a snapshot has a lower one than the copy.
 # A new term for each copy would do that too, but failed copies could then outbid a forced takeover.
 number_copy() {
-    local serial=$((other_serial + 1))
+    local source=$other_term:$other_serial serial=$((other_serial + 1))
+    # A virtual machine is rolled back within seconds, and ssh then connects again without an error.
+    ask_other
+    [[ $other_term:$other_serial == "$source" ]] ||
+        fail "no copy was made, because $OTHER has stopped answering or was restored meanwhile"
+
     # This fails on a read-only disk, whose data is still worth a copy.
     on_other "ln -sfn $serial $STATE/serial && sync $STATE" || serial=$other_serial
     echo "$serial" >"$1/serial"

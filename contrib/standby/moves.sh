@@ -49,7 +49,7 @@ compare_use() {
     if [[ $1 == cron ]]; then
         # A missing job writes to no old directory, and has a notice of its own.
         [[ -n $(guarded_cron_jobs) ]] || return 0
-        remedy="Give its jobs the same paths there."
+        remedy="Install the same jobs there."
     fi
     record fault "outside $2" "$1 uses $2 on $OTHER, but not on $HOSTNAME, where it would miss that data. $remedy"
 }

@@ -29,8 +29,9 @@ application_settings() {
     done
 
     mapfile -t -O "${#places[@]}" places < <(uncopied_paths)
+    # pyvenv.cfg records where its directory was created, which stays behind unused after a move.
     find -H "${places[@]}" -maxdepth 3 -regextype posix-extended -type f -size -65k -regex "$SETTINGS_FILES" \
-        -exec grep -ah '' {} +
+        ! -name pyvenv.cfg -exec grep -ah '' {} +
 }
 
 # The absolute paths in the settings on the input, apart from comments.

@@ -1194,7 +1194,12 @@ preserve_copy() {
 # Both servers record the number of the copy $1, so a server that is restored from a snapshot has a lower one than the copy.
 # A new term for each copy would do that too, but failed copies could then outbid a forced takeover.
 number_copy() {
-    local serial=$((other_serial + 1))
+    local source=$other_term:$other_serial serial=$((other_serial + 1))
+    # A virtual machine is rolled back within seconds, and ssh then connects again without an error.
+    ask_other
+    [[ $other_term:$other_serial == "$source" ]] ||
+        fail "no copy was made, because $OTHER has stopped answering or was restored meanwhile"
+
     # This fails on a read-only disk, whose data is still worth a copy.
     on_other "ln -sfn $serial $STATE/serial && sync $STATE" || serial=$other_serial
     echo "$serial" >"$1/serial"
@@ -1974,8 +1979,9 @@ application_settings() {
     done
 
     mapfile -t -O "${#places[@]}" places < <(uncopied_paths)
+    # pyvenv.cfg records where its directory was created, which stays behind unused after a move.
     find -H "${places[@]}" -maxdepth 3 -regextype posix-extended -type f -size -65k -regex "$SETTINGS_FILES" \
-        -exec grep -ah '' {} +
+        ! -name pyvenv.cfg -exec grep -ah '' {} +
 }
 
 # The absolute paths in the settings on the input, apart from comments.
@@ -2071,7 +2077,7 @@ compare_use() {
     if [[ $1 == cron ]]; then
         # A missing job writes to no old directory, and has a notice of its own.
         [[ -n $(guarded_cron_jobs) ]] || return 0
-        remedy="Give its jobs the same paths there."
+        remedy="Install the same jobs there."
     fi
     record fault "outside $2" "$1 uses $2 on $OTHER, but not on $HOSTNAME, where it would miss that data. $remedy"
 }

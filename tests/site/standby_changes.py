@@ -183,6 +183,7 @@ def outside(site: Site) -> None:
         install -d -o shop /srv/shop-backup /srv/former /var/cache/shop /srv/photos
         printf 'HOME=/home/shop\\nCACHE=/var/cache/shop\\nFONTS=/usr/share\\nMEDIA=/srv/shop/uploads\\n' > /srv/shop/.env
         echo '# MEDIA=/srv/former' >> /srv/shop/.env
+        echo 'command = python3 -m venv /srv/former' > /srv/shop/pyvenv.cfg
         install -o shop /etc/passwd /srv/former/list; echo LIST=/srv/former/list >> /srv/shop/.env
     """)
     assert standby.run(COPY) == "", "a backup, a cache and a stranger's database are not the application's data"

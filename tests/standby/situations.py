@@ -4,6 +4,7 @@ Each is reached through the script's commands and accidents, so the test does no
 """
 
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 
 from hosts import Pair, empty
 
@@ -127,6 +128,20 @@ def reinstalled(pair: Pair) -> None:
 @after(ordinary)
 def restored(pair: Pair) -> None:
     pair.a.restore_snapshot("first day")
+
+
+@after(ordinary)
+def rolled_back(pair: Pair) -> None:
+    waiting_rsync = r'#!/bin/sh\necho > /mnt/began; read line < /mnt/go; rm $0; exec /usr/bin/rsync "$@"\n'
+    pair.b.run(f"mkfifo /mnt/began /mnt/go; printf '{waiting_rsync}' | install /dev/stdin /usr/local/sbin/rsync")
+
+    with ThreadPoolExecutor() as pool:
+        pool.submit(pair.b.attempt, COPY)
+        (pair.shared / "began").read_text()
+        pair.a.restore_snapshot("first day")
+        (pair.shared / "go").write_text("\n")
+
+    pair.b.run("rm /mnt/began /mnt/go")
 
 
 @after(restored)
