@@ -10,6 +10,11 @@ const CHECKS: [&str; 3] = ["standby-copy", "standby-pages", "www-primary"];
 
 /// web1 is active. The pager sees only the published application.
 fn site(seed: u64) -> Net {
+    let apps = vec![Pattern::new("www")];
+    site_with(seed, &Handler { notify_after: Duration::from_secs(300), apps, ..chat() })
+}
+
+fn site_with(seed: u64, notifier: &Handler) -> Net {
     let mut net = Net::new(seed);
     net.configure(|template| {
         for name in CHECKS {
@@ -18,10 +23,10 @@ fn site(seed: u64) -> Net {
         }
         template.apps[3].selection.mode = Mode::Primary;
         template.priorities = vec![1, 2];
-        template.handlers.push(Handler { notify_after: Duration::from_secs(300), ..chat() });
         for handler in &mut template.handlers {
             handler.apps = vec![Pattern::new("www")];
         }
+        template.handlers.push(notifier.clone());
     });
     net.set_witness(true);
 
@@ -111,6 +116,19 @@ fn switchover_pages_nobody() {
 
         assert_eq!(net.messages(600), [] as [String; 0]);
     }
+}
+
+#[test]
+fn chat_advises_a_takeover_only_when_a_switchover_would_be_over() {
+    let mut net = site_with(1, &chat());
+    net.set_apps(0, false);
+    beat(&mut net, 0, "www-primary", false);
+
+    let early = net.messages(25).join("\n");
+    assert!(early.contains("only show saved pages") && !early.contains("take-over"), "{early}");
+
+    let late = net.messages(30).join("\n");
+    assert!(late.contains("take-over --force"), "{late}");
 }
 
 #[test]

@@ -105,9 +105,10 @@ impl Assessment<'_> {
 
     /// Whether `records` have a working server, or are just getting one, as when a backup takes over.
     fn serves_visitors(&mut self, records: &Records<'_>) -> bool {
-        // The standby passes its check with saved pages, while all writes wait for a person.
+        // The standby passes its check with saved pages, while all writes wait for a person, unless this is a switchover.
         if self.cx.known.is_read_only(&records.scope.1) {
-            return self.may_be_switching_over(records);
+            return self.is_everybody_running(&records.scope.1)
+                && self.waited(Wait::Successor(records.scope.clone())) < MAX_WAIT;
         }
 
         // At some providers, an update deletes the healthy server's record before it edits the failed one's. If it stops
@@ -142,14 +143,6 @@ impl Assessment<'_> {
             is_switching |= condition.obstacle == Some(Obstacle::Pending);
         }
         has_successor && is_switching && self.waited(Wait::Successor(records.scope.clone())) < MAX_WAIT
-    }
-
-    /// Whether saved pages may only be bridging a switchover. An alert would tell its operator to force a takeover.
-    fn may_be_switching_over(&mut self, records: &Records<'_>) -> bool {
-        let claims = self.cx.known.view.claims(&records.scope.1);
-        let is_everybody_running = self.cx.facts.unseen.is_empty() && claims.values().all(|claim| claim.is_running);
-
-        is_everybody_running && self.waited(Wait::Successor(records.scope.clone())) < MAX_WAIT
     }
 
     /// Whether the last run has failed, and should have removed a failed server from `records`.

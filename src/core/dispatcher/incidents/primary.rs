@@ -26,7 +26,11 @@ impl Assessment<'_> {
     pub(super) fn takeover_sentence(&self, conditions: &[&Condition<'_>]) -> String {
         for condition in conditions.iter().filter(|condition| condition.has_failed()) {
             if let Some(app) = condition.app.filter(|app| self.cx.known.is_read_only(app)) {
-                return self.read_only_advice(app);
+                // This may be a switchover. If it is none, the alert about the missing primary brings the advice.
+                let is_advised_later = self.is_everybody_running(app)
+                    && self.cx.known.primary_check(app).is_some_and(|check| self.handler.sees(check));
+                let advice = if is_advised_later { String::new() } else { self.takeover_advice() };
+                return self.pages_sentence(app) + &advice;
             }
         }
 
@@ -46,15 +50,17 @@ impl Assessment<'_> {
         format!(" {advice}")
     }
 
-    /// What to do while no server accepts the writes of `app`. After a failed takeover, none has saved pages either.
-    fn read_only_advice(&self, app: &AppName) -> String {
+    /// A sentence for `app` while no server accepts its writes. After a failed takeover, none has saved pages either.
+    fn pages_sentence(&self, app: &AppName) -> String {
         let known = self.cx.known;
         let has_pages = known.view.claims(app).keys().any(|server| known.serves(server, app));
-        if !has_pages {
-            return self.takeover_advice();
-        }
 
-        format!(" {}{}", standby::READ_ONLY, self.takeover_advice())
+        if has_pages { format!(" {}", standby::READ_ONLY) } else { String::new() }
+    }
+
+    /// Whether picored runs on all servers of `app`, as it does in a switchover.
+    pub(super) fn is_everybody_running(&self, app: &AppName) -> bool {
+        self.cx.facts.unseen.is_empty() && self.cx.known.view.claims(app).values().all(|claim| claim.is_running)
     }
 
     /// The next notice about the primary of `app`.
@@ -105,7 +111,7 @@ impl Assessment<'_> {
         let Context { known, facts, .. } = self.cx;
         if let Some(site) = known.view.apps().find(|it| known.primary_check(it) == Some(app) && known.is_read_only(it))
         {
-            return self.read_only_advice(site);
+            return self.pages_sentence(site) + &self.takeover_advice();
         }
 
         let mut published =
