@@ -261,7 +261,8 @@ def bind_mount(site: Site) -> None:
     """)
     site.active.run("touch /srv/shop/uploads/newest")
     site.take_over()
-    site.active.run("test -e /srv/public/newest -a /srv/public -ef /srv/shop/uploads -a /srv/unrelated -ef /srv/other.until-1")
+    site.active.run("test -e /srv/public/newest -a /srv/public -ef /srv/shop/uploads")
+    site.active.run("test /srv/unrelated -ef /srv/other.until-1")
     assert not site.active.succeeds("touch /srv/public/forbidden")
 
     on_both(site, "umount /srv/public /srv/unrelated; systemctl stop standby-copy")
