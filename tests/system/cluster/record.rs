@@ -191,21 +191,19 @@ async fn a_leaving_node_waits_until_it_is_out_of_the_record() {
 
 #[tokio::test]
 async fn another_node_writes_the_record_if_the_provider_refuses_one() {
-    let site = Site::new();
+    let site = Site::new().on_lan();
     let (zone, url) = provider().await;
-    let nodes: Vec<_> = (1..=3).map(|number| NodeName::new(&format!("n{number}")).unwrap()).collect();
-    // The first node leads.
-    let refused = "n1";
-    let (good, bad) = (secret(&site, "good.key", KEY), secret(&site, "bad.key", "the-key-of-last-year"));
+    let names = ["n1", "n2", "n3"];
+    let addresses = ["192.0.2.1", "192.0.2.2", "192.0.2.3"];
     let (mut running, mut seed) = (Vec::new(), None);
-    for (number, node) in (1..).zip(&nodes) {
+    for (name, address) in names.into_iter().zip(addresses) {
         let (website, is_up) = Website::switched().await;
-        let mut setup = site.setup(node.as_str(), "127.0.0.1:0").app(&website, &format!("192.0.2.{number}"), APP);
+        let mut setup = site.setup(name, "127.0.0.1:0").app(&website, address, APP);
         if let Some(seed) = seed {
             setup = setup.seed(seed);
         }
-        let key = if node.as_str() == refused { &bad } else { &good };
-        let node = site.start(&handlers(setup, &url, key, 30, "ok"));
+        let key = secret(&site, &format!("{name}.key"), KEY);
+        let node = site.start(&handlers(setup, &url, &key, 30, "ok"));
         seed = Some(node.address().await);
         running.push((node, website, is_up));
     }
@@ -215,9 +213,19 @@ async fn another_node_writes_the_record_if_the_provider_refuses_one() {
         let reached = contents.wait_for(|contents| contents.addresses(&absolute(RECORD).unwrap()) == wanted);
         site.until(what, reached).await.unwrap();
     };
-    holds("all are published", &["192.0.2.1", "192.0.2.2", "192.0.2.3"]).await;
-    running[1].2.store(false, Ordering::SeqCst);
-    holds("the second is out", &["192.0.2.1", "192.0.2.3"]).await;
+    holds("all are published", &addresses).await;
+
+    // Only the leader tries to write, and any node can win the first election.
+    let leader = running[0].0.shows("three voters", |status| status.leader.clone().filter(|it| it.voters.len() == 3));
+    let refused = leader.await.name;
+    secret(&site, &format!("{refused}.key"), "the-key-of-last-year");
+
+    let unhealthy = names.iter().position(|name| *name != refused).unwrap();
+    running[unhealthy].2.store(false, Ordering::SeqCst);
+    let mut healthy = addresses.to_vec();
+    healthy.remove(unhealthy);
+    holds("the unhealthy node is out", &healthy).await;
+
     for (node, ..) in &running {
         let is_named = |status: &Status| {
             let failing = &status.handlers.iter().find(|it| it.name == "dns")?.failing;
