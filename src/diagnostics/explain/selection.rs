@@ -66,6 +66,12 @@ fn has_app(status: &Status, name: &str) -> bool {
     status.members.iter().flat_map(|member| &member.apps).any(|app| app.name == name)
 }
 
+/// Whether a standby answers for the site of `primary_check`. After a takeover that has failed, none does.
+fn shows_saved_pages(status: &Status, primary_check: &str) -> bool {
+    let Some(site) = primary_check.strip_suffix(standby::PRIMARY_SUFFIX) else { return false };
+    has_app(status, standby::PAGES_APP) && !status.healthy_servers(site).is_empty()
+}
+
 /// One line for each application in the primary mode that has no primary or several, of `app` or of all applications.
 pub(super) fn primary_alarms<'a>(status: &'a Status, app: Option<&'a str>) -> impl Iterator<Item = ProblemStatus> {
     let apps = status.selections.iter().map(|it| it.app.as_str()).filter(move |it| app.is_none_or(|app| *it == app));
@@ -85,7 +91,7 @@ pub(super) fn primary_alarms<'a>(status: &'a Status, app: Option<&'a str>) -> im
         };
         if primaries.is_empty() && has_app(status, standby::COPY_APP) {
             let mut text = text?;
-            if app.ends_with(standby::PRIMARY_SUFFIX) && has_app(status, standby::PAGES_APP) {
+            if shows_saved_pages(status, app) {
                 text = format!("{text} {}", standby::READ_ONLY);
             }
             return Some(ProblemKind::Primary.about(app, text, standby::TAKE_OVER));
@@ -154,7 +160,7 @@ mod tests {
     use super::super::verdict::problems;
     use super::*;
     use crate::admin::Deliveries;
-    use picored_core::types::status::Level;
+    use picored_core::types::status::{AppStatus, Level};
 
     /// web1 is in DNS, and web2 is its backup.
     fn with_backup() -> Status {
@@ -231,6 +237,25 @@ mod tests {
         let mut status = with_replica();
         status.members[1].apps[0].state = "up".into();
         assert!(remedy(&status).starts_with("Make exactly one server the primary of www."));
+    }
+
+    #[test]
+    fn saved_pages_are_named_only_while_a_server_shows_them() {
+        let mut status = with_replica();
+        status.selections[0].app = "www-primary".into();
+        for member in &mut status.members {
+            let site = member.apps[0].clone();
+            for name in ["www-primary", standby::COPY_APP, standby::PAGES_APP] {
+                member.apps.push(AppStatus { name: name.into(), state: "down".into(), ..site.clone() });
+            }
+        }
+        status.members[0].state = "down".into();
+        let text = |status: &Status| primary_alarms(status, None).next().unwrap().text;
+
+        assert!(!text(&status).contains(standby::READ_ONLY), "{}", text(&status));
+
+        status.members[1].apps[0].state = "up".into();
+        assert!(text(&status).contains(standby::READ_ONLY), "{}", text(&status));
     }
 
     #[test]

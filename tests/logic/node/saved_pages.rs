@@ -128,6 +128,30 @@ fn chat_advises_a_takeover_only_when_a_switchover_would_be_over() {
     assert!(early.contains("only show saved pages") && !early.contains("take-over"), "{early}");
 
     let late = net.messages(30).join("\n");
+    assert!(late.contains("Unless a takeover is running") && late.contains("take-over --force"), "{late}");
+}
+
+#[test]
+fn replaced_server_does_not_make_a_switchover_look_like_a_death() {
+    let mut net = site_with(1, &chat());
+    net.kill(1);
+    net.run(60_000);
+    net.forget(0, 1).unwrap();
+
+    let replacement = net.add();
+    for app in CHECKS {
+        beat(&mut net, replacement, app, app != "www-primary");
+    }
+    net.run(600_000);
+    net.handlers.chat.clear();
+
+    net.set_apps(0, false);
+    beat(&mut net, 0, "www-primary", false);
+
+    let early = net.messages(25).join("\n");
+    assert!(early.contains("only show saved pages") && !early.contains("take-over"), "{early}");
+
+    let late = net.messages(30).join("\n");
     assert!(late.contains("take-over --force"), "{late}");
 }
 

@@ -10,6 +10,8 @@ use super::subject::Subject;
 use super::turns::is_part_of_turn;
 use super::wording;
 use crate::cluster::app_health::AppCondition;
+use crate::cluster::presence::Presence;
+use crate::cluster::view::Member;
 use crate::dispatcher::facts::Context;
 use crate::types::name::AppName;
 use crate::types::standby;
@@ -60,7 +62,12 @@ impl Assessment<'_> {
 
     /// Whether picored runs on all servers of `app`, as it does in a switchover.
     pub(super) fn is_everybody_running(&self, app: &AppName) -> bool {
-        self.cx.facts.unseen.is_empty() && self.cx.known.view.claims(app).values().all(|claim| claim.is_running)
+        let view = &self.cx.known.view;
+        let mut servers = view.members().values().filter(|member| member.apps.contains_key(app));
+        // A server that was replaced stays in the view, and would make each later switchover look like a death.
+        let is_running_or_gone = |member: &Member| matches!(member.presence, Presence::Running(_) | Presence::Gone(_));
+
+        self.cx.facts.unseen.is_empty() && servers.all(is_running_or_gone)
     }
 
     /// The next notice about the primary of `app`.

@@ -32,9 +32,14 @@ impl Status {
     /// The running servers on which `app` is healthy. `None` unless it has the primary mode.
     pub fn primaries(&self, app: &str) -> Option<Vec<&str>> {
         self.selections.iter().find(|it| it.app == app && it.mode == state::Mode::Primary)?;
+        Some(self.healthy_servers(app))
+    }
+
+    /// The running servers on which `app` is healthy.
+    pub fn healthy_servers(&self, app: &str) -> Vec<&str> {
         let running =
             self.members.iter().filter(|member| !matches!(member.state, state::Member::Down | state::Member::Left));
         let passes = |it: &AppStatus| it.name == app && it.state == state::Health::Up && !it.observed_down;
-        Some(running.filter(|member| member.apps.iter().any(passes)).map(|member| member.name.as_str()).collect())
+        running.filter(|member| member.apps.iter().any(passes)).map(|member| member.name.as_str()).collect()
     }
 }
