@@ -15,6 +15,7 @@ pub mod fuzzing;
 pub mod handler;
 pub mod net;
 pub mod operator;
+mod refusal;
 mod registry;
 pub mod storage;
 pub mod sys;

@@ -27,6 +27,7 @@ pub mod manual;
 mod members;
 mod notify;
 mod redeliver;
+mod refuse_connections;
 mod reload;
 mod run;
 mod sim;
@@ -116,6 +117,8 @@ enum Verb {
     Apply(apply::Args),
     #[command(hide = true)]
     AdminBridge(ssh::BridgeArgs),
+    #[command(hide = true)]
+    RefuseConnections(refuse_connections::Args),
 }
 
 /// The command line: every verb with its flags and their help.
@@ -177,6 +180,7 @@ fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
         Verb::CompileComponent => Ok(crate::handler::load::compile::child_main()),
         Verb::Apply(args) => apply::run(&args),
         Verb::AdminBridge(args) => ssh::bridge(&args),
+        Verb::RefuseConnections(args) => refuse_connections::run(args),
     }
 }
 

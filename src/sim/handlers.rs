@@ -29,11 +29,14 @@ pub(crate) enum Role {
     File,
     /// They run a command on their own machine.
     Action,
+    /// They refuse connections on their own machine.
+    Refusal,
 }
 
 impl Role {
     pub(crate) fn of(handler: &Handler) -> Self {
         match &handler.source {
+            Source::Builtin(name) if name == "refuse" => Self::Refusal,
             _ if !handler.files.is_empty() => Self::File,
             _ if !handler.actions.is_empty() => Self::Action,
             Source::Builtin(name) if name.starts_with("notify") => Self::Notifier,
@@ -44,7 +47,7 @@ impl Role {
     }
 
     pub(crate) const fn is_local(self) -> bool {
-        matches!(self, Self::File | Self::Action)
+        matches!(self, Self::File | Self::Action | Self::Refusal)
     }
 }
 

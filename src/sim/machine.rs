@@ -125,6 +125,8 @@ pub(crate) struct Machine {
     pub(crate) app_answers: bool,
     /// Whether they refuse connections.
     pub(crate) refuses: bool,
+    /// Until when its kernel refuses the connections of visitors.
+    pub(crate) refuses_until: Instant,
     pub(crate) load: Load,
     /// Whether a rolling action or the command of a turn is restarting them.
     pub(crate) runs_action: bool,
@@ -193,6 +195,7 @@ impl Machine {
             held: None,
             app_answers: true,
             refuses: false,
+            refuses_until: Instant::default(),
             load: Load::default(),
             runs_action: false,
             runs_command: false,

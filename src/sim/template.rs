@@ -19,6 +19,7 @@ use picored_core::types::event::EventKind;
 use picored_core::types::name::{AppName, ClusterName, HandlerName, NodeName};
 use picored_core::types::tag::Tags;
 
+use crate::handlers::Role;
 use crate::provider::RUN_TIMEOUT;
 
 /// The config that all machines have in common.
@@ -193,6 +194,28 @@ impl Template {
             ..Self::website().handlers.remove(0)
         });
         self
+    }
+
+    /// Adds the handler `refuse`, as `init --refuse-connections` does.
+    #[must_use]
+    pub fn with_refusal(mut self) -> Self {
+        let mut handler = Handler {
+            name: "refuse".parse().expect("a name"),
+            source: Source::Builtin("refuse".into()),
+            run_on: RunOn::Every,
+            apps: Vec::new(),
+            reconcile_every: Duration::from_secs(86_400),
+            config: BTreeMap::from([("reads".into(), "instances".into())]),
+            ..Self::website().handlers.remove(0).without_grants()
+        };
+        handler.actions = vec!["refuse".parse().expect("a name")];
+
+        self.handlers.push(handler);
+        self
+    }
+
+    pub(crate) fn refuses_connections(&self) -> bool {
+        self.handlers.iter().any(|handler| Role::of(handler) == Role::Refusal)
     }
 
     /// Machines without applications and handlers: membership only.

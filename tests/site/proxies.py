@@ -89,6 +89,7 @@ ANSWERS = {
     "Paste it here": "a-token-for-this-test",
     "should alerts go": "ntfy",
     "The topic's URL": f"http://{SERVICES}:8081/servers",
+    "the only one on port": "no",
 }
 
 # The file with a server's address as its name has the id of a process in its namespaces.
@@ -272,7 +273,7 @@ def set_up_picored(setup: Setup, servers: list[Server]) -> None:
 
     *copies, init = re.findall(r"^ +((?:mkdir|scp|picored init) .*)", result, re.MULTILINE)
     web2.run("\n".join(copies))
-    web2.talk(init, {})
+    web2.talk(init, {"the only one on port": "no"})
     second = f" --publish {web3.ipv4} --publish {web3.ipv6}" if setup.has_ipv6 else ""
     web3.run(f"ssh root@{web1.ipv4} 'picored join-script {web3.ipv4} --name web3{second}' > join.sh && sh join.sh")
     for server in (web2, web3):

@@ -46,6 +46,7 @@ class Reader:
             "The name that visitors use": "www.example.org",
             "How many servers": "2",
             "uploads or a database": "yes" if has_data else "no",
+            "the only one on ports": "yes",
             "The DNS provider": "rfc2136",
             "name server": "ns1.example.org",
             "Paste it": self.internet.dns_token.strip(),

@@ -68,6 +68,7 @@ class Reader:
             "should alerts go": "ntfy",
             "The topic's URL": "https://ntfy.example.org/servers",
             "uploads or a database": "no",
+            "the only one on ports": "yes",
         }
         over_ssh = f"ssh -t {self.machines['web1'].ipv4} {command} >&2"
         dialogue, _ = talk(self.machines["your computer"].command(over_ssh, USER), answers)

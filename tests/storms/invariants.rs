@@ -66,6 +66,9 @@ fn site(invariant: Invariant) -> Simulation {
     if invariant == Invariant::ClosedPortIsReported {
         template = with_chat();
     }
+    if invariant == Invariant::HarmlessRefusal {
+        template = Template::website().with_refusal();
+    }
     if invariant == Invariant::VerifiedTokens {
         // Its incident would stay open.
         template.handlers.retain(|handler| handler.name.as_str() != "chat");

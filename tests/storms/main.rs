@@ -41,6 +41,7 @@ mod pair;
 mod primary;
 mod protection;
 mod reboots;
+mod refusing;
 mod releases;
 mod restart;
 mod rollbacks;

@@ -91,7 +91,11 @@ typedef struct picored_handler_cluster_instance_t {
   bool   published;
   // `since`: when this node first saw that health, in RFC 3339 with milliseconds, UTC. `reason`: the error of the
   // failed check, if this node knows it; escape it, because it quotes the application. `tag:KEY`: as for an
-  // endpoint. Ignore unknown attributes.
+  // endpoint. `cause`, if it is failing: `check` for the member's own check, or `observers`.
+  // 
+  // `cached-with` is only for a handler with files or actions, and only on the instance of its own node while that is
+  // not published. It names each other member in the DNS answers that may still lead visitors here: until the TTL, the
+  // provider's lag and two minutes have passed since the record last had this node. Ignore unknown attributes.
   contract_list_tuple2_string_string_t   attributes;
 } picored_handler_cluster_instance_t;
 
@@ -454,11 +458,14 @@ typedef struct exports_picored_handler_guest_outcome_t {
   // - `unusable-member`: the name of a member that it cannot publish. Repeat it for each. A run that names a
   //   member of the published set counts as a failed update. Any other successful run replaces the list.
   // 
-  // Any handler may set the first of these, and one with files or actions both:
+  // Any handler may set the first of these, and one with files or actions all:
   // 
   // - `warning`: one line of at most 200 bytes about a lasting problem, with the server or application that causes
   //   it and the remedy. With files or actions it opens an incident. Set it in every run while the problem lasts.
   // - `stale` = `true`, beside `warning`: the run has left its file or service as it is, although it is out of date.
+  // - `next-run-in`: the seconds, 5 or more, after which it gets a `reconcile` at the latest.
+  // - `status-note`: one line of at most 200 bytes about what it is doing. `picored status` shows it on this node
+  // until the next run has ended, for 30 s at most.
   // 
   // Other keys that start with `dns-` are reserved. The rest is free for the handler; the host ignores unknown keys.
   // It reads the first 256 attributes, and skips those whose key and value together exceed 512 bytes.

@@ -11,6 +11,7 @@ pub(super) mod operator;
 pub(super) mod output;
 pub(super) mod quoting;
 pub(super) mod reads;
+pub(super) mod refusal;
 pub(super) mod runtime;
 pub(super) mod signing_key;
 pub(super) mod ssh;

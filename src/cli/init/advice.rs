@@ -85,8 +85,11 @@ pub(super) fn certificates(answers: &Answers) -> Option<Step> {
 }
 
 /// The advice that is no step of the setup.
-pub(super) fn for_site(answers: &Answers, has_local_data: bool) -> Vec<Step> {
-    let mut advice = Vec::new();
+pub(super) fn for_site(plan: &Plan) -> Vec<Step> {
+    let answers = &plan.answers;
+    let has_local_data = plan.has_local_data;
+
+    let mut advice = Vec::from_iter(plan.refusal_advice());
     if has_local_data {
         advice.push(Step::new(
             "You switch to a standby by hand. An automatic failover needs a database that all servers share, shared \
@@ -113,7 +116,7 @@ pub(super) fn for_site(answers: &Answers, has_local_data: bool) -> Vec<Step> {
         ));
     }
     // A request that is retried on a standby would read or change the wrong copy of the data.
-    if answers.dns.is_some() && answers.check.is_some() && !has_local_data {
+    if answers.dns.is_some() && answers.check.is_some() && !has_local_data && plan.refused_ports().is_none() {
         advice.push(Step::new("To lose fewer visits, let nginx retry on another server: `picored help backups`."));
     }
     if answers.expect == Some(3) {

@@ -92,9 +92,18 @@ pub(super) fn is_free(path: &Path) -> bool {
 
 /// Lets a group read an existing file, without changing the access of other users.
 pub(super) fn open_to_group(path: &Path, group: u32) -> io::Result<()> {
+    grant(path, group, if fs::metadata(path)?.is_dir() { 0o010 } else { 0o040 })
+}
+
+/// The same for a directory whose entries the group must list too.
+pub(super) fn list_for_group(folder: &Path, group: u32) -> io::Result<()> {
+    grant(folder, group, 0o050)
+}
+
+fn grant(path: &Path, group: u32, right: u32) -> io::Result<()> {
     let found = fs::metadata(path)?;
-    let right = if found.is_dir() { 0o010 } else { 0o040 };
-    let is_open = found.mode() & (right >> 3) != 0 || (found.gid() == group && found.mode() & right != 0);
+    let has = |bits: u32| found.mode() & bits == bits;
+    let is_open = has(right >> 3) || (found.gid() == group && has(right));
     if is_open {
         return Ok(());
     }

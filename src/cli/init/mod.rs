@@ -23,6 +23,7 @@ mod provider_trial;
 mod providers;
 mod questions;
 mod rate_limit;
+mod refusal;
 mod request;
 mod review;
 mod service;
@@ -63,7 +64,7 @@ const STACK_BYTES: usize = 8 << 20;
 /// Set up a server: its config, the cluster's key, its DNS record, its service
 ///
 /// At a terminal, the command asks for the site's name, the number of servers, the DNS provider and a chat for alerts,
-/// and whether the site keeps uploads or a database on this server.
+/// whether the site keeps uploads or a database on this server, and whether it is the only site here.
 /// It reads the zone, finds the site on this server, and shows its plan with each change to DNS. You can change any line.
 ///
 /// A script uses the flags. It can also pipe in four answers, one on each line: this server's name, its public addresses,
@@ -131,6 +132,10 @@ pub(super) struct Args {
     /// the next steps, but not the config [default: asked on the first server at a terminal, otherwise no]
     #[arg(long, value_name = "WHETHER", num_args = 0..=1, default_missing_value = "yes")]
     local_data: Option<Choice>,
+    /// Refuse new connections while the site fails here and works on another server, so that visitors need not wait for
+    /// DNS. Other sites on the same address and ports are refused too [default: asked at a terminal, otherwise no]
+    #[arg(long, value_name = "WHETHER", num_args = 0..=1, default_missing_value = "yes")]
+    refuse_connections: Option<Choice>,
     /// Run picored as a systemd service that starts at boot and has a user of its own [default: yes at a terminal,
     /// otherwise no]
     #[arg(long, value_name = "WHETHER", num_args = 0..=1, default_missing_value = "yes")]
@@ -211,26 +216,29 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
         state_dir::cluster_keys(Some(&args.key))?;
     }
     let program = std::env::current_exe().context("cannot find this program's own file")?;
-    let (Plan { answers, token, chat_secret, service, has_local_data, .. }, notes) =
-        interruptible_dialogue(args.clone())?;
+    let (plan, notes) = interruptible_dialogue(args.clone())?;
+    let Plan { answers, token, chat_secret, service, .. } = &plan;
 
     let group = service.as_ref().map(Service::group).transpose()?;
     let mut files = NewFiles::of_group(group);
-    let mut done = vec![format!("wrote {}", args.out.display()), key(&args, &answers, has_key, &mut files)?];
+    let mut done = vec![format!("wrote {}", args.out.display()), key(&args, answers, has_key, &mut files)?];
     let token_file = answers.dns.as_ref().map(|dns| &dns.token_file);
     let chat_file = answers.chat.as_ref().and_then(|chat| chat.secret_file.as_ref());
-    for (what, file, secret) in [("the token", token_file, &token), ("the chat's secret", chat_file, &chat_secret)] {
+    for (what, file, secret) in [("the token", token_file, token), ("the chat's secret", chat_file, chat_secret)] {
         let (Some(file), Some(secret)) = (file, secret) else { continue };
         files.folder_of(file)?;
         files.secret(file, &format!("{}\n", secret.as_str()))?;
         done.push(format!("wrote {what} to {}", file.display()));
     }
-    if let Some(service) = &service {
+    if let Some(service) = service {
         done.extend(service.install(&mut files, &args.out)?);
         done.extend(service.warning());
     }
     // A handler's section may get secrets.
-    files.write(&args.out, &text::config(&answers), 0o640)?;
+    files.write(&args.out, &text::config(answers), 0o640)?;
+    if let Some(ports) = plan.refused_ports() {
+        done.push(refusal::write(&args.out, ports, group, &mut files)?);
+    }
     if let Some(group) = group {
         let secrets = answers.secret_files().into_iter().map(|(_, file)| file);
         let kept: Vec<&Path> = secrets.chain([args.key.as_path()]).collect();
@@ -246,8 +254,7 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
 
     let here = Here::new(&program, service.is_some(), &answers.config().map_err(anyhow::Error::msg)?);
     let is_interactive = Asker::new(args.yes).talks();
-    said += &Next { args: &args, answers: &answers, program: &program, here, has_local_data, is_interactive }
-        .render(layout);
+    said += &Next { args: &args, plan: &plan, program: &program, here, is_interactive }.render(layout);
     output::print(&said)?;
     Ok(ExitCode::SUCCESS)
 }

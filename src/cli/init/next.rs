@@ -5,8 +5,9 @@
 
 use std::path::Path;
 
-use super::answers::{Answers, Check, PAGE, PORT};
+use super::answers::{Check, PAGE, PORT};
 use super::here::Here;
+use super::plan::Plan;
 use super::steps::{self, Step};
 use super::{Args, advice, other_servers};
 use crate::cli::common::quoting::shell_word;
@@ -16,10 +17,9 @@ use crate::terminal::Layout;
 /// All that the steps depend on.
 pub(super) struct Next<'a> {
     pub(super) args: &'a Args,
-    pub(super) answers: &'a Answers,
+    pub(super) plan: &'a Plan,
     pub(super) program: &'a Path,
     pub(super) here: Here,
-    pub(super) has_local_data: bool,
     pub(super) is_interactive: bool,
 }
 
@@ -29,14 +29,14 @@ impl Next<'_> {
             return format!("next: {}\n", self.start_command());
         }
 
-        let mut advice = advice::for_site(self.answers, self.has_local_data);
+        let mut advice = advice::for_site(self.plan);
         advice.extend(self.page());
         steps::render(layout, &self.steps(), &advice)
     }
 
     /// Scripts that answer only the first four questions keep their short output.
     fn is_minimal(&self) -> bool {
-        let Self { answers, here, has_local_data, is_interactive, .. } = self;
+        let Self { plan: Plan { answers, has_local_data, .. }, here, is_interactive, .. } = self;
         let has_handlers = answers.dns.is_some() || answers.chat.is_some();
         let needs_advice = *has_local_data || self.page().is_some() || advice::certificates(answers).is_some();
 
@@ -44,7 +44,8 @@ impl Next<'_> {
     }
 
     fn steps(&self) -> Vec<Step> {
-        let Self { args, answers, program, here, has_local_data, .. } = self;
+        let Self { args, plan, program, here, .. } = self;
+        let Plan { answers, has_local_data, .. } = plan;
 
         let mut steps = Vec::from_iter(self.secrets());
         steps.push(self.preparation());
@@ -54,7 +55,7 @@ impl Next<'_> {
             steps.push(advice::standby());
         }
         if answers.seeds.is_empty() {
-            steps.push(other_servers::step(args, answers, program, here, *has_local_data));
+            steps.push(other_servers::step(args, plan, program, here));
         }
         steps.push(Step::new("A minute later, this should say OK:").command(self.picored("status")));
 
@@ -79,7 +80,7 @@ impl Next<'_> {
 
     fn secrets(&self) -> Option<Step> {
         let (names, files): (Vec<&str>, Vec<&Path>) =
-            self.answers.secret_files().into_iter().filter(|(_, file)| !file.exists()).unzip();
+            self.plan.answers.secret_files().into_iter().filter(|(_, file)| !file.exists()).unzip();
         let place = match files.len() {
             0 => return None,
             1 => "its file. Paste it",
@@ -100,11 +101,11 @@ impl Next<'_> {
     fn preparation(&self) -> Step {
         let firewall = format!("If you have a firewall, open port {PORT} between the servers, for UDP and TCP.");
         // The standby's recipe has its own preparation.
-        if !self.answers.seeds.is_empty() || self.answers.check.is_none() || self.has_local_data {
+        if !self.plan.answers.seeds.is_empty() || self.plan.answers.check.is_none() || self.plan.has_local_data {
             return Step::new(firewall);
         }
 
-        let has_certificate = self.answers.check.as_ref().is_some_and(Check::is_https);
+        let has_certificate = self.plan.answers.check.as_ref().is_some_and(Check::is_https);
         let certificate = if has_certificate { ", with a copy of its certificate" } else { "" };
         Step::new(format!("Set up the site on the other servers{certificate}. {firewall}"))
     }
@@ -120,7 +121,7 @@ impl Next<'_> {
 
     fn start(&self) -> Step {
         let step = Step::new("Start picored:").command(self.start_command());
-        if self.answers.chat.is_none() {
+        if self.plan.answers.chat.is_none() {
             return step;
         }
 
@@ -135,7 +136,7 @@ impl Next<'_> {
 
     /// The last step, for a site whose record picored writes.
     fn drill(&self) -> Option<Step> {
-        if self.answers.check.is_none() || self.answers.dns.as_ref().is_none_or(|dns| dns.dry_run) {
+        if self.plan.answers.check.is_none() || self.plan.answers.dns.as_ref().is_none_or(|dns| dns.dry_run) {
             return None;
         }
 
@@ -145,12 +146,12 @@ impl Next<'_> {
     }
 
     fn page(&self) -> Option<Step> {
-        if self.answers.page != Some(true) {
+        if self.plan.answers.page != Some(true) {
             return None;
         }
 
         let port = PAGE.port();
         let text = format!("To see the status page, run this on your own computer, and open http://localhost:{port}/:");
-        Some(Step::new(text).command(format!("ssh -L {port}:{PAGE} {}", self.here.login(self.answers))))
+        Some(Step::new(text).command(format!("ssh -L {port}:{PAGE} {}", self.here.login(&self.plan.answers))))
     }
 }

@@ -6,22 +6,26 @@ use std::path::{Path, PathBuf};
 
 use super::answers::{Answers, Check, NONE, address_of, target};
 use super::here::Here;
+use super::plan::Plan;
 use super::steps::Step;
 use super::{Args, KEY};
 use crate::cli::common::quoting::shell_word;
 use crate::storage::config_file::USUAL;
 
-pub(super) fn step(args: &Args, answers: &Answers, program: &Path, here: &Here, has_local_data: bool) -> Step {
+pub(super) fn step(args: &Args, plan: &Plan, program: &Path, here: &Here) -> Step {
+    let answers = &plan.answers;
+
     // `join-script` makes a full copy at a fixed address, and installs the program only as part of a service.
     if here.has_service && !answers.has_small_node && !answers.publish.is_empty() {
-        by_join_script(args, answers, here, has_local_data)
+        by_join_script(args, plan, here)
     } else {
         by_init(args, answers, program, here)
     }
 }
 
 /// The `join-script` command that copies this server's setup to another one.
-fn by_join_script(args: &Args, answers: &Answers, here: &Here, has_local_data: bool) -> Step {
+fn by_join_script(args: &Args, plan: &Plan, here: &Here) -> Step {
+    let Plan { answers, has_local_data, .. } = plan;
     let mut command = format!("{}{} join-script ADDRESS --name NAME", here.sudo(), here.picored);
     let mut placeholders = "ADDRESS and NAME".to_owned();
     if answers.publish.len() > 1 {
@@ -40,6 +44,10 @@ fn by_join_script(args: &Args, answers: &Answers, here: &Here, has_local_data: b
     // A backup enters DNS by itself, and would then take writes that this server never sees.
     if !has_local_data {
         text += " Add --backup for a server that should get visitors only while this one is out.";
+    }
+    if plan.refused_ports().is_some() {
+        command += " --refuse-connections";
+        text += " Leave out --refuse-connections for a server that has other sites on the same ports.";
     }
     text += " If picored came from a package, install that there first:";
 

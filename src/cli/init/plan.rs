@@ -11,6 +11,7 @@ use zeroize::Zeroizing;
 use super::answers::Answers;
 use super::files::is_free;
 use super::questions::Questions;
+use super::refusal::Refusal;
 use super::service::Service;
 use super::zone::{Additions, Zone};
 
@@ -33,6 +34,8 @@ pub(super) struct Plan {
     pub(super) service: Option<Service>,
     /// Whether visitors change data that only this server has.
     pub(super) has_local_data: bool,
+    /// Whether it refuses connections while its site fails, if the operator has chosen.
+    pub(super) refusal: Option<Refusal>,
 }
 
 impl Plan {
@@ -85,6 +88,7 @@ impl Questions<'_> {
             chat_secret: None,
             service,
             has_local_data: false,
+            refusal: None,
         };
         self.dns(&mut plan)?;
 
@@ -107,6 +111,7 @@ impl Questions<'_> {
         plan.answers.page = self.page(false)?;
         self.set_chat(&mut plan)?;
         plan.has_local_data = self.has_local_data(&plan.answers)?;
+        self.set_refusal(&mut plan)?;
         Ok(plan)
     }
 

@@ -133,7 +133,15 @@ impl Asker {
 
     /// A question with the answers yes and no, for a terminal.
     pub(super) fn confirm(&self, flag: &str, text: &str, default: bool) -> anyhow::Result<bool> {
-        let default = Some(if default { "yes" } else { "no" }.to_owned());
+        self.yes_or_no(flag, text, Some(if default { "yes" } else { "no" }.to_owned()))
+    }
+
+    /// The same without a default, so that Enter alone decides nothing.
+    pub(super) fn decide(&self, flag: &str, text: &str) -> anyhow::Result<bool> {
+        self.yes_or_no(flag, text, None)
+    }
+
+    fn yes_or_no(&self, flag: &str, text: &str, default: Option<String>) -> anyhow::Result<bool> {
         let read = |answer: &str| match answer.to_lowercase().as_str() {
             "yes" | "y" => Ok(true),
             "no" | "n" => Ok(false),

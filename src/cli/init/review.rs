@@ -12,6 +12,7 @@ use super::prompt::Question;
 use super::questions::{Questions, RECORD_QUESTION, joined};
 use super::site::{self, Site};
 use super::witness::{RISK, may_be_self_hosted};
+use crate::cli::common::refusal::spoken;
 use crate::telemetry::log::printable;
 use crate::terminal::{Screen, Style};
 
@@ -35,10 +36,11 @@ enum Line {
     Service,
     Page,
     Witness,
+    Refusal,
 }
 
-/// The witness is last, because only two servers have that line.
-const LINES: [(Line, &str); 12] = [
+/// The last two are not in every plan, so that the others keep their numbers.
+const LINES: [(Line, &str); 13] = [
     (Line::Names, "Names"),
     (Line::Provider, "Provider"),
     (Line::Changes, "DNS changes"),
@@ -51,6 +53,7 @@ const LINES: [(Line, &str); 12] = [
     (Line::Service, "Service"),
     (Line::Page, "Status page"),
     (Line::Witness, "Witness"),
+    (Line::Refusal, "On a failure"),
 ];
 
 impl Questions<'_> {
@@ -63,9 +66,12 @@ impl Questions<'_> {
         let mut args = self.args.clone();
         loop {
             let has_witness = plan.answers.witness.is_some() || self.asks_for_witness(&plan.answers);
-            let lines = &LINES[..LINES.len() - usize::from(!has_witness)];
-            self.ask.say(&render(plan, lines))?;
-            let Some(line) = self.line_to_change(lines)? else { return Ok(()) };
+            let mut lines = LINES.to_vec();
+            lines.retain(|(line, _)| *line != Line::Witness || has_witness);
+            lines.retain(|(line, _)| *line != Line::Refusal || plan.refusal.is_some() && plan.can_refuse());
+
+            self.ask.say(&render(plan, &lines))?;
+            let Some(line) = self.line_to_change(&lines)? else { return Ok(()) };
 
             line.clear_flags(&mut args);
             let questions = Questions { args: &args, ..*self };
@@ -74,6 +80,7 @@ impl Questions<'_> {
             if matches!(line, Line::Names | Line::Check) {
                 questions.warn_of_other_sites(plan)?;
             }
+            questions.set_refusal(plan)?;
         }
     }
 
@@ -146,6 +153,8 @@ impl Questions<'_> {
                 plan.answers.expect.get_or_insert(2);
                 plan.answers = asking.witness(plan.answers.clone())?;
             }
+            // The question follows each change that leaves it open.
+            Line::Refusal => plan.refusal = None,
         }
         Ok(())
     }
@@ -222,6 +231,7 @@ impl Line {
             Self::Service => args.service = None,
             Self::Page => args.web = None,
             Self::Witness => args.witness = None,
+            Self::Refusal => args.refuse_connections = None,
         }
     }
 
@@ -257,6 +267,10 @@ impl Line {
             Self::Service => plan.service.as_ref().map(|_| "systemd, starts at boot".to_owned())?,
             Self::Page => (answers.page == Some(true)).then(|| format!("http://{PAGE}/"))?,
             Self::Witness => return witness(answers),
+            Self::Refusal => match plan.refused_ports() {
+                Some(ports) => format!("this server refuses new connections on {}", spoken(ports)),
+                None => "this server leaves DNS, but refuses no connections".to_owned(),
+            },
         };
         Some(vec![value])
     }

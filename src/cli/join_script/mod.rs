@@ -5,6 +5,7 @@
 
 mod drop_in;
 mod files;
+mod refusal;
 mod script;
 mod seeds;
 
@@ -12,7 +13,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use picored_core::config::{Config, ConfigFile};
 use picored_core::types::name::{AppName, NodeName};
 
@@ -20,6 +21,7 @@ use self::files::Service;
 pub(super) use self::files::has_service;
 use self::script::Script;
 use super::common::output;
+use super::common::refusal::{WEB_PORTS, path as refusal_path, text as refusal_text};
 use crate::storage::config_file::{self, DropIns, Sources};
 
 /// Print the commands that set up one more server
@@ -54,6 +56,10 @@ pub(super) struct Args {
     /// after this server's. Use it only for shared or unchanging data
     #[arg(long)]
     backup: bool,
+    /// Let the new server refuse new connections while its site fails and another server works. Other sites on its address
+    /// and ports are refused too, so it does not inherit this from this server
+    #[arg(long)]
+    refuse_connections: bool,
     /// This server's config
     #[arg(long, value_name = "FILE", default_value = config_file::USUAL)]
     config: PathBuf,
@@ -75,6 +81,8 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         if path != main && drop_in::is_per_server(&file) {
             // Warn at once, because this may explain an error below.
             output::warn(drop_in::left_behind(&file, &here).as_slice());
+        } else if !args.refuse_connections && refusal::is_in(&file, &here) {
+            refusal::verify_dispensable(&file, &here)?;
         } else {
             paths.push(path);
             shared.push(file);
@@ -83,6 +91,13 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let own_path = drop_in::free_path(&DropIns::directory_of(&main), &paths);
     let mut warnings = Vec::new();
     let own_text = drop_in::text(args, &here, &shared, &with_publish, &mut warnings)?;
+    let has_refusal = shared.iter().any(|file| refusal::is_in(file, &here));
+    let new_refusal =
+        (args.refuse_connections && !has_refusal).then(|| (refusal_path(&main), refusal_text(&WEB_PORTS)));
+    if let Some((path, text)) = &new_refusal {
+        ensure!(!paths.contains(path), "--refuse-connections needs the name {}: rename that file", path.display());
+        shared.push(ConfigFile { name: path.display().to_string(), text: text.clone() });
+    }
     shared.push(ConfigFile { name: own_path.display().to_string(), text: own_text.clone() });
     let there = Config::from_files(&shared, "new-server")
         .map_err(|errors| anyhow::anyhow!("the new server's config would have errors\n{errors}"))?;
@@ -94,6 +109,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let service = Service::find(&main).context("cannot find the files of the service")?;
     paths.extend(service.iter().flat_map(|service| service.units.clone()));
 
+    let note = refusal::note(args, &there, has_refusal);
     let state_dir = there.node.state_dir;
     if state_dir.is_relative() {
         warnings.push(format!(
@@ -105,8 +121,10 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
 
     let user = std::env::var("SUDO_USER").ok().filter(|user| !user.is_empty() && user != "root");
     let from = drop_in::gossip_address(&here);
-    let script = Script { user, from, to: args.address, main, service, copied: paths, own_path, own_text, state_dir };
+    let to = args.address;
+    let script = Script { user, from, to, main, service, copied: paths, own_path, own_text, new_refusal, state_dir };
     output::print(&script.text())?;
+    output::note(&note.unwrap_or_default());
     output::warn(&warnings);
     Ok(ExitCode::SUCCESS)
 }

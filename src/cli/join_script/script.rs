@@ -38,6 +38,8 @@ pub(super) struct Script {
     /// The path of the new server's own drop-in.
     pub(super) own_path: PathBuf,
     pub(super) own_text: String,
+    /// The path and text of the drop-in for refusing connections, if it is wanted and this server has none to copy.
+    pub(super) new_refusal: Option<(PathBuf, String)>,
     /// The new server's state directory.
     pub(super) state_dir: PathBuf,
 }
@@ -53,7 +55,8 @@ impl Script {
         if self.state_dir.is_absolute() {
             steps.push(self.mark_as_newcomer());
         }
-        steps.push(self.write_drop_in());
+        steps.push(self.write_drop_in(&self.own_path, &self.own_text));
+        steps.extend(self.new_refusal.iter().map(|(path, text)| self.write_drop_in(path, text)));
 
         let heading = match self.copied_program() {
             Some(_) => "Run this on a computer that can log in to both servers.",
@@ -191,10 +194,10 @@ impl Script {
         format!("ssh -n \"$from\" {find_owner} |\nssh \"$to\" {write} &&")
     }
 
-    fn write_drop_in(&self) -> String {
-        let (sudo, path) = (self.sudo(), word(&self.own_path));
+    fn write_drop_in(&self, path: &Path, text: &str) -> String {
+        let (sudo, path) = (self.sudo(), word(path));
         let write = word(format!("{sudo}test -e {path} || {sudo}install -D -m 644 /dev/stdin {path}"));
-        format!("ssh \"$to\" {write} <<'END' &&\n{}END", self.own_text)
+        format!("ssh \"$to\" {write} <<'END' &&\n{text}END")
     }
 
     /// Checks the config. A service is then started, and has joined once it sees a live server besides itself.

@@ -137,6 +137,9 @@ impl Dispatcher {
             true => self.single.start(cx, &scheduler.versions, handler),
             false => (Arc::new(snapshot(cx, handler, delivery.key.app.as_ref())), false),
         };
+        if mode.changes_machine {
+            self.records.add_cached_answers(cx, &mut snapshot);
+        }
         match (read, &delivery.key.app) {
             (Some(Read::Record), Some(app)) => guards::narrow_to_own(known, app, Arc::make_mut(&mut snapshot)),
             (Some(Read::Unwritten | Read::EmptyNames), Some(app)) => {
@@ -211,6 +214,7 @@ impl Dispatcher {
         self.verifiers.record_live_run(known, now, &delivery.key, &end, &mut scheduler.out);
         self.incidents.end_notice(known, &self.records, now, (&delivery.key, outcome), &mut scheduler.out);
         scheduler.record_run(now, &delivery, &end, took);
+        scheduler.follow_requests(known, now.at, &delivery.key, &end);
         let kind = delivery.event.kind;
         scheduler.end(delivery, outcome, Some(end.clone()), took);
         if let Some((version, is_crash)) = version.filter(|_| read.is_none()) {

@@ -9,7 +9,8 @@ use crate::cluster::known::Known;
 use crate::cluster::presence::Presence;
 use crate::cluster::view::Member;
 use crate::dispatcher::facts::Context;
-use crate::types::instance::{Health, Instance};
+use crate::protocol::node_state::AppState;
+use crate::types::instance::{Cause, Health, Instance};
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Wall;
 
@@ -52,8 +53,18 @@ pub(super) fn instance(cx: Context<'_>, app: &AppName, name: &NodeName) -> Optio
     let mut instance = Instance::new(name.clone(), health, is_published, since);
     if health == Health::Failing {
         instance.reason = known.check_failure(app, name).map(str::to_owned);
+        instance.cause = cause(known, app, name);
     }
     Some(instance)
+}
+
+/// Whose check makes a failing instance fail. After a restart, a member counts as failing until it has checked again.
+fn cause(known: &Known, app: &AppName, name: &NodeName) -> Option<Cause> {
+    match known.view.members().get(name)?.apps.get(app)?.state {
+        AppState::Down => Some(Cause::Check),
+        AppState::Up => Some(Cause::Observers),
+        AppState::Maintenance | AppState::Unknown => None,
+    }
 }
 
 /// Whether the member has applications, and all of them are out of service on purpose.

@@ -164,7 +164,12 @@ impl Dispatcher {
         let key = Self::manual_scope(cx, handler, app)?;
         let event = self.manual_event(cx, event, &key)?;
         let handler = cx.known.handler(&key).ok_or_else(|| ManualError::NoHandler(handler.clone()))?;
-        Ok((event, Arc::new(snapshot(cx, handler, key.app.as_ref()))))
+
+        let mut snapshot = Arc::new(snapshot(cx, handler, key.app.as_ref()));
+        if cx.known.mode(handler).changes_machine {
+            self.records.add_cached_answers(cx, &mut snapshot);
+        }
+        Ok((event, snapshot))
     }
 
     fn manual_scope(cx: Context<'_>, handler: &HandlerName, app: Option<&AppName>) -> Result<ScopeKey, ManualError> {

@@ -75,7 +75,10 @@ impl Node {
             self.advance_feeds(now);
         }
         if has_changed {
-            self.dispatcher(now, |it, cx| it.scheduler.offer_health(cx));
+            self.dispatcher(now, |it, cx| {
+                it.records.follow_own_answers(cx);
+                it.scheduler.offer_health(cx);
+            });
         }
         if self.dispatcher.incidents.has_news(&self.known) {
             self.dispatcher(now, |it, cx| it.queue_notices(cx));

@@ -127,6 +127,7 @@ impl Node {
             .problem_status(known)
             .into_iter()
             .chain(self.dispatcher.scheduler.versions.problems())
+            .chain(self.dispatcher.scheduler.notes(known))
             .chain(self.peers.name_conflicts(known.seen.at))
             .chain(self.publisher.problems(known.seen))
             .chain(self.dispatcher.role_problems(known))

@@ -52,6 +52,28 @@ impl Health {
     }
 }
 
+/// Whose check makes an instance fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// The check of its own member.
+    Check,
+    /// Only the checks of its observers.
+    Observers,
+}
+
+impl Cause {
+    /// All values.
+    pub const ALL: [Self; 2] = [Self::Check, Self::Observers];
+
+    /// The name in the contract and in cases.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Check => "check",
+            Self::Observers => "observers",
+        }
+    }
+}
+
 /// An application on one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Instance {
@@ -65,13 +87,27 @@ pub struct Instance {
     pub since: Wall,
     /// The error of the failed check, if this node knows it.
     pub reason: Option<String>,
+    /// Whose check fails, if it is failing and this node knows that.
+    pub cause: Option<Cause>,
+    /// The other members in the DNS answers that may still lead here, although the published set no longer has this
+    /// member. Only a handler with files or actions gets them, and only for its own node.
+    pub cached_with: Vec<NodeName>,
     /// The granted tags of the application, without the member's own.
     pub tags: Tags,
 }
 
 impl Instance {
-    /// An instance without a reason and without tags.
+    /// An instance without any details.
     pub const fn new(member: NodeName, health: Health, is_published: bool, since: Wall) -> Self {
-        Self { member, health, is_published, since, reason: None, tags: Tags::new() }
+        Self {
+            member,
+            health,
+            is_published,
+            since,
+            reason: None,
+            cause: None,
+            cached_with: Vec::new(),
+            tags: Tags::new(),
+        }
     }
 }

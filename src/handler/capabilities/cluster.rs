@@ -74,6 +74,8 @@ fn instance(snapshot: &Snapshot, instance: &Instance) -> cluster::Instance {
 
     let mut pairs = vec![("since".to_owned(), instance.since.rfc3339())];
     pairs.extend(instance.reason.clone().map(|reason| ("reason".to_owned(), reason)));
+    pairs.extend(instance.cause.map(|cause| ("cause".to_owned(), cause.as_str().to_owned())));
+    pairs.extend(instance.cached_with.iter().map(|member| ("cached-with".to_owned(), member.to_string())));
     pairs.extend(attributes(&tags));
 
     cluster::Instance {

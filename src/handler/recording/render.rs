@@ -264,7 +264,7 @@ impl Writer<'_> {
 
     fn instances(&mut self, instances: &[Instance]) {
         let mut tables = Vec::new();
-        for Instance { member, health, is_published, since, reason, tags } in instances {
+        for Instance { member, health, is_published, since, reason, cause, cached_with, tags } in instances {
             let mut entries = vec![
                 ("member", self.string(member)),
                 ("health", string(health.as_str())),
@@ -272,6 +272,10 @@ impl Writer<'_> {
                 ("since", string(&since.rfc3339())),
             ];
             entries.extend(reason.as_ref().map(|reason| ("reason", self.string(reason))));
+            entries.extend(cause.map(|cause| ("cause", string(cause.as_str()))));
+            if !cached_with.is_empty() {
+                entries.push(("cached_with", list(cached_with.iter().map(|member| self.string(member)))));
+            }
             if !tags.is_empty() {
                 entries.push(("tags", self.tags(tags)));
             }

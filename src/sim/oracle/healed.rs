@@ -51,7 +51,7 @@ impl Oracle {
                 match Role::of(handler) {
                     Role::File => judge(Invariant::CurrentFiles, has_file(machine, handler, zone), "has an old file"),
                     Role::Action => judge(Invariant::ActionsDone, has_run(machine, handler, &values), "owes an action"),
-                    Role::Dns | Role::Notifier | Role::Webhook => {}
+                    Role::Dns | Role::Notifier | Role::Webhook | Role::Refusal => {}
                 }
             }
         }

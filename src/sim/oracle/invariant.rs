@@ -85,11 +85,13 @@ pub enum Invariant {
     AllClear,
     /// A server that alone fails every check leaves DNS within a fifth of the stay plus a minute.
     LoneFailureLeaves,
+    /// A server refuses connections only while its site fails, and a cached answer has both it and a server that works.
+    HarmlessRefusal,
 }
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 39] = [
+    pub const ALL: [Self; 40] = [
         Self::NeverEmpty,
         Self::OneVersion,
         Self::RolloutMajority,
@@ -129,6 +131,7 @@ impl Invariant {
         Self::NoFalseDeath,
         Self::AllClear,
         Self::LoneFailureLeaves,
+        Self::HarmlessRefusal,
     ];
 
     pub(crate) fn broken(self, text: impl Into<String>) -> Violation {

@@ -19,6 +19,7 @@ mod lone;
 mod majority;
 mod pair;
 mod protection;
+mod refusing;
 mod stranding;
 mod turns;
 mod work;
@@ -131,6 +132,7 @@ pub(crate) struct Oracle {
     pub(crate) healths: Healths,
     pub(crate) incidents: Incidents,
     pub(crate) pair: pair::Pair,
+    pub(crate) refusing: refusing::Refusing,
     lone: lone::LoneFailures,
     pub(crate) turns: Turns,
     pub(crate) work: work::Work,
@@ -155,6 +157,7 @@ impl Oracle {
             healths: Healths::default(),
             incidents: Incidents::default(),
             pair: pair::Pair::new(template),
+            refusing: refusing::Refusing::default(),
             lone: lone::LoneFailures::default(),
             turns: Turns::default(),
             work: work::Work::default(),

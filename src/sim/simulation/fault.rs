@@ -106,6 +106,7 @@ impl Simulation {
         self.fault(Some(machine), "loses power");
         self.end(machine, true);
         self.machines[machine].outlives_daemon = false;
+        self.machines[machine].refuses_until = self.now;
         self.machines[machine].was_rebooted = true;
         self.machines[machine].boots += 1;
         self.machines[machine].runs_command = false;

@@ -11,6 +11,7 @@ mod firewall;
 mod jobs;
 mod load;
 mod operator;
+mod refusing;
 mod requests;
 mod resolver;
 mod rollouts;
@@ -244,6 +245,9 @@ impl Simulation {
     fn judge_records(&mut self) {
         self.judge_strangers();
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
+        if self.template.refuses_connections() {
+            self.oracle.refusing.observe(&truth, self.measures.records());
+        }
         let mut violations = self.oracle.judge_standbys(&truth, self.measures.records());
         // Storms without visitors have other reasons for a late removal, such as a hold or a failing provider.
         violations.extend(

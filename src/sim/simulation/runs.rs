@@ -76,7 +76,7 @@ impl Simulation {
                 let takes = Duration::from_millis(self.rng.random_range(100..2000));
                 Answer { failure: fails.then(|| RunEnd::Retry("status 503".into())), ..Answer::good(takes) }
             }
-            Role::Notifier | Role::Webhook | Role::File => Answer::good(takes),
+            Role::Notifier | Role::Webhook | Role::File | Role::Refusal => Answer::good(takes),
         };
         let is_write = Role::of(&handler) == Role::Dns && !invocation.is_read_only;
         let progress = (is_write && self.provider.api != Api::Sets).then(Progress::default);
@@ -143,7 +143,7 @@ impl Simulation {
             // The receiver has seen nothing of this try.
             Role::Webhook if is_unconnected => {}
             Role::Webhook => self.oracle.events.on_run(self.now, (machine, &run.handler), delivery, &end),
-            Role::Notifier | Role::File => {}
+            Role::Notifier | Role::File | Role::Refusal => {}
         }
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
         if is_done
@@ -259,6 +259,7 @@ impl Simulation {
                 self.handlers.received.push(invocation.delivery.event.clone());
                 done(true, Vec::new())
             }),
+            Role::Refusal => self.decide_refusal(machine, &invocation.snapshot),
             Role::File | Role::Action => {
                 let (disk, snapshot) = (&mut self.machines[machine].disk, &invocation.snapshot);
                 if disk.applied.get(&handler.name).is_some_and(|before| before.revision == snapshot.revision) {

@@ -63,7 +63,7 @@ const SHELL: &[Layer] = &[
     separate("network", "net"),
     separate("telemetry", "telemetry"),
     separate("storage and terminal output", "storage terminal"),
-    separate("privileged part", "apply"),
+    separate("privileged part", "apply refusal"),
     separate("registries", "registry"),
     separate("signed orders", "operator"),
     separate("services", "admin handler"),
@@ -82,7 +82,7 @@ const COMMAND_LINE: &[Layer] = &[
     separate(
         "verbs",
         "apply beat check chosen completions deliveries drill forget hold init keygen leave maintenance man members \
-         notify redeliver reload run sim status uptime values why",
+         notify redeliver refuse_connections reload run sim status uptime values why",
     ),
     together("the whole command line", "mod help manual usage snapshots"),
 ];

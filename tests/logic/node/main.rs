@@ -50,6 +50,7 @@ mod receipts;
 mod recheck;
 mod refusals;
 mod refused_name;
+mod refusing;
 mod rejoin;
 mod reload;
 mod remote_maintenance;

@@ -4,9 +4,10 @@ use picored_core::node::Output;
 use picored_core::protocol::message::MaintenanceOrder;
 use picored_core::types::ablation::{Safeguard, Safeguards};
 use picored_core::types::event::EventKind;
-use picored_sim::Invariant;
+use picored_core::types::instance::Cause;
+use picored_sim::{Invariant, node_name};
 
-use super::control;
+use super::{control, with_snapshot};
 use crate::setting::secs;
 
 #[test]
@@ -39,13 +40,45 @@ fn alarm_about_a_healthy_server_is_found() {
             if let Output::Invoke(run) = &mut output
                 && run.delivery.event.kind == EventKind::AppDown
             {
-                run.delivery.event.member = Some(picored_sim::node_name(1));
+                run.delivery.event.member = Some(node_name(1));
             }
             vec![output]
         });
 
         simulation.set_apps(2, false);
         simulation.run(secs(30));
+        simulation.set_apps(2, true);
+    });
+}
+
+#[test]
+fn refusal_that_outlasts_all_cached_answers_is_found() {
+    control(Invariant::HarmlessRefusal, |simulation, has_bug| {
+        simulation.bug = has_bug.then_some(|output| {
+            with_snapshot(output, "refuse", |snapshot| {
+                snapshot.instances.values_mut().flatten().for_each(|it| it.cached_with = vec![node_name(0)]);
+            })
+        });
+
+        simulation.set_apps(2, false);
+        simulation.run(secs(300));
+        simulation.set_apps(2, true);
+    });
+}
+
+#[test]
+fn refusal_that_outlasts_the_failure_is_found() {
+    control(Invariant::HarmlessRefusal, |simulation, has_bug| {
+        simulation.set_apps(2, false);
+        simulation.run(secs(30));
+
+        simulation.bug = has_bug.then_some(|output| {
+            with_snapshot(output, "refuse", |snapshot| {
+                for own in snapshot.instances.values_mut().flatten().filter(|it| it.member == node_name(2)) {
+                    (own.cause, own.is_published, own.cached_with) = (Some(Cause::Check), false, vec![node_name(0)]);
+                }
+            })
+        });
         simulation.set_apps(2, true);
     });
 }

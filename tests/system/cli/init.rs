@@ -26,6 +26,8 @@ pub(super) const PLAN: &str = "the number of a line to change it";
 pub(super) const ACCEPT: (&str, &str) = (PLAN, "");
 /// The question about local data. A dialogue without it answers by flag.
 pub(super) const DATA: &str = "uploads or a database on this server";
+/// The question about refusing connections. A dialogue without it answers by flag.
+pub(super) const ONLY_SITE: &str = "the only one on port";
 
 /// A website, and at the same address the API of a PowerDNS that has the zone example.org and this [`KEY`].
 pub(super) struct Server {
@@ -96,6 +98,9 @@ pub(super) fn at_terminal(dir: &Path, args: &[&str], answers: &[(&str, &str)]) -
     let mut command = installed(dir, &[&["--service", "no"], args].concat());
     if answers.iter().all(|(prompt, _)| *prompt != DATA) {
         command.arg("--local-data=no");
+    }
+    if answers.iter().all(|(prompt, _)| *prompt != ONLY_SITE) {
+        command.arg("--refuse-connections=no");
     }
 
     let mut terminal = Terminal::start(&mut command);

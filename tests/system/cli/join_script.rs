@@ -18,14 +18,14 @@ const SSH: &str = r#"#!/bin/sh
 exec sh -c "$(printf %s "$2" | sed "s|-C /|-C $NEW|; s|$SITE|$NEW$SITE|g")"
 "#;
 
-fn join_script(config: &str, arguments: &[&str]) -> (String, String) {
+pub(super) fn join_script(config: &str, arguments: &[&str]) -> (String, String) {
     let output =
         command(&["join-script", "--config", config]).args(arguments).env_remove("SUDO_USER").output().unwrap();
     assert!(output.status.success(), "{output:?}");
     (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap())
 }
 
-fn run(script: &str, site: &Site, new: &Path) -> Output {
+pub(super) fn run(script: &str, site: &Site, new: &Path) -> Output {
     write_script(site.at("ssh").as_ref(), SSH);
     let programs = Path::new(env!("CARGO_BIN_EXE_picored")).parent().unwrap();
     let path = format!("{}:{}:/usr/bin:/bin", site.dir.path().display(), programs.display());

@@ -18,6 +18,7 @@ mod join_script;
 mod keygen;
 mod project;
 mod publish;
+mod refusal;
 mod registry;
 mod registry_access;
 mod service;

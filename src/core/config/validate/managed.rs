@@ -304,7 +304,8 @@ fn addresses(
         return Err(findings.report(place, "`addresses` has no range", help));
     }
     if shapes.is_some_and(|shapes| !shapes.iter().any(Shape::has_address)) {
-        let message = "`addresses` has no effect: it restricts only {ip}, {ipv4}, {ipv6}, {any_ip} and {endpoint}";
+        let message =
+            "`addresses` has no effect: it restricts only {ip}, {ipv4}, {ipv6}, {ips}, {any_ip} and {endpoint}";
         return Err(findings.report(place, message, format!("use one of these in `{shapes_key}`, or leave it out")));
     }
     at_most(MAX_RANGES, "ranges in `addresses`", texts.iter().map(Text::span), findings)?;

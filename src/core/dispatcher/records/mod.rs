@@ -8,6 +8,7 @@
 //! to all members. A failed run leaves each name's state in doubt (`names`), and a write may arrive late (`late_writes`). A drain
 //! counts both against itself, so it never ends too early.
 
+mod cached;
 mod compat;
 mod exposure;
 mod late_writes;
@@ -179,6 +180,7 @@ pub(crate) struct RecordStore {
     rechecks: recheck::Rechecks,
     refusals: refusals::Refusals,
     exposures: exposure::Exposures,
+    cached_answers: cached::CachedAnswers,
     served: Served,
     /// The handlers whose running version has reported like a publisher, and could not get that role by it.
     ignored: BTreeSet<HandlerName>,

@@ -13,6 +13,7 @@ use crate::dispatcher::instances::{apps, instances};
 use crate::protocol::wire::short_hash;
 use crate::types::ablation::Safeguard;
 use crate::types::delivery::ScopeKey;
+use crate::types::instance::Cause;
 use crate::types::name::{AppName, HandlerName};
 
 /// What one handler knows about the health.
@@ -76,6 +77,11 @@ fn digest(cx: Context<'_>, handler: &Handler, key: &ScopeKey) -> u64 {
 
         for instance in instances(cx, app) {
             text.extend([app.as_str(), " ", instance.member.as_str(), " ", instance.health.as_str(), "\n"]);
+
+            // A repaired server stays failing until its observers agree, and must stop refusing connections before that.
+            if instance.member == cx.known.settings.name && cx.known.mode(handler).changes_machine {
+                text.extend(instance.cause.map(Cause::as_str));
+            }
         }
     }
 

@@ -7,6 +7,7 @@
 mod health;
 mod persist;
 mod reconcile;
+mod requests;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,6 +38,8 @@ pub(super) struct Activity {
     /// For each scope whose last success was incomplete, the pause before its early `reconcile`.
     incomplete: BTreeMap<ScopeKey, Duration>,
     health: health::HealthWatch,
+    /// What its last run wants `status` to say.
+    note: Option<requests::Note>,
     pub(super) outcomes: BTreeMap<&'static str, u64>,
     /// How many dead letters were dropped because there were too many or they were too old.
     pub(super) dead_dropped: u64,

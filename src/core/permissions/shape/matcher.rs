@@ -4,6 +4,7 @@
 //! does a bounded amount of work for each offset, so the time is linear in the line's length even if placeholders are
 //! adjacent.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
@@ -63,6 +64,7 @@ impl Placeholder {
             Self::Ip => addresses(&|text| scope.allows_ip(text)),
             Self::Ipv4 => addresses(&|text| !text.contains(':') && scope.allows_ip(text)),
             Self::Ipv6 => addresses(&|text| text.contains(':') && scope.allows_ip(text)),
+            Self::Ips => address_list_ends(line, starts, scope),
             Self::AnyIp => addresses(&|text| Scope { members: None, ..scope }.allows_ip(text)),
             Self::Endpoint => addresses(&|text| scope.allows_endpoint(text)),
             Self::Member => token_ends(line, starts, name::MAX_LEN, is_word, &|text| scope.allows_name(text)),
@@ -82,6 +84,7 @@ impl Placeholder {
     pub(super) fn alphabet(self) -> fn(&u8) -> bool {
         match self {
             Self::Ip | Self::Ipv4 | Self::Ipv6 | Self::AnyIp | Self::Endpoint => is_address,
+            Self::Ips => |byte| is_address(byte) || *byte == b',',
             Self::Member | Self::Word => is_word,
             Self::Number => u8::is_ascii_digit,
             Self::Base64 => |byte| is_base64(byte) || *byte == b'=',
@@ -129,6 +132,21 @@ fn canonical<T: FromStr + Display>(text: &str) -> Option<T> {
 /// They ascend, and no byte is scanned twice.
 fn run_ends(line: &str, starts: &[usize], max: usize, first: fn(&u8) -> bool, class: fn(&u8) -> bool) -> Vec<usize> {
     scan(line, starts, max, first, |at| line.as_bytes().get(at).is_some_and(class))
+}
+
+/// The ends of all lists of addresses with commas between them. No offset is tried twice as the start of an address.
+fn address_list_ends(line: &str, starts: &[usize], scope: Scope<'_>) -> Vec<usize> {
+    let mut pending: BTreeSet<usize> = starts.iter().copied().collect();
+    let mut ends = Vec::new();
+    while let Some(start) = pending.pop_first() {
+        for end in Placeholder::Ip.ends(line, &[start], scope) {
+            ends.push(end);
+            if line[end..].starts_with(',') {
+                pending.insert(end + 1);
+            }
+        }
+    }
+    ends
 }
 
 /// The ends of all values. A value starts with a letter or digit, so the separator before a `..` segment is always part

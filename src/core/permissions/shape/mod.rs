@@ -27,7 +27,7 @@ pub const MAX_PLACEHOLDERS: usize = 16;
 pub struct Members {
     /// For `{member}`.
     pub names: BTreeSet<String>,
-    /// For `{ip}`, `{ipv4}` and `{ipv6}`.
+    /// For `{ip}`, `{ipv4}`, `{ipv6}` and `{ips}`.
     pub addresses: BTreeSet<IpAddr>,
     /// For `{endpoint}`.
     pub endpoints: BTreeSet<SocketAddr>,
@@ -52,6 +52,7 @@ enum Placeholder {
     Ip,
     Ipv4,
     Ipv6,
+    Ips,
     AnyIp,
     Endpoint,
     Member,
@@ -61,10 +62,11 @@ enum Placeholder {
     Value,
 }
 
-const PLACEHOLDERS: [(&str, Placeholder); 10] = [
+const PLACEHOLDERS: [(&str, Placeholder); 11] = [
     ("{ip}", Placeholder::Ip),
     ("{ipv4}", Placeholder::Ipv4),
     ("{ipv6}", Placeholder::Ipv6),
+    ("{ips}", Placeholder::Ips),
     ("{any_ip}", Placeholder::AnyIp),
     ("{endpoint}", Placeholder::Endpoint),
     ("{member}", Placeholder::Member),
@@ -137,8 +139,8 @@ impl Shape {
 
     /// Whether the shape has a placeholder that `addresses` restricts.
     pub fn has_address(&self) -> bool {
-        use Placeholder::{AnyIp, Endpoint, Ip, Ipv4, Ipv6};
-        self.parts.iter().any(|part| matches!(part, Part::Placeholder(Ip | Ipv4 | Ipv6 | AnyIp | Endpoint)))
+        use Placeholder::{AnyIp, Endpoint, Ip, Ips, Ipv4, Ipv6};
+        self.parts.iter().any(|part| matches!(part, Part::Placeholder(Ip | Ipv4 | Ipv6 | Ips | AnyIp | Endpoint)))
     }
 
     /// Whether the shape has `{any_ip}`, which nothing but `addresses` restricts.

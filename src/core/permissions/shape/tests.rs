@@ -39,7 +39,7 @@ fn refusal(file: &ManagedFile, text: &str) -> String {
 #[test]
 fn placeholders_match_their_syntax_only() {
     let (word, base64, value) = ("w".repeat(64), "b".repeat(1025), "v".repeat(257));
-    let table: [(&str, &[&str], &[&str]); 14] = [
+    let table: [(&str, &[&str], &[&str]); 15] = [
         (
             "{ip}",
             &["10.0.0.1", "fd00::1", "::"],
@@ -53,6 +53,11 @@ fn placeholders_match_their_syntax_only() {
                 "::ffff:10.0.0.1",
                 "::ffff:a00:1",
             ],
+        ),
+        (
+            "{ips}",
+            &["10.0.0.1", "10.0.0.1,fd00::1,10.0.0.1"],
+            &["10.0.0.1,", ",10.0.0.1", "10.0.0.1,,fd00::1", "10.0.0.1, fd00::1", "10.0.0.1,a", "10.0.0.1fd00::1"],
         ),
         ("{ipv4}", &["10.0.0.1"], &["fd00::1", "10.0.0.1/8"]),
         ("{ipv6}", &["fd00::1"], &["10.0.0.1", "[fd00::1]"]),
@@ -230,6 +235,9 @@ fn is_part(part: &Part, text: &str, Scope { members, ranges }: Scope<'_>) -> boo
     match part {
         Part::Literal(literal) => text == literal,
         Part::Placeholder(Placeholder::Ip) => ip.is_some(),
+        Part::Placeholder(Placeholder::Ips) => {
+            text.split(',').all(|one| is_part(&Part::Placeholder(Placeholder::Ip), one, Scope { members, ranges }))
+        }
         Part::Placeholder(Placeholder::AnyIp) => is_any_ip,
         Part::Placeholder(Placeholder::Value) => {
             crate::types::tag::Text::new(text).is_ok()
@@ -259,7 +267,8 @@ fn is_part(part: &Part, text: &str, Scope { members, ranges }: Scope<'_>) -> boo
 
 #[test]
 fn the_matcher_agrees_with_its_definition() {
-    const PIECES: [(&str, &[&str]); 15] = [
+    const PIECES: [(&str, &[&str]); 16] = [
+        ("{ips}", &["10.0.0.1,fd00::1", "10.0.0.1,192.0.2.1", "10.0.0.1,10.0.0.11", "10.0.0.1,"]),
         ("{any_ip}", &["10.0.0.9", "192.0.2.9"]),
         ("{value}", &["a/b:1+c", "a/../b", "a/.", "a=..", "a/...b"]),
         ("{ip}", &["10.0.0.1", "192.0.2.1", "fd00::1", "10.0.0.11"]),

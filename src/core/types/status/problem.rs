@@ -161,6 +161,8 @@ open_enum! {
         HandlerMismatch = "handler-mismatch",
         /// A handler has reported a warning, or cannot publish a server.
         HandlerWarning = "handler-warning",
+        /// A handler with files or actions says what it is doing on this node.
+        HandlerNote = "handler-note",
         /// A run has failed, and no later one has made up for it.
         FailedRun = "failed-run",
         /// A handler asks for rights that it is not granted.
@@ -295,6 +297,7 @@ impl ProblemKind {
             | Self::Unverified
             | Self::Protection
             | Self::SplitRisk
+            | Self::HandlerNote
             | Self::Role => Level::Note,
         }
     }
@@ -350,6 +353,7 @@ impl ProblemKind {
             Self::Unverified | Self::Protection | Self::SplitRisk | Self::UntestedAddress | Self::Role => {
                 Chat::Silent("nothing has failed")
             }
+            Self::HandlerNote => Chat::Silent("a handler reports its trouble as a warning"),
             Self::NoHandler => Chat::Silent("no server is left to send it"),
             Self::Unresolved => Chat::Silent("the zone may be private"),
             Self::AbsentHandler | Self::DryRun => Chat::Silent("the config asks for it"),

@@ -10,11 +10,11 @@ use super::time;
 use crate::config::case::{NOON, ServerHealth};
 use crate::config::error::{Findings, Reported, all};
 use crate::config::raw::Table;
-use crate::types::instance::{Health, Instance};
+use crate::types::instance::{Cause, Health, Instance};
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::{EndpointSet, Snapshot};
 
-pub(super) const KEYS: [&str; 6] = ["member", "health", "published", "since", "reason", "tags"];
+pub(super) const KEYS: [&str; 8] = ["member", "health", "published", "since", "reason", "cause", "cached_with", "tags"];
 
 /// Reads `health`, `since` and `reason`.
 pub(super) fn server_health(table: &Table<'_>, findings: &mut Findings) -> Result<ServerHealth, Reported> {
@@ -65,9 +65,24 @@ fn instance(table: &Table<'_>, set: Option<&EndpointSet>, findings: &mut Finding
     let member = value::name::<NodeName>(table, "member", "\"web1\"", findings);
     let published = table.truth("published", findings);
     let tags = TagReader::default().read(table, findings);
+    let cause = cause(table, findings);
+    let cached_with = cached_with(table, findings);
     let ServerHealth { health, since, reason } = server_health(table, findings)?;
 
     let member = member?;
     let is_published = published?.unwrap_or(set.is_some_and(|set| set.publishes(&member)));
-    Ok(Instance { member, health: health.unwrap_or(Health::Healthy), is_published, since, reason, tags: tags? })
+    let health = health.unwrap_or(Health::Healthy);
+    Ok(Instance { member, health, is_published, since, reason, cause: cause?, cached_with: cached_with?, tags: tags? })
+}
+
+fn cause(table: &Table<'_>, findings: &mut Findings) -> Result<Option<Cause>, Reported> {
+    let Some(text) = table.text("cause", findings)? else { return Ok(None) };
+
+    let names = Cause::ALL.map(|cause| (cause.as_str(), cause));
+    one_of("cause", &text, &names, findings).map(Some)
+}
+
+fn cached_with(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<NodeName>, Reported> {
+    let texts = table.texts("cached_with", findings)?.unwrap_or_default();
+    all(texts.iter().map(|text| value::parse_name("cached_with", text, findings)))
 }

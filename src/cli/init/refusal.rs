@@ -1,0 +1,119 @@
+//! Whether this server refuses new connections while its site fails.
+//!
+//! That hits every site on the same ports, and only the operator knows them all. So the question has no default, and a
+//! script gets nothing without the flag.
+
+use std::path::Path;
+
+use anyhow::Context;
+
+use super::Choice;
+use super::answers::{Answers, Check, is_url};
+use super::files::{NewFiles, is_free, list_for_group};
+use super::plan::Plan;
+use super::questions::Questions;
+use super::steps::Step;
+use crate::cli::common::arguments::UsageError;
+use crate::cli::common::refusal::{self, WEB_PORTS, spoken};
+
+const FLAG: &str = "--refuse-connections";
+
+/// The operator's choice.
+#[derive(Clone, Debug)]
+pub(super) struct Refusal {
+    pub(super) is_on: bool,
+    /// The ports that the choice was made for.
+    pub(super) ports: Vec<u16>,
+}
+
+impl Plan {
+    /// Whether visitors will have another server to go to. A standby is never in DNS beside the active server.
+    pub(super) fn can_refuse(&self) -> bool {
+        let Answers { check, dns, expect, .. } = &self.answers;
+        check.is_some() && dns.is_some() && *expect != Some(1) && !self.has_local_data
+    }
+
+    /// The ports that the server will refuse, if any.
+    pub(super) fn refused_ports(&self) -> Option<&[u16]> {
+        self.refusal.as_ref().filter(|refusal| refusal.is_on).map(|refusal| &refusal.ports[..])
+    }
+
+    /// Says how to turn it on, unless the operator has decided.
+    pub(super) fn refusal_advice(&self) -> Option<Step> {
+        (self.can_refuse() && self.refusal.is_none()).then(|| {
+            Step::new(format!(
+                "Visitors leave a failed server minutes sooner if it refuses their connections. To turn that on, see \
+                 `picored help refuse`. `init` does it with {FLAG}."
+            ))
+        })
+    }
+}
+
+impl Questions<'_> {
+    /// Brings the choice up to date with the rest of the plan. An answer holds only for the ports that it was about.
+    pub(super) fn set_refusal(&self, plan: &mut Plan) -> anyhow::Result<()> {
+        let choice = self.args.refuse_connections;
+        let Some(check) = &plan.answers.check else {
+            if choice == Some(Choice::Yes) {
+                return Err(UsageError(format!("{FLAG}: a server without the website has nothing to refuse")).into());
+            }
+            plan.refusal = None;
+            return Ok(());
+        };
+
+        let ports = site_ports(check);
+        let is_answered = plan.refusal.as_ref().is_some_and(|refusal| refusal.ports == ports);
+        plan.refusal = match choice {
+            Some(choice) => Some(Refusal { is_on: choice == Choice::Yes, ports }),
+            None if !plan.can_refuse() || !self.ask.needs_confirmation() => None,
+            None if is_answered => return Ok(()),
+            None => Some(Refusal { is_on: self.is_only_site(&ports)?, ports }),
+        };
+
+        if plan.refused_ports().is_some() && !plan.can_refuse() {
+            self.ask.warn([format!("{FLAG} has no effect until picored has two servers in a DNS record at once")])?;
+        }
+        Ok(())
+    }
+
+    fn is_only_site(&self, ports: &[u16]) -> anyhow::Result<bool> {
+        self.ask.say(
+            "While the site fails here, this server can refuse new connections, so that visitors go to a working server \
+             without waiting for DNS. Other sites on the same address and ports would be refused too. With yes, picored \
+             does that, and needs the package nftables.",
+        )?;
+
+        self.ask.decide(FLAG, &format!("Is this site the only one on {} of this server? (yes or no)", spoken(ports)))
+    }
+}
+
+/// Writes the drop-in beside the config at `main`, and returns a line about it. `group` is that of the service.
+pub(super) fn write(main: &Path, ports: &[u16], group: Option<u32>, files: &mut NewFiles) -> anyhow::Result<String> {
+    let path = refusal::path(main);
+    if !is_free(&path) {
+        return Ok(format!("{} is there already and stays as it is", path.display()));
+    }
+
+    files.folder_of(&path)?;
+    files.write(&path, &refusal::text(ports), 0o640)?;
+    if let Some((group, folder)) = group.zip(path.parent()) {
+        // With a strict umask, the daemon could not list its drop-ins.
+        list_for_group(folder, group).with_context(|| format!("cannot open {} to the service", folder.display()))?;
+    }
+    Ok(format!("wrote {}: while the site fails, this server refuses {}", path.display(), spoken(ports)))
+}
+
+/// The ports to which the site's visitors connect.
+fn site_ports(check: &Check) -> Vec<u16> {
+    let own_port = match check {
+        Check::Site(check) => check.url.port(),
+        // Such a URL usually leads to the application behind the web server.
+        Check::Given(text) if is_url(text) => None,
+        Check::Given(place) => place.rsplit_once(':').and_then(|(_, port)| port.parse().ok()),
+    };
+
+    match own_port {
+        Some(port) if !WEB_PORTS.contains(&port) => vec![port],
+        _ => WEB_PORTS.to_vec(),
+    }
+}

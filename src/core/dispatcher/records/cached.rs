@@ -1,0 +1,93 @@
+//! Which other servers a visitor can try, if a DNS answer from before this node's removal has led it here.
+//!
+//! A handler with files or actions gets them with its own instance, as `cached-with`. It can then turn such visitors away
+//! without leaving them stranded. All doubt counts against that: the list is empty without a confirmed DNS record, after
+//! a restart, and for a server that was replaced by a backup instead of being published beside it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{RecordStore, Records};
+use crate::dispatcher::facts::Context;
+use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::Snapshot;
+use crate::types::time::Instant;
+
+/// Browsers and operating systems keep an answer for about this long after its TTL.
+const CLIENT_CACHE_TIME: Duration = Duration::from_secs(120);
+/// Resolvers keep no answer for longer, whatever its TTL.
+const MAX_CACHE_TIME: Duration = Duration::from_secs(86_400);
+
+/// The last DNS answer that had this node.
+#[derive(Debug)]
+pub(super) struct CachedAnswer {
+    others: BTreeSet<NodeName>,
+    /// It counts from the last time that this node saw itself in a record, so it may be early, but never late.
+    expires: Instant,
+}
+
+pub(super) type CachedAnswers = BTreeMap<AppName, CachedAnswer>;
+
+impl RecordStore {
+    /// Follows the records that have this node. A failure begins with a change of its own health, so the call for that
+    /// change sees the last answer before the removal.
+    pub(crate) fn follow_own_answers(&mut self, cx: Context<'_>) {
+        let known = cx.known;
+        if !known.settings.handlers.iter().any(|handler| known.mode(handler).changes_machine) {
+            return;
+        }
+
+        let mut answers = std::mem::take(&mut self.cached_answers);
+        let mut records: Vec<_> = self.records(known).into_iter().flat_map(Records::by_state).collect();
+        records.retain(|record| record.has(known, &known.settings.name) == Some(true));
+
+        for app in &known.settings.apps {
+            let listing: Vec<_> = records.iter().filter(|record| record.scope.1 == app.name).collect();
+            let Some(ttl) = listing.iter().map(|record| record.cache_time()).max() else { continue };
+            // An operator whose name servers lag more than their handler knows says so with `drain_wait`.
+            let cache_time = ttl.max(known.settings.turns.drain.wait.unwrap_or_default());
+            let expires = cx.now.at + cache_time.min(MAX_CACHE_TIME) + CLIENT_CACHE_TIME;
+
+            // Once the cluster has removed this node, a receipt may list it together with its successor, although no
+            // answer ever had both. From then on, a record that still has it only delays the expiry.
+            if cx.facts.governor.is_published(&app.name, &known.settings.name) {
+                answers.insert(app.name.clone(), CachedAnswer { others: others(cx, &app.name, &listing), expires });
+            } else if let Some(answer) = answers.get_mut(&app.name) {
+                answer.expires = answer.expires.max(expires);
+            }
+        }
+
+        answers.retain(|_, answer| answer.expires > cx.now.at);
+        self.cached_answers = answers;
+    }
+
+    /// Completes this node's own instances in the snapshot of a handler with files or actions.
+    pub(crate) fn add_cached_answers(&mut self, cx: Context<'_>, snapshot: &mut Arc<Snapshot>) {
+        self.follow_own_answers(cx);
+
+        let own = &cx.known.settings.name;
+        for (app, answer) in &self.cached_answers {
+            if cx.facts.governor.is_published(app, own) {
+                continue;
+            }
+
+            let Some(instances) = Arc::make_mut(snapshot).instances.get_mut(app) else { continue };
+            if let Some(instance) = instances.iter_mut().find(|instance| instance.member == *own) {
+                instance.cached_with = answer.others.iter().cloned().collect();
+            }
+        }
+    }
+}
+
+/// The other published members that each of the `records` has.
+fn others(cx: Context<'_>, app: &AppName, records: &[&Records<'_>]) -> BTreeSet<NodeName> {
+    let mut others = BTreeSet::new();
+    for member in cx.facts.governor.published(app) {
+        let is_in_all = records.iter().all(|record| record.has(cx.known, member) == Some(true));
+        if is_in_all && *member != cx.known.settings.name {
+            others.insert(member.clone());
+        }
+    }
+    others
+}
