@@ -33,6 +33,8 @@ use crate::telemetry::log::printable;
 
 /// The number of bytes in which the kernel looks for a script's interpreter.
 const MAX_SHEBANG_LEN: u64 = 256;
+/// With this path, an action runs picored itself, wherever that is installed.
+const OWN_PROGRAM: &str = "/proc/self/exe";
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// A command whose program no untrusted user can change.
@@ -59,9 +61,12 @@ impl<'c> Runnable<'c> {
             None => account::user_with_id(own),
         };
         let credentials = user.as_ref().map(Credentials::of).transpose()?.flatten();
-        Trust::with(user.as_ref().map_or(own, |user| user.uid))
-            .verify_file(&command.program)
-            .map_err(|error| error.context(&format!("cannot run {}", command.program.display())))?;
+        // The kernel runs the file of this very process then, even if an upgrade has replaced it on the disk.
+        if command.program != Path::new(OWN_PROGRAM) {
+            Trust::with(user.as_ref().map_or(own, |user| user.uid))
+                .verify_file(&command.program)
+                .map_err(|error| error.context(&format!("cannot run {}", command.program.display())))?;
+        }
         let (directory, redact) = (Path::new("/"), Box::new(str::to_owned));
         let section = "its [file] section".to_owned();
         Ok(Self { command, user, credentials, directory, env: BTreeMap::new(), redact, timeout, section })
@@ -129,7 +134,8 @@ impl<'c> Runnable<'c> {
     }
 
     fn execute(&self, arguments: &[String], lock: &Lock, capture: Capture) -> Result<Output, Error> {
-        let program = self.command.program.display();
+        let is_picored = self.command.program == Path::new(OWN_PROGRAM);
+        let program = if is_picored { Path::new("picored") } else { &self.command.program }.display();
         let cannot_run = |error: io::Error| {
             let user = self.user.as_ref().map(|user| format!(" as {}", user.name)).unwrap_or_default();
             Error::failed(match error.kind() {

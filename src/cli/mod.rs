@@ -180,7 +180,7 @@ fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
         Verb::CompileComponent => Ok(crate::handler::load::compile::child_main()),
         Verb::Apply(args) => apply::run(&args),
         Verb::AdminBridge(args) => ssh::bridge(&args),
-        Verb::RefuseConnections(args) => refuse_connections::run(args),
+        Verb::RefuseConnections(args) => Ok(refuse_connections::run(args)),
     }
 }
 

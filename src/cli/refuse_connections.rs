@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::value_parser;
 
+use super::common::output;
 use crate::refusal::{self, Order, Settings, TableName};
 
 /// Begin, renew or end a refusal of new connections
@@ -34,7 +35,7 @@ pub(super) struct Args {
     order: Order,
 }
 
-pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
+pub(super) fn run(args: Args) -> ExitCode {
     let settings = Settings {
         table: args.table,
         ports: args.ports,
@@ -43,6 +44,10 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
         local_addresses: args.local_address,
     };
 
-    refusal::carry_out(&settings, &args.order)?;
-    Ok(ExitCode::SUCCESS)
+    // The text becomes part of an alert, so it gets no prefix.
+    if let Err(error) = refusal::carry_out(&settings, &args.order) {
+        output::note(&format!("{error:#}\n"));
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
 }

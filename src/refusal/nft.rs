@@ -20,7 +20,7 @@ pub(super) fn run(commands: &str) -> anyhow::Result<()> {
     // The later lines only point into the input.
     let errors = String::from_utf8_lossy(&output.stderr);
     let first = errors.lines().next().unwrap_or_default();
-    bail!("refusing connections needs root and Linux 5.11, and `nft` failed: {first}")
+    bail!("refusing connections needs root and Linux 5.9, and `nft` failed: {first}")
 }
 
 pub(super) fn succeeds(commands: &str) -> bool {

@@ -182,3 +182,21 @@ fn directory_is_entered_with_the_rights_of_the_user() {
     host.chmod("etc", 0o700);
     host.fails(&run("a", &[]), Failed, &["nobody may not enter $D/current"]);
 }
+
+/// An upgrade replaces the program under a running daemon, whose helper then has no file either.
+#[test]
+fn action_can_run_picored_itself_after_its_file_is_gone() {
+    let host = Host::new("[action.own]\ncommand = [\"/proc/self/exe\", \"--version\"]");
+    let direct = host.command();
+    let copy = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let program = copy.path().join("picored");
+    std::fs::hard_link(direct.get_program(), &program).unwrap();
+
+    let mut command = Command::new(&program);
+    command.args(direct.get_args());
+    let mut server = Server::spawn(command, UnixStream::pair().unwrap());
+    std::fs::remove_file(&program).unwrap();
+
+    server.send(run("own", &[]).to_string().as_bytes());
+    assert!(server.response().unwrap().as_str().unwrap().starts_with("picored "));
+}
