@@ -1,7 +1,7 @@
 """Imitates a DNS provider's lag for visitors.py.
 
 picored reads and writes one name server, which stands for the provider's API. The resolver asks a second one, to which this
-program copies each change of the A records after a delay.
+program copies each change of the A records after a delay. The copies get a TTL of their own.
 """
 
 import argparse
@@ -14,10 +14,10 @@ ZONE = "example.org"
 INTERVAL = 0.25
 
 
-def records(server: str) -> set[str]:
-    """The A records, as lines of a zone file."""
+def records(server: str, ttl: int) -> set[str]:
+    """The A records, as lines of a zone file with this TTL."""
     lines = subprocess.check_output(["dig", "+noall", "+answer", f"@{server}", ZONE, "AXFR"], text=True).splitlines()
-    found = {line for line in lines if line.split()[3:4] == ["A"]}
+    found = {f"{fields[0]} {ttl} A {fields[4]}" for fields in map(str.split, lines) if fields[3:4] == ["A"]}
     if not found:
         raise RuntimeError(f"the zone transfer from {server} failed: {lines}")
     return found
@@ -36,12 +36,13 @@ def main() -> None:
     parser.add_argument("target")
     parser.add_argument("key_file")
     parser.add_argument("lag", type=int, help="in seconds")
+    parser.add_argument("ttl", type=int, help="of the copies, in seconds")
     arguments = parser.parse_args()
 
-    served = records(arguments.target)
+    served = records(arguments.target, arguments.ttl)
     snapshots: deque[tuple[float, set[str]]] = deque()
     while True:
-        accepted = records(arguments.source)
+        accepted = records(arguments.source, arguments.ttl)
         snapshots.append((time.monotonic() + arguments.lag, accepted))
 
         while snapshots and snapshots[0][0] <= time.monotonic():

@@ -6,6 +6,7 @@ resolver asks a second BIND instead, which lagging_dns.py updates.
 
 import base64
 import contextlib
+import enum
 import functools
 import json
 import os
@@ -24,9 +25,9 @@ from network import LIBC, Namespace, address, network
 RECIPES = Path(__file__).resolve().parents[2] / "examples/recipes"
 CLONE_NEWNS = 0x20000
 # Its address shares an equally long prefix with those of all servers, so no client prefers one of them (RFC 6724).
-HUB = 32
+HUB = 64
 # The host of the name server that lags behind the hub's.
-LAGGING = 31
+LAGGING = 63
 # Each site has this many names with the same addresses. They stand for resolvers whose caches expire at different times.
 RESOLVERS = 6
 
@@ -69,7 +70,6 @@ name = "web{node}"
 bind = "{address}:7946"
 state_dir = "{directory}/{node}.state"
 admin_socket = "{directory}/{node}.sock"
-{drain_wait}
 [cluster]
 name = "bench"
 key_file = "{directory}/key"
@@ -89,6 +89,33 @@ record = {names}
 ttl = {ttl}
 token_file = "{directory}/tsig"
 """
+# Answers the two calls of `picored refuse-connections`, as if this server's front nginx were the only unit.
+SYSTEMCTL = """#!/bin/sh
+state=inactive
+case "$*" in *" nginx" | *" nginx.service") [ ! -e {prefix}.pid ] || state=active ;; esac
+
+case $1 in
+show) printf '%s\\n' ActiveState=$state CanReload=yes ReloadResult=success ;;
+reload) [ $state = active ] && exec nginx -e stderr -c {prefix}.conf -s reload ;;
+*) exit 1 ;;
+esac
+"""
+# Makes a daemon's own mount namespace look like a server with systemd. Actions search /usr/local/sbin first.
+IMITATE_SYSTEMD = """
+mount --no-mtab --types tmpfs --options mode=755 tmpfs /run
+mkdir -p /run/systemd/system
+mount --no-mtab --bind "$1" /usr/local/sbin
+shift
+exec "$@"
+"""
+
+
+class Addition(enum.Enum):
+    """What a site's servers have besides a check and a DNS handler."""
+
+    NOTHING = enum.auto()
+    REFUSAL = enum.auto()
+    RECIPE = enum.auto()
 
 
 def wait_for(what: str, condition: Callable[[], object], seconds: int = 300) -> None:
@@ -119,7 +146,7 @@ class Lab:
         # The host of the name server that the resolver asks.
         self.name_server = LAGGING if lag else HUB
         self.processes: list[subprocess.Popen[bytes]] = []
-        # The state directory of a node that has compiled the handlers.
+        # The state directory of the latest node, whose cache has all handlers so far.
         self.warm: Path | None = None
         subprocess.run([picored, "keygen", "--out", directory / "key"], check=True, capture_output=True)
 
@@ -168,7 +195,7 @@ class Lab:
         if self.lag:
             self.named(LAGGING, zone, key_file)
             script = str(Path(__file__).with_name("lagging_dns.py"))
-            self.spawn(LAGGING, sys.executable, script, address(HUB), name_server, key_file, str(self.lag))
+            self.spawn(LAGGING, sys.executable, script, address(HUB), name_server, key_file, str(self.lag), str(self.ttl))
         self.spawn(HUB, "unbound", "-d", "-c", self.write("unbound.conf", UNBOUND.format(name_server=name_server)))
 
 
@@ -198,8 +225,8 @@ def laboratory(picored: str, ttl: int, lag: int) -> Iterator[Lab]:
 class Site:
     """Two or three servers, of which the last will fail. The witness of two is the name server, as `init` proposes."""
 
-    def __init__(self, lab: Lab, index: int, servers: int, fault: str, has_recipe: bool) -> None:
-        self.lab, self.fault, self.has_recipe = lab, fault, has_recipe
+    def __init__(self, lab: Lab, index: int, servers: int, fault: str, addition: Addition) -> None:
+        self.lab, self.fault, self.addition = lab, fault, addition
         self.nodes = [3 * index + it for it in range(1, servers + 1)]
         self.victim = self.nodes[-1]
         self.fixed_name = f"site{index}-fixed"
@@ -220,10 +247,29 @@ class Site:
         drop_in = drop_in.replace('"/usr/sbin/nginx"', nginx)
         return front, re.sub('"/usr/bin/systemctl".*"', f'{nginx}, "-s", "reload"', drop_in)
 
+    def configs(self, node: int) -> tuple[str, str]:
+        """The config of the front nginx, and the drop-in for picored."""
+        if self.addition is Addition.RECIPE:
+            return self.recipe(node)
+        if self.addition is Addition.REFUSAL:
+            return PLAIN, (RECIPES / "refuse.toml").read_text()
+        return PLAIN, ""
+
+    def daemon_command(self, node: int, config: str) -> list[str]:
+        command = [self.lab.picored, "run", "--config", self.lab.write(f"{node}.toml", config)]
+        if self.addition is not Addition.REFUSAL:
+            return command
+
+        systemctl = self.lab.directory / f"{node}.sbin/systemctl"
+        systemctl.parent.mkdir(mode=0o700)
+        systemctl.write_text(SYSTEMCTL.format(prefix=self.lab.directory / f"{node}.front"))
+        systemctl.chmod(0o700)
+        return ["unshare", "--mount", "sh", "-ec", IMITATE_SYSTEMD, "sh", str(systemctl.parent), *command]
+
     def start(self) -> None:
         lab = self.lab
         for node in self.nodes:
-            front, drop_in = self.recipe(node) if self.has_recipe else (PLAIN, "")
+            front, drop_in = self.configs(node)
             front = front.replace("listen 80;", f"listen 80; {ONCE}")
             self.applications[node] = lab.nginx(node, "application", 'server { listen 8080; return 200 "ok"; }')
             self.fronts[node] = lab.nginx(node, "front", f"{CORS} proxy_hide_header X-Server;\n{front}")
@@ -231,22 +277,21 @@ class Site:
                 node=node,
                 address=address(node),
                 directory=lab.directory,
-                # The handler for RFC 2136 reports no lag, so docs/providers.md advises this setting.
-                drain_wait=f'drain_wait = "{lab.ttl + lab.lag}s"' if lab.lag else "",
                 seeds=json.dumps([f"{address(it)}:7946" for it in self.nodes if it != node]),
                 witness=f'witness = "{address(HUB)}:53"' if len(self.nodes) == 2 else "",
                 hub=address(HUB),
                 names=json.dumps(self.names),
-                ttl=lab.ttl,
+                # Hetzner's handler reports this sum, but the one for RFC 2136 knows no lag. Resolvers get `lab.ttl`.
+                ttl=lab.ttl + lab.lag,
             )
             state = lab.directory / f"{node}.state"
             state.mkdir(mode=0o700)
             if lab.warm:
                 shutil.copy(lab.warm / "node.key", state)
                 shutil.copytree(lab.warm / "cache", state / "cache")
-            lab.spawn(node, lab.picored, "run", "--config", lab.write(f"{node}.toml", config + drop_in))
+            lab.spawn(node, *self.daemon_command(node, config + drop_in))
             wait_for(f"the handlers of web{node}", functools.partial(self.has_handlers, node))
-            lab.warm = lab.warm or state
+            lab.warm = state
 
     def has_handlers(self, node: int) -> bool:
         command = [self.lab.picored, "handler", "list", "--json", "--socket", f"{self.lab.directory}/{node}.sock"]
@@ -267,7 +312,7 @@ class Site:
             return text.count("backup;") == len(self.nodes) - 1 and text.count("add element") == len(self.nodes)
 
         is_served = all(lookup(self.lab.name_server, name) == set(map(address, self.nodes)) for name in self.names)
-        return is_served and (not self.has_recipe or all(map(has_backups, self.nodes)))
+        return is_served and (self.addition is not Addition.RECIPE or all(map(has_backups, self.nodes)))
 
     def disconnect(self) -> None:
         """Silences the server in both directions. Killing its processes would close their connections."""
@@ -275,9 +320,12 @@ class Site:
         subprocess.run(self.lab.hosts[self.victim].wrap("nft", f"table inet off {{ {chains}}}"), check=True)
 
 
-FAULTS: dict[str, Callable[[Site], None]] = {
-    "nginx is down": lambda site: site.fronts[site.victim].terminate(),
+APPLICATION_FAULTS: dict[str, Callable[[Site], None]] = {
     "application is down (502)": lambda site: kill(site.applications[site.victim]),
     "application hangs": lambda site: os.killpg(site.applications[site.victim].pid, signal.SIGSTOP),
+}
+FAULTS: dict[str, Callable[[Site], None]] = {
+    "nginx is down": lambda site: site.fronts[site.victim].terminate(),
+    **APPLICATION_FAULTS,
     "server is off": Site.disconnect,
 }

@@ -14,6 +14,10 @@ DEFAULT_TTL = 60
 API = f"{address(HUB)}:{API_PORT}"
 RECEIVERS = f"http://{address(HUB)}:{RECEIVERS_PORT}"
 
+# The drop-in of `picored init --refuse-connections`. Its braces are doubled, because additions are format strings.
+REFUSE_FILE = Path(__file__).resolve().parents[2] / "examples/recipes/refuse.toml"
+REFUSAL = REFUSE_FILE.read_text().replace("{", "{{").replace("}", "}}")
+
 PAGER_AND_WEBHOOK = """
 [[handler]]
 name = "pager"
@@ -140,7 +144,7 @@ class SoakPicored(Picored):
 
         release_file = self.path(node, "release")
         config += self.additions.format(
-            receivers=RECEIVERS, hub=address(HUB), directory=self.directory, release_file=release_file
+            receivers=RECEIVERS, hub=address(HUB), directory=self.directory, release_file=release_file, name=name(node)
         )
         self.path(node, "toml").write_text(config)
 

@@ -1,4 +1,4 @@
-"""The simulated site of soak.py, upgrade.py and idle.py: its daemons, websites and network, and their controls."""
+"""The simulated site of soak.py, upgrade.py, idle.py and overload.py: its daemons, websites, network and controls."""
 
 import contextlib
 import enum
@@ -109,6 +109,7 @@ class Lab:
         self.receivers = Receivers(transcript)
         self.visitors = Visitors(transcript, self.provider, self.layout, self.ttl)
 
+        self.websites: dict[int, Website] = {}
         self.modes = dict.fromkeys(hosts, Mode.OK)
         # The names of the releases that were deployed, in order.
         self.deploys: list[str] = []
@@ -246,7 +247,7 @@ class Lab:
 
     def _run_website(self, node: int) -> None:
         """Makes the website follow its mode, and the release that the deploy script writes."""
-        website = Website(self.hosts[node])
+        website = self.websites[node] = Website(self.hosts[node])
         applied = Mode.OK
 
         while not self.stopping.wait(0.1):

@@ -9,7 +9,9 @@ from datetime import datetime
 
 
 class Transcript:
-    def __init__(self) -> None:
+    def __init__(self, prefix: str = "") -> None:
+        # Tells the lines of several sites apart.
+        self.prefix = prefix
         # This is the wall clock, because times are compared with those that picored reports.
         self.epoch = time.time()
         self.failures: list[str] = []
@@ -24,7 +26,7 @@ class Transcript:
 
     def log(self, text: str) -> None:
         # A single write, so that the lines of several threads do not mix.
-        sys.stdout.write(f"{self.now():6.1f} {text}\n")
+        sys.stdout.write(f"{self.now():6.1f} {self.prefix}{text}\n")
         sys.stdout.flush()
 
     def fail(self, text: str) -> None:

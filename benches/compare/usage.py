@@ -7,6 +7,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import NamedTuple
 
+CPU_TIME = "CPU time, s/min"
+
 
 class Figure(NamedTuple):
     """One quantity, measured for each node."""
@@ -44,10 +46,10 @@ def sent_bytes(pid: int) -> int:
 
 
 def idle_usage(pids: dict[int, int], seconds: int) -> list[Figure]:
-    """Watches each node's process for `seconds`. Memory is read at the end."""
+    """Watches each node's process for `seconds`. The CPU time includes its children. Memory is read at the end."""
 
     def sample() -> tuple[float, dict[int, float], dict[int, int]]:
-        cpu = {node: cpu_seconds(pid) for node, pid in pids.items()}
+        cpu = {node: cpu_seconds(pid) + children_cpu_seconds(pid) for node, pid in pids.items()}
         return time.monotonic(), cpu, {node: sent_bytes(pid) for node, pid in pids.items()}
 
     def memory(field: str) -> dict[int, float]:
@@ -60,6 +62,6 @@ def idle_usage(pids: dict[int, int], seconds: int) -> list[Figure]:
     return [
         Figure("resident memory, KiB", 0, memory("Rss")),
         Figure("private dirty memory, KiB", 0, memory("Private_Dirty")),
-        Figure("CPU time, s/min", 3, {node: (cpu[node] - cpu_before[node]) / elapsed * 60 for node in pids}),
+        Figure(CPU_TIME, 3, {node: (cpu[node] - cpu_before[node]) / elapsed * 60 for node in pids}),
         Figure("sent, bytes/s on Ethernet", 0, {node: (sent[node] - sent_before[node]) / elapsed for node in pids}),
     ]

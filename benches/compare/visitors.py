@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Measures the visits that real clients lose when one server of a site fails, and prints a table of docs/measurements.md.
 
-It compares a fixed record, picored, and picored with docs/recipes/backups.md. benches/README.md describes the method.
+It compares a fixed record, picored alone, picored with docs/refuse.md, and picored with docs/recipes/backups.md.
+benches/README.md describes the method.
 """
 
 import argparse
@@ -20,9 +21,13 @@ from typing import Any
 
 from http_clients import CLIENTS, LOST, PATIENCE, Client
 from network import address
-from nginx_sites import FAULTS, RESOLVERS, Site, laboratory, wait_for
+from nginx_sites import APPLICATION_FAULTS, FAULTS, RESOLVERS, Addition, Site, laboratory, wait_for
 
-SETUPS = FIXED, PICORED, RECIPE = "fixed record", "picored", "picored with the recipe"
+SETUPS = FIXED, PICORED, REFUSING, RECIPE = "fixed record", "picored", "picored, refusing", "picored with the recipe"
+SETUPS_OF_SITE = {Addition.NOTHING: [FIXED, PICORED], Addition.REFUSAL: [REFUSING], Addition.RECIPE: [RECIPE]}
+# The targets for three servers that refuse connections, in percent of the visits.
+MAX_NEW_LOST = 2
+MAX_CONNECTED_LOST = 5
 # Seconds between two visits. Node closes a connection that is idle for 4 s.
 INTERVAL = 3
 # The resolvers of a cell's connected visitors, half a TTL apart.
@@ -180,9 +185,13 @@ class Run:
             self.pool.shutdown()
 
 
+def percent_lost(visits: list[Visit]) -> float:
+    return 100 * sum(it.is_lost for it in visits) / len(visits) if visits else 0
+
+
 def share(visits: list[Visit]) -> str:
     """Rounded up, so that 0% means none."""
-    return f"{math.ceil(100 * sum(it.is_lost for it in visits) / len(visits))}%" if visits else "-"
+    return f"{math.ceil(percent_lost(visits))}%" if visits else "-"
 
 
 def totals(cells: list[Cell]) -> str:
@@ -190,14 +199,14 @@ def totals(cells: list[Cell]) -> str:
         lost = [it.began for it in visits if it.is_lost]
         last = f", the last at {max(lost):.0f} s" if lost else ""
         slowest = max((it.took for it in visits if not it.is_lost), default=0)
-        return f"{len(lost)} of {len(visits)} lost{last}, slowest page {slowest:.1f} s"
+        return f"{len(lost)} of {len(visits)} lost ({percent_lost(visits):.1f}%){last}, slowest page {slowest:.1f} s"
 
     new, connected = [it for cell in cells for it in cell.new], [it for cell in cells for it in cell.connected]
     return f"new: {total(new)}; connected: {total(connected)}"
 
 
 def report(cells: list[Cell], faults: list[str], clients: list[str], removals: dict[Site, Removal]) -> None:
-    print(f"Lost visits, new / connected\n\n| fault | client | {' | '.join(SETUPS)} |\n|---|---|---|---|---|")
+    print(f"Lost visits, new / connected\n\n| fault | client | {' | '.join(SETUPS)} |\n|---|---|{'---|' * len(SETUPS)}")
     for fault, client in itertools.product(faults, clients):
         row = {it.setup: it for it in cells if (it.site.fault, it.client) == (fault, client)}
         shares = " | ".join(f"{share(row[it].new)} / {share(row[it].connected)}" for it in SETUPS)
@@ -210,6 +219,22 @@ def report(cells: list[Cell], faults: list[str], clients: list[str], removals: d
             times = f", removal accepted at {removal.accepted:.1f} s, served at {removal.served:.1f} s"
             print(f"  {fault}{'' if setup == FIXED else times}: {totals(these)}")
     print(f"\nload average: {os.getloadavg()[1]:.1f}")
+
+
+def report_targets(cells: list[Cell]) -> bool:
+    """Prints the two figures that have a target for each setup. Returns whether the refusing servers have met both."""
+    print("\n| lost | new visits while the application is down or hangs | requests of connected visitors |\n|---|--:|--:|")
+    figures: dict[str, tuple[float, float]] = {}
+    for setup in SETUPS:
+        these = [it for it in cells if it.setup == setup]
+        new = percent_lost([it for cell in these if cell.site.fault in APPLICATION_FAULTS for it in cell.new])
+        connected = percent_lost([it for cell in these for it in cell.connected])
+        figures[setup] = new, connected
+        print(f"| {setup} | {new:.1f}% | {connected:.1f}% |")
+    print(f"| target for three refusing servers | {MAX_NEW_LOST}% | {MAX_CONNECTED_LOST}% |")
+
+    new, connected = figures[REFUSING]
+    return new <= MAX_NEW_LOST and connected <= MAX_CONNECTED_LOST
 
 
 def main() -> None:
@@ -226,8 +251,7 @@ def main() -> None:
         parser.error("--lag must not be negative")
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with laboratory(arguments.picored, arguments.ttl, arguments.lag) as lab:
-        # The first site has the recipe, so its first node compiles both handlers for all others.
-        kinds = itertools.product(arguments.faults, [True, False])
+        kinds = itertools.product(arguments.faults, Addition)
         sites = [Site(lab, index, arguments.servers, *it) for index, it in enumerate(kinds)]
         lab.start_dns(sites)
         clients = {name: CLIENTS[name](lab) for name in arguments.clients}
@@ -239,13 +263,20 @@ def main() -> None:
         cells = [
             Cell(site, setup, client)
             for site, client in itertools.product(sites, clients)
-            for setup in ([RECIPE] if site.has_recipe else [FIXED, PICORED])
+            for setup in SETUPS_OF_SITE[site.addition]
         ]
         run = Run(clients, arguments.ttl, arguments.seconds)
         removals = run.measure(sites, cells)
         report(cells, arguments.faults, list(clients), removals)
+        has_met_targets = report_targets(cells)
         for site, removal in removals.items():
             run.verify(site, removal, cells)
+
+        # The targets are shares of the whole table, so they say nothing about a part of it or about a shorter fault.
+        options = "clients", "faults", "servers", "seconds"
+        is_full_run = all(getattr(arguments, it) == parser.get_default(it) for it in options)
+        if is_full_run and not has_met_targets:
+            raise RuntimeError("the refusing servers have missed a target")
 
 
 if __name__ == "__main__":

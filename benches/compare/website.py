@@ -3,6 +3,7 @@
 import contextlib
 import socket
 import threading
+import time
 
 from network import Namespace
 
@@ -16,6 +17,8 @@ class Website:
         self.host = host
         self.responsive = threading.Event()
         self.status = "200 OK"
+        # Seconds that each request waits for its answer.
+        self.delay = 0.0
         # Each of these client addresses gets one 503.
         self.fail_once_for: set[str] = set()
         self.listener: socket.socket | None = None
@@ -47,6 +50,7 @@ class Website:
         with connection, contextlib.suppress(OSError):
             connection.recv(4096)
             self.responsive.wait()
+            time.sleep(self.delay)
             status = "503 Service Unavailable" if client in self.fail_once_for else self.status
             self.fail_once_for.discard(client)
             connection.sendall(f"HTTP/1.1 {status}\r\nContent-Length: 2\r\nConnection: close\r\n\r\nhi".encode())
