@@ -89,7 +89,7 @@ pub struct Instance {
     pub reason: Option<String>,
     /// Whose check fails, if it is failing and this node knows that.
     pub cause: Option<Cause>,
-    /// The other members in the DNS answers that may still lead here, although the published set no longer has this
+    /// The other members in all DNS answers that may still lead here, although the published set no longer has this
     /// member. Only a handler with files or actions gets them, and only for its own node.
     pub cached_with: Vec<NodeName>,
     /// The granted tags of the application, without the member's own.

@@ -24,6 +24,8 @@ pub(crate) struct Refusing {
     served: BTreeMap<usize, Instant>,
     /// Two machines were in one record.
     listed_together: BTreeMap<(usize, usize), Instant>,
+    /// A machine was alone in a record, while its program had been running for a while.
+    listed_alone: BTreeMap<usize, Instant>,
 }
 
 impl Refusing {
@@ -40,6 +42,12 @@ impl Refusing {
         for members in records.values() {
             let listed = truth.machines.iter().enumerate().filter(|(_, machine)| members.contains(&machine.name));
             let listed: Vec<usize> = listed.map(|(index, _)| index).collect();
+            if let [alone] = listed[..]
+                && truth.machines[alone].is_up()
+                && truth.now.since(truth.machines[alone].since) > NOTICE_TIME
+            {
+                self.listed_alone.insert(alone, truth.now);
+            }
             for &one in &listed {
                 self.listed_together.extend(listed.iter().map(|&other| ((one, other), truth.now)));
             }
@@ -58,7 +66,13 @@ impl Refusing {
             return Some(Invariant::HarmlessRefusal.broken(format!("{} refuses although its site works", own.name)));
         }
 
-        let cache_time = own.handlers.iter().map(ttl).max().unwrap_or_default() + CLIENT_CACHE_TIME + NOTICE_TIME;
+        // A program that has started since then cannot know.
+        let ttl = own.handlers.iter().map(ttl).max().unwrap_or_default();
+        if is_within(self.listed_alone.get(&machine).filter(|at| **at > own.since), ttl) {
+            return Some(Invariant::HarmlessRefusal.broken(format!("{} refuses, but was alone in DNS", own.name)));
+        }
+
+        let cache_time = ttl + CLIENT_CACHE_TIME + NOTICE_TIME;
         let is_alternative = |other: usize| {
             let is_cached = is_within(self.listed_together.get(&(machine, other)), cache_time);
             other != machine && is_cached && is_within(self.served.get(&other), NOTICE_TIME)

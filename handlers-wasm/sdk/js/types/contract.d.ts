@@ -75,7 +75,7 @@ declare module "picored:handler/cluster" {
      * endpoint. `cause`, if it is failing: `check` for the member's own check, or `observers`.
      *
      * `cached-with` is only for a handler with files or actions, and only on the instance of its own node while that is
-     * not published. It names each other member in the DNS answers that may still lead visitors here: until the TTL, the
+     * not published. It names each other member that is in all DNS answers that may still lead here: until the TTL, the
      * provider's lag and two minutes have passed since the record last had this node. Ignore unknown attributes.
      */
     attributes: [string, string][];

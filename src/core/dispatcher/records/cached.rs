@@ -2,9 +2,9 @@
 //!
 //! A handler with files or actions gets them with its own instance, as `cached-with`. It can then turn such visitors away
 //! without leaving them stranded. All doubt counts against that: the list is empty without a confirmed DNS record, after
-//! a restart, and for a server that was replaced by a backup instead of being published beside it.
+//! a restart, and while an answer with only this node may be cached, as when a backup has replaced it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,12 +19,22 @@ const CLIENT_CACHE_TIME: Duration = Duration::from_secs(120);
 /// Resolvers keep no answer for longer, whatever its TTL.
 const MAX_CACHE_TIME: Duration = Duration::from_secs(86_400);
 
-/// The last DNS answer that had this node.
+/// The DNS answers with this node that may still be cached.
 #[derive(Debug)]
 pub(super) struct CachedAnswer {
-    others: BTreeSet<NodeName>,
+    /// The other members of the last published set that had this node.
+    others: BTreeMap<NodeName, Companion>,
     /// It counts from the last time that this node saw itself in a record, so it may be early, but never late.
     expires: Instant,
+}
+
+#[derive(Debug)]
+struct Companion {
+    /// Whether the records had it too.
+    is_confirmed: bool,
+    /// When the last answer expires that has this node without it. While web1 reboots, web2 is alone in DNS. If web2
+    /// fails right after web1's return, many visitors still know no other address.
+    counts_from: Instant,
 }
 
 pub(super) type CachedAnswers = BTreeMap<AppName, CachedAnswer>;
@@ -52,7 +62,8 @@ impl RecordStore {
             // Once the cluster has removed this node, a receipt may list it together with its successor, although no
             // answer ever had both. From then on, a record that still has it only delays the expiry.
             if cx.facts.governor.is_published(&app.name, &known.settings.name) {
-                answers.insert(app.name.clone(), CachedAnswer { others: others(cx, &app.name, &listing), expires });
+                let others = companions(cx, &app.name, &listing, answers.get(&app.name), expires);
+                answers.insert(app.name.clone(), CachedAnswer { others, expires });
             } else if let Some(answer) = answers.get_mut(&app.name) {
                 answer.expires = answer.expires.max(expires);
             }
@@ -74,20 +85,30 @@ impl RecordStore {
 
             let Some(instances) = Arc::make_mut(snapshot).instances.get_mut(app) else { continue };
             if let Some(instance) = instances.iter_mut().find(|instance| instance.member == *own) {
-                instance.cached_with = answer.others.iter().cloned().collect();
+                let in_all = answer.others.iter().filter(|(_, it)| it.is_confirmed && it.counts_from <= cx.now.at);
+                instance.cached_with = in_all.map(|(member, _)| member.clone()).collect();
             }
         }
     }
 }
 
-/// The other published members that each of the `records` has.
-fn others(cx: Context<'_>, app: &AppName, records: &[&Records<'_>]) -> BTreeSet<NodeName> {
-    let mut others = BTreeSet::new();
-    for member in cx.facts.governor.published(app) {
-        let is_in_all = records.iter().all(|record| record.has(cx.known, member) == Some(true));
-        if is_in_all && *member != cx.known.settings.name {
-            others.insert(member.clone());
-        }
+/// The other published members. `expires` is when an answer that is served now leaves the caches.
+fn companions(
+    cx: Context<'_>,
+    app: &AppName,
+    records: &[&Records<'_>],
+    before: Option<&CachedAnswer>,
+    expires: Instant,
+) -> BTreeMap<NodeName, Companion> {
+    let mut companions = BTreeMap::new();
+    for member in cx.facts.governor.published(app).filter(|member| **member != cx.known.settings.name) {
+        let is_confirmed = records.iter().all(|record| record.has(cx.known, member) == Some(true));
+        let counts_from = match before {
+            Some(before) => before.others.get(member).map_or(expires, |earlier| earlier.counts_from),
+            None if is_confirmed => cx.now.at,
+            None => expires,
+        };
+        companions.insert(member.clone(), Companion { is_confirmed, counts_from });
     }
-    others
+    companions
 }
