@@ -348,11 +348,17 @@ async fn state_directory_of_0_6_0_opens_whole() {
 
     // The others have new disks, so only this directory knows of the outage.
     for (handler, text) in [("people", "All clear: www is up on web3"), ("hook", "app-up sent")] {
-        let runs = node.logs(text, 1, |line| has_ended(line, handler) && line["ended_as"] == "done").await;
+        let runs = node.logs(text, 1, |line| is_news(line, handler)).await;
         assert!(runs[0]["text"].as_str().unwrap().contains(text), "{runs:?}");
     }
     assert_eq!(node.told(&["get", "motd"]).await, (Some(0), "hello\n".into(), String::new()));
     assert_undamaged(&node, &setup.state_dir);
+}
+
+/// Whether `handler` has sent something else than the weekly reminder. That is due from the first Monday after a fixture was made.
+fn is_news(line: &Line, handler: &str) -> bool {
+    let is_reminder = line["event_id"].as_str().is_some_and(|id| id.starts_with("incident/reminder/"));
+    has_ended(line, handler) && line["ended_as"] == "done" && !is_reminder
 }
 
 /// All nodes were killed after a failed drill had been recorded. It counts only for the same check and publisher, so this
@@ -416,7 +422,7 @@ async fn assert_incident_and_value_survive(release: &str) {
         .map(|(name, address)| site.start(&site.setup(name, "127.0.0.1:0").seed(seed).app(&website, address, APP)));
 
     // The others have new disks, so only this directory knows of the outage.
-    let runs = node.logs("the all-clear", 1, |line| has_ended(line, "people") && line["ended_as"] == "done").await;
+    let runs = node.logs("the all-clear", 1, |line| is_news(line, "people")).await;
     assert!(runs[0]["text"].as_str().unwrap().contains("All clear: www is up on web3"), "{runs:?}");
     assert_eq!(node.told(&["get", "motd"]).await, (Some(0), "hello\n".into(), String::new()));
     assert_undamaged(&node, &setup.state_dir);
