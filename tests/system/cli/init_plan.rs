@@ -144,7 +144,7 @@ fn changed_line_overrides_its_flag_and_renews_what_depends_on_it() {
     let flags = "--try=no --publish=203.0.113.5 --record=www.example.org --expect=2 --dns=hetzner --chat=none";
     let answers = [
         ("Paste it", TOKEN),
-        (PLAN, "13"),
+        (PLAN, "14"),
         (PLAN, "1"),
         ("[www.example.org]", "shop"),
         (PLAN, "2"),
