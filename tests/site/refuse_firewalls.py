@@ -4,7 +4,7 @@
 Usage: PICORED=target/debug/picored tests/site/refuse_firewalls.py [PART...]    (by default all parts)
 
 No daemon runs here: the test calls the action's command as the handler does. refuse.py has the daemons. The parts ufw and
-firewalld need the packages in target/tools/firewalls, and the part containers those in target/tools/podman. Needs root.
+firewalld need the packages in target/tools/ufw, and the part containers those in target/tools/podman. Needs root.
 """
 
 import argparse
@@ -203,12 +203,12 @@ def translated(lab: Lab) -> None:
 
 
 def install_firewall(server: Machine, name: str, other: str) -> None:
-    share(server, "firewalls")
+    share(server, "ufw")
     allow_network_settings(server)
     start_nginx(server)
     server.run(f"""
         systemctl start dbus.socket
-        DEBIAN_FRONTEND=noninteractive dpkg --install $(ls /mnt/firewalls/*.deb | grep -v /{other}_)
+        DEBIAN_FRONTEND=noninteractive dpkg --install $(ls /mnt/ufw/*.deb | grep -v /{other}_)
         systemctl start {name}
     """)
 
