@@ -77,8 +77,10 @@ def main() -> None:
                 assert f"{web2.ipv4} has joined" in said
                 assert_shown(FILE, command, said)
                 program = web2.run("stat --format %i /usr/local/bin/picored")
+                web2.run("rm /etc/picored.d/refuse.toml; picored reload")
                 assert f"{web2.ipv4} has joined" in computer.run(command, USER), "the script can be run again"
                 assert web2.run("stat --format %i /usr/local/bin/picored") == program
+                assert "builtin:refuse" in web2.run("picored handler list --json"), "a second run can turn refusing on"
             elif output:
                 wait_for_status(computer, command, output)
                 records.append(internet.record())

@@ -27,6 +27,10 @@ const ON: &str = "on";
 const OFF: &str = "off";
 const UNKNOWN: &str = "unknown";
 
+const ACCEPTING: &str = "accepting connections";
+const WITHOUT_ALTERNATIVE: &str =
+    "accepting connections although a site has failed: see `picored help refuse.when-a-server-refuses`";
+
 struct Refuse;
 
 picored_handler::export!(Refuse);
@@ -50,7 +54,7 @@ impl Handler for Refuse {
 
         let refused = site.refused_addresses();
         if refused.is_empty() {
-            return Ok(accept(&action, &event));
+            return Ok(accept(&action, &event, if site.has_failed_here() { WITHOUT_ALTERNATIVE } else { ACCEPTING }));
         }
         Ok(refuse(&action, &refused, &site.cluster_addresses()))
     }
@@ -77,13 +81,11 @@ fn refuse(action: &str, refused: &BTreeSet<IpAddr>, exempt: &BTreeSet<IpAddr>) -
     outcome
 }
 
-fn accept(action: &str, event: &Event) -> Outcome {
-    const TEXT: &str = "accepting connections";
-
+fn accept(action: &str, event: &Event, text: &str) -> Outcome {
     // After a start, `off` shows whether the action works, and ends a refusal that a crash has left behind.
     let before = load_state();
     if before == OFF && event.cause() != Some("start") {
-        return Outcome::unchanged(TEXT);
+        return Outcome::unchanged(text);
     }
 
     if let Err(error) = run(action, &[OFF.to_string()]) {
@@ -94,7 +96,7 @@ fn accept(action: &str, event: &Event) -> Outcome {
     }
 
     save_state(OFF);
-    if before == ON { Outcome::changed(format!("{TEXT} again")) } else { Outcome::unchanged(TEXT) }
+    if before == ON { Outcome::changed(text) } else { Outcome::unchanged(text) }
 }
 
 fn warning(reason: &str) -> Outcome {

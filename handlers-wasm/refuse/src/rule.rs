@@ -29,6 +29,10 @@ impl Site {
         Self { own_name: cluster::node().name, apps }
     }
 
+    pub(crate) fn has_failed_here(&self) -> bool {
+        self.apps.iter().any(|app| app.has_failed_on(&self.own_name))
+    }
+
     pub(crate) fn refused_addresses(&self) -> BTreeSet<IpAddr> {
         let own = self.own_name.as_str();
         let mut refused = BTreeSet::new();

@@ -17,6 +17,7 @@ use crate::cli::common::arguments::UsageError;
 use crate::cli::common::refusal::{self, WEB_PORTS, spoken};
 
 const FLAG: &str = "--refuse-connections";
+const MAX_WELL_KNOWN_PORT: u16 = 1023;
 
 /// The operator's choice.
 #[derive(Clone, Debug)]
@@ -107,9 +108,12 @@ pub(super) fn write(main: &Path, ports: &[u16], group: Option<u32>, files: &mut 
 fn site_ports(check: &Check) -> Vec<u16> {
     let own_port = match check {
         Check::Site(check) => check.url.port(),
-        // Such a URL usually leads to the application behind the web server.
+        // Such a check usually leads to the application behind the web server, unless it is for a service such as mail.
         Check::Given(text) if is_url(text) => None,
-        Check::Given(place) => place.rsplit_once(':').and_then(|(_, port)| port.parse().ok()),
+        Check::Given(place) => {
+            let port = place.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
+            port.filter(|port| *port <= MAX_WELL_KNOWN_PORT)
+        }
     };
 
     match own_port {

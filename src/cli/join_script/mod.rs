@@ -122,7 +122,9 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let user = std::env::var("SUDO_USER").ok().filter(|user| !user.is_empty() && user != "root");
     let from = drop_in::gossip_address(&here);
     let to = args.address;
-    let script = Script { user, from, to, main, service, copied: paths, own_path, own_text, new_refusal, state_dir };
+    let refuses = args.refuse_connections;
+    let script =
+        Script { user, from, to, main, service, copied: paths, own_path, own_text, new_refusal, refuses, state_dir };
     output::print(&script.text())?;
     output::note(&note.unwrap_or_default());
     output::warn(&warnings);

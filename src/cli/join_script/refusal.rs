@@ -29,6 +29,9 @@ pub(super) fn verify_dispensable(file: &ConfigFile, here: &Config) -> anyhow::Re
 
 /// A line for the operator about the choice. `is_copied` says that the new server gets this server's own drop-in.
 pub(super) fn note(args: &Args, there: &Config, is_copied: bool) -> Option<String> {
+    if args.refuse_connections && args.backup {
+        return Some("note: a backup refuses only if another server has been in DNS beside it\n".to_owned());
+    }
     if args.refuse_connections {
         let ports = spoken(&WEB_PORTS);
         return (!is_copied).then(|| format!("note: while its site fails, the new server will refuse {ports}\n"));

@@ -40,6 +40,8 @@ pub(super) struct Script {
     pub(super) own_text: String,
     /// The path and text of the drop-in for refusing connections, if it is wanted and this server has none to copy.
     pub(super) new_refusal: Option<(PathBuf, String)>,
+    /// Whether the new server is to refuse connections.
+    pub(super) refuses: bool,
     /// The new server's state directory.
     pub(super) state_dir: PathBuf,
 }
@@ -214,9 +216,14 @@ impl Script {
             );
         }
 
+        // The operator may run the script a second time only to add that flag, and a running daemon has not read the file.
+        let reload = match self.refuses {
+            true => format!("\n  if systemctl is-active --quiet picored; then {picored} reload{config}; fi"),
+            false => String::new(),
+        };
         let start = word(format!(
             r#"set -e
-  {picored} check{config}
+  {picored} check{config}{reload}
   {sudo}systemctl enable --now picored
   echo "waiting up to {JOIN_SECONDS} s for the join ..."
   for second in $(seq {JOIN_SECONDS}); do

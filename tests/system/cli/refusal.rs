@@ -56,6 +56,7 @@ fn site_on_another_port_leaves_the_web_ports_alone() {
     for (check, ports) in [
         ("--check=127.0.0.1:25", "25"),
         ("--check=127.0.0.1:443", "80,443"),
+        ("--check=127.0.0.1:8080", "80,443"),
         ("--check-site=https://www.example.org:8443/", "8443"),
         ("--check-site=https://www.example.org/", "80,443"),
     ] {
@@ -138,6 +139,7 @@ fn join_script_says_how_to_turn_it_on_except_for_a_backup() {
 
     assert!(said(&[]).contains("add --refuse-connections"));
     assert!(!said(&["--backup"]).contains("refuse"));
+    assert!(said(&["--backup", "--refuse-connections"]).contains("a backup refuses only"));
 }
 
 #[test]

@@ -79,7 +79,7 @@ impl RecordStore {
 
         let own = &cx.known.settings.name;
         for (app, answer) in &self.cached_answers {
-            if cx.facts.governor.is_published(app, own) {
+            if cx.facts.governor.is_published(app, own) || self.has_older_answers(cx, app) || is_held(cx, app) {
                 continue;
             }
 
@@ -90,6 +90,20 @@ impl RecordStore {
             }
         }
     }
+
+    /// Whether answers with an earlier, longer TTL are still cached. A site that had one server and a TTL of an hour
+    /// until today has visitors who know no other address, and nobody has told this node what the record had then.
+    fn has_older_answers(&self, cx: Context<'_>, app: &AppName) -> bool {
+        let records = self.records(cx.known);
+        let mut successes = records.iter().filter(|record| record.scope.1 == *app).filter_map(|record| record.success);
+
+        successes.any(|success| success.earlier_ttl(cx.now.at).is_some())
+    }
+}
+
+/// A hold says that the site works whatever its check says, even if it comes too late to keep this node in DNS.
+fn is_held(cx: Context<'_>, app: &AppName) -> bool {
+    cx.known.view.claims(app).get(&cx.known.settings.name).is_some_and(|claim| claim.is_held)
 }
 
 /// The other published members. `expires` is when an answer that is served now leaves the caches.

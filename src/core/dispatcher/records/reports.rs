@@ -76,7 +76,7 @@ pub(super) struct Success {
 
 impl Success {
     /// What is left of an earlier TTL, if that is more than the present one.
-    fn earlier_ttl(&self, now: Instant) -> Option<Duration> {
+    pub(super) fn earlier_ttl(&self, now: Instant) -> Option<Duration> {
         Some(self.cached_until.since(now)).filter(|left| *left > self.dns.ttl.unwrap_or_default())
     }
 
