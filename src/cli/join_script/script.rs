@@ -218,7 +218,7 @@ impl Script {
 
         // The operator may run the script a second time only to add that flag, and a running daemon has not read the file.
         let reload = match self.refuses {
-            true => format!("\n  if systemctl is-active --quiet picored; then {picored} reload{config}; fi"),
+            true => format!("\n  if {sudo}systemctl is-active --quiet picored; then {picored} reload{config}; fi"),
             false => String::new(),
         };
         let start = word(format!(
