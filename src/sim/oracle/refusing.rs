@@ -24,8 +24,10 @@ pub(crate) struct Refusing {
     served: BTreeMap<usize, Instant>,
     /// Two machines were in one record.
     listed_together: BTreeMap<(usize, usize), Instant>,
-    /// A machine was alone in a record, while its program had been running for a while.
+    /// A machine had been alone in a record for a while, with its program running.
     listed_alone: BTreeMap<usize, Instant>,
+    /// A machine was not alone in a record, or its program did not run.
+    not_alone: BTreeMap<usize, Instant>,
 }
 
 impl Refusing {
@@ -39,15 +41,19 @@ impl Refusing {
             }
         }
 
+        // Between two requests of one update, a record may have any single server.
+        for (index, machine) in truth.machines.iter().enumerate() {
+            let is_alone = records.values().any(|members| members.len() == 1 && members.contains(&machine.name));
+            if !is_alone || !machine.is_up() {
+                self.not_alone.insert(index, truth.now);
+            } else if self.not_alone.get(&index).is_none_or(|at| truth.now.since(*at) > NOTICE_TIME) {
+                self.listed_alone.insert(index, truth.now);
+            }
+        }
+
         for members in records.values() {
             let listed = truth.machines.iter().enumerate().filter(|(_, machine)| members.contains(&machine.name));
             let listed: Vec<usize> = listed.map(|(index, _)| index).collect();
-            if let [alone] = listed[..]
-                && truth.machines[alone].is_up()
-                && truth.now.since(truth.machines[alone].since) > NOTICE_TIME
-            {
-                self.listed_alone.insert(alone, truth.now);
-            }
             for &one in &listed {
                 self.listed_together.extend(listed.iter().map(|&other| ((one, other), truth.now)));
             }

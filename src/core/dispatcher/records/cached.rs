@@ -50,7 +50,8 @@ impl RecordStore {
 
         let mut answers = std::mem::take(&mut self.cached_answers);
         let mut records: Vec<_> = self.records(known).into_iter().flat_map(Records::by_state).collect();
-        records.retain(|record| record.has(known, &known.settings.name) == Some(true));
+        // A node that is cut off or has stood still sees itself in the record long after the others have removed it.
+        records.retain(|record| cx.facts.has_quorum && record.has(known, &known.settings.name) == Some(true));
 
         for app in &known.settings.apps {
             let listing: Vec<_> = records.iter().filter(|record| record.scope.1 == app.name).collect();
@@ -60,11 +61,14 @@ impl RecordStore {
             let expires = cx.now.at + cache_time.min(MAX_CACHE_TIME) + CLIENT_CACHE_TIME;
 
             // Once the cluster has removed this node, a receipt may list it together with its successor, although no
-            // answer ever had both. From then on, a record that still has it only delays the expiry.
+            // answer ever had both. From then on, only a failing update delays the expiry, because the receipt of a
+            // successful one may reach this node minutes late.
             if cx.facts.governor.is_published(&app.name, &known.settings.name) {
                 let others = companions(cx, &app.name, &listing, answers.get(&app.name), expires);
                 answers.insert(app.name.clone(), CachedAnswer { others, expires });
-            } else if let Some(answer) = answers.get_mut(&app.name) {
+            } else if let Some(answer) = answers.get_mut(&app.name)
+                && listing.iter().any(|record| !record.works)
+            {
                 answer.expires = answer.expires.max(expires);
             }
         }
