@@ -67,6 +67,11 @@ fn cause(known: &Known, app: &AppName, name: &NodeName) -> Option<Cause> {
     }
 }
 
+/// Whether an operator holds `app` on this node.
+pub(super) fn is_held_here(known: &Known, app: &AppName) -> bool {
+    known.view.claims(app).get(&known.settings.name).is_some_and(|claim| claim.is_held)
+}
+
 /// Whether the member has applications, and all of them are out of service on purpose.
 pub(super) fn is_planned_absence(known: &Known, name: &NodeName) -> bool {
     let Some(member) = known.view.members().get(name) else { return false };

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use super::{RecordStore, Records};
 use crate::dispatcher::facts::Context;
+use crate::dispatcher::instances::is_held_here;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::Snapshot;
 use crate::types::time::Instant;
@@ -83,7 +84,11 @@ impl RecordStore {
 
         let own = &cx.known.settings.name;
         for (app, answer) in &self.cached_answers {
-            if cx.facts.governor.is_published(app, own) || self.has_older_answers(cx, app) || is_held(cx, app) {
+            // A hold says that the site works whatever its check says, even if it comes too late to keep this node in DNS.
+            if cx.facts.governor.is_published(app, own)
+                || self.has_older_answers(cx, app)
+                || is_held_here(cx.known, app)
+            {
                 continue;
             }
 
@@ -103,11 +108,6 @@ impl RecordStore {
 
         successes.any(|success| success.earlier_ttl(cx.now.at).is_some())
     }
-}
-
-/// A hold says that the site works whatever its check says, even if it comes too late to keep this node in DNS.
-fn is_held(cx: Context<'_>, app: &AppName) -> bool {
-    cx.known.view.claims(app).get(&cx.known.settings.name).is_some_and(|claim| claim.is_held)
 }
 
 /// The other published members. `expires` is when an answer that is served now leaves the caches.

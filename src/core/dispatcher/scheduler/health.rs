@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use super::Scheduler;
 use crate::config::Handler;
 use crate::dispatcher::facts::Context;
-use crate::dispatcher::instances::{apps, instances};
+use crate::dispatcher::instances::{apps, instances, is_held_here};
 use crate::protocol::wire::short_hash;
 use crate::types::ablation::Safeguard;
 use crate::types::delivery::ScopeKey;
@@ -79,8 +79,11 @@ fn digest(cx: Context<'_>, handler: &Handler, key: &ScopeKey) -> u64 {
             text.extend([app.as_str(), " ", instance.member.as_str(), " ", instance.health.as_str(), "\n"]);
 
             // A repaired server stays failing until its observers agree, and must stop refusing connections before that.
+            // A hold and its release change no health either.
             if instance.member == cx.known.settings.name && cx.known.mode(handler).changes_machine {
+                let is_held = instance.cause.is_some() && is_held_here(cx.known, app);
                 text.extend(instance.cause.map(Cause::as_str));
+                text.extend(is_held.then_some(" held"));
             }
         }
     }
