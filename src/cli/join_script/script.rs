@@ -197,7 +197,8 @@ impl Script {
     }
 
     fn write_drop_in(&self, path: &Path, text: &str) -> String {
-        let (sudo, path) = (self.sudo(), word(path));
+        let sudo = self.sudo();
+        let path = word(path);
         let write = word(format!("{sudo}test -e {path} || {sudo}install -D -m 644 /dev/stdin {path}"));
         format!("ssh \"$to\" {write} <<'END' &&\n{text}END")
     }
