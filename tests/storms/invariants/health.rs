@@ -82,3 +82,24 @@ fn refusal_that_outlasts_the_failure_is_found() {
         simulation.set_apps(2, true);
     });
 }
+
+#[test]
+fn refusal_of_a_server_that_was_alone_in_dns_is_found() {
+    control(Invariant::HarmlessRefusal, |simulation, has_bug| {
+        for on in [true, false] {
+            for machine in [0, 1] {
+                simulation.maintain(machine, &MaintenanceOrder { on, ..Default::default() }).unwrap();
+            }
+            simulation.run(secs(if on { 60 } else { 10 }));
+        }
+
+        simulation.bug = has_bug.then_some(|output| {
+            with_snapshot(output, "refuse", |snapshot| {
+                snapshot.instances.values_mut().flatten().for_each(|it| it.cached_with = vec![node_name(0)]);
+            })
+        });
+        simulation.set_apps(2, false);
+        simulation.run(secs(30));
+        simulation.set_apps(2, true);
+    });
+}
