@@ -11,6 +11,7 @@
 
 mod accuracy;
 mod alerts;
+mod confirmations;
 mod controls;
 mod dns_watch;
 mod drills;

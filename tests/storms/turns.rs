@@ -151,6 +151,12 @@ impl Operator {
     }
 }
 
+/// The holders of failed turns, each with its reason. The remedy may differ: a node that was away knows no release to go back to.
+fn failures(turns: &[TurnStatus]) -> Vec<(&String, &Option<String>)> {
+    let failed = turns.iter().filter(|it| it.phase == TurnPhase::Failed);
+    failed.map(|it| (&it.node, &it.failure)).collect()
+}
+
 /// Lets the turns go on. A failed one is freed only when all nodes show the same holders.
 fn finish_turns(simulation: &mut Simulation, job: &str) {
     let (end, all) = (simulation.elapsed() + MAX_RECOVERY, Vec::from_iter(0..simulation.len()));
@@ -161,9 +167,7 @@ fn finish_turns(simulation: &mut Simulation, job: &str) {
         if turns.iter().all(Vec::is_empty) && all.iter().all(has_deployed) && is_right(simulation, &all) {
             return;
         }
-        let failed =
-            |turns: &Vec<TurnStatus>| Vec::from_iter(turns.iter().filter(|it| it.phase == TurnPhase::Failed).cloned());
-        if turns.iter().all(|it| failed(it) == failed(&turns[0])) {
+        if turns.iter().all(|it| failures(it) == failures(&turns[0])) {
             free_failed_turns(simulation);
         }
     }

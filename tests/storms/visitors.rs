@@ -100,7 +100,8 @@ fn errors_on_all_servers_cause_few_writes_and_messages() {
         (0..3).for_each(|machine| simulation.set_errors(machine, 0.0));
         record_becomes(&mut simulation, &[0, 1, 2], 12);
         let during = messages(&simulation).len();
-        simulation.run(secs(200));
+        // Checks count as intermittent over their last twelve, and the all-clear comes up to five minutes after that.
+        simulation.run(secs(12 * 10 + 300));
         simulation.judge_healed();
         nothing_is_wrong(&simulation);
         let (writes, sent) = (simulation.report().writes - before, messages(&simulation).len());

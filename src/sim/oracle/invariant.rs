@@ -87,11 +87,13 @@ pub enum Invariant {
     LoneFailureLeaves,
     /// A server refuses connections only while its site fails, and a cached answer has both it and a server that works.
     HarmlessRefusal,
+    /// No alert says that a server is out of DNS while the provider's record has it.
+    OutIsTrue,
 }
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 40] = [
+    pub const ALL: [Self; 41] = [
         Self::NeverEmpty,
         Self::OneVersion,
         Self::RolloutMajority,
@@ -132,6 +134,7 @@ impl Invariant {
         Self::AllClear,
         Self::LoneFailureLeaves,
         Self::HarmlessRefusal,
+        Self::OutIsTrue,
     ];
 
     pub(crate) fn broken(self, text: impl Into<String>) -> Violation {

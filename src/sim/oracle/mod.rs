@@ -9,6 +9,7 @@
 
 mod actions;
 mod checks;
+mod claims;
 mod events;
 mod healed;
 mod health;
@@ -128,6 +129,7 @@ pub(crate) struct Oracle {
     settled_records: u64,
     stranded_records: u64,
     pub(crate) actions: Actions,
+    pub(crate) additions: claims::Additions,
     pub(crate) events: Events,
     pub(crate) healths: Healths,
     pub(crate) incidents: Incidents,
@@ -153,6 +155,7 @@ impl Oracle {
             settled_records: 0,
             stranded_records: 0,
             actions: Actions::default(),
+            additions: claims::Additions::default(),
             events: Events::default(),
             healths: Healths::default(),
             incidents: Incidents::default(),

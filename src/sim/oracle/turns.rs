@@ -221,23 +221,10 @@ impl Oracle {
         }
     }
 
-    /// Judges an action or a command that starts now.
-    pub(crate) fn on_work(
-        &mut self,
-        truth: &Truth<'_>,
-        records: &Sets,
-        machine: usize,
-        (job, is_reboot): (&str, bool),
-    ) -> Vec<Violation> {
-        let (rules, window, own) = (&self.template.turns, self.window(), &truth.machines[machine]);
-        let is_healthy = |app: &&App| {
-            let failed_at = self.turns.health.get(&(machine, app.name.clone())).and_then(|it| it.failed_at);
-            self.turns.is_steady(machine, &app.name)
-                && !own.is_hidden
-                && failed_at.is_none_or(|at| truth.now.since(at) > window)
-        };
-        let baseline: Vec<_> = own.apps.iter().filter(is_healthy).map(|app| app.name.clone()).collect();
-        let Turns { holders, proven, health, continued, behind, last_work, .. } = &mut self.turns;
+    /// Ends the turns whose work has proven itself by now.
+    pub(crate) fn end_finished_turns(&mut self, truth: &Truth<'_>) {
+        let rules = &self.template.turns;
+        let Turns { holders, proven, health, .. } = &mut self.turns;
         let is_over = |number: &usize, it: &mut Holder| {
             let Some(done) = it.done else { return false };
             let has_failed = |other: usize, app: &AppName| {
@@ -250,6 +237,27 @@ impl Oracle {
                 && truth.now.since(done) >= rules.healthy_for
         };
         proven.extend(holders.extract_if(.., is_over).map(|(_, holder)| holder.job));
+    }
+
+    /// Judges an action or a command that starts now.
+    pub(crate) fn on_work(
+        &mut self,
+        truth: &Truth<'_>,
+        records: &Sets,
+        machine: usize,
+        (job, is_reboot): (&str, bool),
+    ) -> Vec<Violation> {
+        self.end_finished_turns(truth);
+
+        let (rules, window, own) = (&self.template.turns, self.window(), &truth.machines[machine]);
+        let is_healthy = |app: &&App| {
+            let failed_at = self.turns.health.get(&(machine, app.name.clone())).and_then(|it| it.failed_at);
+            self.turns.is_steady(machine, &app.name)
+                && !own.is_hidden
+                && failed_at.is_none_or(|at| truth.now.since(at) > window)
+        };
+        let baseline: Vec<_> = own.apps.iter().filter(is_healthy).map(|app| app.name.clone()).collect();
+        let Turns { holders, proven, health, continued, behind, last_work, .. } = &mut self.turns;
         let is_repair = holders.remove(&machine).is_some();
         let is_catching_up = behind.get(&machine) == Some(&FOREVER) && last_work.values().any(|work| work.job == job);
         let blamed = if is_catching_up { Vec::new() } else { baseline.clone() };

@@ -37,6 +37,8 @@ pub struct Provider {
     pub stale_share: f64,
     /// How old such a listing may be.
     pub max_age: Duration,
+    /// Whether the token may only read, so that a run succeeds only if it has nothing to change.
+    pub refuses_changes: bool,
     /// The earlier contents of the zone, each with the time when it was replaced.
     history: VecDeque<(Instant, Zone)>,
     /// Its own, so that the kind of API changes no other draw.
@@ -50,6 +52,7 @@ impl Provider {
             max_delay: Duration::from_secs(1),
             stale_share: 0.1,
             max_age: Duration::from_secs(2),
+            refuses_changes: false,
             history: VecDeque::new(),
             rng: StdRng::seed_from_u64(seed.rotate_left(48)),
         }

@@ -65,6 +65,11 @@ impl Answer {
         Self { takes, failure: None, late: None, share: 1.0 }
     }
 
+    /// The token may not write.
+    pub(crate) fn refused(takes: Duration) -> Self {
+        Self { takes, failure: Some(RunEnd::Permanent("status 403".into())), late: None, share: 0.0 }
+    }
+
     /// No answer before the run's timeout. The write takes effect this long after the run's start.
     pub(crate) fn late(after: Duration) -> Self {
         let failure = Some(RunEnd::Stopped(StopReason::Timeout, "no answer".into()));
@@ -152,6 +157,11 @@ impl Zone {
     /// Whether the records lack an address that `asked` wants.
     pub(crate) fn lacks(&self, asked: &Asked) -> bool {
         asked.0.iter().any(|(app, change)| change.wanted.iter().any(|it| self.entries(app).all(|entry| entry != it)))
+    }
+
+    /// Whether `asked` needs a request that writes.
+    pub(crate) fn is_changed_by(&self, asked: &Asked) -> bool {
+        self.lacks(asked) || asked.0.iter().any(|(app, change)| self.entries(app).any(|entry| change.removes(entry)))
     }
 
     /// Makes all additions and this share of the removals. Returns whether a record has changed.

@@ -80,6 +80,8 @@ impl Simulation {
         self.fault(Some(machine), "loses its disk");
         let disk = &mut self.machines[machine].disk;
         *disk = Disk { generation: disk.generation, awake: disk.awake, ..Disk::default() };
+        // A turn that has ended well before still counts as the first success of its job.
+        self.oracle.end_finished_turns(&Truth { now: self.now, machines: &self.machines, network: &self.network });
         self.oracle.turns.free(machine);
         self.oracle.incidents.on_disk_fault(self.now, machine);
     }

@@ -98,6 +98,10 @@ impl Simulation {
             self.note(Some(machine), What::Wrong(mistake));
         }
         violations.into_iter().for_each(|violation| self.note(Some(machine), What::Broken(violation)));
+        if self.provider.refuses_changes && self.zone.is_changed_by(&asked) {
+            return Answer::refused(takes);
+        }
+
         let is_change = asked.members().iter().any(|(app, members)| self.record(app) != Some(members));
         let answer = match self.next_write_takes.take_if(|_| is_change) {
             Some(delay) => Answer::late(delay),
@@ -253,6 +257,9 @@ impl Simulation {
                 {
                     self.note(Some(machine), What::Broken(violation));
                 }
+                if let Some(violation) = self.oracle.judge_dns_claim(&self.truth(), machine, invocation) {
+                    self.note(Some(machine), What::Broken(violation));
+                }
                 done(true, Vec::new())
             }
             Role::Webhook => answer.failure.clone().unwrap_or_else(|| {
@@ -314,6 +321,7 @@ impl Simulation {
         is_whole: bool,
         is_late: bool,
     ) {
+        self.oracle.additions.on_written(self.now, machine, &sets);
         if changed {
             self.judge_records();
             self.note(machine, What::Written(listed(&sets)));
