@@ -1,5 +1,6 @@
 //! The controls for the invariants of two servers that may each act alone.
 
+use picored_core::node::Output;
 use picored_core::types::ablation::{Safeguard, Safeguards};
 use picored_sim::{Api, Invariant, published};
 
@@ -18,6 +19,30 @@ fn two_servers_that_only_add_and_delete_empty_the_record() {
         simulation.close_site_paths(false);
         simulation.mend(&link);
         simulation.run(secs(120));
+    });
+}
+
+#[test]
+fn an_alert_that_goes_by_the_wanted_set_calls_a_published_server_out() {
+    control(Invariant::OutIsTrue, |simulation, has_bug| {
+        if has_bug {
+            simulation.bug = Some(|mut output| {
+                if let Output::Invoke(run) = &mut output {
+                    let places = run.delivery.event.attributes.iter_mut().filter(|(name, _)| name == "dns");
+                    places.for_each(|(_, place)| *place = "out".into());
+                }
+                vec![output]
+            });
+        }
+        // By then the others can know of the write that has added it.
+        simulation.run(secs(30));
+        simulation.provider.refuses_changes = true;
+        simulation.power_off(0);
+        simulation.run(secs(60));
+
+        simulation.provider.refuses_changes = false;
+        simulation.start(0);
+        simulation.run(secs(400));
     });
 }
 
