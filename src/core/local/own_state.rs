@@ -14,6 +14,7 @@ use crate::protocol::node_state::{
 };
 use crate::protocol::reasons::Reasons;
 use crate::protocol::restart::Checked;
+use crate::protocol::visit_reports::{VisitReport, VisitReports};
 use crate::protocol::wire::{self, Report};
 use crate::types::ablation::Safeguard;
 use crate::types::certificate::Certificate;
@@ -73,14 +74,14 @@ impl Local {
         self.out.push(Effect::Announce);
     }
 
-    /// The node state, with the reasons of other owners' `faults`, and reports about `ports` as far as there is room.
+    /// The node state, with the reasons of other owners' `faults`, and the reports about `ports`.
     /// A turn may `restrict` an application's state.
     pub(crate) fn own_state(
         &self,
         known: &Known,
         sequence: u64,
         faults: &[(ShortDigest, String)],
-        ports: &[(ShortDigest, String)],
+        ports: &[(ShortDigest, VisitReport)],
         restrict: impl Fn(&AppName, AppState) -> AppState,
     ) -> NodeState {
         let before = known.node_states.get(&known.settings.name);
@@ -94,6 +95,8 @@ impl Local {
             AppReport { state, symptom: health.symptom(), changed, publish, ..AppReport::new(app) }
         });
         let apps = self.with_details(known, apps.collect());
+        let sites = known.away_sites.iter().map(|(subject, site)| (*subject, site.report()));
+        let visits: Vec<_> = sites.chain(ports.iter().copied()).collect();
         NodeState {
             node: known.settings.name.clone(),
             boot: known.settings.boot,
@@ -127,7 +130,8 @@ impl Local {
             },
             tags: known.settings.tags.clone(),
             is_stopping: self.draining.is_some(),
-            reasons: self.reasons(known, faults, ports),
+            reasons: self.reasons(known, faults, &visits),
+            visits: VisitReports::new(&visits),
             later: known.later.clone(),
         }
     }
@@ -158,7 +162,12 @@ impl Local {
         apps
     }
 
-    fn reasons(&self, known: &Known, faults: &[(ShortDigest, String)], ports: &[(ShortDigest, String)]) -> Reasons {
+    fn reasons(
+        &self,
+        known: &Known,
+        faults: &[(ShortDigest, String)],
+        visits: &[(ShortDigest, VisitReport)],
+    ) -> Reasons {
         let own = known.settings.apps.iter().zip(&self.health).map(|(app, it)| (&app.name, &known.settings.name, it));
         let mut failed = Vec::new();
         let mut timeouts = Vec::new();
@@ -176,9 +185,9 @@ impl Local {
         let unaddressed: Vec<_> = unaddressed.collect();
         let checks = unaddressed.iter().map(|(app, why)| (*app, &known.settings.name, why.as_str())).chain(failed);
         let checks = checks.map(|(app, member, reason)| (ShortDigest::of_sight(app, member), reason));
-        let [faults, ports] = [faults, ports].map(|all| all.iter().map(|(subject, text)| (*subject, text.as_str())));
-        let sites = known.away_sites.iter().map(|(subject, site)| (*subject, site.as_str()));
-        Reasons::new(faults.chain(checks).chain(sites).chain(ports), &timeouts)
+        let visits: Vec<_> = visits.iter().map(|(subject, report)| (*subject, report.old_text())).collect();
+        let [faults, visits] = [faults, &visits].map(|all| all.iter().map(|(subject, text)| (*subject, text.as_str())));
+        Reasons::new(faults.chain(checks).chain(visits), &timeouts)
     }
 
     /// Why the last check of this node's `app` failed, in full, while it is down.

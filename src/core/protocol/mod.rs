@@ -29,5 +29,6 @@ mod short_digest;
 pub mod turn;
 pub mod values;
 pub(crate) mod verdicts;
+pub mod visit_reports;
 pub mod vote;
 pub mod wire;

@@ -18,6 +18,7 @@ pub use crate::protocol::release::Release;
 pub use crate::protocol::short_digest::ShortDigest;
 use crate::protocol::turn::{Turn, WorkReport};
 use crate::protocol::values::Summary;
+use crate::protocol::visit_reports::VisitReports;
 use crate::protocol::wire::{self, Later};
 use crate::types::certificate::Certificate;
 use crate::types::digest::Digest;
@@ -323,6 +324,8 @@ pub struct NodeState {
     pub drills: Vec<DrillNews>,
     /// How often in this boot the owner has had no majority although it was online. The number wraps around.
     pub splits: u8,
+    /// What the owner finds at the sites and ports of other members.
+    pub visits: VisitReports,
     /// What only a later release can read.
     pub later: Later,
 }
@@ -360,6 +363,7 @@ impl NodeState {
             warnings: Warnings::default(),
             drills: Vec::new(),
             splits: 0,
+            visits: VisitReports::default(),
             later: Later::default(),
         }
     }

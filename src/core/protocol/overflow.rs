@@ -24,14 +24,29 @@ pub(crate) const OVERFLOW_ENTRY: Out = Out { app: OVERFLOW, member: OVERFLOW, si
 const MARGIN: usize = 16;
 /// The applications in one packed entry. With more bits, it would be longer than an ordinary entry.
 const APPS_PER_ENTRY: usize = 32;
+/// This many reports about ports go before the reasons.
+const RESERVED_PORTS: usize = 12;
 
 impl NodeState {
-    /// The same state within its limits. Reasons, releases and drills give way first, because only people read them.
+    /// The same state within its limits. Reasons, releases and drills give way before the lists that decide who is published.
+    ///
+    /// Rules read the reasons too, but can do without them: a failing check then counts as passing during a stop or planned
+    /// work, and a timeout as any other failure.
     pub(crate) fn fitted(mut self) -> Self {
         let is_short = self.failing.len() <= RESERVED_FAILING && self.sees_down.len() <= RESERVED_SEES_DOWN;
-        if is_short && self.work.is_none() && self.drills.is_empty() && self.splits == 0 || self.excess() == 0 {
+        let is_plain = self.work.is_none() && self.drills.is_empty() && self.splits == 0 && self.visits.is_empty();
+        if is_short && is_plain {
             return self;
         }
+
+        // Behind firewalls that admit only a CDN, all ports are closed for good. That must not cost every alert its reason.
+        while self.visits.ports() > RESERVED_PORTS && self.excess() > 0 {
+            self.visits.cut_last();
+        }
+        if self.excess() == 0 {
+            return self;
+        }
+
         self.reasons = Reasons::default();
         if let Some(report) = &mut self.work {
             report.release_length = 0;
@@ -42,6 +57,7 @@ impl NodeState {
         while !self.drills.is_empty() && self.excess() > 0 {
             self.drills.pop();
         }
+        while self.excess() > 0 && self.visits.cut_last() {}
         cut(self.excess(), &mut self.sees_down, RESERVED_SEES_DOWN);
         cut(self.excess(), &mut self.failing, RESERVED_FAILING);
         self
@@ -49,7 +65,7 @@ impl NodeState {
 
     /// Whether one of its lists was cut.
     pub(crate) fn has_overflow(&self) -> bool {
-        [&self.sees_down, &self.failing].iter().any(|list| list.last() == Some(&OVERFLOW))
+        [&self.sees_down, &self.failing].iter().any(|list| list.last() == Some(&OVERFLOW)) || self.visits.is_cut()
     }
 
     /// By how many bytes it is too long, as a whole or as a broadcast.

@@ -9,8 +9,8 @@ const MAX_CHECKS: usize = 12;
 const MAX_TEXTS: usize = 3;
 
 /// Each reason with the checks that fail for it. A check is named by `ShortDigest::of_sight`, and the node's files and
-/// actions by `ShortDigest::of_fault`. Another member's port is named by `ShortDigest::of_port`, and its site by
-/// `ShortDigest::of_away_site`. The reason of a timeout also lists `ShortDigest::of_timeout`.
+/// actions by `ShortDigest::of_fault`. The reason of a timeout also lists `ShortDigest::of_timeout`. Room that is left holds
+/// the `visit_reports` as texts, for earlier releases.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reasons(pub(super) Vec<(String, Vec<ShortDigest>)>);
 

@@ -51,6 +51,11 @@ impl Release {
         (self.major, self.minor) >= (0, 10)
     }
 
+    /// Whether nodes of this release report what they find at sites and ports in a field of its own.
+    pub fn has_visit_reports(self) -> bool {
+        (self.major, self.minor) >= (0, 11)
+    }
+
     /// Whether nodes of this release keep copies of feeds. Earlier ones each make events from their own view.
     pub fn has_feeds(self) -> bool {
         (self.major, self.minor) >= (0, 6)

@@ -29,6 +29,7 @@ use crate::cluster::known::Known;
 use crate::cluster::known::ports::ClosedPort;
 use crate::config::{App, Mode};
 use crate::protocol::node_state::ShortDigest;
+use crate::protocol::visit_reports::VisitReport;
 use crate::types::name::{AppName, NodeName};
 use crate::types::status::{Level, ProblemKind, ProblemStatus};
 use crate::types::time::{Instant, Now};
@@ -107,7 +108,7 @@ pub(crate) struct Visits {
     /// The watched ports, as they are on disk.
     stored_ports: Vec<WatchedPort>,
     /// What this node gossips about the ports that it watches.
-    port_reports: Vec<(ShortDigest, String)>,
+    port_reports: Vec<(ShortDigest, VisitReport)>,
     /// The ports that any member reports as closed, while their servers are in service.
     closed_ports: Vec<ClosedPort>,
     /// The warnings that have been logged, each with the time at which it began.
@@ -220,7 +221,7 @@ impl Visits {
         }
     }
 
-    pub(crate) fn port_reports(&self) -> &[(ShortDigest, String)] {
+    pub(crate) fn port_reports(&self) -> &[(ShortDigest, VisitReport)] {
         &self.port_reports
     }
 

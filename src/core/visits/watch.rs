@@ -25,10 +25,11 @@ use super::{RECHECK, REPEATS, RETRY, Schedule};
 use crate::boundary::effect::AddressState;
 use crate::boundary::visit::Question;
 use crate::cluster::known::Known;
-use crate::cluster::known::ports::{ClosedPort, report_text};
+use crate::cluster::known::ports::ClosedPort;
 use crate::cluster::view::Member;
 use crate::config::App;
 use crate::protocol::node_state::ShortDigest;
+use crate::protocol::visit_reports::VisitReport;
 use crate::types::address::Family;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
@@ -305,7 +306,7 @@ impl Watch {
     }
 
     /// What this node gossips about the ports of `app`.
-    pub(super) fn reports(&self, known: &Known, app: &AppName) -> BTreeMap<ShortDigest, String> {
+    pub(super) fn reports(&self, known: &Known, app: &AppName) -> BTreeMap<ShortDigest, VisitReport> {
         let mut ports =
             Vec::from_iter(self.ports.iter().filter(|it| it.state != PortState::Open || it.reopened.is_some()));
         ports.sort_by_key(|port| port.state);
@@ -313,7 +314,12 @@ impl Watch {
         // The worst of a member's ports comes last, and stands for all.
         let mut reports = BTreeMap::new();
         for port in ports.into_iter().filter(|port| !port.is_outdated(known, app)) {
-            reports.insert(ShortDigest::of_port(app, &port.member), report_text(port.state, port.address));
+            let report = match port.state {
+                PortState::Open => VisitReport::PortReopened,
+                PortState::Unreached => VisitReport::PortUnreached(port.address),
+                PortState::Closed => VisitReport::PortClosed(port.address),
+            };
+            reports.insert(ShortDigest::of_port(app, &port.member), report);
         }
         reports
     }

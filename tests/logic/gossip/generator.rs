@@ -142,6 +142,7 @@ impl Generator {
             keeps_vote: false,
             departure: None,
             reasons: Default::default(),
+            visits: Default::default(),
             later: Later::new(&vec![1; self.rng.random_range(0..3)]),
         };
         Report::from(&node_state).within(if self.rng.random() { 0 } else { MAX_DATAGRAM })

@@ -1,6 +1,6 @@
 //! The daemon ends on the only server whose site works.
 
-use picored_core::config::Mode;
+use picored_core::config::{App, Mode};
 use picored_core::types::visit::Reply;
 use picored_sim::{Simulation, published};
 
@@ -139,4 +139,23 @@ fn server_does_not_stay_against_an_order_or_a_failed_check_or_in_the_single_mode
         net.run(30_000);
         assert!(!net.record().contains(&"web1".to_owned()), "case {index}");
     }
+}
+
+#[test]
+fn visits_reach_the_leader_however_many_checks_fail() {
+    let mut net = Net::new(1);
+    net.configure(|template| {
+        for number in 0..12 {
+            template.apps.push(App { name: format!("site{number}").parse().unwrap(), ..template.apps[0].clone() });
+        }
+    });
+    net.start_with(0, |settings| settings.apps.clear());
+    net.start(1);
+    net.start(2);
+    break_all_but(&mut net, 1);
+
+    net.end_daemon_only(1, true);
+    net.run(60_000);
+    assert_eq!(net.leader(), 0);
+    assert_no_writes(&net);
 }

@@ -107,6 +107,7 @@ fn any_node_state(rng: &mut StdRng) -> Report {
         keeps_vote: false,
         departure: None,
         reasons: Default::default(),
+        visits: Default::default(),
         later: Later::default(),
         observes: vec![],
         failing: vec![],

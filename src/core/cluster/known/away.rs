@@ -1,10 +1,11 @@
 //! What is known about the site on a member whose daemon is stopped or silent.
 //!
 //! `visits/absent.rs` asks for that site, and `publisher/away.rs` acts on the result. The leader may be a node without the
-//! application, which cannot ask. So each result is also one of the reasons in the visitor's node state.
+//! application, which cannot ask. So each result is also a report in the visitor's node state.
 
 use super::Known;
 use crate::protocol::node_state::{AppReport, AppState, ShortDigest};
+use crate::protocol::visit_reports::VisitReport;
 use crate::types::name::{AppName, NodeName};
 
 /// What test visits show about such a site.
@@ -16,11 +17,11 @@ pub(crate) enum AwaySite {
 }
 
 impl AwaySite {
-    /// Its text in a node state.
-    pub(crate) const fn as_str(self) -> &'static str {
+    /// Its form in a node state.
+    pub(crate) const fn report(self) -> VisitReport {
         match self {
-            Self::Answers => "answers",
-            Self::Gone => "gone",
+            Self::Answers => VisitReport::SiteAnswers,
+            Self::Gone => VisitReport::SiteGone,
         }
     }
 }
@@ -46,12 +47,10 @@ impl Known {
         let mut found = self.away_sites.get(&subject).copied();
 
         for state in self.node_states.iter().filter(|state| self.is_running(&state.node)) {
-            let text = state.reasons.of(subject);
-            if text == Some(AwaySite::Answers.as_str()) {
-                return Some(AwaySite::Answers);
-            }
-            if text == Some(AwaySite::Gone.as_str()) {
-                found.get_or_insert(AwaySite::Gone);
+            match state.visit_report(subject) {
+                Some(VisitReport::SiteAnswers) => return Some(AwaySite::Answers),
+                Some(VisitReport::SiteGone) => found = found.or(Some(AwaySite::Gone)),
+                _ => {}
             }
         }
         found

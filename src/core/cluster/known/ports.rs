@@ -1,7 +1,7 @@
 //! What the members of a cluster of three or more report about each other's published ports.
 //!
-//! `visits/watch.rs` makes the reports, and the status and the incident `port` read them. A report is one of the reasons in its
-//! watcher's node state, which earlier releases pass on. [`report_text`] makes its text.
+//! `visits/watch.rs` makes the reports, and the status and the incident `port` read them. A report is part of its watcher's
+//! node state (`protocol/visit_reports.rs`).
 
 use std::net::SocketAddr;
 
@@ -9,15 +9,12 @@ use super::Known;
 use crate::cluster::presence::Presence;
 use crate::config::Handler;
 use crate::protocol::node_state::{AppState, NodeState, ShortDigest};
+use crate::protocol::visit_reports::VisitReport;
 use crate::types::name::{AppName, NodeName};
 use crate::types::status::Warning;
 use crate::types::text::list;
 use crate::types::visit::PortState;
 
-/// The report of a port that was closed, and accepts connections again.
-const REOPENED: &str = "reopened";
-/// Precedes an address that is only unreached, so that earlier releases do not take it for a closed one.
-const UNREACHED: char = '?';
 /// A text names this many watchers.
 const MAX_NAMED: usize = 3;
 
@@ -68,32 +65,19 @@ pub(crate) fn acceptance_advice(handler: &Handler) -> String {
     )
 }
 
-/// The report of a port that is not open, or has just opened again.
-pub(crate) fn report_text(state: PortState, address: SocketAddr) -> String {
-    match state {
-        PortState::Open => REOPENED.to_owned(),
-        PortState::Unreached => format!("{UNREACHED}{address}"),
-        PortState::Closed => address.to_string(),
-    }
-}
-
 /// The address in a report, if its port is in the state `least` or a worse one.
-fn reported_address(text: &str, least: PortState) -> Option<SocketAddr> {
-    match text.strip_prefix(UNREACHED) {
-        Some(address) if least <= PortState::Unreached => address.parse().ok(),
-        Some(_) => None,
-        None => text.parse().ok(),
+fn reported_address(report: VisitReport, least: PortState) -> Option<SocketAddr> {
+    match report {
+        VisitReport::PortClosed(address) => Some(address),
+        VisitReport::PortUnreached(address) if least <= PortState::Unreached => Some(address),
+        _ => None,
     }
-}
-
-fn has_failure_report(state: &NodeState) -> bool {
-    state.reasons.texts().any(|text| reported_address(text, PortState::Unreached).is_some())
 }
 
 /// What `watchers` report about `app` on `server`. Of several addresses, the first one stands for all.
 fn reported_port(watchers: &[&NodeState], app: &AppName, server: &NodeName, least: PortState) -> Option<ClosedPort> {
     let subject = ShortDigest::of_port(app, server);
-    let address_of = |state: &NodeState| reported_address(state.reasons.of(subject)?, least);
+    let address_of = |state: &NodeState| reported_address(state.visit_report(subject)?, least);
 
     let address = watchers.iter().find_map(|it| address_of(it))?;
     let watchers = watchers.iter().filter(|it| address_of(it) == Some(address)).map(|it| it.node.clone()).collect();
@@ -109,7 +93,7 @@ impl Known {
 
     /// The ports that running members report as closed, including those of servers that are out of service by now.
     pub(crate) fn closed_ports(&self) -> Vec<ClosedPort> {
-        let is_watcher = |state: &&NodeState| has_failure_report(state) && self.is_running(&state.node);
+        let is_watcher = |state: &&NodeState| state.reports_failed_port() && self.is_running(&state.node);
         let watchers: Vec<_> = self.node_states.iter().filter(is_watcher).collect();
         if watchers.is_empty() {
             return Vec::new();
@@ -158,7 +142,8 @@ impl Known {
     /// Whether a running member has just found the closed port of `app` on `server` open again.
     pub(crate) fn is_port_reopened(&self, app: &AppName, server: &NodeName) -> bool {
         let subject = ShortDigest::of_port(app, server);
-        self.node_states.iter().any(|it| it.reasons.of(subject) == Some(REOPENED) && self.is_running(&it.node))
+        let mut running = self.node_states.iter().filter(|state| self.is_running(&state.node));
+        running.any(|state| state.visit_report(subject) == Some(VisitReport::PortReopened))
     }
 
     /// A notifier of this node that reports closed ports.

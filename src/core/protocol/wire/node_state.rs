@@ -20,6 +20,7 @@ use crate::protocol::node_state::{
 use crate::protocol::reasons::Reasons;
 use crate::protocol::turn::{Turn, WorkReport};
 use crate::protocol::values::Summary;
+use crate::protocol::visit_reports::{VisitReport, VisitReports};
 use crate::types::certificate::Certificate;
 use crate::types::maintenance::Term;
 use crate::types::name::{AppName, NodeName};
@@ -65,6 +66,7 @@ pub struct Report {
     warnings: Warnings,
     drills: Vec<DrillNews>,
     splits: u8,
+    visits: VisitReports,
     later: Later,
 }
 
@@ -98,7 +100,7 @@ struct Description {
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
     optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, departure, has_files, local_health, turn,
-        refused, intermittent, work, survivor_rule, observes, is_transient, warnings, drills, splits;
+        refused, intermittent, work, survivor_rule, observes, is_transient, warnings, drills, splits, visits;
     later
 });
 fields!(growing Description {
@@ -116,6 +118,7 @@ kinds!(Departure { 0 Stopped, 1 Left, 2 Forgotten });
 kinds!(AppState { 0 Unknown, 1 Up, 2 Down, 3 Maintenance });
 kinds!(Certificate { 0 Fine, 1 Unchecked, 2 Expiring { host, until } });
 kinds!(SurvivorRule { 0 Undecided, 1 Hold, 2 Trust, 3 Witness, 4 SilentWitness, 5 WitnessOnPeer });
+kinds!(VisitReport { 0 SiteAnswers, 1 SiteGone, 2 PortClosed(address), 3 PortUnreached(address), 4 PortReopened });
 kinds!(LocalHealth { 0 Working, 1 Unproven, 2 Warning, 3 Failing });
 
 /// Releases up to 0.3 refuse a node state with a third mode, so the primary mode travels as the single mode and a flag.
@@ -136,6 +139,16 @@ impl Wire for Reasons {
 
     fn read(from: &mut &[u8]) -> Option<Self> {
         Vec::read(from).map(Self).filter(|reasons| size(reasons) <= Self::MAX_SIZE)
+    }
+}
+
+impl Wire for VisitReports {
+    fn write(&self, to: &mut Vec<u8>) {
+        self.0.write(to);
+    }
+
+    fn read(from: &mut &[u8]) -> Option<Self> {
+        Wire::read(from).map(Self)
     }
 }
 
@@ -259,6 +272,7 @@ impl From<&NodeState> for Report {
             warnings: node_state.warnings,
             drills: node_state.drills.clone(),
             splits: node_state.splits,
+            visits: node_state.visits.clone(),
             refused: apps_with(node_state, Symptom::Refused),
             intermittent: apps_with(node_state, Symptom::Intermittent),
             tags: if node_state.apps.is_empty() { node_state.tags.clone() } else { Tags::new() },
@@ -355,6 +369,7 @@ impl Report {
             warnings: self.warnings,
             drills: self.drills,
             splits: self.splits,
+            visits: self.visits,
             tags,
             later,
         })
