@@ -13,7 +13,11 @@ fn site(seed: u64, count: usize) -> Simulation {
     let mut template = with_chat();
     template.handlers[1].notify_after = secs(300);
 
-    if count == 2 { pair_of(template, seed, Layout::Equal, true) } else { settled(seed, System::Picored, template, count) }
+    if count == 2 {
+        pair_of(template, seed, Layout::Equal, true)
+    } else {
+        settled(seed, System::Picored, template, count)
+    }
 }
 
 fn cut_power(simulation: &mut Simulation, returning: std::ops::Range<usize>) {

@@ -52,6 +52,11 @@ impl Members {
         }
     }
 
+    /// Whether the set names `member`. The form "all but these" also covers servers that left long ago.
+    pub fn names(&self, member: &NodeName) -> bool {
+        matches!(self, Self::These(_)) && self.contains(member)
+    }
+
     /// Whether the set has no member. Only the fallback is published that way.
     pub const fn is_empty(&self) -> bool {
         matches!(self, Self::These(tags) if tags.is_empty())
@@ -83,7 +88,7 @@ pub struct Receipt {
     /// of a run that adds members until a run succeeds. Until then the receipt lists all members that may be in the DNS
     /// record.
     pub revision: String,
-    /// The members whose endpoints were written.
+    /// The members whose endpoints were written, and those of the previous receipt whose addresses the run has left alone.
     pub published: Members,
     /// The other members that failed lately.
     pub failures: Vec<PastFailure>,

@@ -37,19 +37,14 @@ pub(super) fn differing<'a>(status: &'a Status, app: &str) -> Vec<&'a NameStatus
 pub(super) fn is_content_unknown(status: &Status, app: &str) -> bool {
     let handlers = status.dns.iter().filter(|dns| dns.app == app && !differ(dns));
     let failing = Vec::from_iter(handlers.flat_map(|dns| &dns.names).filter(|name| !name.up_to_date));
-    if failing.is_empty() {
-        return false;
-    }
 
-    // After a power cut, no receipt names the server that has not returned, although the record may have its address.
-    if status.unseen_by_app.contains_key(app) {
-        return true;
+    let mut leaving = Vec::from_iter(super::unseen(status, app));
+    for member in &status.members {
+        if member.apps.iter().any(|own| own.name == app && !own.wanted) {
+            leaving.push(&member.name);
+        }
     }
-
-    status.members.iter().any(|member| {
-        let must_leave = member.apps.iter().any(|own| own.name == app && !own.wanted);
-        must_leave && failing.iter().any(|name| name.had(&member.name) == Some(true))
-    })
+    leaving.iter().any(|server| failing.iter().any(|name| name.had(server) == Some(true)))
 }
 
 /// `a.example.org and b.example.org`
@@ -172,6 +167,9 @@ www (blog.example.org, www.example.org): 1 of 4 servers in DNS, 2 partly
         assert!(text(&status, "www", false, noon()).contains("2 of 4 servers in DNS"));
 
         status.unseen_by_app.insert("www".into(), vec!["web5".into()]);
+        assert!(text(&status, "www", false, noon()).contains("2 of 5 servers in DNS"));
+
+        status.dns[0].names[0].published = Some(vec!["web1".into(), "web4".into(), "web5".into()]);
         assert!(text(&status, "www", false, noon()).contains("the record is unknown"));
     }
 

@@ -8,7 +8,7 @@ use super::Known;
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::config::Handler;
 use crate::protocol::node_state::ShortDigest;
-use crate::protocol::receipt::Receipt;
+use crate::protocol::receipt::{Members, Receipt};
 use crate::types::name::{AppName, NodeName};
 use crate::types::status::ReceiptStatus;
 use crate::types::time::{Instant, Now, Wall};
@@ -74,8 +74,24 @@ impl Known {
 
     /// A member that is back has said what it publishes now, and nobody waits for one that has lost its vote.
     pub(crate) fn may_return_with_addresses(&self, name: &NodeName) -> bool {
-        let is_back = self.view.members().get(name).is_some_and(|member| member.handlers.is_some());
-        !is_back && !self.has_lost_its_vote(name)
+        !self.is_back(name) && !self.has_lost_its_vote(name)
+    }
+
+    fn is_back(&self, name: &NodeName) -> bool {
+        self.view.members().get(name).is_some_and(|member| member.handlers.is_some())
+    }
+
+    /// The servers among the `published` ones of `app` that this node knows only from before its start.
+    pub(crate) fn unseen_among(&self, app: &AppName, published: &Members) -> BTreeSet<&NodeName> {
+        let owners = self.claims.get(app).into_iter().flatten().filter_map(|(_, owner)| owner.as_ref());
+        let remembered = self.remembered.iter().map(|(name, _)| name);
+
+        owners.chain(remembered).filter(|name| !self.is_back(name) && published.names(name)).collect()
+    }
+
+    /// Whether [`Self::claimed`] lacks the addresses of this unseen server, so that no run removes them.
+    pub(crate) fn is_left_alone(&self, app: &AppName, name: &NodeName) -> bool {
+        self.awaits_returns && self.may_return_with_addresses(name) || !self.has_checked_server_or_fallback(app)
     }
 
     /// Whether `member` has published an address for `app`, also before this node's start.
@@ -125,9 +141,8 @@ impl Known {
     pub(crate) fn receipt_status(&self, records_of: impl Fn(&Receipt) -> Vec<String>) -> Vec<ReceiptStatus> {
         let status = |(receipt, handler): (&Receipt, Option<&Handler>)| {
             let members = self.view.claims(&receipt.app);
-            // The other one of two servers may not have been seen since this node started.
-            let unseen = self.absent.iter().filter(|it| !members.contains_key(*it));
-            let published = members.keys().chain(unseen).filter(|it| receipt.has_published(it));
+            let mut published = self.unseen_among(&receipt.app, &receipt.published);
+            published.extend(members.keys().filter(|it| receipt.has_published(it)));
             let records = records_of(receipt);
             ReceiptStatus {
                 handler: handler
@@ -138,7 +153,7 @@ impl Known {
                 node: receipt.node.to_string(),
                 time: Wall(receipt.epoch).rfc3339(),
                 revision: receipt.revision.clone(),
-                published: published.map(ToString::to_string).collect(),
+                published: published.iter().map(ToString::to_string).collect(),
                 fallback: receipt.is_fallback(),
                 record: records.first().cloned(),
                 records,

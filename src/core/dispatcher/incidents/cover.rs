@@ -145,13 +145,17 @@ impl Assessment<'_> {
         has_successor && is_switching && self.waited(Wait::Successor(records.scope.clone())) < MAX_WAIT
     }
 
-    /// Whether the last run has failed, and should have removed a failed server from `records`.
+    /// Whether the last run has failed, and should have removed a failed or unseen server from `records`.
     fn is_removal_failing(&self, records: &Records<'_>) -> bool {
         if records.states.is_empty() || records.is_up_to_date() {
             return false;
         }
 
         let known = self.cx.known;
+        if !records.unseen(known).is_empty() {
+            return true;
+        }
+
         let app = &records.scope.1;
         known.view.claims(app).iter().any(|(server, claim)| {
             claim.standing.has_failed()

@@ -41,7 +41,9 @@ impl Assessment<'_> {
 
     fn update_finding(&self, records: &Records<'_>) -> Finding {
         if records.failure.is_none() {
-            return if records.works { Finding::WORKING } else { Finding::Unknown };
+            // A run that has left an unseen server in the record has not tried the removal, which may be what fails.
+            let is_confirmed = records.works && records.unseen(self.cx.known).is_empty();
+            return if is_confirmed { Finding::WORKING } else { Finding::Unknown };
         }
 
         if !records.has_known_role() {

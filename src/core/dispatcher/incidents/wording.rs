@@ -165,10 +165,11 @@ fn scope(records: &Records<'_>) -> String {
 }
 
 /// The servers that the last successful run wrote or found.
-fn confirmed<'a>(known: &'a Known, records: &Records<'_>) -> Option<Vec<&'a NodeName>> {
+fn confirmed<'a>(known: &'a Known, records: &Records<'_>) -> Option<BTreeSet<&'a NodeName>> {
     let app = records.published().and(Some(&records.scope.1))?;
     let having = known.view.members().iter().filter(|(_, member)| member.apps.contains_key(app));
-    Some(having.map(|(name, _)| name).filter(|name| records.has(known, name) == Some(true)).collect())
+    let listed = having.map(|(name, _)| name).filter(|name| records.has(known, name) == Some(true));
+    Some(listed.chain(records.unseen(known)).collect())
 }
 
 pub(super) fn servers(names: &[&NodeName]) -> String {
@@ -179,11 +180,7 @@ pub(super) fn servers(names: &[&NodeName]) -> String {
 pub(super) fn contents(known: &Known, records: &[&Records<'_>]) -> String {
     let content = |records: &&Records<'_>| {
         let (names, verb) = (names(&[records]), if records.names.len() == 1 { "has" } else { "have" });
-        // After a power cut, the record may have a server that this node has not seen since.
-        let remembered = known.remembered.iter().map(|(name, _)| name);
-        let unseen =
-            remembered.filter(|it| !known.view.members().contains_key(*it) && records.has(known, it) == Some(true));
-        let listed: BTreeSet<_> = confirmed(known, records).into_iter().flatten().chain(unseen).collect();
+        let listed = confirmed(known, records).unwrap_or_default();
 
         match records.published() {
             _ if !listed.is_empty() => format!("{names} {verb} {}", servers(&Vec::from_iter(listed))),
@@ -242,7 +239,7 @@ fn dns_failure(cx: Context<'_>, records: &[&Records<'_>]) -> String {
         let mut members = cx.known.view.members().iter().filter(|(_, it)| it.apps.contains_key(&records.scope.1));
         is_known &= !members.any(|(name, _)| records.is_unconfirmed(name) && !wanted.contains(&name));
         stale.extend(confirmed.iter().filter(|name| !wanted.contains(name)));
-        missing.extend(wanted.iter().filter(|name| !confirmed.contains(name)));
+        missing.extend(wanted.iter().filter(|name| !confirmed.contains(*name)));
     }
     let differences = [(stale, "still in DNS and should be out"), (missing, "missing from DNS")];
     let differences = differences.into_iter().filter(|(names, _)| !names.is_empty()).map(|(mut names, state)| {

@@ -128,6 +128,11 @@ impl Records<'_> {
         Some(self.published()?.contains(member) && !self.is_disabled(known, member))
     }
 
+    /// The servers in the [published](Self::published) set that this node has not seen since it started.
+    pub(super) fn unseen<'k>(&self, known: &'k Known) -> BTreeSet<&'k NodeName> {
+        self.published().map(|published| known.unseen_among(&self.scope.1, published)).unwrap_or_default()
+    }
+
     /// Whether a failed run may have added `member`.
     pub(super) fn is_unconfirmed(&self, member: &NodeName) -> bool {
         self.states.iter().any(|state| state.may_have(member) && !state.had(member))
@@ -156,8 +161,9 @@ impl Records<'_> {
     fn name_status(&self, known: &Known) -> Vec<NameStatus> {
         let status = |(name, state): (&String, &&NameState)| {
             let members = known.view.claims(&self.scope.1);
-            let possible = members.keys().filter(|member| state.may_have(member));
-            let (had, unconfirmed): (Vec<_>, Vec<_>) = possible.partition(|member| state.had(member));
+            let mut possible = BTreeSet::from_iter(members.keys().filter(|member| state.may_have(member)));
+            possible.extend(state.published.iter().flat_map(|published| known.unseen_among(&self.scope.1, published)));
+            let (had, unconfirmed): (Vec<_>, Vec<_>) = possible.into_iter().partition(|member| state.had(member));
             NameStatus {
                 name: name.clone(),
                 up_to_date: state.is_up_to_date(),

@@ -25,11 +25,21 @@ impl RecordStore {
             return;
         };
         let handler = ShortDigest::of_name(&handler.name);
-        let published: BTreeSet<_> = facts.governor.published(app).cloned().collect();
+        let held = known.receipts.get(&(handler, app.clone()));
+
+        // After a start, a run leaves the address of a server alone that may still return, and so succeeds even with a token
+        // that cannot write. A receipt without that server would make the alerts call it out of DNS.
+        let mut left_alone = held.map(|held| known.unseen_among(app, &held.published)).unwrap_or_default();
+        left_alone.retain(|server| known.is_left_alone(app, server));
+
+        let published: BTreeSet<_> = facts.governor.published(app).chain(left_alone.iter().copied()).cloned().collect();
         let claims = known.view.claims(app);
         let others = claims.keys().filter(|member| !published.contains(*member));
         let (published, failures) = Receipt::tell(published.iter(), others, facts.governor.failures(app, now.at));
-        let revision = rendezvous::revision(facts.governor.wanted(app).unwrap_or_default());
+        let revision = match held {
+            Some(held) if !left_alone.is_empty() && held.published == published => held.revision.clone(),
+            _ => rendezvous::revision(facts.governor.wanted(app).unwrap_or_default()),
+        };
         let epoch = self.next_epoch(known, now, &(handler, app.clone()));
         let (app, node) = (app.clone(), known.settings.name.clone());
         let receipt = Receipt { handler, app, node, epoch, revision, published, failures };
