@@ -22,7 +22,7 @@ impl Failover {
             Self::TakeoverForWrites
         } else if !governor.follows_primary(app) {
             Self::Automatic
-        } else if known.has_standby_recipe() {
+        } else if known.is_moved_by_standby(app) {
             Self::Takeover
         } else {
             Self::Promotion

@@ -173,8 +173,10 @@ impl<'a> Question<'_, 'a> {
         let pages = self.known.failing_server(standby::PAGES_APP).map(Gap::FailedPages);
 
         match Failover::of(self.known, self.facts.governor, self.app) {
-            Failover::Automatic | Failover::Promotion => None,
-            Failover::Takeover => copy,
+            Failover::Automatic => None,
+            Failover::Promotion | Failover::Takeover => {
+                copy.filter(|_| self.known.standby_candidates().contains(self.app))
+            }
             Failover::TakeoverForWrites => copy.or(pages),
         }
     }

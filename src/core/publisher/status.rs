@@ -61,6 +61,8 @@ impl Publisher {
                 fallback_active: active.is_some(),
                 differences: differences(known, app),
                 ignored_by: ignored_by.map(|leader| leader.node.to_string()),
+                moved_by_standby: known.is_moved_by_standby(app),
+                only_saved_pages: known.shows_only_saved_pages(app),
             })
         };
         known.view.apps().filter_map(status).collect()

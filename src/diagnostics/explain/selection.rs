@@ -57,25 +57,14 @@ pub(super) fn alarms<'a>(status: &'a Status, app: Option<&'a str>) -> impl Itera
 
 /// Whether `app` is moved by the recipe for a standby, with or without saved pages.
 pub(super) fn has_standby(status: &Status, app: &str) -> bool {
-    let primary_check = format!("{app}{}", standby::PRIMARY_SUFFIX);
-    has_app(status, standby::COPY_APP)
-        && (status.primaries(app).is_some() || status.primaries(&primary_check).is_some())
-}
-
-fn has_app(status: &Status, name: &str) -> bool {
-    status.members.iter().flat_map(|member| &member.apps).any(|app| app.name == name)
-}
-
-/// Whether a standby answers for the site of `primary_check`. After a takeover that has failed, none does.
-fn shows_saved_pages(status: &Status, primary_check: &str) -> bool {
-    let Some(site) = primary_check.strip_suffix(standby::PRIMARY_SUFFIX) else { return false };
-    has_app(status, standby::PAGES_APP) && !status.healthy_servers(site).is_empty()
+    of(status, app).is_some_and(|selection| selection.moved_by_standby)
 }
 
 /// One line for each application in the primary mode that has no primary or several, of `app` or of all applications.
 pub(super) fn primary_alarms<'a>(status: &'a Status, app: Option<&'a str>) -> impl Iterator<Item = ProblemStatus> {
-    let apps = status.selections.iter().map(|it| it.app.as_str()).filter(move |it| app.is_none_or(|app| *it == app));
-    apps.filter_map(|app| {
+    let selections = status.selections.iter().filter(move |it| app.is_none_or(|app| it.app == app));
+    selections.filter_map(|selection| {
+        let app = selection.app.as_str();
         let (primaries, servers) = (status.primaries(app)?, super::standings(status, app));
         // The primary may be behind a split, or not checked yet. Planned work on all servers is no problem.
         let is_unchecked = |it: &Standing| {
@@ -89,9 +78,9 @@ pub(super) fn primary_alarms<'a>(status: &'a Status, app: Option<&'a str>) -> im
             0 | 1 => None,
             _ => Some(format!("{app} has more than one primary: its check passes on {}.", list(&primaries, MAX_NAMES))),
         };
-        if primaries.is_empty() && has_app(status, standby::COPY_APP) {
+        if primaries.is_empty() && selection.moved_by_standby {
             let mut text = text?;
-            if shows_saved_pages(status, app) {
+            if selection.only_saved_pages {
                 text = format!("{text} {}", standby::READ_ONLY);
             }
             return Some(ProblemKind::Primary.about(app, text, standby::TAKE_OVER));
@@ -240,22 +229,18 @@ mod tests {
     }
 
     #[test]
-    fn saved_pages_are_named_only_while_a_server_shows_them() {
+    fn the_standby_and_its_saved_pages_are_named_only_if_the_daemon_names_them() {
         let mut status = with_replica();
-        status.selections[0].app = "www-primary".into();
-        for member in &mut status.members {
-            let site = member.apps[0].clone();
-            for name in ["www-primary", standby::COPY_APP, standby::PAGES_APP] {
-                member.apps.push(AppStatus { name: name.into(), state: "down".into(), ..site.clone() });
-            }
-        }
         status.members[0].state = "down".into();
-        let text = |status: &Status| primary_alarms(status, None).next().unwrap().text;
+        let alarm = |status: &Status| primary_alarms(status, None).next().unwrap();
+        assert_ne!(alarm(&status).remedy, standby::TAKE_OVER);
 
-        assert!(!text(&status).contains(standby::READ_ONLY), "{}", text(&status));
+        status.selections[0].moved_by_standby = true;
+        assert_eq!(alarm(&status).remedy, standby::TAKE_OVER);
+        assert!(!alarm(&status).text.contains(standby::READ_ONLY), "{}", alarm(&status).text);
 
-        status.members[1].apps[0].state = "up".into();
-        assert!(text(&status).contains(standby::READ_ONLY), "{}", text(&status));
+        status.selections[0].only_saved_pages = true;
+        assert!(alarm(&status).text.contains(standby::READ_ONLY), "{}", alarm(&status).text);
     }
 
     #[test]

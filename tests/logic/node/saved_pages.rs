@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use picored_core::config::{App, Check, Handler, Mode, Pattern};
+use picored_core::types::status::SelectionStatus;
 
 use crate::net::{Net, chat, seeds};
 
@@ -100,6 +101,45 @@ fn alert_promises_no_pages_that_the_standby_lacks() {
 
     let messages = net.messages(90).join("\n");
     assert!(!messages.contains("saved pages") && messages.contains("take-over --force"), "{messages}");
+}
+
+/// What `status` on the standby knows about the check of the primary.
+fn selection(net: &Net, app: &str) -> SelectionStatus {
+    net.node(1).status().selections.into_iter().find(|selection| selection.app == app).unwrap()
+}
+
+#[test]
+fn status_and_alerts_name_saved_pages_only_once_the_stopped_server_is_off() {
+    let mut net = site_with(1, &chat());
+    net.end_daemon_only(0, false);
+
+    let messages = net.messages(120).join("\n");
+    assert!(messages.contains("has no primary") && !messages.contains("saved pages"), "{messages}");
+    assert!(!selection(&net, "www-primary").only_saved_pages);
+
+    net.power_off(0);
+    net.run(60_000);
+    assert!(selection(&net, "www-primary").only_saved_pages);
+
+    net.set_apps(1, false);
+    net.run(20_000);
+    assert!(!selection(&net, "www-primary").only_saved_pages);
+}
+
+#[test]
+fn takeover_is_not_advised_for_another_application_without_a_primary() {
+    let mut net = site_with(1, &chat());
+    for machine in 0..2 {
+        let mut config = net.running_config(machine);
+        config.apps.push(App { name: "db".parse().unwrap(), ..config.apps[3].clone() });
+        net.reconfigure(machine, config).unwrap();
+        beat(&mut net, machine, "db", false);
+    }
+
+    let messages = net.messages(120).join("\n");
+    assert!(messages.contains("db has no primary") && !messages.contains("standby take-over"), "{messages}");
+    assert!(!protection(&net, "db").contains("standby take-over"));
+    assert!(!selection(&net, "db").moved_by_standby && selection(&net, "www-primary").moved_by_standby);
 }
 
 #[test]

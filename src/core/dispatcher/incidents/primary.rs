@@ -31,7 +31,7 @@ impl Assessment<'_> {
                 // This may be a switchover. If it is none, the alert about the missing primary brings the advice.
                 let is_advised_later = self.is_everybody_running(app)
                     && self.cx.known.primary_check(app).is_some_and(|check| self.handler.sees(check));
-                let advice = if is_advised_later { String::new() } else { self.takeover_advice() };
+                let advice = if is_advised_later { String::new() } else { self.takeover_advice(app) };
                 return self.pages_sentence(app) + &advice;
             }
         }
@@ -41,23 +41,20 @@ impl Assessment<'_> {
         for (server, app) in dead.filter_map(|it| Some((it.server, it.app?))) {
             let has_primary = self.cx.known.view.claims(app).values().any(|claim| claim.standing == AppCondition::Up);
             if governor.follows_primary(app) && governor.is_published(app, server) && !has_primary {
-                return self.takeover_advice();
+                return self.takeover_advice(app);
             }
         }
         String::new()
     }
 
-    fn takeover_advice(&self) -> String {
-        let advice = if self.cx.known.has_standby_recipe() { standby::TAKE_OVER } else { TAKE_OVER };
+    fn takeover_advice(&self, app: &AppName) -> String {
+        let advice = if self.cx.known.is_moved_by_standby(app) { standby::TAKE_OVER } else { TAKE_OVER };
         format!(" {advice}")
     }
 
-    /// A sentence for `app` while no server accepts its writes. After a failed takeover, none has saved pages either.
+    /// A sentence for `app` while only saved pages are left of it. Otherwise empty.
     fn pages_sentence(&self, app: &AppName) -> String {
-        let known = self.cx.known;
-        let has_pages = known.view.claims(app).keys().any(|server| known.serves(server, app));
-
-        if has_pages { format!(" {}", standby::READ_ONLY) } else { String::new() }
+        if self.cx.known.shows_only_saved_pages(app) { format!(" {}", standby::READ_ONLY) } else { String::new() }
     }
 
     /// Whether picored runs on all servers of `app`, as it does in a switchover.
@@ -116,18 +113,17 @@ impl Assessment<'_> {
     /// What to do while `app` has no primary.
     fn advice(&self, app: &AppName) -> String {
         let Context { known, facts, .. } = self.cx;
-        if let Some(site) = known.view.apps().find(|it| known.primary_check(it) == Some(app) && known.is_read_only(it))
-        {
-            return self.pages_sentence(site) + &self.takeover_advice();
+        if known.shows_only_saved_pages(app) {
+            return self.pages_sentence(app) + &self.takeover_advice(app);
         }
 
         let mut published =
             known.view.claims(app).iter().filter(|(server, _)| facts.governor.is_published(app, server));
         let Some((server, claim)) = published.find(|(_, claim)| claim.standing == AppCondition::TakenOut) else {
-            return self.takeover_advice();
+            return self.takeover_advice(app);
         };
 
         let state = if claim.is_running { "is in maintenance" } else { "no longer runs picored" };
-        format!(" {server} {state}.{}", self.takeover_advice())
+        format!(" {server} {state}.{}", self.takeover_advice(app))
     }
 }

@@ -26,6 +26,12 @@ pub struct SelectionStatus {
     pub differences: BTreeMap<String, BTreeMap<String, Vec<String>>>,
     /// The leader, if its release ignores all of this, or takes the primary mode for the single mode.
     pub ignored_by: Option<String>,
+    /// Whether `standby take-over` is known to move its primary.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub moved_by_standby: bool,
+    /// Whether no server accepts its writes, and the standby shows saved pages.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_saved_pages: bool,
 }
 
 impl Status {
