@@ -196,7 +196,8 @@ impl Dispatcher {
         {
             self.incidents.record_switch(known, app);
         }
-        if draft.is_some() && read.is_none() {
+        if let Some(draft) = draft.as_ref().filter(|_| read.is_none()) {
+            self.records.doubt_stale_read(known, &delivery.key, draft, &end);
             self.guards.empty_names.record_write(known, now.at, &delivery.key, &end);
         }
         scheduler.runners.record_end(known, now.at, &delivery, &end, &mut scheduler.out);

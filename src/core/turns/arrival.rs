@@ -9,7 +9,7 @@ use super::{Facts, Turns, policy, queue, releases};
 use crate::cluster::known::Known;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::turn::StoredTurns;
-use crate::types::status::TurnWork;
+use crate::types::status::{TurnPhase, TurnWork};
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Arrival {
@@ -76,7 +76,10 @@ impl Turns {
             let is_done = rolling.is_settled && !rolling.is_wanted && rolling.failure.is_none();
             // An unset value changes the job, but leaves nothing to deploy.
             let has_nothing_to_deploy = !rolling.deployed.is_empty() && self.releases.is_current(facts);
-            let has_caught_up = (is_done || has_nothing_to_deploy) && !is_in_turn;
+            // The next release may have been set during its turn. It has not missed that one, and waits for it in DNS like the others.
+            let has_had_turn =
+                self.own.as_ref().is_some_and(|own| own.is_action() && own.turn.phase == TurnPhase::Done);
+            let has_caught_up = (is_done || has_nothing_to_deploy) && !is_in_turn || has_had_turn;
             let mut failed = self.registry.iter().filter(|(_, record)| record.has_failed(known));
             let has_failed = failed.any(|(_, record)| {
                 let is_lost_newcomer = record.absent_since.is_some() && releases::is_rolled_out(known, facts);
@@ -92,6 +95,8 @@ impl Turns {
     pub(super) fn is_catching_up(&self, known: &Known, facts: &Facts<'_>, own: &Own) -> bool {
         self.arrival == Arrival::Behind
             && own.is_action()
+            // If the values have changed since, the release that has broken this node is not the one that the others have.
+            && own.turn.job == facts.rolling.job
             && !facts.rolling.is_wanted
             && !queue::is_pending(known, own.turn.job)
             && releases::is_deployed_elsewhere(known, facts)

@@ -1,11 +1,13 @@
 //! Servers that a turn holds back serve when the site needs them, and work waits until no resolver has the server.
 
+use std::time::Duration;
+
 use picored_core::config::Mode;
 use picored_core::types::status::TurnPhase;
-use picored_sim::Command;
+use picored_sim::{Api, Command};
 
 use crate::net::{Net, names};
-use crate::turns::{deployed, settled, site, start};
+use crate::turns::{deployed, release, settled, site, start};
 
 fn fail_turn(net: &mut Net, machine: usize) {
     net.run_in_turn(machine, Command::Fail);
@@ -113,4 +115,77 @@ fn work_waits_for_one_ttl_after_the_removal_whatever_caused_it() {
         net.run_until("the command starts", 90_000, |net| !net.turns.started.is_empty());
         assert!((60_000..66_000).contains(&(net.ms() - out)), "{} ms", net.ms() - out);
     }
+}
+
+#[test]
+fn work_waits_for_a_slow_run_that_is_still_adding_the_server() {
+    let mut net = settled(1, 3);
+    net.maintain(1, true, None).unwrap();
+    net.run(120_000);
+
+    net.run_takes = Duration::from_secs(9);
+    net.maintain(1, false, None).unwrap();
+    net.run(200);
+    net.run_takes = Duration::from_millis(20);
+    net.run_in_turn(1, Command::Restart);
+
+    net.run_until("the work starts", 60_000, |net| !net.turns.started.is_empty());
+    for _ in 0..40 {
+        assert_eq!(net.record(), names([0, 2]));
+        net.run(100);
+    }
+}
+
+#[test]
+fn work_waits_if_the_removal_has_read_a_stale_listing() {
+    let mut net = settled(1, 3);
+    net.maintain(1, true, None).unwrap();
+    net.run(120_000);
+
+    net.provider.api = Api::Records;
+    net.provider.max_delay = Duration::ZERO;
+    net.provider.stale_share = 1.0;
+    net.provider.max_age = Duration::from_secs(5);
+    net.maintain(1, false, None).unwrap();
+    net.run_in_turn(1, Command::Restart);
+    net.run_until("it is back in DNS", 10_000, |net| net.record().len() == 3);
+
+    net.finish("Restart", 1);
+}
+
+/// web3 has missed `v2`, and has begun to deploy it.
+fn catching_up() -> Net {
+    let mut net = deployed(1);
+    net.power_off(2);
+    net.run(20_000);
+    net.deploy("v2");
+    net.finish("v2", 2);
+
+    net.start(2);
+    net.run_until("it deploys", 100_000, |net| net.reached("v2").len() == 3);
+    net
+}
+
+#[test]
+fn a_server_that_has_caught_up_waits_in_dns_for_the_next_release() {
+    let mut net = catching_up();
+    net.await_phase(2, TurnPhase::Returning);
+    net.deploy("v3");
+
+    net.await_phase(2, TurnPhase::Waiting);
+    net.run(3000);
+    assert!(net.record().contains(&"web3".to_owned()), "{:?}", net.record());
+    net.finish("v3", 3);
+}
+
+#[test]
+fn a_server_that_catches_up_keeps_its_failed_turn_if_the_release_was_withdrawn() {
+    let mut net = catching_up();
+    net.turns.bad_releases.insert("v2".parse().unwrap());
+    net.await_phase(2, TurnPhase::Recovering);
+    net.set_value(0, &release(), None).unwrap();
+
+    net.await_phase(2, TurnPhase::Failed);
+    net.run(60_000);
+    assert_eq!(net.own_phase(2), Some(TurnPhase::Failed));
 }

@@ -41,7 +41,20 @@ struct Removal {
 #[derive(Debug, Default)]
 pub(super) struct Exposures {
     apps: BTreeMap<AppName, Exposure>,
+    /// When each application was last found in the published set.
+    published_at: BTreeMap<AppName, Instant>,
     updated: (Instant, (Option<Version>, Drain)),
+}
+
+impl Exposures {
+    fn record_published(&mut self, known: &Known, is_published: impl Fn(&AppName) -> bool) {
+        let apps = &known.settings.apps;
+        self.published_at.retain(|name, _| apps.iter().any(|app| app.name == *name));
+
+        for app in apps.iter().filter(|app| is_published(&app.name)) {
+            self.published_at.insert(app.name.clone(), known.seen.at);
+        }
+    }
 }
 
 impl RecordStore {
@@ -55,6 +68,8 @@ impl RecordStore {
             return;
         }
         let is_published = |app: &AppName| facts.governor.is_published(app, own);
+        self.exposures.record_published(known, is_published);
+
         let apps = known.settings.apps.iter().map(|app| &app.name).filter(|app| needs_all || !is_published(app));
         let apps = self.listings(known, proxied, apps).into_iter().map(|(app, mut listing)| {
             let before = self.exposures.apps.get(app);
@@ -68,7 +83,8 @@ impl RecordStore {
                 .map(|it| if rules.wait.is_some() { it.final_at + listing.cache_time(rules) } else { it.expires });
             (app.clone(), Exposure { listing, removal })
         });
-        self.exposures = Exposures { apps: apps.collect(), updated: (now, inputs) };
+        self.exposures.apps = apps.collect();
+        self.exposures.updated = (now, inputs);
     }
 
     fn follow_removal(&self, known: &Known, app: &AppName, before: Option<Removal>, cache_time: Duration) -> Removal {
@@ -93,6 +109,9 @@ impl RecordStore {
             removal.final_at =
                 undone_from.map_or(removal.final_at, |at| removal.final_at.max(at + timeout(known, scope)));
         }
+        if is_new && let Some(reported_by) = self.pending_addition(known, app) {
+            removal.final_at = removal.final_at.max(reported_by);
+        }
         if is_new || removal.final_at > was_final_at {
             removal.expires = removal.expires.max(removal.final_at + cache_time);
         }
@@ -101,6 +120,24 @@ impl RecordStore {
             "a drain only gets longer"
         );
         removal
+    }
+
+    /// By when a run has been reported that may be adding this node right now.
+    ///
+    /// A node that has just returned may drain again before the slow run ends that publishes it. The receipt does not have the
+    /// node then, but that is no sign of a removal.
+    fn pending_addition(&self, known: &Known, app: &AppName) -> Option<Instant> {
+        let published_at = *self.exposures.published_at.get(app)?;
+
+        let mut reported_by = None;
+        for (receipt, _) in known.published_last().filter(|(receipt, _)| receipt.app == *app) {
+            let scope = receipt.scope();
+            let written_at = self.reports.get(&scope).map(|runs| runs.written_at);
+            if known.receipts.arrival(&scope).max(written_at) <= Some(published_at) {
+                reported_by = reported_by.max(Some(published_at + timeout(known, &scope) + REPORT_DELAY));
+            }
+        }
+        reported_by
     }
 
     /// Where this node was published with `app` at the last update, if that has followed it.

@@ -10,7 +10,7 @@ use super::RecordStore;
 use crate::cluster::known::Known;
 use crate::dispatcher::scope::handler_of;
 use crate::protocol::node_state::ShortDigest;
-use crate::protocol::receipt::Scope;
+use crate::protocol::receipt::{Receipt, Scope};
 use crate::protocol::reports::RunReport;
 use crate::types::delivery::ScopeKey;
 use crate::types::event::{Outcome, RunEnd};
@@ -125,6 +125,20 @@ impl RecordStore {
     pub(crate) fn take_over(&mut self, known: &Known, now: Instant, key: &ScopeKey) {
         self.await_late_writes(known, now + HEAR_OF_EACH_OTHER, key);
         self.rechecks.inherit(known, now, key);
+    }
+
+    /// Doubts a run that was to publish `draft` right after another set, and has found nothing to change.
+    ///
+    /// Some providers list the zone as it was a moment ago. A server that has just been added and drains again is then missing
+    /// from the listing, so the run removes nothing, and the deploy would start while the server is in DNS.
+    pub(crate) fn doubt_stale_read(&mut self, known: &Known, key: &ScopeKey, draft: &Receipt, end: &RunEnd) {
+        let now = known.seen.at;
+        let scope = draft.scope();
+        let is_change = known.receipts.get(&scope).is_some_and(|held| held.published != draft.published);
+
+        if is_change && matches!(end, RunEnd::Done { changed: false, .. }) && self.rechecks.has_just_changed(now, key) {
+            self.await_late_writes(known, now, key);
+        }
     }
 
     pub(super) fn record_own_run(

@@ -17,6 +17,9 @@ use crate::types::time::Instant;
 /// A change that is carried out a minute late is visible by then.
 const AFTER: Duration = Duration::from_secs(65);
 
+/// For this long after a change, a listing without it is no surprise.
+const STALE_LISTING: Duration = Duration::from_secs(10);
+
 /// The next reconcile of a changed DNS record.
 #[derive(Debug)]
 struct Recheck {
@@ -25,6 +28,8 @@ struct Recheck {
     pause: Duration,
     /// Whether that reconcile is yet to be queued.
     is_armed: bool,
+    /// When the run with the change ended, if it was this node's.
+    changed_at: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -54,7 +59,12 @@ impl Rechecks {
             Some((false, pause)) if pause > AFTER => return,
             Some((false, _)) | None => AFTER,
         };
-        self.plan(now, key, pause, handler.reconcile_every);
+        self.plan(now, key, pause, handler.reconcile_every).changed_at = Some(now);
+    }
+
+    /// Whether a run on this node has changed the record so recently that the provider may not list the change yet.
+    pub(super) fn has_just_changed(&self, now: Instant, key: &ScopeKey) -> bool {
+        self.0.get(key).and_then(|recheck| recheck.changed_at).is_some_and(|at| now.since(at) < STALE_LISTING)
     }
 
     /// Plans the recheck that the previous runner of a DNS record may have owed.
@@ -66,11 +76,12 @@ impl Rechecks {
         }
     }
 
-    fn plan(&mut self, now: Instant, key: &ScopeKey, pause: Duration, every: Duration) {
+    fn plan(&mut self, now: Instant, key: &ScopeKey, pause: Duration, every: Duration) -> &mut Recheck {
         let pause = pause.min(every);
         // The regular reconcile comes as soon.
         let due = if pause < every { now + pause } else { now };
-        self.0.insert(key.clone(), Recheck { due, pause, is_armed: due > now });
+        let recheck = Recheck { due, pause, is_armed: due > now, changed_at: None };
+        self.0.entry(key.clone()).insert_entry(recheck).into_mut()
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
