@@ -9,7 +9,7 @@ use picored_sim::{Invariant, Simulation, System, Template, version};
 use rand::RngExt;
 
 use crate::known::{assert_none, storms};
-use crate::setting::{secs, settle, settled, without_holds};
+use crate::setting::{secs, seeds, settle, settled, without_holds};
 use crate::troubles::{Troubles, nothing_is_wrong, publishes, were_judged, what_was_done};
 
 /// The version that all machines get in the end. Those with odd marks before it fail.
@@ -48,6 +48,28 @@ fn await_last_events(simulation: &mut Simulation) {
     simulation.run(secs(20));
     simulation.run_until(secs(400), Simulation::are_last_events_true);
     simulation.run(secs(20));
+}
+
+#[test]
+fn a_reinstalled_server_and_one_that_was_cut_off_do_not_lose_the_last_events() {
+    for seed in seeds(12) {
+        let mut simulation = settled(seed, System::Picored, without_holds().with_hook(&EventKind::ALL), 3);
+        let cuts = simulation.cut_off(1);
+        simulation.run(secs(30));
+
+        simulation.kill(0);
+        simulation.lose_disk(0);
+        simulation.run(secs(8));
+
+        // Only web3 has the feed, and its answer comes last.
+        simulation.set_slow(2, Duration::from_millis(100));
+        simulation.mend(&cuts);
+        simulation.start(0);
+        await_last_events(&mut simulation);
+
+        simulation.judge_events();
+        nothing_is_wrong(&simulation);
+    }
 }
 
 #[test]

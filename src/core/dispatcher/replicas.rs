@@ -40,6 +40,10 @@ struct Replica {
 }
 
 impl Replicas {
+    pub(super) fn has(&self, member: &NodeName) -> bool {
+        self.0.contains_key(member)
+    }
+
     /// The highest version that `member` has confirmed, if it has answered at all.
     pub(super) fn answered(&self, member: &NodeName) -> Option<u64> {
         self.0.get(member)?.answered

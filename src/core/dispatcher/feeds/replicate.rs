@@ -4,7 +4,7 @@
 //! further event: it would need a majority for that. The new runner continues the newest feed of a majority.
 //!
 //! A node does not answer while it runs an event of the scope, and the new runner waits for the previous one if that is alive.
-//! So no two nodes send events at once.
+//! So no two nodes send events at once. If a node of that majority has no copy, the new runner waits for all live members.
 //!
 //! A datagram carries the start of a long queue, which is enough to go on. The rest is fetched over TCP.
 
@@ -47,6 +47,8 @@ pub(super) struct Lead {
     pub(super) is_active: bool,
     /// The stamp and the length of the newest feed among the answers.
     newest: (Stamp, u64),
+    /// Whether this node or one that has answered has no copy from any runner.
+    has_blank_copy: bool,
     /// The step since which the first event is the first, and whether a majority has that step.
     pub(super) head_step: u64,
     pub(super) is_committed: bool,
@@ -65,7 +67,18 @@ fn datagram_room(known: &Known) -> usize {
 impl Lead {
     pub(super) fn new(term: Term, since: Instant) -> Self {
         let (newest, fork, compared, replicas) = Default::default();
-        Self { term, since, is_active: false, newest, head_step: 0, is_committed: false, fork, compared, replicas }
+        Self {
+            term,
+            since,
+            is_active: false,
+            newest,
+            has_blank_copy: false,
+            head_step: 0,
+            is_committed: false,
+            fork,
+            compared,
+            replicas,
+        }
     }
 
     /// Whether a majority has this step. A node of an earlier release cannot answer, and is not awaited.
@@ -122,10 +135,12 @@ impl Scope {
     pub(super) fn has_caught_up(&self, pass: &Pass<'_>) -> bool {
         let (known, Some(lead)) = (pass.cx.known, &self.lead) else { return false };
         let author = lead.newest.max(self.version()).0.term.node;
+        // A reinstalled server has lost its copy. With a server that was away, it is a majority that knows nothing of the last
+        // events, so the receiver would never hear that a server is back. The third one has the feed.
+        let may_have_more =
+            |name: &NodeName| ShortDigest::of_node(name) == author || lead.has_blank_copy && lead.replicas.has(name);
         let is_awaited = |name: &NodeName| {
-            replicas::is_live(known, name)
-                && lead.replicas.answered(name).is_none()
-                && ShortDigest::of_node(name) == author
+            replicas::is_live(known, name) && lead.replicas.answered(name).is_none() && may_have_more(name)
         };
         let is_complete = lead.newest <= self.version() && !known.view.members().keys().any(is_awaited);
         lead.has_majority(pass, 0)
@@ -200,9 +215,11 @@ impl Scope {
         sender: &NodeName,
         (copy, deaths): (&FeedCopy, Vec<Death>),
     ) {
+        let own_term = self.version().0.term;
         let Some(lead) = &mut self.lead else { return };
         let is_active = lead.is_active;
         lead.replicas.record(sender, 0);
+        lead.has_blank_copy |= own_term == Term::default() || copy.stamp.term == Term::default();
         lead.newest = lead.newest.max((copy.stamp, copy.length));
         let Some(theirs) = &copy.feed else { return };
         let older = self.feed.iter().flat_map(|own| [own, theirs]).min_by_key(|it| it.stamp);
