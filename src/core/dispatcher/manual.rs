@@ -60,9 +60,9 @@ pub enum ManualError {
     /// Another node runs the scope, and only this node has the dead letter.
     #[error("{0} runs this handler now, and has no copy of the delivery: run `{1}` there instead")]
     HandedOver(NodeName, String),
-    /// No node can run the scope now.
-    #[error("no server can run {0} now")]
-    Nowhere(String),
+    /// This node cannot run the handler, for example because its version differs, and knows no other runner.
+    #[error("this server cannot run the handler {0} now: see `picored status`")]
+    Nowhere(HandlerName),
     /// There is no such dead letter.
     #[error("this server has no dead delivery {0}: see `picored deliveries --dead`")]
     NotDead(DeliveryId),
@@ -150,7 +150,7 @@ impl Dispatcher {
         match self.scheduler.runner(cx, key).cloned() {
             Some(runner) if runner == cx.known.settings.name => Ok(()),
             Some(runner) => Err(ManualError::Elsewhere(key.scope().to_owned(), runner)),
-            None => Err(ManualError::Nowhere(key.scope().to_owned())),
+            None => Err(ManualError::Nowhere(key.handler.clone())),
         }
     }
 

@@ -178,8 +178,14 @@ pub(crate) fn worst(problems: &[ProblemStatus]) -> Option<&ProblemStatus> {
 
 /// The summary of a site without problems.
 pub(crate) fn all_well(status: &Status) -> String {
-    let servers = status.members.iter().filter(|it| !matches!(it.state, state::Member::Down | state::Member::Left));
-    format!("{}, {}", plural(servers.count(), "server"), plural(apps(status).len(), "application"))
+    let members = Vec::from_iter(status.members.iter().filter(|member| !member.is_gone()));
+    let running = members.iter().filter(|it| !matches!(it.state, state::Member::Down | state::Member::Left)).count();
+
+    let mut servers = plural(members.len(), "server");
+    if running < members.len() {
+        servers = format!("{running} of {servers} running");
+    }
+    format!("{servers}, {}", plural(apps(status).len(), "application"))
 }
 
 #[cfg(test)]

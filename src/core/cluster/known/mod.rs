@@ -1,4 +1,5 @@
-//! What this node knows of itself and its cluster. All owners read it, but only `peers` and `local` change it.
+//! What this node knows of itself and its cluster. All owners read it. `peers` and `local` change it, and so does
+//! `node`, which also stores there what one owner has found and several others need.
 
 pub(crate) mod away;
 pub(crate) mod cost;
