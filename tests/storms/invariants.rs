@@ -60,7 +60,8 @@ fn site(invariant: Invariant) -> Simulation {
     if invariant == Invariant::PrimaryStays {
         return pair(1, Layout::Backup, false);
     }
-    if matches!(invariant, Invariant::NoFalseDeath | Invariant::AllClear | Invariant::NoStranger | Invariant::OutIsTrue) {
+    if matches!(invariant, Invariant::NoFalseDeath | Invariant::AllClear | Invariant::NoStranger | Invariant::OutIsTrue)
+    {
         return pair_of(with_chat(), 1, Layout::Equal, false);
     }
     if invariant == Invariant::ClosedPortIsReported {
