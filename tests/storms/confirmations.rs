@@ -1,7 +1,7 @@
 //! What alerts say about DNS while the provider lets the token read, but refuses every change.
 
 use picored_core::protocol::message::MaintenanceOrder;
-use picored_sim::{Simulation, System};
+use picored_sim::{Api, Simulation, System};
 use rand::RngExt;
 
 use crate::known::storms;
@@ -126,6 +126,9 @@ fn no_storm_makes_an_alert_call_a_published_server_out() {
     storms(6, |seed| {
         let count = 2 + (seed % 2) as usize;
         let mut simulation = site(seed, count);
+        // A removal in two requests leaves only the dead server for a moment. Minutes after the last refusal, that would count
+        // as a stranded record. `writers` has such providers.
+        simulation.provider.api = Api::Sets;
 
         for _ in 0..10 {
             let machine = simulation.rng().random_range(0..count);
