@@ -20,6 +20,9 @@ environment_files() { unit_property "$1" EnvironmentFiles | sed 's/ (ignore_erro
 # A program in a virtual environment of Python is only a launcher for the packages there.
 program_path() { if [[ -e ${1%/bin/*}/pyvenv.cfg ]]; then echo "${1%/bin/*}"; else type -P "$1" || true; fi; }
 
+# The programs in the property ExecStart on the input.
+started_programs() { sed -n 's/^{ path=\([^;]*\) ;.*/\1/p'; }
+
 # The working directory, environment files and program of the service $1, and the scripts and configs in its arguments.
 service_paths() {
     local command program
@@ -27,7 +30,7 @@ service_paths() {
     environment_files "$1"
 
     command=$(unit_property "$1" ExecStart)
-    sed -n 's/^{ path=\([^;]*\) ;.*/\1/p' <<<"$command" | while IFS= read -r program; do program_path "$program"; done
+    started_programs <<<"$command" | while IFS= read -r program; do program_path "$program"; done
     tr ' =' '\n' <<<"$command" | grep -xE "/$CODE_FILES" || true
 }
 
@@ -56,13 +59,12 @@ outward_targets() {
     local target
     { find_in_data -type l -print0 | xargs -0 --no-run-if-empty realpath --canonicalize-existing --quiet --zero || true; } |
         sort -zu | while IFS= read -r -d '' target; do
-        if is_in_data "$target" || [[ -n $CERTIFICATES && $target/ == "$CERTIFICATES"/* ]]; then continue; fi
-        holds_nothing_lasting "$target" || echo "${target//[[:cntrl:]]/?}"
+        is_copied "$target" || holds_nothing_lasting "$target" || echo "${target//[[:cntrl:]]/?}"
     done
 }
 
 packages_of() {
-    if command -v dpkg-query >/dev/null; then
+    if has_dpkg; then
         # A directory that several packages share says nothing about the application.
         { dpkg-query --search "$@" 2>/dev/null || true; } | sed -nE 's/^([^ ,:]+)(:[^ ,]+)?: .*/\1/p'
     elif command -v rpm >/dev/null; then
@@ -82,19 +84,8 @@ log_paths() {
     done
 }
 
-# Apache does not start without a module that its config loads, and each release of PHP has its own.
-loaded_modules() {
-    local services
-    services=$(all_services)
-    if has_line "$services" apache2.service; then
-        sed -nE 's/^LoadModule +[^ ]+ +//p' /etc/apache2/mods-enabled/*.load 2>/dev/null || true
-    fi
-    if grep -qxE '(apache2|php.*-fpm)\.service' <<<"$services"; then compgen -G '/usr/lib/php/*/*.so' || true; fi
-}
-
 inspect_code() {
     local unit path package packaged=("${directories[@]}")
-    mapfile -t -O "${#packaged[@]}" packaged < <(loaded_modules)
     for unit in $(all_services) "${timers[@]}"; do fact unit "$unit"; done
     while IFS= read -r path; do fact log "$path"; done < <(log_paths)
 
@@ -114,14 +105,17 @@ inspect_code() {
     for package in $(packages_of "${packaged[@]}"); do fact package "$package"; done
 }
 
-# Only the first two numbers count, because unattended security updates reach the two servers hours apart.
-measure_package() {
-    if command -v dpkg-query >/dev/null; then
-        dpkg-query --show --showformat '${db:Status-Status} ${Version}\n' "$1" 2>/dev/null || true
+# The name and the version of each of these packages that is installed. Only the first two numbers count, because
+# unattended security updates reach the two servers hours apart.
+package_versions() {
+    if has_dpkg; then
+        dpkg-query --show --showformat '${db:Status-Status} ${Package} ${Version}\n' "$@" 2>/dev/null || true
     else
-        rpm --query --queryformat 'installed %{VERSION}\n' "$1" 2>/dev/null || true
-    fi | sed -nE '1s/^installed ([0-9]+:)?([0-9]+(\.[0-9]+)?).*/\2/p'
+        rpm --query --queryformat 'installed %{NAME} %{VERSION}\n' "$@" 2>/dev/null || true
+    fi | sed -nE 's/^installed ([^ ]+) ([0-9]+:)?([0-9]+(\.[0-9]+)?).*/\1 \3/p' | uniq
 }
+
+measure_package() { package_versions "$1" | sed -n '1s/.* //p'; }
 
 measure_path() {
     local directory root skipped=(-name '.?*' -o -name '*.until-*' -o -name '*.incoming')
@@ -156,16 +150,20 @@ measure_group() { getent -- group "$1" | cut -d : -f 1 || true; }
 
 # Runs on the standby, for a fact from the active server.
 compare_fact() {
-    local kind=$1 name=$2 there=$3 here text
+    local kind=$1 name=$2 there=$3 here
     # A later release may know more kinds.
     declare -F "measure_$kind" >/dev/null || return 0
     here=$("measure_$kind" "$name")
-    [[ $here != "$there" ]] || return 0
+    [[ $here == "$there" ]] || report_difference "$kind" "$name" "$here" "$there"
+}
 
+report_difference() {
+    local kind=$1 name=$2 here=$3 there=$4 text
     case $kind in
+    file) text="$name differs between the servers. Make it the same on both, or put its directory into DATA." ;;
     path) text="$name differs between the servers, and is not copied. Put it into DATA, or update it on $HOSTNAME." ;;
     unit) text="$name differs between the servers. Make \`systemctl cat $name\` the same on both." ;;
-    package) text="the package $name is ${there:-missing} on $OTHER, but ${here:-missing} on $HOSTNAME. Upgrade both." ;;
+    package) text="the package $name is ${there:-missing} on $OTHER, but ${here:-missing} on $HOSTNAME. Install the same on both." ;;
     image) text="$HOSTNAME lacks the image ${name#* } as $OTHER has it. Pull or load the same image on both." ;;
     log) text="$HOSTNAME lacks $name with the owner $there, so the application may not start. Create it there." ;;
     cron) text="the cron jobs with \`standby is-active\` differ between the servers. Install the same ones on both." ;;

@@ -45,6 +45,8 @@ is_in_data() {
     return 1
 }
 
+is_copied() { is_in_data "$1" || [[ -n $CERTIFICATES && $1/ == "${CERTIFICATES%/}"/* ]]; }
+
 read_directories() {
     local directory
     directories=()

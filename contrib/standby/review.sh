@@ -5,6 +5,7 @@
 #   fault   KEY  TEXT        an obstacle to a takeover, whose key is usually -
 #   notice  KEY  TEXT        the same, but it may be intended, so `set-up` accepts it with a warning
 #   fact    KIND NAME VALUE  something on the active server, for the standby to compare with its own
+#   setting KIND NAME VALUE  the same, but from a list that both servers make
 #   use     UNIT DIRECTORY   a directory of DATA that a service or cron uses on the active server
 #
 # The findings are the texts of all faults, and of the notices whose keys are not accepted.
@@ -44,6 +45,7 @@ inspect() {
     [[ -z $(guarded_cron_jobs) ]] || fact cron_daemon state
     inspect_owners
     inspect_code
+    inspect_settings
     inspect_uses
     inspect_containers
 }
@@ -109,6 +111,7 @@ inspect_both() {
         fault | notice) record "${fields[@]}" ;;
         esac
     done <<<"$records"
+    compare_settings "$records"
 }
 
 # Warns of the records $1, and accepts their notices. The other server needs the list when it becomes the standby.
@@ -120,6 +123,7 @@ accept_notices() {
     send_file "$STATE/accepted" 600 <<<"$keys"
 }
 
+without_repeats() { awk '!seen[$0]++'; }
 is_accepted() { grep -qsxF -e "$1" "$STATE/accepted"; }
 
 findings_in() {
@@ -130,7 +134,7 @@ findings_in() {
         elif [[ $type == notice ]] && ! is_accepted "$key"; then
             echo "$text If this is intended, \`standby set-up\` accepts it."
         fi
-    done <<<"$1" | uniq
+    done <<<"$1" | without_repeats
 }
 
 # `status` shows the accepted notices among the records $1 for as long as they apply.
@@ -138,7 +142,7 @@ record_accepted() {
     local type key text
     while IFS=$'\t' read -r type key text; do
         if [[ $type == notice ]] && is_accepted "$key"; then echo "$text"; fi
-    done <<<"$1" | uniq >"$RUN/warnings"
+    done <<<"$1" | without_repeats >"$RUN/warnings"
 }
 
 # A difference between the servers may be the very reason for a switchover, so only data that would stay behind prevents it.

@@ -90,7 +90,7 @@ list_outward_links() {
     local link target own=() packaged=()
     while IFS= read -r -d '' link; do
         target=$(realpath --canonicalize-missing "$link") || continue
-        if is_in_data "$target" || [[ -n $CERTIFICATES && $target == "$CERTIFICATES"/* ]]; then continue; fi
+        if is_copied "$target"; then continue; fi
         printf -v link '  %q\n    (linked from %q)' "$target" "$link"
         if [[ $target == /usr/@(share|lib)/* ]]; then packaged+=("$link"); else own+=("$link"); fi
     done < <(find "${directories[@]}" -type l -print0)
@@ -121,6 +121,8 @@ list_contents() {
         done
         list_outward_links
     } | sed '1i In particular, the copy lacks:'
+    has_dpkg || warn "without dpkg, the modules of the application and of the web server, and their settings in /etc," \
+        "are not compared. Change them on both servers."
 }
 
 set_up() {

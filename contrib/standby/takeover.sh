@@ -188,9 +188,16 @@ force_way_back() {
     go_back --force
 }
 
+# The web server also runs on the standby, so it would not notice that the takeover has replaced its settings.
+reload_web_server() {
+    if [[ " ${directories[*]}" != *' /etc/'* ]] || ! systemctl --quiet is-active -- "${WEB_SERVER:-}" 2>/dev/null; then return; fi
+    systemctl reload-or-restart "$WEB_SERVER" || warn "$WEB_SERVER has not loaded its settings: see \`journalctl -u $WEB_SERVER\`"
+}
+
 start_or_go_back() {
     remove_staged_data
     rm -f "$STATE/failed-start"
+    reload_web_server
     attempt start_application
     ((!has_succeeded)) || return 0
 

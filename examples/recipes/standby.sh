@@ -122,6 +122,8 @@ is_in_data() {
     return 1
 }
 
+is_copied() { is_in_data "$1" || [[ -n $CERTIFICATES && $1/ == "${CERTIFICATES%/}"/* ]]; }
+
 read_directories() {
     local directory
     directories=()
@@ -1514,9 +1516,16 @@ force_way_back() {
     go_back --force
 }
 
+# The web server also runs on the standby, so it would not notice that the takeover has replaced its settings.
+reload_web_server() {
+    if [[ " ${directories[*]}" != *' /etc/'* ]] || ! systemctl --quiet is-active -- "${WEB_SERVER:-}" 2>/dev/null; then return; fi
+    systemctl reload-or-restart "$WEB_SERVER" || warn "$WEB_SERVER has not loaded its settings: see \`journalctl -u $WEB_SERVER\`"
+}
+
 start_or_go_back() {
     remove_staged_data
     rm -f "$STATE/failed-start"
+    reload_web_server
     attempt start_application
     ((!has_succeeded)) || return 0
 
@@ -1785,6 +1794,9 @@ environment_files() { unit_property "$1" EnvironmentFiles | sed 's/ (ignore_erro
 # A program in a virtual environment of Python is only a launcher for the packages there.
 program_path() { if [[ -e ${1%/bin/*}/pyvenv.cfg ]]; then echo "${1%/bin/*}"; else type -P "$1" || true; fi; }
 
+# The programs in the property ExecStart on the input.
+started_programs() { sed -n 's/^{ path=\([^;]*\) ;.*/\1/p'; }
+
 # The working directory, environment files and program of the service $1, and the scripts and configs in its arguments.
 service_paths() {
     local command program
@@ -1792,7 +1804,7 @@ service_paths() {
     environment_files "$1"
 
     command=$(unit_property "$1" ExecStart)
-    sed -n 's/^{ path=\([^;]*\) ;.*/\1/p' <<<"$command" | while IFS= read -r program; do program_path "$program"; done
+    started_programs <<<"$command" | while IFS= read -r program; do program_path "$program"; done
     tr ' =' '\n' <<<"$command" | grep -xE "/$CODE_FILES" || true
 }
 
@@ -1821,13 +1833,12 @@ outward_targets() {
     local target
     { find_in_data -type l -print0 | xargs -0 --no-run-if-empty realpath --canonicalize-existing --quiet --zero || true; } |
         sort -zu | while IFS= read -r -d '' target; do
-        if is_in_data "$target" || [[ -n $CERTIFICATES && $target/ == "$CERTIFICATES"/* ]]; then continue; fi
-        holds_nothing_lasting "$target" || echo "${target//[[:cntrl:]]/?}"
+        is_copied "$target" || holds_nothing_lasting "$target" || echo "${target//[[:cntrl:]]/?}"
     done
 }
 
 packages_of() {
-    if command -v dpkg-query >/dev/null; then
+    if has_dpkg; then
         # A directory that several packages share says nothing about the application.
         { dpkg-query --search "$@" 2>/dev/null || true; } | sed -nE 's/^([^ ,:]+)(:[^ ,]+)?: .*/\1/p'
     elif command -v rpm >/dev/null; then
@@ -1847,19 +1858,8 @@ log_paths() {
     done
 }
 
-# Apache does not start without a module that its config loads, and each release of PHP has its own.
-loaded_modules() {
-    local services
-    services=$(all_services)
-    if has_line "$services" apache2.service; then
-        sed -nE 's/^LoadModule +[^ ]+ +//p' /etc/apache2/mods-enabled/*.load 2>/dev/null || true
-    fi
-    if grep -qxE '(apache2|php.*-fpm)\.service' <<<"$services"; then compgen -G '/usr/lib/php/*/*.so' || true; fi
-}
-
 inspect_code() {
     local unit path package packaged=("${directories[@]}")
-    mapfile -t -O "${#packaged[@]}" packaged < <(loaded_modules)
     for unit in $(all_services) "${timers[@]}"; do fact unit "$unit"; done
     while IFS= read -r path; do fact log "$path"; done < <(log_paths)
 
@@ -1879,14 +1879,17 @@ inspect_code() {
     for package in $(packages_of "${packaged[@]}"); do fact package "$package"; done
 }
 
-# Only the first two numbers count, because unattended security updates reach the two servers hours apart.
-measure_package() {
-    if command -v dpkg-query >/dev/null; then
-        dpkg-query --show --showformat '${db:Status-Status} ${Version}\n' "$1" 2>/dev/null || true
+# The name and the version of each of these packages that is installed. Only the first two numbers count, because
+# unattended security updates reach the two servers hours apart.
+package_versions() {
+    if has_dpkg; then
+        dpkg-query --show --showformat '${db:Status-Status} ${Package} ${Version}\n' "$@" 2>/dev/null || true
     else
-        rpm --query --queryformat 'installed %{VERSION}\n' "$1" 2>/dev/null || true
-    fi | sed -nE '1s/^installed ([0-9]+:)?([0-9]+(\.[0-9]+)?).*/\2/p'
+        rpm --query --queryformat 'installed %{NAME} %{VERSION}\n' "$@" 2>/dev/null || true
+    fi | sed -nE 's/^installed ([^ ]+) ([0-9]+:)?([0-9]+(\.[0-9]+)?).*/\1 \3/p' | uniq
 }
+
+measure_package() { package_versions "$1" | sed -n '1s/.* //p'; }
 
 measure_path() {
     local directory root skipped=(-name '.?*' -o -name '*.until-*' -o -name '*.incoming')
@@ -1921,16 +1924,20 @@ measure_group() { getent -- group "$1" | cut -d : -f 1 || true; }
 
 # Runs on the standby, for a fact from the active server.
 compare_fact() {
-    local kind=$1 name=$2 there=$3 here text
+    local kind=$1 name=$2 there=$3 here
     # A later release may know more kinds.
     declare -F "measure_$kind" >/dev/null || return 0
     here=$("measure_$kind" "$name")
-    [[ $here != "$there" ]] || return 0
+    [[ $here == "$there" ]] || report_difference "$kind" "$name" "$here" "$there"
+}
 
+report_difference() {
+    local kind=$1 name=$2 here=$3 there=$4 text
     case $kind in
+    file) text="$name differs between the servers. Make it the same on both, or put its directory into DATA." ;;
     path) text="$name differs between the servers, and is not copied. Put it into DATA, or update it on $HOSTNAME." ;;
     unit) text="$name differs between the servers. Make \`systemctl cat $name\` the same on both." ;;
-    package) text="the package $name is ${there:-missing} on $OTHER, but ${here:-missing} on $HOSTNAME. Upgrade both." ;;
+    package) text="the package $name is ${there:-missing} on $OTHER, but ${here:-missing} on $HOSTNAME. Install the same on both." ;;
     image) text="$HOSTNAME lacks the image ${name#* } as $OTHER has it. Pull or load the same image on both." ;;
     log) text="$HOSTNAME lacks $name with the owner $there, so the application may not start. Create it there." ;;
     cron) text="the cron jobs with \`standby is-active\` differ between the servers. Install the same ones on both." ;;
@@ -1946,6 +1953,127 @@ compare_fact() {
     fi
     # Both values are in the key, so that an accepted difference does not hide the next one. Their order survives a takeover.
     notice "$kind $name $(printf '%s\n' "$here" "$there" | LC_ALL=C sort | checksum)" "$text"
+}
+
+# --- The settings of the packages behind SERVICE and WEB_SERVER
+#
+# Each server lists how those settings differ from what the packages have shipped, and the standby compares the two lists.
+# A security update replaces shipped files with shipped files, so it changes neither list.
+
+has_dpkg() { command -v dpkg-query >/dev/null; }
+
+# Prints the package and the path of each file that matches these arguments of grep. `dpkg-query --search` would take ten
+# times as long, after each copy.
+packaged_files() {
+    { grep --no-messages --with-filename --line-regexp "$@" /var/lib/dpkg/info/*.list || true; } |
+        sed -E 's|^[^:]*/||; s/(:[^.]+)?\.list:/ /'
+}
+
+# The unit file and the program of each service. A package may know them with or without /usr.
+service_files() {
+    local service unit_file program
+    for service in $(all_services) ${WEB_SERVER:+"$WEB_SERVER"}; do
+        unit_file=$(unit_property "$service" FragmentPath)
+        echo "/lib/systemd/system/${unit_file##*/}"
+        unit_property "$service" ExecStart | started_programs | while IFS= read -r program; do
+            program=$(type -P "$program") || continue
+            echo "$program"
+            realpath "$program"
+        done
+    done | sed -E 's|^(/usr)?(/.*)|\2\n/usr\2|'
+}
+
+# Prints the entries of /etc that are the own trees of the packages $1, each after every package that puts files there.
+#
+# A tree is a package's own if the package is named after it, or if no other package has it. So an unrelated tool's file in
+# /etc/default or /etc/logrotate.d raises no alarm. The second round adds the trees of modules: libapache2-mod-php8.2 is
+# named after /etc/apache2, and brings /etc/php.
+own_trees() {
+    packaged_files --extended-regexp '/etc/[^/]+' | awk -v packages="$1" '
+        function is_named_after(package, tree) { return index(package, substr(tree, length("/etc/") + 1)) }
+
+        { package[NR] = $1; tree[NR] = $2; sharers[$2]++ }
+        END {
+            split(packages, names)
+            for (it in names) is_related[names[it]] = 1
+
+            for (round = 1; round <= 2; round++) {
+                for (it in tree) {
+                    if (!is_related[package[it]]) continue
+                    if (sharers[tree[it]] == 1 || is_named_after(package[it], tree[it])) is_own[tree[it]] = 1
+                }
+                for (it in tree) if (is_own[tree[it]] && is_named_after(package[it], tree[it])) is_related[package[it]] = 1
+            }
+            for (it in tree) if (is_own[tree[it]]) print package[it], tree[it]
+        }'
+}
+
+# The files in these trees as the packages have shipped them, in the format of md5sum. Some, such as php.ini, are
+# installed through ucf, and unknown to dpkg.
+shipped_checksums() {
+    {
+        dpkg-query --show --showformat '${Conffiles}\n' | awk 'length($2) == 32 { print $2 "  " $1 }'
+        cat /var/lib/ucf/hashfile 2>/dev/null || true
+    } | grep -E "  ($(IFS='|' && echo "$*"))(/|\$)" || true
+}
+
+# Prints a value and the path of each link in these trees, and of each file that is new, changed or deleted.
+changed_files() {
+    local shipped path
+    shipped=$(shipped_checksums "$@")
+    find "$@" -type l -printf '%l\t%p\n' 2>/dev/null || true
+    find "$@" -type f -exec md5sum {} + 2>/dev/null | grep -vxFf <(echo "$shipped") | sed 's/  /\t/' || true
+
+    while read -r _ path; do
+        [[ -z $path || -e $path || -L $path ]] || printf 'deleted\t%s\n' "$path"
+    done <<<"$shipped"
+}
+
+# picored writes these on each server by itself, and with different contents.
+managed_files() {
+    cat /etc/picored.toml /etc/picored.d/*.toml 2>/dev/null | sed -nE "s/^[^#]*\bpath *= *[\"']([^\"']+).*/\1/p" || true
+}
+
+# What editors, package upgrades and takeovers leave beside a file.
+is_leftover() { [[ $1 == *@(~|.sw[op]|.dpkg-*|.ucf-*|.until-*|.incoming?(/*)) ]]; }
+
+inspect_settings() {
+    local owned trees packages managed package version value path
+    has_dpkg || return 0
+    owned=$(own_trees "$(packaged_files --fixed-strings --file <(service_files) | cut -d ' ' -f 1 | paste -s -d ' ')")
+    [[ -n $owned ]] || return 0
+    mapfile -t packages < <(cut -d ' ' -f 1 <<<"$owned" | sort -u)
+    mapfile -t trees < <(cut -d ' ' -f 2 <<<"$owned" | sort -u)
+
+    # A tree in DATA arrives with a takeover, but the code of its modules does not.
+    package_versions "${packages[@]}" | while read -r package version; do record setting package "$package" "$version"; done
+
+    managed=$(managed_files)
+    changed_files "${trees[@]}" | while IFS=$'\t' read -r value path; do
+        if is_copied "$path" || is_leftover "$path" || has_line "$managed" "$path"; then continue; fi
+        record setting file "$path" "$value"
+    done
+}
+
+# The value of the setting with the kind $2 and the name $3 among the records $1.
+setting_value() { grep -F -m 1 "$(record setting "$2" "$3" '')" <<<"$1" | cut -f 4 || true; }
+
+# Runs on the standby, with the active server's records $1. A setting that only the standby has counts too, because the
+# application would get it with a takeover.
+compare_settings() {
+    local here there differing kind name
+    has_dpkg || return 0
+    # The script of picored 0.10 sends none.
+    there=$(grep '^setting' <<<"$1") || return 0
+    here=$(inspect_settings)
+
+    # Packages come first, because an alert has only the first finding, and a missing package explains its missing links.
+    differing=$(printf '%s\n' "$here" "$there" | LC_ALL=C sort --reverse | uniq --unique | cut -s -f 2,3 | uniq)
+    [[ -n $differing ]] || return 0
+
+    while IFS=$'\t' read -r kind name; do
+        report_difference "$kind" "$name" "$(setting_value "$here" "$kind" "$name")" "$(setting_value "$there" "$kind" "$name")"
+    done <<<"$differing"
 }
 
 # --- Data that the application has begun to keep outside the copy
@@ -2157,6 +2285,7 @@ try_restore() {
 #   fault   KEY  TEXT        an obstacle to a takeover, whose key is usually -
 #   notice  KEY  TEXT        the same, but it may be intended, so `set-up` accepts it with a warning
 #   fact    KIND NAME VALUE  something on the active server, for the standby to compare with its own
+#   setting KIND NAME VALUE  the same, but from a list that both servers make
 #   use     UNIT DIRECTORY   a directory of DATA that a service or cron uses on the active server
 #
 # The findings are the texts of all faults, and of the notices whose keys are not accepted.
@@ -2196,6 +2325,7 @@ inspect() {
     [[ -z $(guarded_cron_jobs) ]] || fact cron_daemon state
     inspect_owners
     inspect_code
+    inspect_settings
     inspect_uses
     inspect_containers
 }
@@ -2261,6 +2391,7 @@ inspect_both() {
         fault | notice) record "${fields[@]}" ;;
         esac
     done <<<"$records"
+    compare_settings "$records"
 }
 
 # Warns of the records $1, and accepts their notices. The other server needs the list when it becomes the standby.
@@ -2272,6 +2403,7 @@ accept_notices() {
     send_file "$STATE/accepted" 600 <<<"$keys"
 }
 
+without_repeats() { awk '!seen[$0]++'; }
 is_accepted() { grep -qsxF -e "$1" "$STATE/accepted"; }
 
 findings_in() {
@@ -2282,7 +2414,7 @@ findings_in() {
         elif [[ $type == notice ]] && ! is_accepted "$key"; then
             echo "$text If this is intended, \`standby set-up\` accepts it."
         fi
-    done <<<"$1" | uniq
+    done <<<"$1" | without_repeats
 }
 
 # `status` shows the accepted notices among the records $1 for as long as they apply.
@@ -2290,7 +2422,7 @@ record_accepted() {
     local type key text
     while IFS=$'\t' read -r type key text; do
         if [[ $type == notice ]] && is_accepted "$key"; then echo "$text"; fi
-    done <<<"$1" | uniq >"$RUN/warnings"
+    done <<<"$1" | without_repeats >"$RUN/warnings"
 }
 
 # A difference between the servers may be the very reason for a switchover, so only data that would stay behind prevents it.
@@ -2491,7 +2623,7 @@ list_outward_links() {
     local link target own=() packaged=()
     while IFS= read -r -d '' link; do
         target=$(realpath --canonicalize-missing "$link") || continue
-        if is_in_data "$target" || [[ -n $CERTIFICATES && $target == "$CERTIFICATES"/* ]]; then continue; fi
+        if is_copied "$target"; then continue; fi
         printf -v link '  %q\n    (linked from %q)' "$target" "$link"
         if [[ $target == /usr/@(share|lib)/* ]]; then packaged+=("$link"); else own+=("$link"); fi
     done < <(find "${directories[@]}" -type l -print0)
@@ -2522,6 +2654,8 @@ list_contents() {
         done
         list_outward_links
     } | sed '1i In particular, the copy lacks:'
+    has_dpkg || warn "without dpkg, the modules of the application and of the web server, and their settings in /etc," \
+        "are not compared. Change them on both servers."
 }
 
 set_up() {
