@@ -25,11 +25,15 @@ read_config() {
 # Afterwards, $SERVICE is the first unit, which answers picored's check.
 read_units() {
     local unit
-    units=() timers=()
+    units=() timers=() sockets=()
     for unit in "${SERVICE[@]:-}"; do
-        [[ $unit =~ ^[[:alnum:]][[:alnum:]@:._-]*$ && $unit != *.@(socket|target|path|mount) ]] ||
-            fail "set SERVICE in $CONFIG to a service, or to several services and timers in parentheses, not ${unit@Q}"
-        if [[ $unit == *.timer ]]; then timers+=("$unit"); else unit=${unit%.service}.service; fi
+        [[ $unit =~ ^[[:alnum:]][[:alnum:]@:._-]*$ && $unit != *.@(target|path|mount) ]] ||
+            fail "set SERVICE in $CONFIG to a service, or to several services, timers and sockets in parentheses, not ${unit@Q}"
+        case $unit in
+        *.timer) timers+=("$unit") ;;
+        *.socket) sockets+=("$unit") ;;
+        *) unit=${unit%.service}.service ;;
+        esac
         units+=("$unit")
     done
 

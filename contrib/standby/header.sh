@@ -45,6 +45,8 @@ usage() {
 Usage: standby COMMAND
 
   set-up             set up both servers; run it on the server that has the data
+  set-up --stop-other-sites
+                     the same, although other sites use a service of the application
   status             show which server is active, the time of the last copy, and its problems
   take-over          move the application to this server, and lose no write
   take-over --force  if the other server is dead or broken, continue from the last copy

@@ -1,7 +1,7 @@
 # --- The application's units, and picored's check of them
 
 unit_property() { systemctl show --value --property "$2" -- "$1"; }
-all_services() { { printf '%s\n' "${units[@]}" && timer_services; } | sed '/\.timer$/d' | sort -u; }
+all_services() { { printf '%s\n' "${units[@]}" && timer_services; } | sed -E '/\.(timer|socket)$/d' | sort -u; }
 
 # Runs systemctl with these arguments on the units. A service that is listed beside its timer must still wait for its time.
 control_units() {
@@ -11,6 +11,13 @@ control_units() {
         if [[ $unit == "$SERVICE" ]] || ! has_line "$jobs" "$unit"; then chosen+=("$unit"); fi
     done
     systemctl "$@" "${chosen[@]}"
+}
+
+# The ids of the processes of the unit $1.
+unit_processes() {
+    local group
+    group=$(unit_property "$1" ControlGroup)
+    [[ -z $group ]] || { grep -slF "$group" /proc/[0-9]*/cgroup || true; } | cut -d / -f 3
 }
 
 has_failed() { [[ $(unit_property "$1" ActiveState) == failed ]]; }

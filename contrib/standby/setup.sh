@@ -9,7 +9,7 @@ try_check() {
     echo "Stopping $SERVICE until picored's check notices, for at most $MAX_CHECK_SECONDS s."
     echo "The site is down meanwhile, so expect an alert and its all-clear."
     trap 'control_units start; disconnect' EXIT
-    systemctl stop "$SERVICE"
+    systemctl stop "${sockets[@]}" "$SERVICE"
     if wait_for_check down; then has_failed=yes; fi
     if systemctl --quiet is-active "$SERVICE"; then triggers=$(systemctl show --value --property TriggeredBy "$SERVICE"); fi
     attempt require_database_servers 2>/dev/null
@@ -18,8 +18,7 @@ try_check() {
 
     ((has_succeeded)) || fail "the database stops together with $SERVICE, but a switchover dumps it after that." \
         "Let $SERVICE start and stop only the application: see \`picored help standby\`"
-    [[ -z $triggers ]] || fail "$triggers has started $SERVICE again. Let the application listen by itself," \
-        "and run \`systemctl disable --now $triggers\` on both servers"
+    [[ -z $triggers ]] || fail "$triggers has started $SERVICE again. List it too, as in SERVICE=(${units[*]} $triggers)"
     [[ -n $has_failed ]] ||
         fail "the check of $APP passes without $SERVICE. Check a page that needs the application: see \`picored help checks\`"
     wait_for_check up || fail "the check of $APP still fails: see \`picored why $APP\`"
@@ -32,26 +31,44 @@ write_file() {
 }
 
 install_start_conditions() {
-    local services service file command
-    services=$(all_services)
-    for service in $services; do
-        command="$PROGRAM may-start"
-        [[ $service == "$SERVICE" ]] || command+=" $service"
+    local service socket command wanted
+    for service in $(all_services); do
+        command="$PROGRAM may-start" wanted=(network-online.target)
+        if [[ $service == "$SERVICE" ]]; then wanted+=("${sockets[@]}"); else command+=" $service"; fi
+        # systemd starts the unit if the condition's exit status is in SuccessExitStatus, where many units have 1.
         write_file "$UNITS/$service.d/standby.conf" \
-            '[Unit]' 'Wants=network-online.target' 'After=network-online.target' \
-            '[Service]' "ExecCondition=+$command"
+            '[Unit]' "Wants=${wanted[*]}" 'After=network-online.target' \
+            '[Service]' "ExecCondition=+/bin/sh -c '$command || exit 113'"
     done
 
-    # A worker that has left SERVICE could otherwise not start on the standby, and no takeover would start it either.
-    for file in "$UNITS"/*.service.d/standby.conf; do
-        service=$(basename "${file%.d/*}")
-        if ! has_line "$services" "$service" && grep -qF "may-start $service" "$file"; then rm "$file"; fi
+    # After a boot of the standby, a socket would take the port from the saved pages, and keep trying to start its service.
+    for socket in "${sockets[@]}"; do
+        write_file "$UNITS/$socket.d/standby.conf" '[Unit]' "ConditionPathExists=!$STATE/is-standby"
+    done
+}
+
+# A unit that has left SERVICE could otherwise not start on the standby, and no takeover would start it either.
+release_former_units() {
+    local guarded file unit starter
+    guarded=$(all_services && printf '%s\n' "${sockets[@]}")
+    for file in "$UNITS"/*.{service,socket}.d/standby.conf; do
+        unit=$(basename "${file%.d/*}")
+        if has_line "$guarded" "$unit" || ! grep -qsE "may-start|$STATE/is-standby" "$file"; then continue; fi
+        rm "$file"
+        if is_active; then continue; fi
+
+        for starter in "$unit" $(unit_property "$unit" TriggeredBy); do
+            [[ $(systemctl is-enabled "$starter" 2>/dev/null) == enabled ]] || continue
+            warn "$starter has left SERVICE, and will start on the standby $HOSTNAME at its next boot. To prevent that, run there:
+  sudo systemctl disable --now $starter"
+        done
     done
 }
 
 install_files() {
     local unit
     install_start_conditions
+    release_former_units
     write_file "$UNITS/standby-copy.service" \
         '[Service]' 'Type=oneshot' "ExecStart=$PROGRAM copy --if-due" 'SyslogLevel=notice' 'LogLevelMax=notice'
     write_file "$UNITS/standby-copy.timer" \
@@ -144,6 +161,8 @@ set_up() {
 
     # shellcheck disable=SC2094 # The file is written on the other server.
     send_file "$PROGRAM" 755 <"$PROGRAM"
+    # As soon as a standby has the new config, its timer stops each unit in SERVICE.
+    [[ ${1:-} == --stop-other-sites ]] || require_no_other_sites
     sed -e "s/^HERE=.*/HERE=$OTHER/" -e "s/^OTHER=.*/OTHER=$HERE/" "$CONFIG" | send_file "$CONFIG" "$(stat -L -c %a "$CONFIG")"
     on_other "$PROGRAM" check-server
     [[ ! -e $PAGES_SETTINGS ]] || "$PAGES_PROGRAM" install-other

@@ -63,7 +63,7 @@ become_active() {
     local latest
     latest=$(highest "$(own_term)" "$(copy_term)" "$other_term" "$(date +%s)")
     persist_state active $((latest + 1))
-    rm -f "$STATE/replaced-in-dns" "$STATE"/restoring-* "$RUN"/{pause-until,findings,warnings,failing-since}
+    rm -f "$STATE"/{replaced-in-dns,is-standby,restoring-*} "$RUN"/{pause-until,findings,warnings,failing-since}
     touch "$RUN/took-over" "$ACTIVE_FLAG"
     update_saved_pages
 }
@@ -77,7 +77,8 @@ become_standby() {
     rm -f "$ACTIVE_FLAG" "$RUN"/start-pending.*
 
     mapfile -t jobs < <(timer_services)
-    systemctl stop "${units[@]}" "${jobs[@]}"
+    # Sockets come first, or a visitor's request could cancel the stop of their service.
+    systemctl stop "${sockets[@]}" "${units[@]}" "${jobs[@]}"
     stop_stray_web_server
     update_saved_pages
 }

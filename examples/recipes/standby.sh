@@ -45,6 +45,8 @@ usage() {
 Usage: standby COMMAND
 
   set-up             set up both servers; run it on the server that has the data
+  set-up --stop-other-sites
+                     the same, although other sites use a service of the application
   status             show which server is active, the time of the last copy, and its problems
   take-over          move the application to this server, and lose no write
   take-over --force  if the other server is dead or broken, continue from the last copy
@@ -102,11 +104,15 @@ read_config() {
 # Afterwards, $SERVICE is the first unit, which answers picored's check.
 read_units() {
     local unit
-    units=() timers=()
+    units=() timers=() sockets=()
     for unit in "${SERVICE[@]:-}"; do
-        [[ $unit =~ ^[[:alnum:]][[:alnum:]@:._-]*$ && $unit != *.@(socket|target|path|mount) ]] ||
-            fail "set SERVICE in $CONFIG to a service, or to several services and timers in parentheses, not ${unit@Q}"
-        if [[ $unit == *.timer ]]; then timers+=("$unit"); else unit=${unit%.service}.service; fi
+        [[ $unit =~ ^[[:alnum:]][[:alnum:]@:._-]*$ && $unit != *.@(target|path|mount) ]] ||
+            fail "set SERVICE in $CONFIG to a service, or to several services, timers and sockets in parentheses, not ${unit@Q}"
+        case $unit in
+        *.timer) timers+=("$unit") ;;
+        *.socket) sockets+=("$unit") ;;
+        *) unit=${unit%.service}.service ;;
+        esac
         units+=("$unit")
     done
 
@@ -243,7 +249,7 @@ become_active() {
     local latest
     latest=$(highest "$(own_term)" "$(copy_term)" "$other_term" "$(date +%s)")
     persist_state active $((latest + 1))
-    rm -f "$STATE/replaced-in-dns" "$STATE"/restoring-* "$RUN"/{pause-until,findings,warnings,failing-since}
+    rm -f "$STATE"/{replaced-in-dns,is-standby,restoring-*} "$RUN"/{pause-until,findings,warnings,failing-since}
     touch "$RUN/took-over" "$ACTIVE_FLAG"
     update_saved_pages
 }
@@ -257,7 +263,8 @@ become_standby() {
     rm -f "$ACTIVE_FLAG" "$RUN"/start-pending.*
 
     mapfile -t jobs < <(timer_services)
-    systemctl stop "${units[@]}" "${jobs[@]}"
+    # Sockets come first, or a visitor's request could cancel the stop of their service.
+    systemctl stop "${sockets[@]}" "${units[@]}" "${jobs[@]}"
     stop_stray_web_server
     update_saved_pages
 }
@@ -281,7 +288,7 @@ require_idle_other() {
 # --- The application's units, and picored's check of them
 
 unit_property() { systemctl show --value --property "$2" -- "$1"; }
-all_services() { { printf '%s\n' "${units[@]}" && timer_services; } | sed '/\.timer$/d' | sort -u; }
+all_services() { { printf '%s\n' "${units[@]}" && timer_services; } | sed -E '/\.(timer|socket)$/d' | sort -u; }
 
 # Runs systemctl with these arguments on the units. A service that is listed beside its timer must still wait for its time.
 control_units() {
@@ -291,6 +298,13 @@ control_units() {
         if [[ $unit == "$SERVICE" ]] || ! has_line "$jobs" "$unit"; then chosen+=("$unit"); fi
     done
     systemctl "$@" "${chosen[@]}"
+}
+
+# The ids of the processes of the unit $1.
+unit_processes() {
+    local group
+    group=$(unit_property "$1" ControlGroup)
+    [[ -z $group ]] || { grep -slF "$group" /proc/[0-9]*/cgroup || true; } | cut -d / -f 3
 }
 
 has_failed() { [[ $(unit_property "$1" ActiveState) == failed ]]; }
@@ -2531,6 +2545,81 @@ status() {
     read_on_standby "$RUN/warnings" | sed 's/^/accepted: /'
 }
 
+# --- Other sites that use a service of the application
+#
+# The services in SERVICE never run on the standby. If another site shares one, as with PHP-FPM, that site goes down too.
+
+# The socket files of the service $1 with the links to them, and its ports as :NUMBER.
+listening_addresses() {
+    local processes address
+    processes=$(unit_processes "$1" | sed 's/.*/pid=&,/')
+    [[ -n $processes ]] || return 0
+    command -v ss >/dev/null || fail "install ss, from the package iproute2 or iproute"
+
+    ss --no-header --listening --numeric --processes --tcp --unix | { grep -F "$processes" || true; } |
+        while read -r _ _ _ _ address _; do
+            if [[ $address == *:+([0-9]) ]]; then echo ":${address##*:}"; fi
+            if [[ $address == /* ]]; then find -L "$address" /run -maxdepth 2 -samefile "$address" 2>/dev/null || true; fi
+        done
+}
+
+# The config of the web server $1, without comments and with one statement in a line. Each file begins with the line `#`.
+web_statements() {
+    find -L "/etc/$1" -name '*-available' -prune -o -type f \
+        -exec sed --separate -e '1i #' -e 's/#.*//; s/[;{}]/&\n /g' {} + 2>/dev/null || true
+}
+
+# Prints the names of each site in the statements on the input that may use an address with the pattern $1, apart from $SITE.
+# A site can get the address from an upstream at the top of its file, or from any file that has no site.
+sites_using() {
+    awk -v pattern="($1)([^0-9]|\$)" -v own="${SITE,,}" '
+        $0 == "#" { file++; site = "top of " file }
+        { is_caddy_site = /^[^ \t(]*\.[a-z].*\{$/ }
+        is_caddy_site || /^[ \t]*(server[ \t]*\{?$|<VirtualHost)/ { site = NR; file_of[site] = file; has_site[file] = 1 }
+        is_caddy_site || tolower($1) ~ /^server_?(name|alias)$/ { names[site] = names[site] " " tolower($0) " " }
+        $0 ~ pattern { uses[site] = 1 }
+        END {
+            for (it = 1; it <= file; it++) if (uses["top of " it] && !has_site[it]) is_shared = 1
+            for (site in file_of) {
+                gsub(/[^a-z0-9.*-]+/, " ", names[site])
+                if (index(names[site], " " own " ")) continue
+                if (is_shared || uses[site] || uses["top of " file_of[site]]) print names[site]
+            }
+        }' | { grep -oE '[^ ]+\.[a-z][^ ]*' || true; }
+}
+
+# Runs on both servers, before the other one has a config. So it gets SITE as $1, and then the services.
+list_other_sites() {
+    local SITE=$1 service addresses server names
+    for service in "${@:2}"; do
+        # An earlier setup has taken this service from the other sites already.
+        [[ ! -e $UNITS/$service.d/standby.conf ]] || continue
+        addresses=$(listening_addresses "$service" | paste -s -d '|')
+        [[ -n $addresses ]] || continue
+
+        names=$(for server in apache2 caddy httpd nginx; do
+            systemctl --quiet is-active "$server" || continue
+            # A web server takes all its sites down with it.
+            if [[ $service == "$server.service" ]]; then addresses=.; fi
+            web_statements "$server" | sites_using "$addresses"
+        done | sort -u | paste -s -d ' ')
+        [[ -z $names ]] || echo "  $service on $HOSTNAME: $names"
+    done
+}
+
+require_no_other_sites() {
+    local services sites
+    mapfile -t services < <(all_services)
+    sites=$(
+        list_other_sites "$SITE" "${services[@]}"
+        on_other "$PROGRAM" list-other-sites "$SITE" "${services[@]}"
+    )
+    [[ -z $sites ]] || fail "other sites may use a service in SERVICE, and would be down whenever their server is the standby:
+$sites
+Nothing was stopped. Give the application a service of its own: see \`picored help standby\`.
+If those sites may stop, run \`standby set-up --stop-other-sites\`."
+}
+
 # --- Setup
 
 # If the check passed without the application, picored could send visitors to the standby.
@@ -2542,7 +2631,7 @@ try_check() {
     echo "Stopping $SERVICE until picored's check notices, for at most $MAX_CHECK_SECONDS s."
     echo "The site is down meanwhile, so expect an alert and its all-clear."
     trap 'control_units start; disconnect' EXIT
-    systemctl stop "$SERVICE"
+    systemctl stop "${sockets[@]}" "$SERVICE"
     if wait_for_check down; then has_failed=yes; fi
     if systemctl --quiet is-active "$SERVICE"; then triggers=$(systemctl show --value --property TriggeredBy "$SERVICE"); fi
     attempt require_database_servers 2>/dev/null
@@ -2551,8 +2640,7 @@ try_check() {
 
     ((has_succeeded)) || fail "the database stops together with $SERVICE, but a switchover dumps it after that." \
         "Let $SERVICE start and stop only the application: see \`picored help standby\`"
-    [[ -z $triggers ]] || fail "$triggers has started $SERVICE again. Let the application listen by itself," \
-        "and run \`systemctl disable --now $triggers\` on both servers"
+    [[ -z $triggers ]] || fail "$triggers has started $SERVICE again. List it too, as in SERVICE=(${units[*]} $triggers)"
     [[ -n $has_failed ]] ||
         fail "the check of $APP passes without $SERVICE. Check a page that needs the application: see \`picored help checks\`"
     wait_for_check up || fail "the check of $APP still fails: see \`picored why $APP\`"
@@ -2565,26 +2653,44 @@ write_file() {
 }
 
 install_start_conditions() {
-    local services service file command
-    services=$(all_services)
-    for service in $services; do
-        command="$PROGRAM may-start"
-        [[ $service == "$SERVICE" ]] || command+=" $service"
+    local service socket command wanted
+    for service in $(all_services); do
+        command="$PROGRAM may-start" wanted=(network-online.target)
+        if [[ $service == "$SERVICE" ]]; then wanted+=("${sockets[@]}"); else command+=" $service"; fi
+        # systemd starts the unit if the condition's exit status is in SuccessExitStatus, where many units have 1.
         write_file "$UNITS/$service.d/standby.conf" \
-            '[Unit]' 'Wants=network-online.target' 'After=network-online.target' \
-            '[Service]' "ExecCondition=+$command"
+            '[Unit]' "Wants=${wanted[*]}" 'After=network-online.target' \
+            '[Service]' "ExecCondition=+/bin/sh -c '$command || exit 113'"
     done
 
-    # A worker that has left SERVICE could otherwise not start on the standby, and no takeover would start it either.
-    for file in "$UNITS"/*.service.d/standby.conf; do
-        service=$(basename "${file%.d/*}")
-        if ! has_line "$services" "$service" && grep -qF "may-start $service" "$file"; then rm "$file"; fi
+    # After a boot of the standby, a socket would take the port from the saved pages, and keep trying to start its service.
+    for socket in "${sockets[@]}"; do
+        write_file "$UNITS/$socket.d/standby.conf" '[Unit]' "ConditionPathExists=!$STATE/is-standby"
+    done
+}
+
+# A unit that has left SERVICE could otherwise not start on the standby, and no takeover would start it either.
+release_former_units() {
+    local guarded file unit starter
+    guarded=$(all_services && printf '%s\n' "${sockets[@]}")
+    for file in "$UNITS"/*.{service,socket}.d/standby.conf; do
+        unit=$(basename "${file%.d/*}")
+        if has_line "$guarded" "$unit" || ! grep -qsE "may-start|$STATE/is-standby" "$file"; then continue; fi
+        rm "$file"
+        if is_active; then continue; fi
+
+        for starter in "$unit" $(unit_property "$unit" TriggeredBy); do
+            [[ $(systemctl is-enabled "$starter" 2>/dev/null) == enabled ]] || continue
+            warn "$starter has left SERVICE, and will start on the standby $HOSTNAME at its next boot. To prevent that, run there:
+  sudo systemctl disable --now $starter"
+        done
     done
 }
 
 install_files() {
     local unit
     install_start_conditions
+    release_former_units
     write_file "$UNITS/standby-copy.service" \
         '[Service]' 'Type=oneshot' "ExecStart=$PROGRAM copy --if-due" 'SyslogLevel=notice' 'LogLevelMax=notice'
     write_file "$UNITS/standby-copy.timer" \
@@ -2677,6 +2783,8 @@ set_up() {
 
     # shellcheck disable=SC2094 # The file is written on the other server.
     send_file "$PROGRAM" 755 <"$PROGRAM"
+    # As soon as a standby has the new config, its timer stops each unit in SERVICE.
+    [[ ${1:-} == --stop-other-sites ]] || require_no_other_sites
     sed -e "s/^HERE=.*/HERE=$OTHER/" -e "s/^OTHER=.*/OTHER=$HERE/" "$CONFIG" | send_file "$CONFIG" "$(stat -L -c %a "$CONFIG")"
     on_other "$PROGRAM" check-server
     [[ ! -e $PAGES_SETTINGS ]] || "$PAGES_PROGRAM" install-other
@@ -2697,11 +2805,11 @@ set_up() {
 }
 
 case $* in
-set-up | status | take-over | 'take-over --force' | 'take-over --force --last-good' | copy) ;;
+set-up | 'set-up --stop-other-sites' | status | take-over | 'take-over --force' | 'take-over --force --last-good' | copy) ;;
 is-active) if ((EUID == 0)); then set -- may-run-jobs; else exec test -e "$ACTIVE_FLAG"; fi ;;
 # For systemd and the other server.
 may-start | become-standby | require-data | snapshot-databases | check-server | install-files) ;;
-'copy --if-due' | try-restore | 'dump '* | 'database-version '*) ;;
+'copy --if-due' | try-restore | 'dump '* | 'database-version '* | 'list-other-sites '*) ;;
 revision | inspect | list-volumes | wait-for-jobs | prove-copy | 'may-start '* | 'stage-dump '*) ;;
 help | --help | -h) usage && exit ;;
 *) usage >&2 && exit 2 ;;
@@ -2709,7 +2817,7 @@ esac
 
 ((EUID == 0)) || fail "run this with sudo"
 cd /
-read_config
+[[ $1 == list-other-sites ]] || read_config
 (umask 077 && mkdir -p "$STATE" "$RUN")
 trap disconnect EXIT
 "${1//-/_}" "${@:2}"
