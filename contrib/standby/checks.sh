@@ -9,26 +9,26 @@ check_server() {
         command -v "$program" >/dev/null || fail "install $program"
     done
     for unit in "${units[@]}" $(timer_services); do
-        systemctl cat "$unit" >/dev/null || fail "install $unit, or correct SERVICE in $CONFIG"
+        systemctl cat "$unit" >/dev/null || fail "install $unit, or correct $(place_of SERVICE)"
     done
     [[ -z $CERTIFICATES ]] || systemctl cat "${WEB_SERVER:-}" >/dev/null ||
-        fail "install the web server, or correct WEB_SERVER in $CONFIG"
+        fail "install the web server, or correct $(place_of WEB_SERVER)"
     require_database_servers
     # Without its input, a restore would succeed and leave no database.
     if is_database_in_container && [[ $(in_database_container cat <<<probe) != probe ]]; then
-        fail "DATABASE_COMMAND in $CONFIG must pass input and output unchanged: use \`compose exec -T\` or \`exec -i\`"
+        fail "$(place_of DATABASE_COMMAND) must pass input and output unchanged: use \`compose exec -T\` or \`exec -i\`"
     fi
 
     if is_in_data "$STATE" || is_in_data "$CONFIG"; then
         fail "DATA must not include $STATE or $CONFIG: name the application's own directories"
     fi
     for directory in "${directories[@]}"; do
-        [[ ! -L $directory ]] || fail "a takeover renames $directory, so DATA in $CONFIG must name the target of that symlink"
-        [[ ! -f $directory ]] || fail "$directory is a file, but DATA in $CONFIG names directories"
+        [[ ! -L $directory ]] || fail "a takeover renames $directory, so $(place_of DATA) must name the target of that symlink"
+        [[ ! -f $directory ]] || fail "$directory is a file, but $(place_of DATA) names directories"
     done
     while read -r mount; do
         ! is_in_data "$mount" ||
-            fail "a takeover cannot rename the mount point $mount, so DATA in $CONFIG must name directories within or beside it"
+            fail "a takeover cannot rename the mount point $mount, so $(place_of DATA) must name directories within or beside it"
     done < <(findmnt --list --noheadings --output TARGET)
     on_other true || fail "root cannot log in to $OTHER: make \`sudo ssh $OTHER true\` work without a prompt"
 }
@@ -38,19 +38,39 @@ is_sqlite_file() {
     LC_ALL=C read -r -d '' -n 15 header 2>/dev/null <"$1" && [[ $header == 'SQLite format 3' ]]
 }
 
+# The SQLite databases among the files in DATA that pass these tests of find. bash needs seconds to open thousands of
+# uploads, so it gets only files that consist of whole pages, from batches in which `head` has seen a database.
+sqlite_files_in_data() {
+    local file
+    # shellcheck disable=SC2016 # These are the arguments of sh.
+    find_in_data -type f "$@" -printf '%s %p\0' |
+        LC_ALL=C awk -v RS='\0' '$1 % 512 == 0 { sub(/^[0-9]+ /, ""); printf "%s%c", $0, 0 }' |
+        xargs -0 --no-run-if-empty --max-args 250 \
+            sh -c 'if head -q -c 15 "$@" 2>/dev/null | grep -qaF SQLite; then printf "%s\0" "$@"; fi' sh |
+        while IFS= read -r -d '' file; do
+            if is_sqlite_file "$file"; then printf '%s\0' "$file"; fi
+        done
+}
+
+# A library's table or a developer's db.sqlite3 is copied like any other file.
+is_sqlite_file_unused() {
+    [[ ! -e $1-wal && ! -e $1-journal && -z $(find "$1" -mtime -7) ]] &&
+        [[ -z $(find -L /proc/[0-9]*/fd -maxdepth 1 -samefile "$1" -print -quit 2>/dev/null) ]]
+}
+
 # An unlisted database can be a backup or a visitor's upload, so only an empty list is refused.
 check_databases_are_listed() {
     local file name
     while IFS= read -r -d '' file; do
         name=${file#"${directories[0]}"/}
-        is_sqlite_file "$file" || continue
-        [[ -n ${sqlite_files[*]} ]] || fail "${name@Q} is a SQLite database: add it to SQLITE in $CONFIG"
         if [[ " ${sqlite_files[*]} " == *" $file "* ]]; then
             check_journal_mode "$file"
-        else
+        elif [[ -n ${sqlite_files[*]} ]] || is_sqlite_file_unused "$file"; then
             warn "if the application writes ${name@Q}, add it to SQLITE."
+        else
+            fail "${name@Q} is a SQLite database: add it to $(place_of SQLITE)"
         fi
-    done < <(find "${directories[@]}" -type f -print0)
+    done < <(sqlite_files_in_data)
 }
 
 # Byte 18 of a SQLite database is 2 if it has a write-ahead log.
@@ -68,8 +88,8 @@ find_sqlite_problems() {
         has_write_ahead_log "$file" || notice "journal $file" "each copy blocks writes to $file. Turn on its write-ahead log."
     done
 
-    find_in_data -type f -mtime -7 -size +1 -print0 | while IFS= read -r -d '' file; do
-        if [[ " ${sqlite_files[*]} " == *" $file "* ]] || ! is_sqlite_file "$file"; then continue; fi
+    sqlite_files_in_data -mtime -7 -size +1 | while IFS= read -r -d '' file; do
+        [[ " ${sqlite_files[*]} " != *" $file "* ]] || continue
         # An upload or a nightly backup is written only once, right after its creation.
         times=$(stat -c '%Y %W' "$file" 2>/dev/null) || continue
         [[ -s $file-wal ]] || ((${times% *} - ${times#* } > 60)) || continue
@@ -160,13 +180,15 @@ $conversions"
 
 # For a missing name, rsync falls back to the owner's number, which can belong to somebody else there.
 inspect_owners() {
-    local directory volume kind owner skipped=()
+    local directory volume kind id owner skipped=()
     while IFS= read -r volume; do skipped+=(-path "$volume" -prune -o); done < <(known_volumes)
     for directory in "${directories[@]}"; do
         if is_in_volume "$directory"; then skipped+=(-path "$directory" -prune -o); fi
     done
 
-    find_in_data "${skipped[@]}" -printf 'user %u\ngroup %g\n' | sort -u | while read -r kind owner; do
-        [[ $owner == +([0-9]) ]] || fact "$kind" "$owner"
+    # find would look up the names again for each file.
+    find_in_data "${skipped[@]}" -printf 'user %U\ngroup %G\n' | without_repeats | while read -r kind id; do
+        owner=$("measure_$kind" "$id")
+        [[ -z $owner ]] || fact "$kind" "$owner"
     done
 }

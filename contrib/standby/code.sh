@@ -163,7 +163,7 @@ report_difference() {
     file) text="$name differs between the servers. Make it the same on both, or put its directory into DATA." ;;
     path) text="$name differs between the servers, and is not copied. Put it into DATA, or update it on $HOSTNAME." ;;
     unit) text="$name differs between the servers. Make \`systemctl cat $name\` the same on both." ;;
-    package) text="the package $name is ${there:-missing} on $OTHER, but ${here:-missing} on $HOSTNAME. Install the same on both." ;;
+    package) text="the package $name is ${there:-missing} on $OTHER, but ${here:-missing} on $HOSTNAME. Make them match." ;;
     image) text="$HOSTNAME lacks the image ${name#* } as $OTHER has it. Pull or load the same image on both." ;;
     log) text="$HOSTNAME lacks $name with the owner $there, so the application may not start. Create it there." ;;
     cron) text="the cron jobs with \`standby is-active\` differ between the servers. Install the same ones on both." ;;

@@ -71,7 +71,23 @@ find_named_data() {
     done < <(application_settings 2>/dev/null | named_paths)
 }
 
+# Redis often holds a queue of jobs. It may also be only a cache or another site's, so a switchover merely warns of it.
+find_redis() {
+    local service followers pid directory
+    followers=$(for service in $(all_services); do unit_processes "$service"; done)
+
+    { grep -slxE '(redis|valkey)-server' /proc/[0-9]*/comm || true; } | cut -d / -f 3 | while read -r pid; do
+        # The volumes of the application's containers have a check of their own.
+        [[ /proc/$pid/ns/pid -ef /proc/self/ns/pid || -z $(container_engines) ]] || continue
+        directory=$(readlink "/proc/$pid/cwd") || continue
+        if has_line "$followers" "$pid" && is_in_data "$directory"; then continue; fi
+        notice "redis $directory" "a takeover would leave the data of Redis behind, such as queued jobs. \
+If the application needs it, add the service of Redis to SERVICE, and $directory to DATA."
+    done
+}
+
 find_data_outside() {
+    find_redis
     find_unlisted_databases
     find_named_data "$(application_users)"
 }

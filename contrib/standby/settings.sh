@@ -77,8 +77,8 @@ managed_files() {
     cat /etc/picored.toml /etc/picored.d/*.toml 2>/dev/null | sed -nE "s/^[^#]*\bpath *= *[\"']([^\"']+).*/\1/p" || true
 }
 
-# What editors, package upgrades and takeovers leave beside a file.
-is_leftover() { [[ $1 == *@(~|.sw[op]|.dpkg-*|.ucf-*|.until-*|.incoming?(/*)) ]]; }
+# What editors, package upgrades, picored and takeovers leave beside a file.
+is_leftover() { [[ $1 == *@(~|.sw[op]|.dpkg-*|.ucf-*|.picored-*|.until-*|.incoming?(/*)) ]]; }
 
 inspect_settings() {
     local owned trees packages managed package version value path

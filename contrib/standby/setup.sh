@@ -3,7 +3,7 @@
 # If the check passed without the application, picored could send visitors to the standby.
 try_check() {
     local has_failed='' triggers=''
-    check_state >/dev/null || fail "picored does not check $APP: start picored, or correct APP in $CONFIG"
+    check_state >/dev/null || fail "picored does not check $APP: start picored, or correct $(place_of APP)"
     wait_for_check up || fail "the check of $APP fails: see \`picored why $APP\`"
 
     echo "Stopping $SERVICE until picored's check notices, for at most $MAX_CHECK_SECONDS s."
@@ -157,7 +157,7 @@ set_up() {
     require_data
     check_databases
     check_databases_are_listed
-    [[ -z $CERTIFICATES || -d $CERTIFICATES ]] || fail "$CERTIFICATES is missing: correct CERTIFICATES in $CONFIG"
+    [[ -z $CERTIFICATES || -d $CERTIFICATES ]] || fail "$CERTIFICATES is missing: correct $(place_of CERTIFICATES)"
 
     # shellcheck disable=SC2094 # The file is written on the other server.
     send_file "$PROGRAM" 755 <"$PROGRAM"

@@ -44,15 +44,16 @@ require_data() {
         ! grep -qsxF "$directory" "$STATE/marked" ||
             fail "$directory has lost its marker: is a volume missing? Only if the data is complete, create $directory/$MARKER"
         [[ -d $directory && -n $(ls -A "$directory") ]] ||
-            fail "$directory is missing or empty: check DATA in $CONFIG. If that is right, create $directory/$MARKER"
+            fail "$directory is missing or empty: check $(place_of DATA), where several directories stand in parentheses." \
+                "If that is right, create $directory/$MARKER"
     done
     for file in "${sqlite_files[@]}"; do
-        [[ -f $file && ! -L $file ]] || fail "$file is no regular file: check SQLITE in $CONFIG"
+        [[ -f $file && ! -L $file ]] || fail "$file is no regular file: check $(place_of SQLITE)"
     done
 
     require_database_servers
     for database in "${databases[@]}"; do
-        [[ -n $(db tables "$database") ]] || fail "$database is missing or has no tables: check DATABASE in $CONFIG"
+        [[ -n $(db tables "$database") ]] || fail "$database is missing or has no tables: check $(place_of DATABASE)"
     done
 }
 

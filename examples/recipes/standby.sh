@@ -37,6 +37,7 @@ readonly PAUSE_FACTOR=4
 # How many seconds a command on the other server may take, or 0 for no limit.
 remote_timeout=0
 is_reviewing=
+is_config_sourced=
 database_command=()
 declare -A locks
 
@@ -79,16 +80,51 @@ attempt() {
 
 # --- The config
 
+# The number of the first line of the config that has the pattern $1.
+config_line() { LC_ALL=C grep -nE -m 1 "$1" "$CONFIG" | cut -d : -f 1; }
+
+# The key $1 and its place, for an error. If several lines set it, the last one counts.
+place_of() {
+    local line
+    line=$(grep -nE "^([^#]*\s)?$1\+?=" "$CONFIG" | tail -n 1 | cut -d : -f 1) || true
+    echo "$1 in $CONFIG${line:+:$line}"
+}
+
+# bash would run the second word of `SERVICE=shop shop-worker` as root, so this cannot wait for a failure.
+refuse_commands_after_keys() {
+    local line keys='SITE|APP|HERE|OTHER|SERVICE|DATA|DATABASE|DATABASE_COMMAND|SQLITE|CERTIFICATES|WEB_SERVER'
+    local plain='[^][:space:]"'\''`(){};&|\\]' quoted="\"[^\"\`(\\]*\"|'[^']*'" list='\([^"'\''`()#]*\)'
+    local word='[[:alnum:]/"'\''][^=[:space:]]*(\s|$)'
+    line=$(config_line "^\s*($keys)\+?=($list|($plain|$quoted)*)[[:blank:]]+$word") || return 0
+    fail "$CONFIG:$line has a space in its value. Write KEY=value, or several values in parentheses, as in KEY=(first second)"
+}
+
+# Runs after the config has failed. Some such lines do no harm, so they must not stop a config that works.
+explain_config_failure() {
+    local line
+    if line=$(config_line $'^[^#]*\r|^\xef\xbb\xbf'); then
+        fail "$CONFIG:$line has a Windows line end or a byte order mark. To remove those:
+  sudo sed -i 's/\\r\$//; 1s/^\\xef\\xbb\\xbf//' $CONFIG"
+    elif line=$(config_line '^\s*[A-Z_]+(\s+=|=\s+\()'); then
+        fail "$CONFIG:$line has a space beside its =. Write KEY=value"
+    fi
+    [[ -n $is_config_sourced ]] ||
+        fail "correct that line. Write KEY=value or KEY=(first second), and close each quote and parenthesis"
+}
+
 read_config() {
     local key
     [[ -f $CONFIG ]] || fail "$CONFIG is missing: see \`picored help standby\`"
+    refuse_commands_after_keys
+    trap explain_config_failure EXIT
     # An older config lacks this key, and may-start inherits the application's environment.
     unset DATABASE_COMMAND
     # shellcheck source=examples/recipes/standby.conf
     source "$CONFIG"
+    is_config_sourced=yes
 
     for key in SITE APP HERE OTHER; do
-        [[ ${!key:-} =~ ^[[:alnum:]][[:alnum:]@:._-]*$ ]] || fail "set $key in $CONFIG to one name or address"
+        [[ ${!key:-} =~ ^[[:alnum:]][[:alnum:]@:._-]*$ ]] || fail "set $(place_of "$key") to one name or address"
     done
     PUBLISHED_APP=$APP
     # With saved pages, the check of APP also passes on the standby.
@@ -99,6 +135,7 @@ read_config() {
     read_sqlite_files
     read_databases
     read_database_command
+    trap - EXIT
 }
 
 # Afterwards, $SERVICE is the first unit, which answers picored's check.
@@ -107,7 +144,7 @@ read_units() {
     units=() timers=() sockets=()
     for unit in "${SERVICE[@]:-}"; do
         [[ $unit =~ ^[[:alnum:]][[:alnum:]@:._-]*$ && $unit != *.@(target|path|mount) ]] ||
-            fail "set SERVICE in $CONFIG to a service, or to several services, timers and sockets in parentheses, not ${unit@Q}"
+            fail "set $(place_of SERVICE) to a service, or to several services, timers and sockets in parentheses, not ${unit@Q}"
         case $unit in
         *.timer) timers+=("$unit") ;;
         *.socket) sockets+=("$unit") ;;
@@ -117,7 +154,7 @@ read_units() {
     done
 
     SERVICE=${units[0]}
-    [[ $SERVICE == *.service ]] || fail "SERVICE in $CONFIG must begin with the service that answers visitors, not $SERVICE"
+    [[ $SERVICE == *.service ]] || fail "$(place_of SERVICE) must begin with the service that answers visitors, not $SERVICE"
 }
 
 is_in_data() {
@@ -134,13 +171,13 @@ read_directories() {
     local directory
     directories=()
     for directory in "${DATA[@]:-}"; do
-        [[ $directory == /?* ]] || fail "set DATA in $CONFIG to an absolute path, or to several in parentheses"
+        [[ $directory == /?* ]] || fail "set $(place_of DATA) to an absolute path, or to several in parentheses"
         directory=$(realpath --canonicalize-missing --no-symlinks "$directory")
-        ! is_in_data "$directory" || fail "DATA in $CONFIG includes $directory twice: remove it"
+        ! is_in_data "$directory" || fail "$(place_of DATA) includes $directory twice: remove it"
         directories+=("$directory")
     done
     for directory in "${directories[@]}"; do
-        ! is_in_data "${directory%/*}" || fail "DATA in $CONFIG includes $directory twice: remove it"
+        ! is_in_data "${directory%/*}" || fail "$(place_of DATA) includes $directory twice: remove it"
     done
 }
 
@@ -148,11 +185,12 @@ read_sqlite_files() {
     local file path
     sqlite_files=()
     for file in "${SQLITE[@]}"; do
+        [[ -n $file ]] || continue
         path=$file
         [[ $file == /* ]] || path=${directories[0]}/$file
         # rsync gets these names as patterns, which must match exactly.
         if [[ /${file#/}/ == *@(//|/./|/../|[*?[\\])* ]] || ! is_in_data "$path"; then
-            fail "SQLITE in $CONFIG needs plain paths within DATA: $file"
+            fail "$(place_of SQLITE) needs plain paths within DATA: $file"
         fi
         sqlite_files+=("$path")
     done
@@ -165,16 +203,21 @@ read_databases() {
     for database in "${DATABASE[@]}"; do
         # The name becomes a part of queries, commands and file names.
         [[ $database =~ ^(mariadb|mysql|postgresql):[[:alnum:]_][[:alnum:]_.-]*$ ]] ||
-            fail "set DATABASE in $CONFIG to mariadb:NAME, mysql:NAME, postgresql:NAME or none, not ${database@Q}"
-        [[ $database != @(m*:@(mysql|sys|information_schema|performance_schema)|p*:@(postgres|template[01])) ]] ||
-            fail "$database belongs to the database server: set DATABASE in $CONFIG to a database of the application"
+            fail "set $(place_of DATABASE) to mariadb:NAME, mysql:NAME, postgresql:NAME or none, not ${database@Q}"
+        # A restore drops the database, and needs this one to connect to meanwhile.
+        [[ $database != postgresql:postgres ]] ||
+            fail "a takeover cannot replace the database postgres. Stop the application, run this in \`psql template1\`,
+and put the new name into the application's settings and into DATABASE in $CONFIG:
+  ALTER DATABASE postgres RENAME TO app; CREATE DATABASE postgres;"
+        [[ $database != @(m*:@(mysql|sys|information_schema|performance_schema)|p*:template[01]) ]] ||
+            fail "$database belongs to the database server: set $(place_of DATABASE) to a database of the application"
         databases+=("$database")
     done
 }
 
 read_database_command() {
     [[ -n ${DATABASE_COMMAND[*]:-} ]] || return 0
-    ((${#databases[@]} > 0)) || fail "DATABASE_COMMAND in $CONFIG needs a database: set DATABASE, such as postgresql:NAME"
+    ((${#databases[@]} > 0)) || fail "$(place_of DATABASE_COMMAND) needs a database: set DATABASE, such as postgresql:NAME"
 
     database_command=("${DATABASE_COMMAND[@]}")
     ((${#database_command[@]} > 1)) || read -r -a database_command <<<"${DATABASE_COMMAND[0]}"
@@ -1065,15 +1108,16 @@ require_data() {
         ! grep -qsxF "$directory" "$STATE/marked" ||
             fail "$directory has lost its marker: is a volume missing? Only if the data is complete, create $directory/$MARKER"
         [[ -d $directory && -n $(ls -A "$directory") ]] ||
-            fail "$directory is missing or empty: check DATA in $CONFIG. If that is right, create $directory/$MARKER"
+            fail "$directory is missing or empty: check $(place_of DATA), where several directories stand in parentheses." \
+                "If that is right, create $directory/$MARKER"
     done
     for file in "${sqlite_files[@]}"; do
-        [[ -f $file && ! -L $file ]] || fail "$file is no regular file: check SQLITE in $CONFIG"
+        [[ -f $file && ! -L $file ]] || fail "$file is no regular file: check $(place_of SQLITE)"
     done
 
     require_database_servers
     for database in "${databases[@]}"; do
-        [[ -n $(db tables "$database") ]] || fail "$database is missing or has no tables: check DATABASE in $CONFIG"
+        [[ -n $(db tables "$database") ]] || fail "$database is missing or has no tables: check $(place_of DATABASE)"
     done
 }
 
@@ -1624,26 +1668,26 @@ check_server() {
         command -v "$program" >/dev/null || fail "install $program"
     done
     for unit in "${units[@]}" $(timer_services); do
-        systemctl cat "$unit" >/dev/null || fail "install $unit, or correct SERVICE in $CONFIG"
+        systemctl cat "$unit" >/dev/null || fail "install $unit, or correct $(place_of SERVICE)"
     done
     [[ -z $CERTIFICATES ]] || systemctl cat "${WEB_SERVER:-}" >/dev/null ||
-        fail "install the web server, or correct WEB_SERVER in $CONFIG"
+        fail "install the web server, or correct $(place_of WEB_SERVER)"
     require_database_servers
     # Without its input, a restore would succeed and leave no database.
     if is_database_in_container && [[ $(in_database_container cat <<<probe) != probe ]]; then
-        fail "DATABASE_COMMAND in $CONFIG must pass input and output unchanged: use \`compose exec -T\` or \`exec -i\`"
+        fail "$(place_of DATABASE_COMMAND) must pass input and output unchanged: use \`compose exec -T\` or \`exec -i\`"
     fi
 
     if is_in_data "$STATE" || is_in_data "$CONFIG"; then
         fail "DATA must not include $STATE or $CONFIG: name the application's own directories"
     fi
     for directory in "${directories[@]}"; do
-        [[ ! -L $directory ]] || fail "a takeover renames $directory, so DATA in $CONFIG must name the target of that symlink"
-        [[ ! -f $directory ]] || fail "$directory is a file, but DATA in $CONFIG names directories"
+        [[ ! -L $directory ]] || fail "a takeover renames $directory, so $(place_of DATA) must name the target of that symlink"
+        [[ ! -f $directory ]] || fail "$directory is a file, but $(place_of DATA) names directories"
     done
     while read -r mount; do
         ! is_in_data "$mount" ||
-            fail "a takeover cannot rename the mount point $mount, so DATA in $CONFIG must name directories within or beside it"
+            fail "a takeover cannot rename the mount point $mount, so $(place_of DATA) must name directories within or beside it"
     done < <(findmnt --list --noheadings --output TARGET)
     on_other true || fail "root cannot log in to $OTHER: make \`sudo ssh $OTHER true\` work without a prompt"
 }
@@ -1653,19 +1697,39 @@ is_sqlite_file() {
     LC_ALL=C read -r -d '' -n 15 header 2>/dev/null <"$1" && [[ $header == 'SQLite format 3' ]]
 }
 
+# The SQLite databases among the files in DATA that pass these tests of find. bash needs seconds to open thousands of
+# uploads, so it gets only files that consist of whole pages, from batches in which `head` has seen a database.
+sqlite_files_in_data() {
+    local file
+    # shellcheck disable=SC2016 # These are the arguments of sh.
+    find_in_data -type f "$@" -printf '%s %p\0' |
+        LC_ALL=C awk -v RS='\0' '$1 % 512 == 0 { sub(/^[0-9]+ /, ""); printf "%s%c", $0, 0 }' |
+        xargs -0 --no-run-if-empty --max-args 250 \
+            sh -c 'if head -q -c 15 "$@" 2>/dev/null | grep -qaF SQLite; then printf "%s\0" "$@"; fi' sh |
+        while IFS= read -r -d '' file; do
+            if is_sqlite_file "$file"; then printf '%s\0' "$file"; fi
+        done
+}
+
+# A library's table or a developer's db.sqlite3 is copied like any other file.
+is_sqlite_file_unused() {
+    [[ ! -e $1-wal && ! -e $1-journal && -z $(find "$1" -mtime -7) ]] &&
+        [[ -z $(find -L /proc/[0-9]*/fd -maxdepth 1 -samefile "$1" -print -quit 2>/dev/null) ]]
+}
+
 # An unlisted database can be a backup or a visitor's upload, so only an empty list is refused.
 check_databases_are_listed() {
     local file name
     while IFS= read -r -d '' file; do
         name=${file#"${directories[0]}"/}
-        is_sqlite_file "$file" || continue
-        [[ -n ${sqlite_files[*]} ]] || fail "${name@Q} is a SQLite database: add it to SQLITE in $CONFIG"
         if [[ " ${sqlite_files[*]} " == *" $file "* ]]; then
             check_journal_mode "$file"
-        else
+        elif [[ -n ${sqlite_files[*]} ]] || is_sqlite_file_unused "$file"; then
             warn "if the application writes ${name@Q}, add it to SQLITE."
+        else
+            fail "${name@Q} is a SQLite database: add it to $(place_of SQLITE)"
         fi
-    done < <(find "${directories[@]}" -type f -print0)
+    done < <(sqlite_files_in_data)
 }
 
 # Byte 18 of a SQLite database is 2 if it has a write-ahead log.
@@ -1683,8 +1747,8 @@ find_sqlite_problems() {
         has_write_ahead_log "$file" || notice "journal $file" "each copy blocks writes to $file. Turn on its write-ahead log."
     done
 
-    find_in_data -type f -mtime -7 -size +1 -print0 | while IFS= read -r -d '' file; do
-        if [[ " ${sqlite_files[*]} " == *" $file "* ]] || ! is_sqlite_file "$file"; then continue; fi
+    sqlite_files_in_data -mtime -7 -size +1 | while IFS= read -r -d '' file; do
+        [[ " ${sqlite_files[*]} " != *" $file "* ]] || continue
         # An upload or a nightly backup is written only once, right after its creation.
         times=$(stat -c '%Y %W' "$file" 2>/dev/null) || continue
         [[ -s $file-wal ]] || ((${times% *} - ${times#* } > 60)) || continue
@@ -1775,14 +1839,16 @@ $conversions"
 
 # For a missing name, rsync falls back to the owner's number, which can belong to somebody else there.
 inspect_owners() {
-    local directory volume kind owner skipped=()
+    local directory volume kind id owner skipped=()
     while IFS= read -r volume; do skipped+=(-path "$volume" -prune -o); done < <(known_volumes)
     for directory in "${directories[@]}"; do
         if is_in_volume "$directory"; then skipped+=(-path "$directory" -prune -o); fi
     done
 
-    find_in_data "${skipped[@]}" -printf 'user %u\ngroup %g\n' | sort -u | while read -r kind owner; do
-        [[ $owner == +([0-9]) ]] || fact "$kind" "$owner"
+    # find would look up the names again for each file.
+    find_in_data "${skipped[@]}" -printf 'user %U\ngroup %G\n' | without_repeats | while read -r kind id; do
+        owner=$("measure_$kind" "$id")
+        [[ -z $owner ]] || fact "$kind" "$owner"
     done
 }
 
@@ -1951,7 +2017,7 @@ report_difference() {
     file) text="$name differs between the servers. Make it the same on both, or put its directory into DATA." ;;
     path) text="$name differs between the servers, and is not copied. Put it into DATA, or update it on $HOSTNAME." ;;
     unit) text="$name differs between the servers. Make \`systemctl cat $name\` the same on both." ;;
-    package) text="the package $name is ${there:-missing} on $OTHER, but ${here:-missing} on $HOSTNAME. Install the same on both." ;;
+    package) text="the package $name is ${there:-missing} on $OTHER, but ${here:-missing} on $HOSTNAME. Make them match." ;;
     image) text="$HOSTNAME lacks the image ${name#* } as $OTHER has it. Pull or load the same image on both." ;;
     log) text="$HOSTNAME lacks $name with the owner $there, so the application may not start. Create it there." ;;
     cron) text="the cron jobs with \`standby is-active\` differ between the servers. Install the same ones on both." ;;
@@ -2048,8 +2114,8 @@ managed_files() {
     cat /etc/picored.toml /etc/picored.d/*.toml 2>/dev/null | sed -nE "s/^[^#]*\bpath *= *[\"']([^\"']+).*/\1/p" || true
 }
 
-# What editors, package upgrades and takeovers leave beside a file.
-is_leftover() { [[ $1 == *@(~|.sw[op]|.dpkg-*|.ucf-*|.until-*|.incoming?(/*)) ]]; }
+# What editors, package upgrades, picored and takeovers leave beside a file.
+is_leftover() { [[ $1 == *@(~|.sw[op]|.dpkg-*|.ucf-*|.picored-*|.until-*|.incoming?(/*)) ]]; }
 
 inspect_settings() {
     local owned trees packages managed package version value path
@@ -2163,7 +2229,23 @@ find_named_data() {
     done < <(application_settings 2>/dev/null | named_paths)
 }
 
+# Redis often holds a queue of jobs. It may also be only a cache or another site's, so a switchover merely warns of it.
+find_redis() {
+    local service followers pid directory
+    followers=$(for service in $(all_services); do unit_processes "$service"; done)
+
+    { grep -slxE '(redis|valkey)-server' /proc/[0-9]*/comm || true; } | cut -d / -f 3 | while read -r pid; do
+        # The volumes of the application's containers have a check of their own.
+        [[ /proc/$pid/ns/pid -ef /proc/self/ns/pid || -z $(container_engines) ]] || continue
+        directory=$(readlink "/proc/$pid/cwd") || continue
+        if has_line "$followers" "$pid" && is_in_data "$directory"; then continue; fi
+        notice "redis $directory" "a takeover would leave the data of Redis behind, such as queued jobs. \
+If the application needs it, add the service of Redis to SERVICE, and $directory to DATA."
+    done
+}
+
 find_data_outside() {
+    find_redis
     find_unlisted_databases
     find_named_data "$(application_users)"
 }
@@ -2625,7 +2707,7 @@ If those sites may stop, run \`standby set-up --stop-other-sites\`."
 # If the check passed without the application, picored could send visitors to the standby.
 try_check() {
     local has_failed='' triggers=''
-    check_state >/dev/null || fail "picored does not check $APP: start picored, or correct APP in $CONFIG"
+    check_state >/dev/null || fail "picored does not check $APP: start picored, or correct $(place_of APP)"
     wait_for_check up || fail "the check of $APP fails: see \`picored why $APP\`"
 
     echo "Stopping $SERVICE until picored's check notices, for at most $MAX_CHECK_SECONDS s."
@@ -2779,7 +2861,7 @@ set_up() {
     require_data
     check_databases
     check_databases_are_listed
-    [[ -z $CERTIFICATES || -d $CERTIFICATES ]] || fail "$CERTIFICATES is missing: correct CERTIFICATES in $CONFIG"
+    [[ -z $CERTIFICATES || -d $CERTIFICATES ]] || fail "$CERTIFICATES is missing: correct $(place_of CERTIFICATES)"
 
     # shellcheck disable=SC2094 # The file is written on the other server.
     send_file "$PROGRAM" 755 <"$PROGRAM"

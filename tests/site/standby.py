@@ -180,7 +180,7 @@ def mistakes(site: Site) -> None:
     server.write("/etc/systemd/system/relay.socket", "[Socket]\nListenStream=127.0.0.1:444\n")
     server.run("systemctl start relay.socket; sed -i s/443/444/ /etc/picored.d/shallow.toml; picored reload")
     site.configure(SERVICE="relay")
-    refuses(server, SET_UP, "disable --now relay.socket")
+    refuses(server, SET_UP, "SERVICE=(relay.service relay.socket)")
 
     server.write("/etc/standby.conf", config)
     server.run("test ! -e /etc/picored.d/standby.toml; rm /etc/picored.d/shallow.toml; picored reload")
