@@ -84,12 +84,14 @@ log_paths() {
     done
 }
 
+# A security update may replace the files with the checksums $1, such as php-fpm.conf, so those count only as settings.
 inspect_code() {
     local unit path package packaged=("${directories[@]}")
     for unit in $(all_services) "${timers[@]}"; do fact unit "$unit"; done
     while IFS= read -r path; do fact log "$path"; done < <(log_paths)
 
     while IFS= read -r path; do
+        if [[ $path == /etc/* && -f $path ]] && has_line "$1" "$(md5sum "$path")"; then continue; fi
         if is_from_package "$path"; then packaged+=("$path"); else fact path "$path"; fi
     done < <(uncopied_paths)
 

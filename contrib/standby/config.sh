@@ -127,7 +127,7 @@ read_databases() {
         # A restore drops the database, and needs this one to connect to meanwhile.
         [[ $database != postgresql:postgres ]] ||
             fail "a takeover cannot replace the database postgres. Stop the application, run this in \`psql template1\`,
-and put the new name into the application's settings and into DATABASE in $CONFIG:
+and give the new name to the application and to $(place_of DATABASE)
   ALTER DATABASE postgres RENAME TO app; CREATE DATABASE postgres;"
         [[ $database != @(m*:@(mysql|sys|information_schema|performance_schema)|p*:template[01]) ]] ||
             fail "$database belongs to the database server: set $(place_of DATABASE) to a database of the application"

@@ -33,6 +33,8 @@ as_fault() {
 
 # Runs on the active server.
 inspect() {
+    local trees
+    trees=$(own_trees)
     as_fault check_server
     as_fault check_databases
     find_live_database_files
@@ -44,8 +46,8 @@ inspect() {
     fact cron jobs
     [[ -z $(guarded_cron_jobs) ]] || fact cron_daemon state
     inspect_owners
-    inspect_code
-    inspect_settings
+    inspect_code "$(shipped_checksums "$trees")"
+    inspect_settings "$trees"
     inspect_uses
     inspect_containers
 }

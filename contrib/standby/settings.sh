@@ -26,13 +26,17 @@ service_files() {
     done | sed -E 's|^(/usr)?(/.*)|\2\n/usr\2|'
 }
 
-# Prints the entries of /etc that are the own trees of the packages $1, each after every package that puts files there.
+# Prints the entries of /etc that are the own trees of those files' packages, each after every package that puts files there.
 #
 # A tree is a package's own if the package is named after it, or if no other package has it. So an unrelated tool's file in
 # /etc/default or /etc/logrotate.d raises no alarm. The second round adds the trees of modules: libapache2-mod-php8.2 is
 # named after /etc/apache2, and brings /etc/php.
 own_trees() {
-    packaged_files --extended-regexp '/etc/[^/]+' | awk -v packages="$1" '
+    local packages
+    has_dpkg || return 0
+    packages=$(packaged_files --fixed-strings --file <(service_files) | cut -d ' ' -f 1 | paste -s -d ' ')
+
+    packaged_files --extended-regexp '/etc/[^/]+' | awk -v packages="$packages" '
         function is_named_after(package, tree) { return index(package, substr(tree, length("/etc/") + 1)) }
 
         { package[NR] = $1; tree[NR] = $2; sharers[$2]++ }
@@ -51,21 +55,23 @@ own_trees() {
         }'
 }
 
-# The files in these trees as the packages have shipped them, in the format of md5sum. Some, such as php.ini, are
+# The files in the trees $1 as the packages have shipped them, in the format of md5sum. Some, such as php.ini, are
 # installed through ucf, and unknown to dpkg.
 shipped_checksums() {
+    [[ -n $1 ]] || return 0
     {
         dpkg-query --show --showformat '${Conffiles}\n' | awk 'length($2) == 32 { print $2 "  " $1 }'
         cat /var/lib/ucf/hashfile 2>/dev/null || true
-    } | grep -E "  ($(IFS='|' && echo "$*"))(/|\$)" || true
+    } | grep -E "  ($(cut -d ' ' -f 2 <<<"$1" | paste -s -d '|'))(/|\$)" || true
 }
 
-# Prints a value and the path of each link in these trees, and of each file that is new, changed or deleted.
+# Prints a value and the path of each link in the trees $1, and of each file that is new, changed or deleted.
 changed_files() {
-    local shipped path
-    shipped=$(shipped_checksums "$@")
-    find "$@" -type l -printf '%l\t%p\n' 2>/dev/null || true
-    find "$@" -type f -exec md5sum {} + 2>/dev/null | grep -vxFf <(echo "$shipped") | sed 's/  /\t/' || true
+    local trees shipped path
+    mapfile -t trees < <(cut -d ' ' -f 2 <<<"$1" | sort -u)
+    shipped=$(shipped_checksums "$1")
+    find "${trees[@]}" -type l -printf '%l\t%p\n' 2>/dev/null || true
+    find "${trees[@]}" -type f -exec md5sum {} + 2>/dev/null | grep -vxFf <(echo "$shipped") | sed 's/  /\t/' || true
 
     while read -r _ path; do
         [[ -z $path || -e $path || -L $path ]] || printf 'deleted\t%s\n' "$path"
@@ -80,19 +86,17 @@ managed_files() {
 # What editors, package upgrades, picored and takeovers leave beside a file.
 is_leftover() { [[ $1 == *@(~|.sw[op]|.dpkg-*|.ucf-*|.picored-*|.until-*|.incoming?(/*)) ]]; }
 
+# Prints the records for the trees $1.
 inspect_settings() {
-    local owned trees packages managed package version value path
-    has_dpkg || return 0
-    owned=$(own_trees "$(packaged_files --fixed-strings --file <(service_files) | cut -d ' ' -f 1 | paste -s -d ' ')")
-    [[ -n $owned ]] || return 0
-    mapfile -t packages < <(cut -d ' ' -f 1 <<<"$owned" | sort -u)
-    mapfile -t trees < <(cut -d ' ' -f 2 <<<"$owned" | sort -u)
+    local packages managed package version value path
+    [[ -n $1 ]] || return 0
+    mapfile -t packages < <(cut -d ' ' -f 1 <<<"$1" | sort -u)
 
     # A tree in DATA arrives with a takeover, but the code of its modules does not.
     package_versions "${packages[@]}" | while read -r package version; do record setting package "$package" "$version"; done
 
     managed=$(managed_files)
-    changed_files "${trees[@]}" | while IFS=$'\t' read -r value path; do
+    changed_files "$1" | while IFS=$'\t' read -r value path; do
         if is_copied "$path" || is_leftover "$path" || has_line "$managed" "$path"; then continue; fi
         record setting file "$path" "$value"
     done
@@ -108,7 +112,7 @@ compare_settings() {
     has_dpkg || return 0
     # The script of picored 0.10 sends none.
     there=$(grep '^setting' <<<"$1") || return 0
-    here=$(inspect_settings)
+    here=$(inspect_settings "$(own_trees)")
 
     # Packages come first, because an alert has only the first finding, and a missing package explains its missing links.
     differing=$(printf '%s\n' "$here" "$there" | LC_ALL=C sort --reverse | uniq --unique | cut -s -f 2,3 | uniq)

@@ -19,7 +19,7 @@ listening_addresses() {
 # The config of the web server $1, without comments and with one statement in a line. Each file begins with the line `#`.
 web_statements() {
     find -L "/etc/$1" -name '*-available' -prune -o -type f \
-        -exec sed --separate -e '1i #' -e 's/#.*//; s/[;{}]/&\n /g' {} + 2>/dev/null || true
+        -exec sed --separate -e '1i #' -e 's/#.*//; s/[;}{]/&\n /g' {} + 2>/dev/null || true
 }
 
 # Prints the names of each site in the statements on the input that may use an address with the pattern $1, apart from $SITE.

@@ -207,7 +207,7 @@ read_databases() {
         # A restore drops the database, and needs this one to connect to meanwhile.
         [[ $database != postgresql:postgres ]] ||
             fail "a takeover cannot replace the database postgres. Stop the application, run this in \`psql template1\`,
-and put the new name into the application's settings and into DATABASE in $CONFIG:
+and give the new name to the application and to $(place_of DATABASE)
   ALTER DATABASE postgres RENAME TO app; CREATE DATABASE postgres;"
         [[ $database != @(m*:@(mysql|sys|information_schema|performance_schema)|p*:template[01]) ]] ||
             fail "$database belongs to the database server: set $(place_of DATABASE) to a database of the application"
@@ -1938,12 +1938,14 @@ log_paths() {
     done
 }
 
+# A security update may replace the files with the checksums $1, such as php-fpm.conf, so those count only as settings.
 inspect_code() {
     local unit path package packaged=("${directories[@]}")
     for unit in $(all_services) "${timers[@]}"; do fact unit "$unit"; done
     while IFS= read -r path; do fact log "$path"; done < <(log_paths)
 
     while IFS= read -r path; do
+        if [[ $path == /etc/* && -f $path ]] && has_line "$1" "$(md5sum "$path")"; then continue; fi
         if is_from_package "$path"; then packaged+=("$path"); else fact path "$path"; fi
     done < <(uncopied_paths)
 
@@ -2063,13 +2065,17 @@ service_files() {
     done | sed -E 's|^(/usr)?(/.*)|\2\n/usr\2|'
 }
 
-# Prints the entries of /etc that are the own trees of the packages $1, each after every package that puts files there.
+# Prints the entries of /etc that are the own trees of those files' packages, each after every package that puts files there.
 #
 # A tree is a package's own if the package is named after it, or if no other package has it. So an unrelated tool's file in
 # /etc/default or /etc/logrotate.d raises no alarm. The second round adds the trees of modules: libapache2-mod-php8.2 is
 # named after /etc/apache2, and brings /etc/php.
 own_trees() {
-    packaged_files --extended-regexp '/etc/[^/]+' | awk -v packages="$1" '
+    local packages
+    has_dpkg || return 0
+    packages=$(packaged_files --fixed-strings --file <(service_files) | cut -d ' ' -f 1 | paste -s -d ' ')
+
+    packaged_files --extended-regexp '/etc/[^/]+' | awk -v packages="$packages" '
         function is_named_after(package, tree) { return index(package, substr(tree, length("/etc/") + 1)) }
 
         { package[NR] = $1; tree[NR] = $2; sharers[$2]++ }
@@ -2088,21 +2094,23 @@ own_trees() {
         }'
 }
 
-# The files in these trees as the packages have shipped them, in the format of md5sum. Some, such as php.ini, are
+# The files in the trees $1 as the packages have shipped them, in the format of md5sum. Some, such as php.ini, are
 # installed through ucf, and unknown to dpkg.
 shipped_checksums() {
+    [[ -n $1 ]] || return 0
     {
         dpkg-query --show --showformat '${Conffiles}\n' | awk 'length($2) == 32 { print $2 "  " $1 }'
         cat /var/lib/ucf/hashfile 2>/dev/null || true
-    } | grep -E "  ($(IFS='|' && echo "$*"))(/|\$)" || true
+    } | grep -E "  ($(cut -d ' ' -f 2 <<<"$1" | paste -s -d '|'))(/|\$)" || true
 }
 
-# Prints a value and the path of each link in these trees, and of each file that is new, changed or deleted.
+# Prints a value and the path of each link in the trees $1, and of each file that is new, changed or deleted.
 changed_files() {
-    local shipped path
-    shipped=$(shipped_checksums "$@")
-    find "$@" -type l -printf '%l\t%p\n' 2>/dev/null || true
-    find "$@" -type f -exec md5sum {} + 2>/dev/null | grep -vxFf <(echo "$shipped") | sed 's/  /\t/' || true
+    local trees shipped path
+    mapfile -t trees < <(cut -d ' ' -f 2 <<<"$1" | sort -u)
+    shipped=$(shipped_checksums "$1")
+    find "${trees[@]}" -type l -printf '%l\t%p\n' 2>/dev/null || true
+    find "${trees[@]}" -type f -exec md5sum {} + 2>/dev/null | grep -vxFf <(echo "$shipped") | sed 's/  /\t/' || true
 
     while read -r _ path; do
         [[ -z $path || -e $path || -L $path ]] || printf 'deleted\t%s\n' "$path"
@@ -2117,19 +2125,17 @@ managed_files() {
 # What editors, package upgrades, picored and takeovers leave beside a file.
 is_leftover() { [[ $1 == *@(~|.sw[op]|.dpkg-*|.ucf-*|.picored-*|.until-*|.incoming?(/*)) ]]; }
 
+# Prints the records for the trees $1.
 inspect_settings() {
-    local owned trees packages managed package version value path
-    has_dpkg || return 0
-    owned=$(own_trees "$(packaged_files --fixed-strings --file <(service_files) | cut -d ' ' -f 1 | paste -s -d ' ')")
-    [[ -n $owned ]] || return 0
-    mapfile -t packages < <(cut -d ' ' -f 1 <<<"$owned" | sort -u)
-    mapfile -t trees < <(cut -d ' ' -f 2 <<<"$owned" | sort -u)
+    local packages managed package version value path
+    [[ -n $1 ]] || return 0
+    mapfile -t packages < <(cut -d ' ' -f 1 <<<"$1" | sort -u)
 
     # A tree in DATA arrives with a takeover, but the code of its modules does not.
     package_versions "${packages[@]}" | while read -r package version; do record setting package "$package" "$version"; done
 
     managed=$(managed_files)
-    changed_files "${trees[@]}" | while IFS=$'\t' read -r value path; do
+    changed_files "$1" | while IFS=$'\t' read -r value path; do
         if is_copied "$path" || is_leftover "$path" || has_line "$managed" "$path"; then continue; fi
         record setting file "$path" "$value"
     done
@@ -2145,7 +2151,7 @@ compare_settings() {
     has_dpkg || return 0
     # The script of picored 0.10 sends none.
     there=$(grep '^setting' <<<"$1") || return 0
-    here=$(inspect_settings)
+    here=$(inspect_settings "$(own_trees)")
 
     # Packages come first, because an alert has only the first finding, and a missing package explains its missing links.
     differing=$(printf '%s\n' "$here" "$there" | LC_ALL=C sort --reverse | uniq --unique | cut -s -f 2,3 | uniq)
@@ -2409,6 +2415,8 @@ as_fault() {
 
 # Runs on the active server.
 inspect() {
+    local trees
+    trees=$(own_trees)
     as_fault check_server
     as_fault check_databases
     find_live_database_files
@@ -2420,8 +2428,8 @@ inspect() {
     fact cron jobs
     [[ -z $(guarded_cron_jobs) ]] || fact cron_daemon state
     inspect_owners
-    inspect_code
-    inspect_settings
+    inspect_code "$(shipped_checksums "$trees")"
+    inspect_settings "$trees"
     inspect_uses
     inspect_containers
 }
@@ -2648,7 +2656,7 @@ listening_addresses() {
 # The config of the web server $1, without comments and with one statement in a line. Each file begins with the line `#`.
 web_statements() {
     find -L "/etc/$1" -name '*-available' -prune -o -type f \
-        -exec sed --separate -e '1i #' -e 's/#.*//; s/[;{}]/&\n /g' {} + 2>/dev/null || true
+        -exec sed --separate -e '1i #' -e 's/#.*//; s/[;}{]/&\n /g' {} + 2>/dev/null || true
 }
 
 # Prints the names of each site in the statements on the input that may use an address with the pattern $1, apart from $SITE.

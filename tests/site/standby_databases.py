@@ -11,10 +11,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from database_applications import DatabaseApplication, Gitea, WordPress
+from database_servers import share
 from internet import Internet
-from machines import Machine, network, report, wait_for
+from machines import USER, Machine, network, report, wait_for
 from reader import served_certificate
 from standby import FORCE, PAGE, SET_UP, STATE, TAKE_OVER, Site, force_from_copy, full_disk, join, refuses
+from standby_packages import install_package, install_security_update
 
 NO_COPIES = "/run/systemd/system/standby-copy.service.d/never.conf"
 # Takes the place of zstd, and lets only the beginning of each dump (--quiet) or restore (--decompress) through.
@@ -152,6 +154,49 @@ def modules(site: DatabaseSite) -> None:
     site.verify("another release of PHP on the standby")
 
 
+def settings(site: DatabaseSite) -> None:
+    if not isinstance(site.application, WordPress):
+        return
+    active, standby, copy = site.active, site.standby, "sudo standby copy"
+    php_ini = "/etc/php/8.2/apache2/php.ini"
+
+    def set_data(directories: str) -> None:
+        site.configure(DATA=f"(/var/lib/wordpress /etc/wordpress {directories})")
+        active.run(SET_UP, USER)
+        standby.run("systemctl stop standby-copy.timer standby-copy")
+
+    def change_settings(server: Machine, name: str) -> None:
+        server.write(f"/etc/apache2/sites-available/{name}.conf", "<VirtualHost *:80>\n</VirtualHost>\n")
+        server.run(f"a2ensite {name}; echo '; {name}' >> {php_ini}")
+
+    set_data("")
+    share(active, "apache2")
+    share(active, "php8.2-bcmath")
+    checksums = f"md5sum {php_ini} /etc/apache2/apache2.conf /etc/apache2/mods-available/php8.2.conf"
+    php_files = ["usr/lib/php/8.2/php.ini-production", "etc/apache2/mods-available/php8.2.conf"]
+    install_security_update(active, "/mnt/wordpress/libapache2-mod-php8.2_*.deb", *php_files)
+    install_security_update(active, "/mnt/apache2/apache2_*.deb", "etc/apache2/apache2.conf")
+    assert set(active.run(checksums).splitlines()).isdisjoint(standby.run(checksums).splitlines())
+    assert standby.run(copy) == ""
+    report("a security update of PHP and Apache on one server raises no alarm")
+
+    change_settings(active, "first")
+    refuses(standby, copy, f"{php_ini} differs", "sites-enabled/first.conf differs")
+    set_data("/etc/apache2 /etc/php")
+    change_settings(active, "second")
+    assert standby.run(copy) == ""
+    report("a changed php.ini and a new site raise an alarm, unless they are in DATA")
+
+    module = "/mnt/php8.2-bcmath/php8.2-bcmath_*.deb"
+    install_package(active, module)
+    refuses(standby, copy, "the package php8.2-bcmath is 8.2")
+    install_package(standby, module)
+    assert standby.run(copy) == ""
+    site.take_over()
+    site.active.run(f"grep second {php_ini}; systemctl start standby-copy.timer")
+    site.verify("a new module, which raised an alarm until both servers had it")
+
+
 def reboot(site: DatabaseSite) -> None:
     for server in site.reader.servers:
         site.power_off(server)
@@ -228,7 +273,7 @@ def death(site: DatabaseSite) -> None:
     site.verify(f"the way back, with those {len(missing)} still on the old server's disk")
 
 
-TRIALS = {it.__name__: it for it in [failures, reboot, death, renewal, certbot_by_hand, stopped_database, modules]}
+TRIALS = {it.__name__: it for it in [failures, reboot, death, renewal, certbot_by_hand, stopped_database, modules, settings]}
 
 
 def main() -> None:

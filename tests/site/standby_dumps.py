@@ -64,12 +64,28 @@ def order(database: DatabaseServer, server: Machine, password: str, note: str) -
     return server.run(client, stdin=f"INSERT INTO orders (note) VALUES ('{note}'); SELECT * FROM summary;").split()
 
 
+def rename_default_database(site: Site, database: DatabaseServer) -> None:
+    database.sql(site.active, "CREATE TABLE answers AS SELECT 42", "postgres")
+    site.configure(DATABASE="postgresql:postgres")
+    refusal = site.active.attempt(SET_UP, USER)
+    assert refusal.returncode != 0 and "psql template1" in refusal.stdout, refusal.stdout
+
+    database.sql(site.active, refusal.stdout.splitlines()[-1], "template1")
+    site.configure(DATABASE="postgresql:app")
+    assert "the database postgresql:app" in site.active.run(SET_UP, USER)
+    site.standby.run(f"zstdgrep -x 42 {STATE}/copy/postgresql-app.sql.zst")
+    database.sql(site.active, "DROP DATABASE app")
+    report("a database with the name postgres is copied after the printed statements")
+
+
 def refusals(site: Site, database: DatabaseServer) -> None:
     refuses(site.active, SET_UP, "DATABASE=none")
     site.configure(DATABASE="none")
     join(site)
     site.configure(DATABASE=f"{database.kind}:nothing")
     refuses(site.active, SET_UP, "missing or has no tables")
+    if database.kind == "postgresql":
+        rename_default_database(site, database)
     site.configure(DATABASE=f"{database.kind}:{NAME}")
 
     if database.kind == "postgresql":

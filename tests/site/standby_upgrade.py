@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""Upgrades a running standby from the script of 0.9.0, one server after the other, while a visitor counts the writes.
+"""Upgrades a running standby from a released script, while a visitor counts the writes.
 
-Usage: PICORED=target/debug/picored tests/site/standby_upgrade.py active|standby
+Usage: PICORED=target/debug/picored tests/site/standby_upgrade.py active|standby|both
 
-The argument names the server that gets the new script first. The site is Gitea with PostgreSQL, and keeps its old config.
+`active` and `standby` begin with 0.9.0, and name the server that gets the new script first. `both` begins with 0.10.0, and
+types the page's commands. The site is Gitea with PostgreSQL, and keeps its old config.
 """
 
 import argparse
@@ -13,21 +14,21 @@ from database_applications import Gitea
 from internet import Internet
 from machines import USER, Machine, network, wait_for
 from pages import ROOT
-from standby import FORCE, SET_UP, STATUS, join
+from standby import FORCE, SET_UP, STATUS, UPGRADE, join
 from standby_databases import DatabaseSite
 
-RELEASE = "a3e492976481ff023b850fcaa1d5afee91ec7443"
 PROGRAM, CONFIG = "/usr/local/bin/standby", "/etc/standby.conf"
 NEW_SCRIPT = "/mnt/recipes/standby.sh"
 
 
-def released(name: str) -> str:
-    return subprocess.check_output(["git", "show", f"{RELEASE}:examples/recipes/{name}"], cwd=ROOT, text=True)
+def released(version: str, name: str) -> str:
+    commit = (ROOT / "contrib/released.txt").read_text().split(f"\n{version} ")[1].split()[0]
+    return subprocess.check_output(["git", "show", f"{commit}:examples/recipes/{name}"], cwd=ROOT, text=True)
 
 
-def set_up_release(site: DatabaseSite) -> None:
-    site.active.run(f"cat > {PROGRAM}", stdin=released("standby.sh"))
-    site.active.write(CONFIG, released("standby.conf"))
+def set_up_release(site: DatabaseSite, version: str) -> None:
+    site.active.run(f"cat > {PROGRAM}", stdin=released(version, "standby.sh"))
+    site.active.write(CONFIG, released(version, "standby.conf"))
     site.configure(SERVICE="gitea", DATA="(/var/lib/gitea /etc/gitea)", DATABASE="postgresql:gitea")
     join(site)
 
@@ -76,39 +77,54 @@ def switch_there_and_back(site: DatabaseSite) -> None:
         site.verify(event)
 
 
-def finish_upgrade(site: DatabaseSite) -> None:
+def upgrade(site: DatabaseSite, commands: str) -> None:
     invocation = f"systemctl show --value --property InvocationID {site.service}"
     before = site.active.run(invocation)
-    site.active.run(SET_UP, USER)
+    site.active.run(commands, USER)
     assert site.active.run(invocation) == before, "the upgrade has restarted the application"
     site.standby.run(f"cmp {NEW_SCRIPT} {PROGRAM}")
-
     copy_twice(site)
-    site.take_over()
-    site.verify("set-up, and a switchover with the new script on both servers")
+
+
+def upgrade_as_documented(site: DatabaseSite) -> None:
+    """The servers differ in ways that the released script does not notice."""
+    site.active.write("/etc/nginx/conf.d/uploads.conf", "client_max_body_size 50m;\n")
+    site.active.run("systemd-run --working-directory /var/lib/redis redis-server")
+    copy_twice(site)
+    events = [it.run("picored events --json") for it in site.reader.servers]
+
+    upgrade(site, UPGRADE)
+    status = site.active.run("standby status")
+    assert "accepted: /etc/nginx/conf.d/uploads.conf" in status and "Redis" in status and "problem" not in status, status
+    assert [it.run("picored events --json") for it in site.reader.servers] == events, "the upgrade has caused an event"
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("first", choices=["active", "standby"])
+    parser.add_argument("first", choices=["active", "standby", "both"])
     first = parser.parse_args().first
 
     with network() as lan:
         site = DatabaseSite(Internet(lan), Gitea())
-        set_up_release(site)
+        set_up_release(site, "0.10.0" if first == "both" else "0.9.0")
         configs = [it.run(f"cat {CONFIG}") for it in site.reader.servers]
 
-        if first == "active":
+        if first == "both":
+            upgrade_as_documented(site)
+        elif first == "active":
             install_new_script(site.active)
             switch_there_and_back(site)
+            upgrade(site, SET_UP)
         else:
             force_from_old_copy(site)
             switch_there_and_back(site)
             # Both servers now have the new script, but only the files that the old `set-up` wrote.
             install_new_script(site.standby)
             copy_twice(site)
+            upgrade(site, SET_UP)
 
-        finish_upgrade(site)
+        site.take_over()
+        site.verify("set-up, and a switchover with the new script on both servers")
         assert [it.run(f"cat {CONFIG}") for it in site.reader.servers] == configs
 
 

@@ -1,0 +1,205 @@
+#!/usr/bin/env python3
+"""Tests what `standby set-up` accepts and refuses, and what its checks cost. Needs root, but no picored.
+
+tests/site/standby_services.py has the cases that need a real systemd.
+"""
+
+import argparse
+import re
+import shlex
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+from hosts import Host, Pair, enter_namespaces
+
+RECIPES = Path(__file__).resolve().parents[2] / "examples/recipes"
+CONFIG = "SITE=www.example.org\nAPP=www\nHERE=203.0.113.1\nOTHER=203.0.113.2\nSERVICE=shop\nDATA=/srv/shop\n"
+SET_UP = "standby set-up"
+DATABASE = "/srv/shop/db.sqlite3"
+
+# Each is the seventh line of a config, with a part of its remedy.
+MISTAKES = {
+    "SERVICE=shop shop-worker": "parentheses",
+    "SERVICE='shop' shop-worker # two": "parentheses",
+    "SERVICE=(shop) shop-worker": "parentheses",
+    "SERVICE= shop-worker": "KEY=value",
+    "SERVICE = shop": "space beside",
+    "SERVICE= (shop)": "space beside",
+    "SERVICE=(shop": "close each",
+    "SERVICE=shop,shop-worker": "parentheses",
+    "SERVICE=shop\r": "Windows line end",
+    "DATA=/srv/shop /srv/uploads": "parentheses",
+    'DATA="/srv/shop /srv/uploads"': "parentheses",
+    "DATA=srv/shop": "absolute path",
+    "DATABASE=postgresql:postgres": "RENAME TO",
+    "SITE=https://www.example.org": "one name",
+}
+WORKING_LINES = [
+    "SQLITE=",
+    "export APP=www",
+    "APP=www SERVICE=shop DATA+=() # a comment",
+    "APP=$(echo www www | cut -d ' ' -f 1)",
+    'APP="$(echo "www" | cat)"',
+    "APP=`echo www`",
+    "APP=${UNSET:-www}; true",
+    "SERVICE=(\n  shop  # the first\n)",
+    "DATA=('/srv/shop' \"/srv/more data\")",
+    "DATA=/srv/more\\ data",
+    "LC_ALL=C true",
+    "# SERVICE=shop shop-worker\r",
+    "WEB_SERVER=nginx\r",
+]
+
+# The files of a web server's config, and the other sites that may use port 9000.
+OWN = "server {\n  server_name example.org www.example.org;\n  location / { proxy_pass http://%s; }\n}\n"
+NOTES = "server\n{\n  %s\n  server_name notes.example.org;\n}\n"
+UPSTREAM = "upstream app { server 127.0.0.1:9000; }\n"
+HOST = "<VirtualHost *:80>\n  ServerName %s.example.org\n  %s\n</VirtualHost>\n"
+HANDLER = 'SetHandler "proxy:fcgi://127.0.0.1:9000"\n'
+CADDY_SITE = "https://%s.example.org:443 {\n\tphp_fastcgi localhost:%d\n}\n"
+WEB_CONFIGS = [
+    ({"sites": OWN % "127.0.0.1:9000" + NOTES % "fastcgi_pass 127.0.0.1:9000;"}, ["notes"]),
+    ({"sites": OWN % "127.0.0.1:9000" + NOTES % "fastcgi_pass 127.0.0.1:90001; # 127.0.0.1:9000"}, []),
+    ({"own": UPSTREAM + OWN % "app", "notes": NOTES % "root /srv;"}, []),
+    ({"notes": UPSTREAM + NOTES % "proxy_pass http://app;"}, ["notes"]),
+    ({"upstreams": UPSTREAM, "own": OWN % "app", "notes": NOTES % "proxy_pass http://app;"}, ["notes"]),
+    ({"sites-available/notes": NOTES % "fastcgi_pass 127.0.0.1:9000;"}, []),
+    ({"php": HANDLER, "sites": HOST % ("www", "") + HOST % ("notes", "ServerAlias old.example.org")}, ["notes", "old"]),
+    ({"sites": HOST % ("www", HANDLER) + HOST % ("notes", "")}, []),
+    ({"Caddyfile": CADDY_SITE % ("www", 9000) + CADDY_SITE % ("notes", 9000) + CADDY_SITE % ("git", 3000)}, ["notes"]),
+]
+
+
+def output_of(host: Host, command: str) -> tuple[bool, str]:
+    host.pair.transcript = ""
+    has_succeeded = host.attempt(command)
+    return has_succeeded, host.pair.transcript.removeprefix(f"{host.name}$ {command}\n")
+
+
+def expect(host: Host, command: str, should_succeed: bool, *texts: str) -> str:
+    has_succeeded, output = output_of(host, command)
+    assert has_succeeded == should_succeed and all(it in output for it in texts), f"expected {texts}:\n{host.pair.transcript}"
+    return output
+
+
+def write(host: Host, path: str, text: str) -> None:
+    host.run(f"printf %s {shlex.quote(text)} | install -D /dev/stdin {path}")
+
+
+def a_mistake_in_the_config_gets_its_line_and_remedy(pair: Pair) -> None:
+    write(pair.a, "/usr/local/sbin/shop-worker", "#!/bin/sh\ntouch /run/worker-ran\n")
+    for line, remedy in MISTAKES.items():
+        write(pair.a, "/etc/standby.conf", f"{CONFIG}{line}\n")
+        output = expect(pair.a, SET_UP, False, remedy)
+        assert re.search(r"standby\.conf(:|: line )7\b", output), f"{line}: {output}"
+        # The timer reads the config too.
+        expect(pair.a, "standby copy", False)
+        pair.a.run("test ! -e /run/worker-ran")
+
+
+def the_printed_command_repairs_a_config_from_windows(pair: Pair) -> None:
+    write(pair.a, "/etc/standby.conf", "\ufeff" + CONFIG.replace("\n", "\r\n"))
+    command = expect(pair.a, SET_UP, False, "standby.conf:1 ").splitlines()[-1]
+    pair.a.run(f"{command.replace('sudo ', '')}; {SET_UP}")
+
+
+def unusual_configs_keep_working(pair: Pair) -> None:
+    pair.a.run("cp -r /srv/shop '/srv/more data'")
+    for line in WORKING_LINES:
+        write(pair.a, "/etc/standby.conf", f"{CONFIG}{line}\n")
+        assert expect(pair.a, "standby require-data", True) == "", line
+
+
+def only_an_unused_sqlite_file_may_stay_unlisted(pair: Pair) -> None:
+    pair.a.run(f"sqlite3 {DATABASE} 'CREATE TABLE t(x)'; touch -d '6 days ago' {DATABASE}")
+    expect(pair.a, SET_UP, False, "is a SQLite database")
+
+    pair.a.run(f"touch -d '8 days ago' {DATABASE}")
+    expect(pair.a, f"exec 9<{DATABASE}; {SET_UP} 9<&-; true", False, "is a SQLite database")
+    for suffix in ["-wal", "-journal"]:
+        expect(pair.a, f"touch {DATABASE}{suffix}; {SET_UP}", False, "is a SQLite database")
+        pair.a.run(f"rm {DATABASE}{suffix}")
+
+    expect(pair.a, SET_UP, True, "Warning: if the application writes 'db.sqlite3'")
+    assert expect(pair.b, "standby copy", True) == ""
+    pair.a.run(f"touch -d '2 minutes' {DATABASE}")
+    expect(pair.b, "standby copy", False, f"{DATABASE} is in use")
+
+
+def a_new_redis_is_reported_until_it_is_accepted(pair: Pair) -> None:
+    assert "Redis" not in expect(pair.a, SET_UP, True)
+    pair.a.run("cd /srv; cp /bin/sleep redis-server; ./redis-server 60 >/dev/null 2>&1 & echo $! >/run/redis.pid")
+    expect(pair.b, "standby copy", False, "Redis", "/srv to DATA")
+    expect(pair.a, SET_UP, True, "Warning: a takeover would leave the data of Redis behind")
+    expect(pair.b, "standby copy", True)
+    pair.a.run("kill $(cat /run/redis.pid)")
+
+
+def without_dpkg_the_setup_says_what_is_not_compared(pair: Pair) -> None:
+    assert "dpkg" not in expect(pair.a, SET_UP, True)
+    pair.a.run("for it in /usr/local/bin /usr/bin; do mv $it/dpkg-query $it/hidden; done")
+    expect(pair.a, SET_UP, True, "without dpkg")
+    assert expect(pair.b, "standby copy", True) == ""
+    pair.a.run("for it in /usr/local/bin /usr/bin; do mv $it/hidden $it/dpkg-query; done")
+
+
+def only_sites_that_may_use_an_address_are_named(pair: Pair) -> None:
+    script = "source <(sed '/^case /,$d' /usr/local/bin/standby); SITE=www.example.org; web_statements web | sites_using :9000"
+    for files, expected in WEB_CONFIGS:
+        pair.a.run("rm -rf /etc/web")
+        for name, text in files.items():
+            write(pair.a, f"/etc/web/{name}", text)
+        names = expect(pair.a, f"bash -c {shlex.quote(script)}", True).split()
+        assert sorted(names) == [f"{it}.example.org" for it in expected], f"{names} in {files}"
+
+
+def many_new_files_cost_less_than_a_second(pair: Pair) -> None:
+    """Half of the files have a size that a database could have, and a database in use is among them."""
+    for number in range(18_000):
+        (pair.a.orders.parent / f"upload-{number}.jpg").write_bytes(b"x" * (4096 if number % 2 else 1000))
+    pair.a.run(f"sqlite3 {DATABASE} 'CREATE TABLE t(x)'; touch -d '2 minutes' {DATABASE}")
+
+    output = expect(pair.a, "bash -c \"TIMEFORMAT='%U %S'; time standby inspect\"", True, f"{DATABASE} is in use")
+    seconds = sum(map(float, output.splitlines()[-1].split()))
+    print(f"the checks of 18,000 new files take {seconds:.2f} s of processor time")
+    assert seconds < 1
+
+
+TESTS: list[Callable[[Pair], None]] = [
+    a_mistake_in_the_config_gets_its_line_and_remedy,
+    the_printed_command_repairs_a_config_from_windows,
+    unusual_configs_keep_working,
+    only_an_unused_sqlite_file_may_stay_unlisted,
+    a_new_redis_is_reported_until_it_is_accepted,
+    without_dpkg_the_setup_says_what_is_not_compared,
+    only_sites_that_may_use_an_address_are_named,
+    many_new_files_cost_less_than_a_second,
+]
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--script", type=Path, default=RECIPES / "standby.sh")
+    parser.add_argument("words", nargs="*", help="run only the tests whose names have one of these")
+    arguments = parser.parse_args()
+
+    started = time.monotonic()
+    pair = Pair(enter_namespaces(), arguments.script)
+    pair.a.run("systemctl start shop.service")
+    pair.a.write("1")
+    pair.save("before the setup")
+
+    for test in TESTS:
+        if arguments.words and not any(it in test.__name__ for it in arguments.words):
+            continue
+        pair.load("before the setup")
+        for host in pair.hosts:
+            host.run("rm -rf /etc/systemd/system/shop.service.d")
+        write(pair.a, "/etc/standby.conf", CONFIG)
+        test(pair)
+        print(f"{time.monotonic() - started:3.0f} s  ok: {test.__name__}", flush=True)
+
+
+if __name__ == "__main__":
+    main()
