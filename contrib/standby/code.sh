@@ -87,7 +87,7 @@ log_paths() {
 # A security update may replace the files with the checksums $1, such as php-fpm.conf, so those count only as settings.
 inspect_code() {
     local unit path package packaged=("${directories[@]}")
-    for unit in $(all_services) "${timers[@]}"; do fact unit "$unit"; done
+    for unit in $(all_services) "${timers[@]}" "${sockets[@]}"; do fact unit "$unit"; done
     while IFS= read -r path; do fact log "$path"; done < <(log_paths)
 
     while IFS= read -r path; do
@@ -142,7 +142,7 @@ measure_unit() {
     local text
     text=$(systemctl cat "$1" 2>/dev/null) || return 0
     sed -nE -e ':join' -e '/\\$/{N; b join}' \
-        -e '/^\s*(Environment(File)?|ExecStart(Pre)?|WorkingDirectory|User|OnCalendar)\s*=/p' <<<"$text" | checksum
+        -e '/^\s*(Environment(File)?|ExecStart(Pre)?|WorkingDirectory|User|OnCalendar|ListenStream)\s*=/p' <<<"$text" | checksum
 }
 
 measure_log() { stat --dereference --format %U -- "$1" 2>/dev/null || true; }

@@ -15,7 +15,7 @@ refuse_commands_after_keys() {
     local line keys='SITE|APP|HERE|OTHER|SERVICE|DATA|DATABASE|DATABASE_COMMAND|SQLITE|CERTIFICATES|WEB_SERVER'
     local plain='[^][:space:]"'\''`(){};&|\\]' quoted="\"[^\"\`(\\]*\"|'[^']*'" list='\([^"'\''`()#]*\)'
     local word='[[:alnum:]/"'\''][^=[:space:]]*(\s|$)'
-    line=$(config_line "^\s*($keys)\+?=($list|($plain|$quoted)*)[[:blank:]]+$word") || return 0
+    line=$(config_line "^\s*(($keys)\+?=($list|($plain|$quoted)*)[[:blank:]]+)+$word") || return 0
     fail "$CONFIG:$line has a space in its value. Write KEY=value, or several values in parentheses, as in KEY=(first second)"
 }
 

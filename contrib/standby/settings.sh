@@ -71,7 +71,7 @@ changed_files() {
     mapfile -t trees < <(cut -d ' ' -f 2 <<<"$1" | sort -u)
     shipped=$(shipped_checksums "$1")
     find "${trees[@]}" -type l -printf '%l\t%p\n' 2>/dev/null || true
-    find "${trees[@]}" -type f -exec md5sum {} + 2>/dev/null | grep -vxFf <(echo "$shipped") | sed 's/  /\t/' || true
+    find "${trees[@]}" -type f -exec md5sum {} + 2>/dev/null | grep -avxFf <(echo "$shipped") | sed 's/  /\t/' || true
 
     while read -r _ path; do
         [[ -z $path || -e $path || -L $path ]] || printf 'deleted\t%s\n' "$path"
@@ -103,7 +103,7 @@ inspect_settings() {
 }
 
 # The value of the setting with the kind $2 and the name $3 among the records $1.
-setting_value() { grep -F -m 1 "$(record setting "$2" "$3" '')" <<<"$1" | cut -f 4 || true; }
+setting_value() { grep -aF -m 1 "$(record setting "$2" "$3" '')" <<<"$1" | cut -f 4 || true; }
 
 # Runs on the standby, with the active server's records $1. A setting that only the standby has counts too, because the
 # application would get it with a takeover.
@@ -111,7 +111,7 @@ compare_settings() {
     local here there differing kind name
     has_dpkg || return 0
     # The script of picored 0.10 sends none.
-    there=$(grep '^setting' <<<"$1") || return 0
+    there=$(grep -a '^setting' <<<"$1") || return 0
     here=$(inspect_settings "$(own_trees)")
 
     # Packages come first, because an alert has only the first finding, and a missing package explains its missing links.

@@ -95,7 +95,7 @@ refuse_commands_after_keys() {
     local line keys='SITE|APP|HERE|OTHER|SERVICE|DATA|DATABASE|DATABASE_COMMAND|SQLITE|CERTIFICATES|WEB_SERVER'
     local plain='[^][:space:]"'\''`(){};&|\\]' quoted="\"[^\"\`(\\]*\"|'[^']*'" list='\([^"'\''`()#]*\)'
     local word='[[:alnum:]/"'\''][^=[:space:]]*(\s|$)'
-    line=$(config_line "^\s*($keys)\+?=($list|($plain|$quoted)*)[[:blank:]]+$word") || return 0
+    line=$(config_line "^\s*(($keys)\+?=($list|($plain|$quoted)*)[[:blank:]]+)+$word") || return 0
     fail "$CONFIG:$line has a space in its value. Write KEY=value, or several values in parentheses, as in KEY=(first second)"
 }
 
@@ -1941,7 +1941,7 @@ log_paths() {
 # A security update may replace the files with the checksums $1, such as php-fpm.conf, so those count only as settings.
 inspect_code() {
     local unit path package packaged=("${directories[@]}")
-    for unit in $(all_services) "${timers[@]}"; do fact unit "$unit"; done
+    for unit in $(all_services) "${timers[@]}" "${sockets[@]}"; do fact unit "$unit"; done
     while IFS= read -r path; do fact log "$path"; done < <(log_paths)
 
     while IFS= read -r path; do
@@ -1996,7 +1996,7 @@ measure_unit() {
     local text
     text=$(systemctl cat "$1" 2>/dev/null) || return 0
     sed -nE -e ':join' -e '/\\$/{N; b join}' \
-        -e '/^\s*(Environment(File)?|ExecStart(Pre)?|WorkingDirectory|User|OnCalendar)\s*=/p' <<<"$text" | checksum
+        -e '/^\s*(Environment(File)?|ExecStart(Pre)?|WorkingDirectory|User|OnCalendar|ListenStream)\s*=/p' <<<"$text" | checksum
 }
 
 measure_log() { stat --dereference --format %U -- "$1" 2>/dev/null || true; }
@@ -2110,7 +2110,7 @@ changed_files() {
     mapfile -t trees < <(cut -d ' ' -f 2 <<<"$1" | sort -u)
     shipped=$(shipped_checksums "$1")
     find "${trees[@]}" -type l -printf '%l\t%p\n' 2>/dev/null || true
-    find "${trees[@]}" -type f -exec md5sum {} + 2>/dev/null | grep -vxFf <(echo "$shipped") | sed 's/  /\t/' || true
+    find "${trees[@]}" -type f -exec md5sum {} + 2>/dev/null | grep -avxFf <(echo "$shipped") | sed 's/  /\t/' || true
 
     while read -r _ path; do
         [[ -z $path || -e $path || -L $path ]] || printf 'deleted\t%s\n' "$path"
@@ -2142,7 +2142,7 @@ inspect_settings() {
 }
 
 # The value of the setting with the kind $2 and the name $3 among the records $1.
-setting_value() { grep -F -m 1 "$(record setting "$2" "$3" '')" <<<"$1" | cut -f 4 || true; }
+setting_value() { grep -aF -m 1 "$(record setting "$2" "$3" '')" <<<"$1" | cut -f 4 || true; }
 
 # Runs on the standby, with the active server's records $1. A setting that only the standby has counts too, because the
 # application would get it with a takeover.
@@ -2150,7 +2150,7 @@ compare_settings() {
     local here there differing kind name
     has_dpkg || return 0
     # The script of picored 0.10 sends none.
-    there=$(grep '^setting' <<<"$1") || return 0
+    there=$(grep -a '^setting' <<<"$1") || return 0
     here=$(inspect_settings "$(own_trees)")
 
     # Packages come first, because an alert has only the first finding, and a missing package explains its missing links.

@@ -43,6 +43,7 @@ server = http.server.HTTPServer(None, Shop, bind_and_activate=False)
 server.socket = socket.socket(fileno=3)
 server.serve_forever()
 """
+SOCKET_UNIT = f"[Socket]\nListenStream=127.0.0.1:{PORT}\n[Install]\nWantedBy=sockets.target\n"
 SHOP_UNIT = """[Unit]
 Requires=shop.socket
 [Service]
@@ -84,7 +85,7 @@ class Shop(Application):
     def install(self, server: Machine) -> None:
         server.write("/srv/shop/shop.py", SHOP)
         server.write(f"{UNITS}/shop.service", SHOP_UNIT + ENABLED)
-        server.write(f"{UNITS}/shop.socket", f"[Socket]\nListenStream=127.0.0.1:{PORT}\n[Install]\nWantedBy=sockets.target\n")
+        server.write(f"{UNITS}/shop.socket", SOCKET_UNIT)
         server.run("systemctl enable --now shop.socket redis-server")
 
     def write(self, server: Machine, text: str) -> bool:
@@ -218,6 +219,10 @@ def socket_and_redis(site: Site) -> None:
     site.standby.run("systemctl start shop.socket shop")
     assert not site.standby.succeeds("systemctl is-active shop.socket shop"), "the application runs on the standby"
     assert "does not start on the standby" in site.standby.run("journalctl --sync; journalctl -u shop")
+
+    site.standby.write(f"{UNITS}/shop.socket.d/more.conf", "[Socket]\nListenStream=/run/shop.sock\n")
+    refuses(site.standby, f"sudo systemctl daemon-reload; {COPY}", "shop.socket differs")
+    site.standby.run(f"rm {UNITS}/shop.socket.d/more.conf; systemctl daemon-reload")
 
     for event in ["a switchover with a socket and Redis", "the way back"]:
         site.take_over()

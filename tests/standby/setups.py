@@ -23,6 +23,7 @@ MISTAKES = {
     "SERVICE=shop shop-worker": "parentheses",
     "SERVICE='shop' shop-worker # two": "parentheses",
     "SERVICE=(shop) shop-worker": "parentheses",
+    "APP=www SERVICE=shop shop-worker": "parentheses",
     "SERVICE= shop-worker": "KEY=value",
     "SERVICE = shop": "space beside",
     "SERVICE= (shop)": "space beside",
@@ -71,15 +72,13 @@ WEB_CONFIGS = [
 ]
 
 
-def output_of(host: Host, command: str) -> tuple[bool, str]:
-    host.pair.transcript = ""
-    has_succeeded = host.attempt(command)
-    return has_succeeded, host.pair.transcript.removeprefix(f"{host.name}$ {command}\n")
-
-
 def expect(host: Host, command: str, should_succeed: bool, *texts: str) -> str:
-    has_succeeded, output = output_of(host, command)
-    assert has_succeeded == should_succeed and all(it in output for it in texts), f"expected {texts}:\n{host.pair.transcript}"
+    """Returns the command's output, which must have these texts."""
+    host.pair.transcript = ""
+    assert host.attempt(command) == should_succeed, host.pair.transcript
+
+    output = host.pair.transcript.removeprefix(f"{host.name}$ {command}\n")
+    assert all(it in output for it in texts), f"expected {texts}:\n{host.pair.transcript}"
     return output
 
 
@@ -145,7 +144,8 @@ def without_dpkg_the_setup_says_what_is_not_compared(pair: Pair) -> None:
 
 
 def only_sites_that_may_use_an_address_are_named(pair: Pair) -> None:
-    script = "source <(sed '/^case /,$d' /usr/local/bin/standby); SITE=www.example.org; web_statements web | sites_using :9000"
+    functions = "source <(sed '/^case /,$d' /usr/local/bin/standby)"
+    script = f"{functions}; SITE=www.example.org; web_statements web | sites_using :9000"
     for files, expected in WEB_CONFIGS:
         pair.a.run("rm -rf /etc/web")
         for name, text in files.items():
