@@ -16,7 +16,7 @@ from internet import Internet
 from machines import USER, Machine, network, report, wait_for
 from reader import served_certificate
 from standby import FORCE, PAGE, SET_UP, STATE, TAKE_OVER, Site, force_from_copy, full_disk, join, refuses
-from standby_packages import install_package, install_security_update
+from standby_packages import install_packages, install_security_update
 
 NO_COPIES = "/run/systemd/system/standby-copy.service.d/never.conf"
 # Takes the place of zstd, and lets only the beginning of each dump (--quiet) or restore (--decompress) through.
@@ -165,36 +165,36 @@ def settings(site: DatabaseSite) -> None:
         active.run(SET_UP, USER)
         standby.run("systemctl stop standby-copy.timer standby-copy")
 
-    def change_settings(server: Machine, name: str) -> None:
-        server.write(f"/etc/apache2/sites-available/{name}.conf", "<VirtualHost *:80>\n</VirtualHost>\n")
-        server.run(f"a2ensite {name}; echo '; {name}' >> {php_ini}")
+    def change_settings(name: str) -> None:
+        active.write(f"/etc/apache2/sites-available/{name}.conf", "<VirtualHost *:80>\n</VirtualHost>\n")
+        active.run(f"a2ensite {name}; echo '; {name}' >> {php_ini}")
 
-    set_data("")
     share(active, "apache2")
     share(active, "php8.2-bcmath")
-    checksums = f"md5sum {php_ini} /etc/apache2/apache2.conf /etc/apache2/mods-available/php8.2.conf"
-    php_files = ["usr/lib/php/8.2/php.ini-production", "etc/apache2/mods-available/php8.2.conf"]
-    install_security_update(active, "/mnt/wordpress/libapache2-mod-php8.2_*.deb", *php_files)
-    install_security_update(active, "/mnt/apache2/apache2_*.deb", "etc/apache2/apache2.conf")
-    assert set(active.run(checksums).splitlines()).isdisjoint(standby.run(checksums).splitlines())
+    set_data("")
+    module = "/mnt/php8.2-bcmath/php8.2-bcmath_*.deb"
+    install_packages(active, module)
+    refuses(standby, copy, "the package php8.2-bcmath is 8.2")
+    install_packages(standby, module)
+    assert standby.run(copy) == ""
+    report("a new module of PHP raises an alarm until both servers have it")
+
+    php_conf, apache_conf = "/etc/apache2/mods-available/php8.2.conf", "/etc/apache2/apache2.conf"
+    install_security_update(active, f"/mnt/wordpress/*php8.2*.deb {module}", "/usr/lib/php/8.2/php.ini-production", php_conf)
+    install_security_update(active, "/mnt/apache2/apache2*.deb", apache_conf)
+    checksums = [it.run(f"md5sum {php_ini} {php_conf} {apache_conf}").splitlines() for it in site.reader.servers]
+    assert set(checksums[0]).isdisjoint(checksums[1])
     assert standby.run(copy) == ""
     report("a security update of PHP and Apache on one server raises no alarm")
 
-    change_settings(active, "first")
+    change_settings("first")
     refuses(standby, copy, f"{php_ini} differs", "sites-enabled/first.conf differs")
     set_data("/etc/apache2 /etc/php")
-    change_settings(active, "second")
-    assert standby.run(copy) == ""
-    report("a changed php.ini and a new site raise an alarm, unless they are in DATA")
-
-    module = "/mnt/php8.2-bcmath/php8.2-bcmath_*.deb"
-    install_package(active, module)
-    refuses(standby, copy, "the package php8.2-bcmath is 8.2")
-    install_package(standby, module)
+    change_settings("second")
     assert standby.run(copy) == ""
     site.take_over()
     site.active.run(f"grep second {php_ini}; systemctl start standby-copy.timer")
-    site.verify("a new module, which raised an alarm until both servers had it")
+    site.verify("a changed php.ini and a new site, which raise an alarm unless they are in DATA")
 
 
 def reboot(site: DatabaseSite) -> None:

@@ -3,17 +3,21 @@
 from machines import Machine
 
 
-def install_package(server: Machine, file: str) -> None:
-    server.run(f"DEBIAN_FRONTEND=noninteractive dpkg --install {file}")
+def install_packages(server: Machine, files: str) -> None:
+    server.run(f"DEBIAN_FRONTEND=noninteractive dpkg --install {files}")
 
 
-def install_security_update(server: Machine, file: str, *changed: str) -> None:
-    """Builds a version of the package with a higher third number, in which these files have changed."""
+def install_security_update(server: Machine, files: str, *changed: str) -> None:
+    """Builds the packages of one source again, with a higher third number in their version and with these paths changed."""
     server.run(rf"""
-        rm -rf update
-        dpkg-deb --raw-extract {file} update
-        sed -i -E 's/^(Version: [0-9]+[.][0-9]+[.])/\19/' update/DEBIAN/control
-        for path in {" ".join(changed)}; do echo >> update/$path; done
-        dpkg-deb --build -Z none update
+        cd "$(mktemp -d)"
+        for file in {files}; do
+            package=$(dpkg-deb --field $file Package) version=$(dpkg-deb --field $file Version)
+            dpkg-deb --raw-extract $file $package
+            sed -i "s/$version/$(sed 's/[.]/.9/2' <<<$version)/g" $package/DEBIAN/control
+            for path in {" ".join(changed)}; do [ ! -e $package$path ] || echo >> $package$path; done
+            dpkg-deb --build -Z none $package /root/update-$package.deb
+        done
     """)
-    install_package(server, "update.deb")
+    install_packages(server, "/root/update-*.deb")
+    server.run("rm /root/update-*.deb")

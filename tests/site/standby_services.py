@@ -129,8 +129,8 @@ def other_sites(site: Site) -> None:
 
 def security_update(site: Site) -> None:
     """The unit's command names php-fpm.conf."""
-    changed = ["etc/php/8.2/fpm/php-fpm.conf", "usr/lib/php/8.2/php.ini-production"]
-    install_security_update(site.active, "/mnt/php8.2-fpm/php8.2-fpm_*.deb", *changed)
+    changed = ["/etc/php/8.2/fpm/php-fpm.conf", "/usr/lib/php/8.2/php.ini-production"]
+    install_security_update(site.active, "/mnt/php8.2-fpm/php8.2-*.deb", *changed)
     checksums = [it.run("md5sum /etc/php/8.2/fpm/php{-fpm.conf,.ini}").splitlines() for it in site.reader.servers]
     assert set(checksums[0]).isdisjoint(checksums[1])
     assert site.standby.run(COPY) == ""
