@@ -66,7 +66,7 @@ outward_targets() {
 packages_of() {
     if has_dpkg; then
         # A directory that several packages share says nothing about the application.
-        { dpkg-query --search "$@" 2>/dev/null || true; } | sed -nE 's/^([^ ,:]+)(:[^ ,]+)?: .*/\1/p'
+        packaged_files --fixed-strings "${@/#/--regexp=}" | sort --key 2 | uniq --unique --skip-fields 1 | cut -d ' ' -f 1
     elif command -v rpm >/dev/null; then
         { rpm --query --queryformat 'package %{NAME}\n' --file "$@" 2>/dev/null || true; } | sed -n 's/^package //p'
     fi | sort -u

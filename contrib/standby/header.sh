@@ -39,7 +39,7 @@ remote_timeout=0
 is_reviewing=
 is_config_sourced=
 database_command=()
-declare -A locks
+declare -A locks properties
 
 usage() {
     cat <<'END'

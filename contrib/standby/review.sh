@@ -34,6 +34,7 @@ as_fault() {
 # Runs on the active server.
 inspect() {
     local trees
+    remember_properties
     trees=$(own_trees)
     as_fault check_server
     as_fault check_databases

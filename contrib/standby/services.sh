@@ -1,6 +1,21 @@
 # --- The application's units, and picored's check of them
 
-unit_property() { systemctl show --value --property "$2" -- "$1"; }
+# The checks ask for dozens of properties after each copy, and a call of systemctl for each would be a third of their cost.
+remember_properties() {
+    local service line
+    for service in $(all_services); do
+        while IFS= read -r line; do properties[$service ${line%%=*}]+=${line#*=}$'\n'; done < <(systemctl show -- "$service")
+    done
+}
+
+unit_property() {
+    if [[ -n ${properties[$1 Id]:-} ]]; then
+        printf %s "${properties[$1 $2]:-}"
+    else
+        systemctl show --value --property "$2" -- "$1"
+    fi
+}
+
 all_services() { { printf '%s\n' "${units[@]}" && timer_services; } | sed -E '/\.(timer|socket)$/d' | sort -u; }
 
 # Runs systemctl with these arguments on the units. A service that is listed beside its timer must still wait for its time.

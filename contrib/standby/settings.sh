@@ -5,7 +5,7 @@
 
 has_dpkg() { command -v dpkg-query >/dev/null; }
 
-# Prints the package and the path of each file that matches these arguments of grep. `dpkg-query --search` would take ten
+# Prints the package and the path of each file that matches these arguments of grep. `dpkg-query --search` would take five
 # times as long, after each copy.
 packaged_files() {
     { grep --no-messages --with-filename --line-regexp "$@" /var/lib/dpkg/info/*.list || true; } |

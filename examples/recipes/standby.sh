@@ -39,7 +39,7 @@ remote_timeout=0
 is_reviewing=
 is_config_sourced=
 database_command=()
-declare -A locks
+declare -A locks properties
 
 usage() {
     cat <<'END'
@@ -330,7 +330,22 @@ require_idle_other() {
 
 # --- The application's units, and picored's check of them
 
-unit_property() { systemctl show --value --property "$2" -- "$1"; }
+# The checks ask for dozens of properties after each copy, and a call of systemctl for each would be a third of their cost.
+remember_properties() {
+    local service line
+    for service in $(all_services); do
+        while IFS= read -r line; do properties[$service ${line%%=*}]+=${line#*=}$'\n'; done < <(systemctl show -- "$service")
+    done
+}
+
+unit_property() {
+    if [[ -n ${properties[$1 Id]:-} ]]; then
+        printf %s "${properties[$1 $2]:-}"
+    else
+        systemctl show --value --property "$2" -- "$1"
+    fi
+}
+
 all_services() { { printf '%s\n' "${units[@]}" && timer_services; } | sed -E '/\.(timer|socket)$/d' | sort -u; }
 
 # Runs systemctl with these arguments on the units. A service that is listed beside its timer must still wait for its time.
@@ -1920,7 +1935,7 @@ outward_targets() {
 packages_of() {
     if has_dpkg; then
         # A directory that several packages share says nothing about the application.
-        { dpkg-query --search "$@" 2>/dev/null || true; } | sed -nE 's/^([^ ,:]+)(:[^ ,]+)?: .*/\1/p'
+        packaged_files --fixed-strings "${@/#/--regexp=}" | sort --key 2 | uniq --unique --skip-fields 1 | cut -d ' ' -f 1
     elif command -v rpm >/dev/null; then
         { rpm --query --queryformat 'package %{NAME}\n' --file "$@" 2>/dev/null || true; } | sed -n 's/^package //p'
     fi | sort -u
@@ -2044,7 +2059,7 @@ report_difference() {
 
 has_dpkg() { command -v dpkg-query >/dev/null; }
 
-# Prints the package and the path of each file that matches these arguments of grep. `dpkg-query --search` would take ten
+# Prints the package and the path of each file that matches these arguments of grep. `dpkg-query --search` would take five
 # times as long, after each copy.
 packaged_files() {
     { grep --no-messages --with-filename --line-regexp "$@" /var/lib/dpkg/info/*.list || true; } |
@@ -2416,6 +2431,7 @@ as_fault() {
 # Runs on the active server.
 inspect() {
     local trees
+    remember_properties
     trees=$(own_trees)
     as_fault check_server
     as_fault check_databases

@@ -213,6 +213,7 @@ def socket_and_redis(site: Site) -> None:
     site.configure(SERVICE="(shop shop.socket redis-server)")
     assert "/var/lib/redis to DATA" in site.active.run(SET_UP, USER)
     configure(WITH_REDIS)
+    site.active.run("redis-cli save")
     assert "Warning" not in site.active.run(SET_UP, USER)
 
     stop_timers(site)
