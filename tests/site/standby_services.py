@@ -146,11 +146,8 @@ def own_service(site: Site) -> None:
     for server in site.reader.servers:
         server.write("/etc/php/8.2/fpm/shop.conf", POOL)
         server.write(f"{UNITS}/shop-fpm.service", POOL_UNIT)
-        server.run(f"""
-            systemctl enable --now shop-fpm
-            sed -i s,/run/php/php8.2-fpm.sock,/run/shop-fpm.sock, {SITE_FILE}
-            systemctl reload nginx
-        """)
+        server.run(f"sed -i s,/run/php/php8.2-fpm.sock,/run/shop-fpm.sock, {SITE_FILE}; systemctl reload nginx")
+    active.run("systemctl start shop-fpm")
     site.service = "shop-fpm"
     site.configure(SERVICE="shop-fpm")
     output = active.run(SET_UP, USER)
