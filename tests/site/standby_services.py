@@ -48,6 +48,7 @@ SHOP_UNIT = """[Unit]
 Requires=shop.socket
 [Service]
 SuccessExitStatus=1
+ExecStartPre=touch /run/shop-has-started
 ExecStart=/usr/bin/python3 /srv/shop/shop.py
 """
 
@@ -214,9 +215,9 @@ def socket_and_redis(site: Site) -> None:
     assert "Warning" not in site.active.run(SET_UP, USER)
 
     stop_timers(site)
-    site.standby.run("systemctl start shop.socket shop")
-    assert not site.standby.succeeds("systemctl is-active shop.socket shop"), "the application runs on the standby"
-    assert "does not start on the standby" in site.standby.run("journalctl --sync; journalctl -u shop")
+    site.standby.run("rm -f /run/shop-has-started; systemctl start shop.socket shop")
+    assert not site.standby.succeeds("systemctl is-active shop.socket"), "the socket listens on the standby"
+    assert not site.standby.succeeds("test -e /run/shop-has-started"), "SuccessExitStatus has defeated the guard"
 
     site.standby.write(f"{UNITS}/shop.socket.d/more.conf", "[Socket]\nListenStream=/run/shop.sock\n")
     refuses(site.standby, f"sudo systemctl daemon-reload; {COPY}", "shop.socket differs")
