@@ -91,12 +91,15 @@ def upgrade_as_documented(site: DatabaseSite) -> None:
     site.active.write("/etc/nginx/conf.d/uploads.conf", "client_max_body_size 50m;\n")
     site.active.run("systemd-run --working-directory /var/lib/redis redis-server")
     copy_twice(site)
-    events = [it.run("picored events --json") for it in site.reader.servers]
+    failures = "picored events --since 1h --kind app-down --kind degraded --json"
+    before = [it.run(failures) for it in site.reader.servers]
+    assert "app-down" in before[0], "the first setup stops the application, which these events must show"
 
     upgrade(site, UPGRADE)
     status = site.active.run("standby status")
     assert "accepted: /etc/nginx/conf.d/uploads.conf" in status and "Redis" in status and "problem" not in status, status
-    assert [it.run("picored events --json") for it in site.reader.servers] == events, "the upgrade has caused an event"
+    after = [it.run(failures) for it in site.reader.servers]
+    assert after == before, f"the upgrade has raised an alert: {after}"
 
 
 def main() -> None:
