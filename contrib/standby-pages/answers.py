@@ -27,7 +27,6 @@ SAVED_HEADERS = re.compile(
     r"|x-(content-type-options|frame-options|robots-tag|xss-protection)|cross-origin-[a-z]+-policy"
     r"|access-control-allow-origin"
 )
-BODY_TAG = re.compile(rb"""</head\s{0,9}>\s{0,999}<body(?:[^<>"']|"[^"]{0,9999}"|'[^']{0,9999}'){0,999}>""", re.IGNORECASE)
 NOTICE = (
     '<p lang="en" role="status" style="position:fixed;inset:auto 0 0;z-index:2147483647;margin:0;padding:.7em;'
     'background:#fd6;color:#000;font:16px sans-serif;text-align:center">'
@@ -71,17 +70,11 @@ class Answer:
         # A careless application sends the private page along with its redirect to the login.
         body = self.body if self.status == 200 else b""
         if body and self.kind() == "text/html" and "attachment" not in self.headers.get("Content-Disposition", ""):
-            body = with_notice(body)
+            # What looks like <body> may be a visitor's text in an attribute. The notice's quotes would end that attribute,
+            # and turn the rest of the text into markup. At the end of the page, no text follows.
+            body += NOTICE.format(time=time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime())).encode()
         head = f"HTTP/1.1 {self.status} {http.client.responses[self.status]}\r\n{self.saved_headers()}"
         return f"{head}Content-Length: {len(body)}\r\n\r\n".encode("latin-1") + body
-
-
-def with_notice(page: bytes) -> bytes:
-    """The notice comes first in the body, so that it is seen even if the site's security policy forbids its style."""
-    notice = NOTICE.format(time=time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime())).encode()
-    tag = BODY_TAG.search(page)
-    position = tag.end() if tag else len(page)
-    return page[:position] + notice + page[position:]
 
 
 def gunzip(data: bytes) -> bytes:
@@ -104,7 +97,7 @@ class Client:
         self.headers = {"Host": site.name, "User-Agent": NAME, "Accept": "text/html,*/*;q=0.8", HEADER: purpose}
         self.tls = ssl.create_default_context(cafile=site.ca_file)
 
-    def get(self, url: str, conditions: dict[str, str]) -> Answer:
+    def get(self, url: str, conditions: dict[str, str], only_to_save: bool = False) -> Answer:
         # A socket's timeout would never end an answer that trickles.
         signal.signal(signal.SIGALRM, raise_timeout)
         signal.alarm(MAX_REQUEST_SECONDS)
@@ -115,7 +108,9 @@ class Client:
             connection.sock.settimeout(None)
             connection.request("GET", url, headers=self.headers | conditions)
             with connection.getresponse() as response:
-                return read_answer(response)
+                # Each crawl would otherwise fetch all archives and videos again, only to discard them.
+                head = Answer(response.status, response.headers, b"")
+                return head if only_to_save and not head.can_be_saved(url) else read_answer(response)
         except OSError as error:
             raise Failure(f"{self.address}: {getattr(error, 'verify_message', None) or error.strerror or error}") from error
         except (http.client.HTTPException, ValueError) as error:

@@ -51,26 +51,26 @@ class Crawler:
         # The saved URLs that have answered with a server error, or not at all.
         self.broken: set[str] = set()
 
-    def request(self, url: str, conditions: dict[str, str]) -> Answer:
+    def request(self, url: str, conditions: dict[str, str], only_to_save: bool = False) -> Answer:
         if time.monotonic() > self.deadline:
             raise OutOfTime
         time.sleep(self.pause)
         began = time.monotonic()
-        answer = self.client.get(url, conditions)
+        answer = self.client.get(url, conditions, only_to_save)
         self.pause = max(time.monotonic() - began, MIN_PAUSE_SECONDS, self.robots.delay)
 
         if answer.status >= 500 or answer.status == 429:
             raise Failure(f"{self.site.other} answers {url[:40]} with {answer.status}")
         return answer
 
-    def fetch(self, url: str, conditions: dict[str, str]) -> Answer | None:
+    def fetch(self, url: str, conditions: dict[str, str], only_to_save: bool = False) -> Answer | None:
         """None if only this URL is broken. If the whole site is, the crawl ends, so that a death drops no page."""
         try:
-            return self.request(url, conditions)
+            return self.request(url, conditions, only_to_save)
         except Failure:
             time.sleep(RETRY_SECONDS)
         try:
-            return self.request(url, conditions)
+            return self.request(url, conditions, only_to_save)
         except Failure:
             if url in self.store.entries:
                 self.broken.add(url)
@@ -144,7 +144,7 @@ class Crawler:
     def refresh(self, url: str) -> Links:
         """Saves the URL if it is public, and drops it otherwise."""
         old = self.store.entries.get(url)
-        answer = self.fetch(url, old.conditions if old else {}) if self.may_request(url) else None
+        answer = self.fetch(url, old.conditions if old else {}, only_to_save=True) if self.may_request(url) else None
         if url in self.broken:
             return Links()
         if old and answer and answer.status == 304:
@@ -160,7 +160,7 @@ class Crawler:
         if not old:
             self.require_room()
         saved = answer.saved_form()
-        self.store.save(Entry(url, time.time(), len(saved), answer.conditions()), saved)
+        self.store.save(Entry(url, time.time(), len(saved), answer.conditions()), saved, is_page="html" in answer.kind())
         return links
 
     def require_room(self) -> None:
@@ -168,7 +168,7 @@ class Crawler:
         if shutil.disk_usage(PAGES).free < MIN_FREE_BYTES:
             raise Failure(f"{PAGES} has less than {MIN_FREE_BYTES // 10**6} MB free")
         # Crawls that never finish drop no outdated URL, and would add new ones for ever.
-        if len(self.store.entries) > 2 * self.site.max_urls or self.store.size() > 2 * MAX_SAVED_BYTES:
+        if len(self.store.entries) > 2 * self.site.max_urls or self.store.size > 2 * MAX_SAVED_BYTES:
             raise Failure("too many crawls have ended early")
 
     def save_home_page(self) -> None:
@@ -192,11 +192,14 @@ class Crawler:
         """Follows the sitemap and the links, and returns the limit that it has reached, if any."""
         # A sitemap may list the oldest posts first, and be longer than the limit. The home page links to the newest.
         queue = deque(["/", *self.visit("/").pages[: self.site.max_urls // 10], *self.read_sitemaps()])
+        # A wiki links each article to its forms and histories, which would use up the limit. Their URLs have more
+        # parameters than an article's, so links wait in one queue for each number of parameters.
+        queues = [queue, deque[str](), deque[str]()]
         reached: set[str] = set()
         size = 0
         limit = ""
-        while queue:
-            url = queue.popleft()
+        while any(queues):
+            url = next(filter(None, queues)).popleft()
             if url in reached or not self.may_request(url):
                 continue
             if len(reached) >= self.site.max_urls or size >= MAX_SAVED_BYTES:
@@ -206,7 +209,9 @@ class Crawler:
             reached.add(url)
             links = self.visit(url)
             queue.extendleft(links.assets + links.redirect)
-            queue.extend(links.pages)
+            for page in links.pages:
+                parameters = page.count("?") + page.count("&")
+                queues[min(parameters, len(queues) - 1)].append(page)
             if url in self.store.entries:
                 size += self.store.entries[url].size
 
@@ -277,7 +282,7 @@ def crawl_site(site: Site, seconds: float) -> Report:
         report.failures_in_a_row = read_report().failures_in_a_row + 1
     report.delivery_problem = find_delivery_problem(site, store)
     report.urls = len(store.entries)
-    report.size = store.size()
+    report.size = store.size
     report.oldest_check = min((entry.checked for entry in store.entries.values()), default=0)
     report.ended = time.time()
     write_report(report)

@@ -19,7 +19,11 @@ SKIPPED_URLS = re.compile(
     r"|[?&;](rest_route|feed|replytocom|_wpnonce|jsessionid|phpsessid)=",
     re.IGNORECASE,
 )
+# Advertisements and newsletters append these parameters, which select no page. `ref` does: it names a branch at a forge.
+TRACKER = r"(?:(?:utm|gad|mtm)_[a-z_]+|(?:g|d|y|fb|tt|tw)clid|msclkid|srsltid|[gw]braid|mc_[ce]id|igshid|_gl|_ga)=[^&]*"
+TRACKED_URL = re.compile(rf"^(.*?)[?&]{TRACKER}(?:&{TRACKER})*$")
 STYLE_URLS = re.compile(r"""(?:url\(\s{0,9}|@import\s{0,9}(?=["']))(?:"([^"]{1,999})"|'([^']{1,999})'|([^\s"')]{1,999}))""")
+SRCSET_URLS = re.compile(r"([^\s,](?:\S*[^\s,])?)(?:,|[^,]*)")
 SITEMAP_URLS = re.compile(r"<loc>\s*(?:<!\[CDATA\[)?([^<\]\s]+)")
 
 
@@ -35,7 +39,10 @@ def local_url(site: str, base: str, link: str) -> str | None:
     url = quote(parts.path or "/", safe="%/:@!$&'()*+,;=[]|")
     if parts.query:
         url += "?" + quote(parts.query, safe="%/:@!$&()*+,;=[]|?{}^`")
-    return url if len(url) <= MAX_URL_LENGTH and not url.startswith("//") else None
+    if len(url) > MAX_URL_LENGTH or url.startswith("//"):
+        return None
+    # nginx looks a page up without these parameters, so it must be saved without them.
+    return TRACKED_URL.sub(r"\1", url)
 
 
 def style_links(text: str) -> list[str]:
@@ -73,9 +80,13 @@ class Document(HTMLParser):
             self.pages.append(target)
         elif tag == "link" and relations & {"stylesheet", "icon", "preload", "modulepreload"}:
             self.assets.append(target)
-        elif tag in ("img", "script", "source"):
-            self.assets += [values.get("src", ""), values.get("data-src", "")]
-            self.assets += [choice.split()[0] for choice in values.get("srcset", "").split(",") if choice.strip()]
+        elif tag in ("img", "script", "source", "video"):
+            # A script that loads pictures lazily keeps their URLs in attributes such as data-lazy-src.
+            for name, value in values.items():
+                if name.endswith("srcset"):
+                    self.assets += SRCSET_URLS.findall(value)
+                elif name.endswith("poster" if tag == "video" else ("src", "data-original")):
+                    self.assets.append(value)
 
     def handle_data(self, data: str) -> None:
         if self.cdata_elem == "style":

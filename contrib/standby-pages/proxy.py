@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from common import HEADER, HOME_LINK, NAME, PAGES, RUN, SOURCE_SOCKET, STATE, STORE_SOCKET, SUSPENDED, Failure, Site
+from links import TRACKED_URL
 
 NGINX_CONFIG = STATE / "nginx.conf"
 PATIENT_SECONDS = 20
@@ -132,7 +133,7 @@ http {{
 
     # A web server in front may send its name for the application, such as 127.0.0.1, instead of the site's.
     map $host $site {{ default {site.name}; ~\\.[a-z][a-z0-9-]*$ $host; }}
-    map $request_uri $saved_url {{ default $request_uri; "~^(.*?)([?&](utm_[a-z]+|fbclid|gclid)=[^&]*)+$" $1; }}
+    map $request_uri $saved_url {{ default $request_uri; "~{TRACKED_URL.pattern}" $1; }}
     map $http_upgrade $upgrade {{ default ""; ~*^websocket$ websocket; }}
     map $upgrade $connection_option {{ default upgrade; "" close; }}
 

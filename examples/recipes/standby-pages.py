@@ -134,7 +134,11 @@ SKIPPED_URLS = re.compile(
     r"|[?&;](rest_route|feed|replytocom|_wpnonce|jsessionid|phpsessid)=",
     re.IGNORECASE,
 )
+# Advertisements and newsletters append these parameters, which select no page. `ref` does: it names a branch at a forge.
+TRACKER = r"(?:(?:utm|gad|mtm)_[a-z_]+|(?:g|d|y|fb|tt|tw)clid|msclkid|srsltid|[gw]braid|mc_[ce]id|igshid|_gl|_ga)=[^&]*"
+TRACKED_URL = re.compile(rf"^(.*?)[?&]{TRACKER}(?:&{TRACKER})*$")
 STYLE_URLS = re.compile(r"""(?:url\(\s{0,9}|@import\s{0,9}(?=["']))(?:"([^"]{1,999})"|'([^']{1,999})'|([^\s"')]{1,999}))""")
+SRCSET_URLS = re.compile(r"([^\s,](?:\S*[^\s,])?)(?:,|[^,]*)")
 SITEMAP_URLS = re.compile(r"<loc>\s*(?:<!\[CDATA\[)?([^<\]\s]+)")
 
 
@@ -150,7 +154,10 @@ def local_url(site: str, base: str, link: str) -> str | None:
     url = quote(parts.path or "/", safe="%/:@!$&'()*+,;=[]|")
     if parts.query:
         url += "?" + quote(parts.query, safe="%/:@!$&()*+,;=[]|?{}^`")
-    return url if len(url) <= MAX_URL_LENGTH and not url.startswith("//") else None
+    if len(url) > MAX_URL_LENGTH or url.startswith("//"):
+        return None
+    # nginx looks a page up without these parameters, so it must be saved without them.
+    return TRACKED_URL.sub(r"\1", url)
 
 
 def style_links(text: str) -> list[str]:
@@ -188,9 +195,13 @@ class Document(HTMLParser):
             self.pages.append(target)
         elif tag == "link" and relations & {"stylesheet", "icon", "preload", "modulepreload"}:
             self.assets.append(target)
-        elif tag in ("img", "script", "source"):
-            self.assets += [values.get("src", ""), values.get("data-src", "")]
-            self.assets += [choice.split()[0] for choice in values.get("srcset", "").split(",") if choice.strip()]
+        elif tag in ("img", "script", "source", "video"):
+            # A script that loads pictures lazily keeps their URLs in attributes such as data-lazy-src.
+            for name, value in values.items():
+                if name.endswith("srcset"):
+                    self.assets += SRCSET_URLS.findall(value)
+                elif name.endswith("poster" if tag == "video" else ("src", "data-original")):
+                    self.assets.append(value)
 
     def handle_data(self, data: str) -> None:
         if self.cdata_elem == "style":
@@ -243,6 +254,7 @@ class Robots:
 
 INDEX = CRAWL / "index"
 MAX_STORE_SECONDS = 10
+ESCAPE = re.compile(r"%[0-9a-fA-F]{2}")
 
 
 @dataclass
@@ -258,6 +270,25 @@ def cache_file(url: str) -> Path:
     return PAGES / hashlib.md5(url.encode(), usedforsecurity=False).hexdigest()
 
 
+def fill_cache(url: str, answer: bytes) -> None:
+    """Asks nginx for the URL at its private socket, and acts as the upstream from which nginx fills its cache."""
+    SOURCE_SOCKET.unlink(missing_ok=True)
+    with socket.socket(socket.AF_UNIX) as source, socket.socket(socket.AF_UNIX) as client:
+        source.settimeout(MAX_STORE_SECONDS)
+        source.bind(str(SOURCE_SOCKET))
+        source.listen()
+        client.settimeout(MAX_STORE_SECONDS)
+        client.connect(str(STORE_SOCKET))
+        client.sendall(f"HEAD / HTTP/1.0\r\nSaved-Url: {url}\r\n\r\n".encode())
+
+        with source.accept()[0] as upstream:
+            upstream.settimeout(MAX_STORE_SECONDS)
+            upstream.recv(4096)
+            upstream.sendall(answer)
+        while client.recv(4096):
+            pass
+
+
 class Store:
     def __init__(self) -> None:
         INDEX.mkdir(exist_ok=True)
@@ -267,47 +298,44 @@ class Store:
                 entry = Entry(**json.loads(file.read_text()))
                 if cache_file(entry.url).stat().st_size > entry.size:
                     self.entries[entry.url] = entry
+        self.size = sum(entry.size for entry in self.entries.values())
 
         # After a power cut, a page may lack its entry. No crawl would then notice that it has been withdrawn.
-        known = {cache_file(url).name for url in self.entries}
+        known = {cache_file(url).name for saved in self.entries for url in [saved, *self.aliases(saved)]}
         for file in [*PAGES.iterdir(), *INDEX.iterdir()]:
             if file.name not in known:
                 file.unlink(missing_ok=True)
 
-    def size(self) -> int:
-        return sum(entry.size for entry in self.entries.values())
+    def aliases(self, url: str) -> set[str]:
+        """WordPress links to %d0, but a browser sends the same letter as %D0, and nginx's cache tells the two apart."""
+        spellings = {ESCAPE.sub(lambda it: it[0].upper(), url), ESCAPE.sub(lambda it: it[0].lower(), url)}
+        return {it for it in spellings if it != url and it not in self.entries}
 
     def record(self, entry: Entry) -> None:
+        old = self.entries.get(entry.url)
+        self.size += entry.size - (old.size if old else 0)
         self.entries[entry.url] = entry
         (INDEX / cache_file(entry.url).name).write_text(json.dumps(asdict(entry)))
 
     def drop(self, url: str) -> None:
-        cache_file(url).unlink(missing_ok=True)
+        for spelling in [url, *self.aliases(url)]:
+            cache_file(spelling).unlink(missing_ok=True)
         (INDEX / cache_file(url).name).unlink(missing_ok=True)
-        self.entries.pop(url, None)
+        if url in self.entries:
+            self.size -= self.entries.pop(url).size
 
-    def save(self, entry: Entry, answer: bytes) -> None:
-        """Asks nginx for the URL at its private socket, and acts as the upstream from which nginx fills its cache."""
-        SOURCE_SOCKET.unlink(missing_ok=True)
-        with socket.socket(socket.AF_UNIX) as source, socket.socket(socket.AF_UNIX) as client:
-            source.settimeout(MAX_STORE_SECONDS)
-            source.bind(str(SOURCE_SOCKET))
-            source.listen()
-            client.settimeout(MAX_STORE_SECONDS)
-            client.connect(str(STORE_SOCKET))
-            client.sendall(f"HEAD / HTTP/1.0\r\nSaved-Url: {entry.url}\r\n\r\n".encode())
+    def save(self, entry: Entry, answer: bytes, is_page: bool) -> None:
+        # A browser requests pictures and styles as the page spells them, so those need no second copy.
+        for url in [entry.url, *self.aliases(entry.url)]:
+            if url != entry.url and not is_page:
+                cache_file(url).unlink(missing_ok=True)
+                continue
 
-            with source.accept()[0] as upstream:
-                upstream.settimeout(MAX_STORE_SECONDS)
-                upstream.recv(4096)
-                upstream.sendall(answer)
-            while client.recv(4096):
-                pass
-
-        # nginx tells its client nothing of a full disk. The old page must go then, because it may have withdrawn text.
-        if not cache_file(entry.url).read_bytes().endswith(answer):
-            self.drop(entry.url)
-            raise OSError("nginx has not stored an answer")
+            fill_cache(url, answer)
+            # nginx tells its client nothing of a full disk. The old page must go then, because it may have withdrawn text.
+            if not cache_file(url).read_bytes().endswith(answer):
+                self.drop(entry.url)
+                raise OSError("nginx has not stored an answer")
         self.record(entry)
 
 
@@ -328,7 +356,6 @@ SAVED_HEADERS = re.compile(
     r"|x-(content-type-options|frame-options|robots-tag|xss-protection)|cross-origin-[a-z]+-policy"
     r"|access-control-allow-origin"
 )
-BODY_TAG = re.compile(rb"""</head\s{0,9}>\s{0,999}<body(?:[^<>"']|"[^"]{0,9999}"|'[^']{0,9999}'){0,999}>""", re.IGNORECASE)
 NOTICE = (
     '<p lang="en" role="status" style="position:fixed;inset:auto 0 0;z-index:2147483647;margin:0;padding:.7em;'
     'background:#fd6;color:#000;font:16px sans-serif;text-align:center">'
@@ -372,17 +399,11 @@ class Answer:
         # A careless application sends the private page along with its redirect to the login.
         body = self.body if self.status == 200 else b""
         if body and self.kind() == "text/html" and "attachment" not in self.headers.get("Content-Disposition", ""):
-            body = with_notice(body)
+            # What looks like <body> may be a visitor's text in an attribute. The notice's quotes would end that attribute,
+            # and turn the rest of the text into markup. At the end of the page, no text follows.
+            body += NOTICE.format(time=time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime())).encode()
         head = f"HTTP/1.1 {self.status} {http.client.responses[self.status]}\r\n{self.saved_headers()}"
         return f"{head}Content-Length: {len(body)}\r\n\r\n".encode("latin-1") + body
-
-
-def with_notice(page: bytes) -> bytes:
-    """The notice comes first in the body, so that it is seen even if the site's security policy forbids its style."""
-    notice = NOTICE.format(time=time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime())).encode()
-    tag = BODY_TAG.search(page)
-    position = tag.end() if tag else len(page)
-    return page[:position] + notice + page[position:]
 
 
 def gunzip(data: bytes) -> bytes:
@@ -405,7 +426,7 @@ class Client:
         self.headers = {"Host": site.name, "User-Agent": NAME, "Accept": "text/html,*/*;q=0.8", HEADER: purpose}
         self.tls = ssl.create_default_context(cafile=site.ca_file)
 
-    def get(self, url: str, conditions: dict[str, str]) -> Answer:
+    def get(self, url: str, conditions: dict[str, str], only_to_save: bool = False) -> Answer:
         # A socket's timeout would never end an answer that trickles.
         signal.signal(signal.SIGALRM, raise_timeout)
         signal.alarm(MAX_REQUEST_SECONDS)
@@ -416,7 +437,9 @@ class Client:
             connection.sock.settimeout(None)
             connection.request("GET", url, headers=self.headers | conditions)
             with connection.getresponse() as response:
-                return read_answer(response)
+                # Each crawl would otherwise fetch all archives and videos again, only to discard them.
+                head = Answer(response.status, response.headers, b"")
+                return head if only_to_save and not head.can_be_saved(url) else read_answer(response)
         except OSError as error:
             raise Failure(f"{self.address}: {getattr(error, 'verify_message', None) or error.strerror or error}") from error
         except (http.client.HTTPException, ValueError) as error:
@@ -477,26 +500,26 @@ class Crawler:
         # The saved URLs that have answered with a server error, or not at all.
         self.broken: set[str] = set()
 
-    def request(self, url: str, conditions: dict[str, str]) -> Answer:
+    def request(self, url: str, conditions: dict[str, str], only_to_save: bool = False) -> Answer:
         if time.monotonic() > self.deadline:
             raise OutOfTime
         time.sleep(self.pause)
         began = time.monotonic()
-        answer = self.client.get(url, conditions)
+        answer = self.client.get(url, conditions, only_to_save)
         self.pause = max(time.monotonic() - began, MIN_PAUSE_SECONDS, self.robots.delay)
 
         if answer.status >= 500 or answer.status == 429:
             raise Failure(f"{self.site.other} answers {url[:40]} with {answer.status}")
         return answer
 
-    def fetch(self, url: str, conditions: dict[str, str]) -> Answer | None:
+    def fetch(self, url: str, conditions: dict[str, str], only_to_save: bool = False) -> Answer | None:
         """None if only this URL is broken. If the whole site is, the crawl ends, so that a death drops no page."""
         try:
-            return self.request(url, conditions)
+            return self.request(url, conditions, only_to_save)
         except Failure:
             time.sleep(RETRY_SECONDS)
         try:
-            return self.request(url, conditions)
+            return self.request(url, conditions, only_to_save)
         except Failure:
             if url in self.store.entries:
                 self.broken.add(url)
@@ -570,7 +593,7 @@ class Crawler:
     def refresh(self, url: str) -> Links:
         """Saves the URL if it is public, and drops it otherwise."""
         old = self.store.entries.get(url)
-        answer = self.fetch(url, old.conditions if old else {}) if self.may_request(url) else None
+        answer = self.fetch(url, old.conditions if old else {}, only_to_save=True) if self.may_request(url) else None
         if url in self.broken:
             return Links()
         if old and answer and answer.status == 304:
@@ -586,7 +609,7 @@ class Crawler:
         if not old:
             self.require_room()
         saved = answer.saved_form()
-        self.store.save(Entry(url, time.time(), len(saved), answer.conditions()), saved)
+        self.store.save(Entry(url, time.time(), len(saved), answer.conditions()), saved, is_page="html" in answer.kind())
         return links
 
     def require_room(self) -> None:
@@ -594,7 +617,7 @@ class Crawler:
         if shutil.disk_usage(PAGES).free < MIN_FREE_BYTES:
             raise Failure(f"{PAGES} has less than {MIN_FREE_BYTES // 10**6} MB free")
         # Crawls that never finish drop no outdated URL, and would add new ones for ever.
-        if len(self.store.entries) > 2 * self.site.max_urls or self.store.size() > 2 * MAX_SAVED_BYTES:
+        if len(self.store.entries) > 2 * self.site.max_urls or self.store.size > 2 * MAX_SAVED_BYTES:
             raise Failure("too many crawls have ended early")
 
     def save_home_page(self) -> None:
@@ -618,11 +641,14 @@ class Crawler:
         """Follows the sitemap and the links, and returns the limit that it has reached, if any."""
         # A sitemap may list the oldest posts first, and be longer than the limit. The home page links to the newest.
         queue = deque(["/", *self.visit("/").pages[: self.site.max_urls // 10], *self.read_sitemaps()])
+        # A wiki links each article to its forms and histories, which would use up the limit. Their URLs have more
+        # parameters than an article's, so links wait in one queue for each number of parameters.
+        queues = [queue, deque[str](), deque[str]()]
         reached: set[str] = set()
         size = 0
         limit = ""
-        while queue:
-            url = queue.popleft()
+        while any(queues):
+            url = next(filter(None, queues)).popleft()
             if url in reached or not self.may_request(url):
                 continue
             if len(reached) >= self.site.max_urls or size >= MAX_SAVED_BYTES:
@@ -632,7 +658,9 @@ class Crawler:
             reached.add(url)
             links = self.visit(url)
             queue.extendleft(links.assets + links.redirect)
-            queue.extend(links.pages)
+            for page in links.pages:
+                parameters = page.count("?") + page.count("&")
+                queues[min(parameters, len(queues) - 1)].append(page)
             if url in self.store.entries:
                 size += self.store.entries[url].size
 
@@ -703,7 +731,7 @@ def crawl_site(site: Site, seconds: float) -> Report:
         report.failures_in_a_row = read_report().failures_in_a_row + 1
     report.delivery_problem = find_delivery_problem(site, store)
     report.urls = len(store.entries)
-    report.size = store.size()
+    report.size = store.size
     report.oldest_check = min((entry.checked for entry in store.entries.values()), default=0)
     report.ended = time.time()
     write_report(report)
@@ -838,7 +866,7 @@ http {{
 
     # A web server in front may send its name for the application, such as 127.0.0.1, instead of the site's.
     map $host $site {{ default {site.name}; ~\\.[a-z][a-z0-9-]*$ $host; }}
-    map $request_uri $saved_url {{ default $request_uri; "~^(.*?)([?&](utm_[a-z]+|fbclid|gclid)=[^&]*)+$" $1; }}
+    map $request_uri $saved_url {{ default $request_uri; "~{TRACKED_URL.pattern}" $1; }}
     map $http_upgrade $upgrade {{ default ""; ~*^websocket$ websocket; }}
     map $upgrade $connection_option {{ default upgrade; "" close; }}
 

@@ -7,6 +7,7 @@ The standby is 127.0.0.1, and the active server is 127.0.0.2. tests/site/readabl
 """
 
 import argparse
+import cProfile
 import gzip
 import http.client
 import os
@@ -19,6 +20,7 @@ import tomllib
 import types
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from html.parser import HTMLParser
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
@@ -128,9 +130,54 @@ def saved_answers_keep_their_type_and_security_headers_but_no_cookie() -> None:
     page = saved("/raw.html?utm_source=a&fbclid=b")
     assert page.body == "<script>" and kept.items() <= page.headers.items(), page
     assert "Set-Cookie" not in page.headers and page.headers["Cache-Control"] == "no-store"
-    assert "This is a saved copy" in saved("/").body.partition("<a ")[0]
+    assert "This is a saved copy" in saved("/").body
     page = saved("/admin")
     assert (page.status, page.headers["Location"], page.body) == (302, "/", "")
+
+
+@test
+def notice_leaves_a_visitors_text_in_its_attribute() -> None:
+    pages["/"] = Page('<head><meta content="</head><body><script>run()</script>"></head><body></body>')
+    crawl()
+    tags = []
+    parser: Any = HTMLParser()
+    parser.handle_starttag = lambda tag, _: tags.append(tag)
+    parser.feed(saved("/").body)
+    assert tags == ["head", "meta", "body", "p"], tags
+
+
+@test
+def tracking_parameters_are_ignored_but_no_others() -> None:
+    publish({"/a": Page("plain"), "/a?p=1": Page("first")})
+    pages["/"].body += '<a href="/b?mc_cid=1">'
+    pages["/b"] = Page("linked")
+    crawl()
+    for query in ["gad_source=1&gclid=1", "srsltid=1", "msclkid=1", "utm_source_platform=a&mc_eid=1"]:
+        assert saved(f"/a?{query}").body.startswith("plain") and saved(f"/a?p=1&{query}").body.startswith("first"), query
+    for query in ["ref=main", "p=2", "mc_id=1", "gclid=1&p=2", "p=2&gclid=1"]:
+        assert is_unavailable(saved(f"/a?{query}")), query
+    assert saved("/b?mc_cid=1").body.startswith("linked")
+
+
+@test
+def page_is_shown_and_withdrawn_in_both_letter_cases_of_its_escapes() -> None:
+    publish({"/%d0%bc": Page("lower"), "/%D0%B8?q=%D1%80": Page("upper")})
+    crawl()
+    assert crawl(seconds=0).urls == 3
+    assert saved("/%D0%BC").body.startswith("lower") and saved("/%d0%b8?q=%d1%80").body.startswith("upper")
+    assert is_unavailable(saved("/%d0%b8?Q=%d1%80"))
+
+    pages["/%d0%bc"] = Page(status=404)
+    pages["/%D0%B8?q=%D1%80"] = Page("replaced", headers={"Content-Type": "text/plain"})
+    crawl()
+    assert is_unavailable(saved("/%D0%BC")) and "upper" not in saved("/%d0%b8?q=%d1%80").body
+
+
+@test
+def redirect_between_two_letter_cases_is_no_loop() -> None:
+    publish({"/%d0%bc": Page("text"), "/%D0%BC": Page(status=301, headers={"Location": "/%d0%bc"})})
+    crawl()
+    assert (saved("/%D0%BC").status, saved("/%d0%bc").status) == (301, 200)
 
 
 @test
@@ -156,6 +203,61 @@ def crawl_follows_sitemaps_and_assets() -> None:
     crawl()
     assert saved_urls() == {"/", *expected}
     assert saved("/1.png").body == picture.body
+
+
+@test
+def crawl_saves_pictures_that_load_lazily() -> None:
+    pages["/"] = Page("""
+        <img src="data:," data-lazy-src="/a b.png" data-original="/c.png"><video poster="/d.png" src="/film.mp4"></video>
+        <source data-srcset="/w=1,h=1/e.png 1x,/f.png, /g.png 2x">""")
+    pictures = ["/a%20b.png", "/c.png", "/d.png", "/w=1,h=1/e.png", "/f.png", "/g.png"]
+    pages.update(dict.fromkeys(pictures, Page("png", headers={"Content-Type": "image/png"})))
+    crawl()
+    assert saved_urls() == {"/", *pictures} and "GET /film.mp4" not in requested()
+
+
+@test
+def articles_are_saved_before_their_forms() -> None:
+    for prefix, separator in [("/wiki/", "?"), ("/index.php?title=", "&")]:
+        articles = [f"{prefix}{number}" for number in range(6)]
+        publish({articles[0]: Page()})
+        for url, following in zip(articles, [*articles[1:], "/"], strict=True):
+            forms = [f"{url}{separator}action={action}" for action in ["edit", "history"]]
+            pages.update(dict.fromkeys(forms, Page("form")))
+            pages[url] = Page("".join(f'<a href="{link}">' for link in [*forms, following]))
+        assert crawl(max_urls=9).limit == "9 URLs" and saved_urls() >= set(articles), saved_urls()
+
+
+@test
+def crawl_reads_large_sitemaps_but_no_file_that_it_would_discard() -> None:
+    # A crawl that read this body would find it cut off, and ask again.
+    publish({"/a.zip": Page("zip", headers={"Content-Type": "application/zip", "Content-Length": "99"})})
+    sitemap = gzip.compress(b"<urlset>" + b" " * 2_000_000 + b"<loc>/post</loc>", compresslevel=0)
+    pages["/sitemap.xml.gz"] = Page(sitemap.decode("latin-1"), headers={"Content-Type": "application/gzip"})
+    pages["/post"] = Page("text")
+    crawl()
+    assert requested().count("GET /a.zip") == 1 and saved_urls() == {"/", "/post"}
+
+
+@test
+def saved_size_follows_changed_and_dropped_pages() -> None:
+    publish({"/a": Page("x" * 1000), "/b": Page("x" * 2000)})
+    crawl()
+    publish({"/a": Page("x" * 4000)})
+    assert crawl().size == sum(entry.size for entry in script.Store().entries.values())
+
+
+@test
+def new_page_costs_no_pass_over_all_saved_ones() -> None:
+    def count_calls(saved_before: int) -> int:
+        store = script.Store()
+        store.entries = {f"/{number}": script.Entry(f"/{number}", 0, 1, {}) for number in range(saved_before)}
+        crawler = script.Crawler(site(max_urls=10_000), store)
+        with cProfile.Profile() as profile:
+            crawler.visit("/")
+        return sum(it.callcount for it in profile.getstats())
+
+    assert count_calls(10_000) < count_calls(0) + 5000
 
 
 @test
