@@ -8,7 +8,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 COMMITTED = HERE.parents[1] / "examples/recipes/standby-pages.py"
-PARTS = ["common", "links", "store", "answers", "crawl", "proxy", "host", "checks", "role", "install", "main"]
+PARTS = "common links store answers crawl proxy host bans checks gate role install main".split()
 HEAD = '''#!/usr/bin/python3 -I
 """Keeps a site with a manual standby readable while its active server is away: see `picored help readable`.
 

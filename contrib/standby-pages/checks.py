@@ -7,8 +7,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
+from bans import CROWDSEC_TAG
 from common import HEADER, NAME, Failure, write_file
-from host import Config, is_active, run, was_copied_since_takeover
+from host import MAX_COMMAND_SECONDS, Config, is_active, run, was_copied_since_takeover
 from proxy import Check
 
 PICORED_CONFIG = Path("/etc/picored.toml")
@@ -91,13 +92,15 @@ def own_priority() -> int:
     return 2 if was_copied_since_takeover() else 1
 
 
-def drop_in_text(app: Table, priority: int) -> str:
+def drop_in_text(app: Table, priority: int, exemption: str = "") -> str:
     timing: Table = {key: app[key] for key in ("interval", "timeout", "retry_interval", "rise", "fall") if key in app}
     sections: list[Table] = [
         {"name": app["name"], "priority": priority, "check": {"headers": {HEADER: "check"}}},
         {"name": f"{app['name']}-primary", "check": merged(app["check"], {"headers": {HEADER: "primary"}}), **timing},
         {"name": NAME, "check": {"ttl": "5m"}},
     ]
+    if exemption:
+        sections[-1]["tags"] = {CROWDSEC_TAG: exemption}
     lines = [f"# Written by `{NAME}`, which keeps it up to date."]
     for section in sections:
         lines += ["[[app]]", *(f"{key} = {toml_value(value)}" for key, value in section.items())]
@@ -111,7 +114,11 @@ def move_primary_mode(old: str, new: str) -> bool:
     return write_file(STANDBY_DROP_IN, STANDBY_DROP_IN.read_text().replace(f'name = "{old}"', f'name = "{new}"'))
 
 
+def read_status(seconds: int = MAX_COMMAND_SECONDS) -> Table:
+    return dict(json.loads(run("picored", "status", "--json", seconds=seconds)))
+
+
 def check_states() -> dict[str, str]:
-    status = json.loads(run("picored", "status", "--json"))
+    status = read_status()
     own = next(member for member in status["members"] if member["name"] == status["node"])
     return {app["name"]: app["state"] for app in own["apps"]}

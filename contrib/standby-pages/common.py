@@ -16,6 +16,9 @@ SITE_FILE = STATE / "site.json"
 # While this file exists, the standby serves nothing. Its text is the reason.
 SUSPENDED = STATE / "suspended"
 STORE_SOCKET = RUN / "store.sock"
+# While this file exists, the standby passes no request on.
+GATE_CLOSED = Path("/run/standby-pages-gate/closed")
+PROXY_UNIT = f"{NAME}.service"
 
 # The crawler can write only to these two directories.
 PAGES = STATE / "pages"

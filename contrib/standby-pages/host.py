@@ -50,6 +50,10 @@ def succeeds(*command: str | Path) -> bool:
     return True
 
 
+def is_running(unit: str) -> bool:
+    return run("systemctl", "show", "--value", "--property=ActiveState", unit).strip() in ("active", "activating")
+
+
 @dataclass
 class Config:
     """The keys of standby.conf that matter here."""

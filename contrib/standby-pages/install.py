@@ -6,14 +6,15 @@ import time
 from dataclasses import asdict
 from pathlib import Path
 
+from bans import NOT_EXEMPT, describe_exemption, find_exemption
 from checks import DROP_IN, PICORED_CONFIG, check_states, drop_in_text, move_primary_mode, read_app
-from common import CRAWL, HOME_LINK, NAME, PAGES, RUN, STATE, SUSPENDED, Failure, read_report, write_file
+from common import CRAWL, HOME_LINK, NAME, PAGES, PROXY_UNIT, RUN, STATE, SUSPENDED, Failure, read_report, write_file
 from crawl import MAX_CRAWL_SECONDS
+from gate import GATE_UNIT
 from host import PROGRAM, Config, find_certificate, find_special_rights, run, succeeds
 from proxy import NGINX_CONFIG
 from role import (
     CRAWL_UNIT,
-    PROXY_UNIT,
     SETTINGS,
     STANDBY_SINCE,
     Settings,
@@ -98,6 +99,8 @@ def check_server(config: Config, settings: Settings) -> None:
     rights = find_special_rights(config.other)
     if rights:
         raise Failure(rights)
+    if find_exemption(config.other) == NOT_EXEMPT:
+        raise Failure(describe_exemption(config.other))
     if settings.port == 443:
         find_certificate(config)
     run("picored", "check", f"--replace={DROP_IN}=-", stdin=drop_in_text(read_app(config, settings.port), 1))
@@ -107,6 +110,8 @@ def install(config: Config, settings: Settings) -> None:
     require_programs(config, settings)
     # An allow list that the operator has just corrected would otherwise still let the crawl in.
     succeeds("systemctl", "reload", "--", config.web_server or config.units[0])
+    # The gate would otherwise keep running the former script.
+    succeeds("systemctl", "try-restart", GATE_UNIT)
     if not succeeds("id", NAME):
         run("useradd", "--system", "--user-group", "--home-dir=/nonexistent", "--shell=/usr/sbin/nologin", NAME)
     for name, text in UNIT_FILES.items():

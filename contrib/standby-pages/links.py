@@ -19,8 +19,9 @@ SKIPPED_URLS = re.compile(
     r"|[?&;](rest_route|feed|replytocom|_wpnonce|jsessionid|phpsessid)=",
     re.IGNORECASE,
 )
-# Advertisements and newsletters append these parameters, which select no page. `ref` does: it names a branch at a forge.
-TRACKER = r"(?:(?:utm|gad|mtm)_[a-z_]+|(?:g|d|y|fb|tt|tw)clid|msclkid|srsltid|[gw]braid|mc_[ce]id|igshid|_gl|_ga)=[^&]*"
+# Advertisements, newsletters and picored's drill append these parameters, which select no page. `ref` is missing on
+# purpose, because it selects a branch at a forge.
+TRACKER = r"(?:(?:utm|gad|mtm)_\w+|(?:g|d|y|fb|tt)clid|msclkid|srsltid|[gw]braid|mc_[ce]id|_g[al]|picored-drill-\w+)=[^&]*"
 TRACKED_URL = re.compile(rf"^(.*?)[?&]{TRACKER}(?:&{TRACKER})*$")
 STYLE_URLS = re.compile(r"""(?:url\(\s{0,9}|@import\s{0,9}(?=["']))(?:"([^"]{1,999})"|'([^']{1,999})'|([^\s"')]{1,999}))""")
 SRCSET_URLS = re.compile(r"([^\s,](?:\S*[^\s,])?)(?:,|[^,]*)")

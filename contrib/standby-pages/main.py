@@ -10,8 +10,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import asdict
 
+from bans import NOT_EXEMPT, describe_ban
 from common import NAME, SITE_FILE, SUSPENDED, Failure, Site, read_report
 from crawl import MAX_CRAWL_SECONDS, crawl_site
+from gate import follow_crowdsec, keep_gate
 from host import PROGRAM, STANDBY_RUN, Config, find_port, is_active, read_config, run
 from install import MAX_CRAWL_UNIT_SECONDS, check_server, install, prove_standby, uninstall
 from role import CRAWL_UNIT, SETTINGS, Settings, describe_server, follow_role, read_settings, review, suspend
@@ -20,6 +22,7 @@ DEFAULT_MAX_URLS = 2000
 QUESTION = """The standby saves what the site shows to its address, and passes visitors on from that address.
 If the site trusts either server's address, everybody gets those rights. The web server's config shows no such rule,
 but there may be one in an .htaccess file, the application, a plugin, a firewall or a VPN.
+An exemption from CrowdSec's bans does not count.
 Does {site} treat both servers' addresses like any stranger's? [yes/no]: """
 
 
@@ -117,6 +120,8 @@ def crawl_here(config: Config) -> None:
     if SUSPENDED.exists():
         raise Failure(SUSPENDED.read_text())
     follow_role(config)
+    if NOT_EXEMPT in follow_crowdsec(config.app):
+        raise Failure(describe_ban("the standby"))
     # A running crawl may already be past the page that the operator has just withdrawn.
     run("systemctl", "restart", CRAWL_UNIT, seconds=MAX_CRAWL_UNIT_SECONDS)
     if read_report().is_first:
@@ -172,6 +177,7 @@ INTERNAL_COMMANDS: dict[str, Callable[[Config], None]] = {
     "follow-role": follow_role,
     "install": lambda config: install(config, Settings(**json.load(sys.stdin))),
     "install-other": install_other,
+    "keep-gate": lambda config: keep_gate(config.app),
     "prove-standby": prove_standby,
     "review": lambda config: print(review(config), end=""),
     "suspend": lambda _: suspend(sys.stdin.read()),

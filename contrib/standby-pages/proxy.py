@@ -4,7 +4,20 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-from common import HEADER, HOME_LINK, NAME, PAGES, RUN, SOURCE_SOCKET, STATE, STORE_SOCKET, SUSPENDED, Failure, Site
+from common import (
+    GATE_CLOSED,
+    HEADER,
+    HOME_LINK,
+    NAME,
+    PAGES,
+    RUN,
+    SOURCE_SOCKET,
+    STATE,
+    STORE_SOCKET,
+    SUSPENDED,
+    Failure,
+    Site,
+)
 from links import TRACKED_URL
 
 NGINX_CONFIG = STATE / "nginx.conf"
@@ -54,6 +67,7 @@ def http_server(other: str) -> str:
         # The active server may renew its certificate while the standby is in DNS.
         location ~ ^/\\.well-known/acme-challenge/[\\w-]+\\z {{
             if ($http_standby_pages) {{ return 503; }}
+            if (-f {GATE_CLOSED}) {{ return 503; }}
             limit_except GET {{ deny all; }}
             proxy_pass http://{other}:80$uri;
             proxy_read_timeout 10s;
@@ -174,12 +188,14 @@ http {{
             error_page 592 = @saved;
             error_page 593 = @read;
             error_page 594 = @patient;
+            error_page 595 = @closed;
             if (-f {SUSPENDED}) {{ return 590; }}
             # This server must not count as the primary, and no crawl may take its copies for the site.
             if ($http_standby_pages ~ ^(primary|crawl)$) {{ return 590; }}
             if ($http_standby_pages = check) {{ return 591; }}
             # During a switchover both servers are standbys, and must not pass a request back and forth.
             if ($http_standby_pages) {{ return 592; }}
+            if (-f {GATE_CLOSED}) {{ return 595; }}
             if ($request_method ~ ^(GET|HEAD)$) {{ return 593; }}
             return 594;
         }}
@@ -187,6 +203,19 @@ http {{
             error_page 590 = @unavailable;
             if (!-f {HOME_LINK}) {{ return 590; }}
             return {check.status} {nginx_text(check.body)};
+        }}
+        # With 503, picored's test visits would raise an alert, its drill would refuse, and its observers would keep this
+        # server out of DNS. Anybody can claim to be picored, so these requests are not passed on either.
+        location @closed {{
+            error_page 590 = @unavailable;
+            error_page 592 = @saved;
+            set $is_test_visit 1;
+            if ($http_user_agent !~ ^picored/) {{ return 590; }}
+            if ($request_method != GET) {{ return 590; }}
+            if ($uri ~ ^/picored-drill-) {{ return 404; }}
+            if ($site = {site.name}) {{ return 592; }}
+            if ($uri = /) {{ return 307 https://{site.name}/; }}
+            return 590;
         }}
         location @read {{
             auth_request /.standby-pages-quick;
@@ -229,6 +258,7 @@ http {{
             error_page 590 = @unavailable;
             error_page 594 = @patient;
             if ($http_standby_pages) {{ return 590; }}
+            if ($is_test_visit) {{ return 200; }}
             if ($passed_to) {{ return 590; }}
             return 594;
         }}

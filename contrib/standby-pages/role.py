@@ -9,6 +9,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+from bans import NOT_EXEMPT, describe_ban, find_exemption
 from checks import (
     DROP_IN,
     PICORED_CONFIG,
@@ -19,7 +20,21 @@ from checks import (
     own_priority,
     read_app,
 )
-from common import CRAWL, HOME_LINK, NAME, PAGES, SITE_FILE, STATE, SUSPENDED, Failure, Site, read_report, write_file
+from common import (
+    CRAWL,
+    HOME_LINK,
+    NAME,
+    PAGES,
+    PROXY_UNIT,
+    SITE_FILE,
+    STATE,
+    SUSPENDED,
+    Failure,
+    Site,
+    read_report,
+    write_file,
+)
+from gate import follow_crowdsec, record_publication
 from host import (
     PROGRAM,
     STANDBY_RUN,
@@ -28,6 +43,7 @@ from host import (
     find_certificate,
     find_special_rights,
     is_active,
+    is_running,
     run,
     succeeds,
 )
@@ -37,7 +53,6 @@ from proxy import NGINX_CONFIG, nginx_config
 SETTINGS = Path("/etc/standby-pages.json")
 RELOAD_PENDING = STANDBY_RUN / "pages-reload-pending"
 STANDBY_SINCE = STATE / "standby-since"
-PROXY_UNIT = f"{NAME}.service"
 CRAWL_UNIT = f"{NAME}-crawl.service"
 
 CRAWL_INTERVAL_SECONDS = 3600
@@ -69,10 +84,6 @@ def locked() -> Iterator[None]:
         yield
 
 
-def is_running(unit: str) -> bool:
-    return run("systemctl", "show", "--value", "--property=ActiveState", unit).strip() in ("active", "activating")
-
-
 def delete_pages() -> None:
     run("systemctl", "stop", CRAWL_UNIT, PROXY_UNIT)
     for directory in (PAGES, CRAWL):
@@ -89,7 +100,7 @@ def reload_picored() -> None:
 
 def update_picored(config: Config, app: Table) -> None:
     # The operator's check may have a token in its URL.
-    has_changed = write_file(DROP_IN, drop_in_text(app, own_priority()), like=PICORED_CONFIG)
+    has_changed = write_file(DROP_IN, drop_in_text(app, own_priority(), find_exemption(config.other)), like=PICORED_CONFIG)
     has_changed |= move_primary_mode(config.app, f"{config.app}-primary")
     if has_changed or RELOAD_PENDING.exists():
         reload_picored()
@@ -136,6 +147,7 @@ def follow_role(config: Config) -> None:
             delete_pages()
             STANDBY_SINCE.unlink(missing_ok=True)
             update_picored(config, read_app(config, settings.port))
+            record_publication()
             return
         # A replaced server gets picored only after `standby set-up`.
         if not PICORED_CONFIG.exists():
@@ -147,7 +159,8 @@ def follow_role(config: Config) -> None:
         app = read_app(config, settings.port)
         update_picored(config, app)
         update_proxy(config, settings, app)
-        if is_crawl_due():
+        # If CrowdSec has come to the active server since `on`, the next crawl would get this server banned.
+        if NOT_EXEMPT not in follow_crowdsec(config.app) and is_crawl_due():
             run("systemctl", "start", "--no-block", CRAWL_UNIT)
 
 
@@ -188,6 +201,8 @@ def find_problem(config: Config) -> str:
         follow_role(config)
     except (Failure, OSError) as failure:
         return rights or str(failure)
+    if not rights and find_exemption(config.other) == NOT_EXEMPT:
+        return describe_ban(config.other)
     if rights or not STANDBY_SINCE.exists():
         return rights
     is_new = time.time() - STANDBY_SINCE.stat().st_mtime < GRACE_SECONDS

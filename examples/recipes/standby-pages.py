@@ -19,6 +19,7 @@ import math
 import os
 import random
 import re
+import select
 import shlex
 import shutil
 import signal
@@ -51,6 +52,9 @@ SITE_FILE = STATE / "site.json"
 # While this file exists, the standby serves nothing. Its text is the reason.
 SUSPENDED = STATE / "suspended"
 STORE_SOCKET = RUN / "store.sock"
+# While this file exists, the standby passes no request on.
+GATE_CLOSED = Path("/run/standby-pages-gate/closed")
+PROXY_UNIT = f"{NAME}.service"
 
 # The crawler can write only to these two directories.
 PAGES = STATE / "pages"
@@ -134,8 +138,9 @@ SKIPPED_URLS = re.compile(
     r"|[?&;](rest_route|feed|replytocom|_wpnonce|jsessionid|phpsessid)=",
     re.IGNORECASE,
 )
-# Advertisements and newsletters append these parameters, which select no page. `ref` does: it names a branch at a forge.
-TRACKER = r"(?:(?:utm|gad|mtm)_[a-z_]+|(?:g|d|y|fb|tt|tw)clid|msclkid|srsltid|[gw]braid|mc_[ce]id|igshid|_gl|_ga)=[^&]*"
+# Advertisements, newsletters and picored's drill append these parameters, which select no page. `ref` is missing on
+# purpose, because it selects a branch at a forge.
+TRACKER = r"(?:(?:utm|gad|mtm)_\w+|(?:g|d|y|fb|tt)clid|msclkid|srsltid|[gw]braid|mc_[ce]id|_g[al]|picored-drill-\w+)=[^&]*"
 TRACKED_URL = re.compile(rf"^(.*?)[?&]{TRACKER}(?:&{TRACKER})*$")
 STYLE_URLS = re.compile(r"""(?:url\(\s{0,9}|@import\s{0,9}(?=["']))(?:"([^"]{1,999})"|'([^']{1,999})'|([^\s"')]{1,999}))""")
 SRCSET_URLS = re.compile(r"([^\s,](?:\S*[^\s,])?)(?:,|[^,]*)")
@@ -787,6 +792,7 @@ def http_server(other: str) -> str:
         # The active server may renew its certificate while the standby is in DNS.
         location ~ ^/\\.well-known/acme-challenge/[\\w-]+\\z {{
             if ($http_standby_pages) {{ return 503; }}
+            if (-f {GATE_CLOSED}) {{ return 503; }}
             limit_except GET {{ deny all; }}
             proxy_pass http://{other}:80$uri;
             proxy_read_timeout 10s;
@@ -907,12 +913,14 @@ http {{
             error_page 592 = @saved;
             error_page 593 = @read;
             error_page 594 = @patient;
+            error_page 595 = @closed;
             if (-f {SUSPENDED}) {{ return 590; }}
             # This server must not count as the primary, and no crawl may take its copies for the site.
             if ($http_standby_pages ~ ^(primary|crawl)$) {{ return 590; }}
             if ($http_standby_pages = check) {{ return 591; }}
             # During a switchover both servers are standbys, and must not pass a request back and forth.
             if ($http_standby_pages) {{ return 592; }}
+            if (-f {GATE_CLOSED}) {{ return 595; }}
             if ($request_method ~ ^(GET|HEAD)$) {{ return 593; }}
             return 594;
         }}
@@ -920,6 +928,19 @@ http {{
             error_page 590 = @unavailable;
             if (!-f {HOME_LINK}) {{ return 590; }}
             return {check.status} {nginx_text(check.body)};
+        }}
+        # With 503, picored's test visits would raise an alert, its drill would refuse, and its observers would keep this
+        # server out of DNS. Anybody can claim to be picored, so these requests are not passed on either.
+        location @closed {{
+            error_page 590 = @unavailable;
+            error_page 592 = @saved;
+            set $is_test_visit 1;
+            if ($http_user_agent !~ ^picored/) {{ return 590; }}
+            if ($request_method != GET) {{ return 590; }}
+            if ($uri ~ ^/picored-drill-) {{ return 404; }}
+            if ($site = {site.name}) {{ return 592; }}
+            if ($uri = /) {{ return 307 https://{site.name}/; }}
+            return 590;
         }}
         location @read {{
             auth_request /.standby-pages-quick;
@@ -962,6 +983,7 @@ http {{
             error_page 590 = @unavailable;
             error_page 594 = @patient;
             if ($http_standby_pages) {{ return 590; }}
+            if ($is_test_visit) {{ return 200; }}
             if ($passed_to) {{ return 590; }}
             return 594;
         }}
@@ -1047,6 +1069,10 @@ def succeeds(*command: str | Path) -> bool:
     except Failure:
         return False
     return True
+
+
+def is_running(unit: str) -> bool:
+    return run("systemctl", "show", "--value", "--property=ActiveState", unit).strip() in ("active", "activating")
 
 
 @dataclass
@@ -1181,6 +1207,51 @@ def find_ca_file() -> str:
     raise Failure("install ca-certificates")
 
 
+# --- Finds out whether CrowdSec on this server could ban the other one, and how to exempt that server.
+
+WHITELISTS = Path("/etc/crowdsec/parsers/s02-enrich")
+LISTED_ADDRESSES = re.compile(r"""^ *- +["']?([0-9a-fA-F:./]+)["']? *(?:#.*)?$""", re.MULTILINE)
+# A server with CrowdSec tells the other one so with this tag in picored, which has one of the two values.
+CROWDSEC_TAG = "crowdsec"
+EXEMPT = "exempt"
+NOT_EXEMPT = "not-exempt"
+
+
+def is_whitelisted(text: str, address: str) -> bool:
+    # With a filter, a whitelist may cover only ssh, or one path.
+    keys = re.findall(r"^(\w+):", text, re.MULTILINE)
+    if "whitelist" not in keys or "filter" in keys:
+        return False
+    for entry in LISTED_ADDRESSES.findall(text):
+        with suppress(ValueError):
+            if ipaddress.ip_address(address) in ipaddress.ip_network(entry, strict=False):
+                return True
+    return False
+
+
+def find_exemption(address: str) -> str:
+    """The value of this server's tag. It is empty if CrowdSec does not run."""
+    if not is_running("crowdsec"):
+        return ""
+    texts = [file.read_text(errors="replace") for file in WHITELISTS.glob("*.yaml") if file.is_file()]
+    return EXEMPT if any(is_whitelisted(text, address) for text in texts) else NOT_EXEMPT
+
+
+def describe_ban(server: str) -> str:
+    return f"CrowdSec would ban {server} for its crawl. Run `{NAME} on`, which prints the commands that exempt it"
+
+
+def describe_exemption(address: str) -> str:
+    whitelist = rf'name: picored/{NAME}\nwhitelist:\n  reason: the other server\n  ip:\n    - "{address}"\n'
+    return f"""CrowdSec would ban {address} for its crawl or its visitors, which stops the copies.
+Exempt that address with these commands on {socket.gethostname()}, and then run `{NAME} on` again:
+  sudo mkdir -p {WHITELISTS}
+  printf '{whitelist}' |
+    sudo tee {WHITELISTS}/{NAME}.yaml
+  sudo systemctl restart crowdsec
+  sudo cscli decisions delete --ip {address}"""
+
+
 # --- Derives picored's applications from the operator's own check.
 
 PICORED_CONFIG = Path("/etc/picored.toml")
@@ -1263,13 +1334,15 @@ def own_priority() -> int:
     return 2 if was_copied_since_takeover() else 1
 
 
-def drop_in_text(app: Table, priority: int) -> str:
+def drop_in_text(app: Table, priority: int, exemption: str = "") -> str:
     timing: Table = {key: app[key] for key in ("interval", "timeout", "retry_interval", "rise", "fall") if key in app}
     sections: list[Table] = [
         {"name": app["name"], "priority": priority, "check": {"headers": {HEADER: "check"}}},
         {"name": f"{app['name']}-primary", "check": merged(app["check"], {"headers": {HEADER: "primary"}}), **timing},
         {"name": NAME, "check": {"ttl": "5m"}},
     ]
+    if exemption:
+        sections[-1]["tags"] = {CROWDSEC_TAG: exemption}
     lines = [f"# Written by `{NAME}`, which keeps it up to date."]
     for section in sections:
         lines += ["[[app]]", *(f"{key} = {toml_value(value)}" for key, value in section.items())]
@@ -1283,10 +1356,101 @@ def move_primary_mode(old: str, new: str) -> bool:
     return write_file(STANDBY_DROP_IN, STANDBY_DROP_IN.read_text().replace(f'name = "{old}"', f'name = "{new}"'))
 
 
+def read_status(seconds: int = MAX_COMMAND_SECONDS) -> Table:
+    return dict(json.loads(run("picored", "status", "--json", seconds=seconds)))
+
+
 def check_states() -> dict[str, str]:
-    status = json.loads(run("picored", "status", "--json"))
+    status = read_status()
     own = next(member for member in status["members"] if member["name"] == status["node"])
     return {app["name"]: app["state"] for app in own["apps"]}
+
+
+# --- Closes the standby to visitors while it is not needed, because a banned one could use its exemption from CrowdSec.
+
+GATE_UNIT = f"{NAME}-gate.service"
+# Its modification time is when this server was last published.
+LAST_PUBLISHED = STATE / "last-published"
+# Some resolvers and programs keep an address for much longer than its TTL.
+OPEN_SECONDS = 86400
+GATE_INTERVAL_SECONDS = 10
+MAX_STATUS_SECONDS = 5
+
+
+def app_of(member: Table, name: str) -> Table:
+    return next((app for app in member["apps"] if app["name"] == name), {})
+
+
+def crowdsec_tag(member: Table) -> str:
+    return str(app_of(member, NAME).get("tags", {}).get(CROWDSEC_TAG, ""))
+
+
+def other_members(status: Table) -> list[Table]:
+    return [it for it in status["members"] if it["name"] != status["node"] and it["state"] == "alive"]
+
+
+def is_published(status: Table, app: str) -> bool:
+    # While DNS updates fail, the record keeps a server that picored no longer wants there.
+    if any(receipt["app"] == app and status["node"] in receipt["published"] for receipt in status["receipts"]):
+        return True
+    # Right after a start, picored has not heard of the active server yet, but decides nothing either.
+    own = next(member for member in status["members"] if member["name"] == status["node"])
+    return bool(status["quorum"] and app_of(own, app).get("wanted"))
+
+
+def record_publication() -> None:
+    STATE.mkdir(exist_ok=True)
+    LAST_PUBLISHED.touch()
+
+
+def may_close(status: Table, app: str) -> bool:
+    if LAST_PUBLISHED.exists() and time.time() - LAST_PUBLISHED.stat().st_mtime < OPEN_SECONDS:
+        return False
+    # The active server can write the record before this one hears of that decision, so the first doubt opens the gate.
+    for member in other_members(status):
+        served = app_of(member, app)
+        if crowdsec_tag(member) and served.get("state") == "up" and served.get("wanted") and not member["stopping"]:
+            return bool(status["quorum"])
+    return False
+
+
+def update_gate(app: str) -> None:
+    with suppress(Failure):
+        status = read_status(MAX_STATUS_SECONDS)
+        if is_published(status, app):
+            record_publication()
+        elif may_close(status, app):
+            return GATE_CLOSED.touch()
+    GATE_CLOSED.unlink(missing_ok=True)
+
+
+def keep_gate(app: str) -> None:
+    """Decides again at each of picored's events. The timer would refuse the visitors of a failover for up to a minute."""
+    while True:
+        with subprocess.Popen(["picored", "events", "--follow", "--json"], stdout=subprocess.PIPE, bufsize=0) as events:
+            assert events.stdout
+            while not select.select([events.stdout], [], [], GATE_INTERVAL_SECONDS)[0] or events.stdout.read(65536):
+                update_gate(app)
+        GATE_CLOSED.unlink(missing_ok=True)
+        time.sleep(GATE_INTERVAL_SECONDS)
+
+
+def follow_crowdsec(app: str) -> list[str]:
+    """Starts the gate if the active server has CrowdSec. Returns the tags of the servers that have it."""
+    try:
+        status = read_status(MAX_STATUS_SECONDS)
+    except Failure:
+        return []
+    # After a reboot during an outage, the gate starts only when the active server is back. It must know of that outage.
+    if is_published(status, app):
+        record_publication()
+
+    tags = [tag for tag in map(crowdsec_tag, other_members(status)) if tag]
+    if tags and not is_running(GATE_UNIT):
+        # systemd removes the directory, and so opens the gate, however the process ends.
+        properties = [f"RuntimeDirectory={GATE_CLOSED.parent.name}", f"BindsTo={PROXY_UNIT}", f"After={PROXY_UNIT}"]
+        run("systemd-run", "--collect", f"--unit={GATE_UNIT}", *(f"-p{it}" for it in properties), PROGRAM, "keep-gate")
+    return tags
 
 
 # --- Keeps this server in line with its role, and reports on the saved pages. A timer and each takeover run this.
@@ -1295,7 +1459,6 @@ def check_states() -> dict[str, str]:
 SETTINGS = Path("/etc/standby-pages.json")
 RELOAD_PENDING = STANDBY_RUN / "pages-reload-pending"
 STANDBY_SINCE = STATE / "standby-since"
-PROXY_UNIT = f"{NAME}.service"
 CRAWL_UNIT = f"{NAME}-crawl.service"
 
 CRAWL_INTERVAL_SECONDS = 3600
@@ -1327,10 +1490,6 @@ def locked() -> Iterator[None]:
         yield
 
 
-def is_running(unit: str) -> bool:
-    return run("systemctl", "show", "--value", "--property=ActiveState", unit).strip() in ("active", "activating")
-
-
 def delete_pages() -> None:
     run("systemctl", "stop", CRAWL_UNIT, PROXY_UNIT)
     for directory in (PAGES, CRAWL):
@@ -1347,7 +1506,7 @@ def reload_picored() -> None:
 
 def update_picored(config: Config, app: Table) -> None:
     # The operator's check may have a token in its URL.
-    has_changed = write_file(DROP_IN, drop_in_text(app, own_priority()), like=PICORED_CONFIG)
+    has_changed = write_file(DROP_IN, drop_in_text(app, own_priority(), find_exemption(config.other)), like=PICORED_CONFIG)
     has_changed |= move_primary_mode(config.app, f"{config.app}-primary")
     if has_changed or RELOAD_PENDING.exists():
         reload_picored()
@@ -1394,6 +1553,7 @@ def follow_role(config: Config) -> None:
             delete_pages()
             STANDBY_SINCE.unlink(missing_ok=True)
             update_picored(config, read_app(config, settings.port))
+            record_publication()
             return
         # A replaced server gets picored only after `standby set-up`.
         if not PICORED_CONFIG.exists():
@@ -1405,7 +1565,8 @@ def follow_role(config: Config) -> None:
         app = read_app(config, settings.port)
         update_picored(config, app)
         update_proxy(config, settings, app)
-        if is_crawl_due():
+        # If CrowdSec has come to the active server since `on`, the next crawl would get this server banned.
+        if NOT_EXEMPT not in follow_crowdsec(config.app) and is_crawl_due():
             run("systemctl", "start", "--no-block", CRAWL_UNIT)
 
 
@@ -1446,6 +1607,8 @@ def find_problem(config: Config) -> str:
         follow_role(config)
     except (Failure, OSError) as failure:
         return rights or str(failure)
+    if not rights and find_exemption(config.other) == NOT_EXEMPT:
+        return describe_ban(config.other)
     if rights or not STANDBY_SINCE.exists():
         return rights
     is_new = time.time() - STANDBY_SINCE.stat().st_mtime < GRACE_SECONDS
@@ -1563,6 +1726,8 @@ def check_server(config: Config, settings: Settings) -> None:
     rights = find_special_rights(config.other)
     if rights:
         raise Failure(rights)
+    if find_exemption(config.other) == NOT_EXEMPT:
+        raise Failure(describe_exemption(config.other))
     if settings.port == 443:
         find_certificate(config)
     run("picored", "check", f"--replace={DROP_IN}=-", stdin=drop_in_text(read_app(config, settings.port), 1))
@@ -1572,6 +1737,8 @@ def install(config: Config, settings: Settings) -> None:
     require_programs(config, settings)
     # An allow list that the operator has just corrected would otherwise still let the crawl in.
     succeeds("systemctl", "reload", "--", config.web_server or config.units[0])
+    # The gate would otherwise keep running the former script.
+    succeeds("systemctl", "try-restart", GATE_UNIT)
     if not succeeds("id", NAME):
         run("useradd", "--system", "--user-group", "--home-dir=/nonexistent", "--shell=/usr/sbin/nologin", NAME)
     for name, text in UNIT_FILES.items():
@@ -1634,6 +1801,7 @@ DEFAULT_MAX_URLS = 2000
 QUESTION = """The standby saves what the site shows to its address, and passes visitors on from that address.
 If the site trusts either server's address, everybody gets those rights. The web server's config shows no such rule,
 but there may be one in an .htaccess file, the application, a plugin, a firewall or a VPN.
+An exemption from CrowdSec's bans does not count.
 Does {site} treat both servers' addresses like any stranger's? [yes/no]: """
 
 
@@ -1731,6 +1899,8 @@ def crawl_here(config: Config) -> None:
     if SUSPENDED.exists():
         raise Failure(SUSPENDED.read_text())
     follow_role(config)
+    if NOT_EXEMPT in follow_crowdsec(config.app):
+        raise Failure(describe_ban("the standby"))
     # A running crawl may already be past the page that the operator has just withdrawn.
     run("systemctl", "restart", CRAWL_UNIT, seconds=MAX_CRAWL_UNIT_SECONDS)
     if read_report().is_first:
@@ -1786,6 +1956,7 @@ INTERNAL_COMMANDS: dict[str, Callable[[Config], None]] = {
     "follow-role": follow_role,
     "install": lambda config: install(config, Settings(**json.load(sys.stdin))),
     "install-other": install_other,
+    "keep-gate": lambda config: keep_gate(config.app),
     "prove-standby": prove_standby,
     "review": lambda config: print(review(config), end=""),
     "suspend": lambda _: suspend(sys.stdin.read()),

@@ -24,6 +24,7 @@ from html.parser import HTMLParser
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 from hosts import empty, enter_namespaces
 
@@ -419,6 +420,92 @@ def port_80_passes_only_acme_challenges() -> None:
 
 
 @test
+def closed_standby_passes_nothing_on_but_stays_ready_for_dns() -> None:
+    crawl()
+    requests.clear()
+    script.GATE_CLOSED.touch()
+    assert is_unavailable(ask("GET /")) and is_unavailable(ask("POST /", body="1"))
+    assert ask("GET /.well-known/acme-challenge/a", is_https=False).status == 503
+    assert is_unavailable(ask("POST /", {"Standby-Pages": "passed"}, "1")) and not requests
+    assert ask("GET /health", {"Standby-Pages": "check"}).body == EXPECTED_BODY and saved("/").status == 200
+
+
+@test
+def closed_standby_answers_picoreds_visits_itself() -> None:
+    crawl()
+    requests.clear()
+    script.GATE_CLOSED.touch()
+    picored = {"User-Agent": "picored/1.0.0"}
+    assert "saved copy" in ask("GET /?picored-drill-1a=1", picored).body
+    assert [ask(f"GET {url}", picored).status for url in ["/picored-drill-1a", "/health"]] == [404, 200]
+    assert ask("GET /", picored | {"Host": "example.org"}).headers["Location"] == f"https://{SITE}/"
+    assert is_unavailable(ask("GET /health", picored | {"Host": "api.example.org"}))
+    assert is_unavailable(ask("POST /", picored, "1")) and not requests
+
+
+def idle_status() -> Any:
+    """What picored says on the standby web2, while all is well and web1 has CrowdSec."""
+    served = {"name": "www", "state": "up", "wanted": True}
+    tagged = {"name": "standby-pages", "tags": {"crowdsec": "exempt"}}
+    members = [
+        {"name": "web1", "state": "alive", "stopping": False, "apps": [served, tagged]},
+        {"name": "web2", "state": "alive", "stopping": False, "apps": [served | {"wanted": False}]},
+    ]
+    receipts = [{"app": "www", "published": ["web1"]}, {"app": "blog", "published": ["web2"]}]
+    return {"node": "web2", "quorum": True, "members": members, "receipts": receipts}
+
+
+def is_passed_on(status: Any) -> bool:
+    """The status may also be the failure with which picored does not answer."""
+    with mock.patch.object(script, "read_status", side_effect=[status]):
+        script.update_gate("www")
+    return ask("POST /", body="1").status == 200
+
+
+@test
+def gate_is_open_without_crowdsec_and_in_any_doubt() -> None:
+    changes: list[Callable[[Any], object]] = [
+        lambda status: status["members"][0]["apps"][1].pop("tags"),
+        lambda status: status["members"][0]["apps"][0].update(state="maintenance"),
+        lambda status: status["members"][0]["apps"][0].update(wanted=False),
+        lambda status: status["members"][0].update(state="suspect"),
+        lambda status: status["members"][0].update(stopping=True),
+        lambda status: status.update(quorum=False),
+        lambda status: (status.update(quorum=False), status["members"][1]["apps"][0].update(wanted=True)),
+    ]
+    for change in changes:
+        status = idle_status()
+        assert not is_passed_on(status)
+        change(status)
+        assert is_passed_on(status), status
+    assert not is_passed_on(idle_status()) and is_passed_on(script.Failure("picored does not run"))
+
+
+@test
+def gate_is_open_from_the_decision_to_publish_until_a_day_after() -> None:
+    decided, written = idle_status(), idle_status()
+    decided["members"][1]["apps"][0]["wanted"] = True
+    written["receipts"][0]["published"] = ["web2"]
+    for status in [decided, written]:
+        assert is_passed_on(status) and is_passed_on(idle_status())
+        for hours in [23, 25]:
+            os.utime(script.LAST_PUBLISHED, (0, time.time() - hours * 3600))
+            assert is_passed_on(idle_status()) == (hours < 24)
+
+
+@test
+def crowdsecs_whitelists_are_recognised() -> None:
+    for entry in ['"203.0.113.2"', "203.0.113.0/24  # ours", "'203.0.113.2'"]:
+        assert script.is_whitelisted(f"whitelist:\n  ip:\n    - ::1\n    - {entry}\n", "203.0.113.2"), entry
+    for text in [
+        "whitelist:\n  ip:\n    - 203.0.113.20\n    # - 203.0.113.2\n",
+        "filter: evt.Meta.service == 'ssh'\nwhitelist:\n  ip:\n    - 203.0.113.2\n",
+        "statics:\n  - 203.0.113.2\n",
+    ]:
+        assert not script.is_whitelisted(text, "203.0.113.2"), text
+
+
+@test
 def allow_lists_are_recognised() -> None:
     for line in ["location /a { allow 203.0.113.0/24; }", "Require ip ::1 203.0.113", "@out not remote_ip 203.0.113.2"]:
         assert script.grants_rights(line, "203.0.113.2"), line
@@ -439,7 +526,7 @@ def start_servers() -> None:
         mount -t tmpfs none /var/lib
         mount -t tmpfs none /run
         ip link set lo up
-        mkdir -p {script.PAGES} {script.CRAWL} {script.RUN}
+        mkdir -p {script.PAGES} {script.CRAWL} {script.RUN} {script.GATE_CLOSED.parent}
         for name in site stranger; do
             openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout $name.key -out $name.crt \\
                 -subj /CN=$name -addext subjectAltName=DNS:{SITE} 2> /dev/null
@@ -472,7 +559,8 @@ def main() -> None:
     os.chdir(enter_namespaces())
     start_servers()
     for name in TESTS if "all" in arguments.tests else arguments.tests:
-        empty(script.PAGES, script.CRAWL, script.RUN / "probe")
+        empty(script.PAGES, script.CRAWL, script.RUN / "probe", script.GATE_CLOSED.parent)
+        script.LAST_PUBLISHED.unlink(missing_ok=True)
         tls.load_cert_chain("site.crt", "site.key")
         pages.clear()
         requests.clear()
