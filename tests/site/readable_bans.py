@@ -38,11 +38,7 @@ QUERY = b"\0\1\0\0\0\1\0\0\0\0\0\0\3www\7example\3org\0\0\1\0\1"
 def install_crowdsec(server: Machine) -> None:
     # With this file, the package does not register with CrowdSec's service.
     server.write("/etc/crowdsec/online_api_credentials.yaml", "# Not registered.\n")
-    server.run("""
-        dpkg --install /mnt/crowdsec/crowdsec_*.deb
-        dpkg --install /mnt/crowdsec/crowdsec-firewall*.deb
-        systemctl start crowdsec crowdsec-firewall-bouncer
-    """)
+    server.run("dpkg --install /mnt/crowdsec/crowdsec_*.deb; systemctl start crowdsec")
 
 
 def was_ever_banned(machine: Machine, server: Machine) -> bool:
@@ -67,7 +63,8 @@ def let_a_day_pass(site: ReadableSite) -> None:
 
 
 def ask_for_missing_pages(site: ReadableSite, status: int) -> None:
-    assert {ask(site.standby, f"GET /missing-{number}").status for number in range(MISSING_PAGES)} == {status}
+    statuses = [ask(site.standby, f"GET /missing-{number}").status for number in range(MISSING_PAGES)]
+    assert set(statuses) == {status}, statuses
 
 
 def wait_for_first_answer(site: ReadableSite) -> None:
@@ -183,6 +180,8 @@ def switchover(site: ReadableSite) -> None:
 def crowdsec(site: ReadableSite) -> None:
     share(site.active, "crowdsec")
     on_each(site.reader.servers, install_crowdsec)
+    # A bouncer on the standby would lock this test out for the missing pages that it requests there.
+    site.active.run("dpkg --install /mnt/crowdsec/crowdsec-firewall*.deb; systemctl start crowdsec-firewall-bouncer")
     before = [server.run(TRACES) for server in site.reader.servers]
     site.active.run(INSTALL, USER)
 
