@@ -207,8 +207,10 @@ def way_back(site: ReadableSite) -> None:
     visitor = Visitor(site)
     refuses(site.standby, TAKE_OVER, f"runs on {site.active.ipv4} again")
     site.standby.run(f"rm {drop_in}; systemctl daemon-reload")
-    wait_until_well(site)
     wait_for("the standby passes writes on", lambda: site.standby.ipv4 in visitor.samples[-2].writes)
+    # The standby reports the failed start until the operator accepts it.
+    site.active.run(SET_UP, USER)
+    wait_until_well(site)
     visitor.stop()
     verify_writes(site, visitor)
 
