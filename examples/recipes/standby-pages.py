@@ -747,6 +747,7 @@ def crawl_site(site: Site, seconds: float) -> Report:
 
 NGINX_CONFIG = STATE / "nginx.conf"
 PATIENT_SECONDS = 20
+GATE_WAIT_SECONDS = 3
 PAGE_START = "<!doctype html><meta name=viewport content=width=device-width>"
 UNAVAILABLE = (
     f"{PAGE_START}<title>Back soon</title><p>For now, only the <a href=/>public pages</a> of this site can be read. "
@@ -929,13 +930,30 @@ http {{
             if (!-f {HOME_LINK}) {{ return 590; }}
             return {check.status} {nginx_text(check.body)};
         }}
+        # The active server can write the record a moment before this one has opened. So a request waits, and looks again.
+        # Of nginx's usual modules, only a failed login can cause a delay.
+        location @closed {{
+            error_page 401 = @closed_again;
+            error_page 596 = @test_visit;
+            if ($http_user_agent ~ ^picored/) {{ return 596; }}
+            auth_request /.standby-pages-wait;
+            auth_delay {GATE_WAIT_SECONDS}s;
+        }}
+        location = /.standby-pages-wait {{ internal; return 401; }}
+        location @closed_again {{
+            error_page 590 = @unavailable;
+            error_page 593 = @read;
+            error_page 594 = @patient;
+            if (-f {GATE_CLOSED}) {{ return 590; }}
+            if ($request_method ~ ^(GET|HEAD)$) {{ return 593; }}
+            return 594;
+        }}
         # With 503, picored's test visits would raise an alert, its drill would refuse, and its observers would keep this
         # server out of DNS. Anybody can claim to be picored, so these requests are not passed on either.
-        location @closed {{
+        location @test_visit {{
             error_page 590 = @unavailable;
             error_page 592 = @saved;
             set $is_test_visit 1;
-            if ($http_user_agent !~ ^picored/) {{ return 590; }}
             if ($request_method != GET) {{ return 590; }}
             if ($uri ~ ^/picored-drill-) {{ return 404; }}
             if ($site = {site.name}) {{ return 592; }}

@@ -63,7 +63,8 @@ def let_a_day_pass(site: ReadableSite) -> None:
 
 
 def ask_for_missing_pages(site: ReadableSite, status: int) -> None:
-    statuses = [ask(site.standby, f"GET /missing-{number}").status for number in range(MISSING_PAGES)]
+    with ThreadPoolExecutor(10) as pool:
+        statuses = list(pool.map(lambda number: ask(site.standby, f"GET /missing-{number}").status, range(MISSING_PAGES)))
     assert set(statuses) == {status}, statuses
 
 
@@ -103,7 +104,7 @@ def refusal_and_exemption(site: ReadableSite) -> None:
 
 def no_way_around_a_ban(site: ReadableSite) -> None:
     visitor = site.reader.computer
-    curl = "curl -sk -m 3 -o /dev/null -w '%{http_code}' -H 'Host: www.example.org'"
+    curl = "curl -sk -m 6 -o /dev/null -w '%{http_code}' -H 'Host: www.example.org'"
     visitor.attempt(f"{curl} 'https://{site.active.ipv4}/gone-[1-{MISSING_PAGES}]' --fail-early")
     wait_for("CrowdSec bans the visitor", lambda: not visitor.succeeds(f"{curl} https://{site.active.ipv4}/"), 60)
     assert was_ever_banned(visitor, site.active)

@@ -431,6 +431,21 @@ def closed_standby_passes_nothing_on_but_stays_ready_for_dns() -> None:
 
 
 @test
+def request_that_arrives_just_before_the_gate_opens_is_served() -> None:
+    crawl()
+    script.GATE_CLOSED.touch()
+    threading.Timer(0.2, script.GATE_CLOSED.unlink).start()
+    assert ask("POST /", body="x" * 100_000).status == 200 and requests[-1][2] == 100_000
+
+    pages["/"] = pages["/health"] = Page(status=502)
+    empty(script.RUN / "probe")
+    for url, way in [("/", "saved"), ("/nothing", "unavailable")]:
+        script.GATE_CLOSED.touch()
+        threading.Timer(0.2, script.GATE_CLOSED.unlink).start()
+        assert ask(f"GET {url}").headers["Standby-Pages"] == way
+
+
+@test
 def closed_standby_answers_picoreds_visits_itself() -> None:
     crawl()
     requests.clear()
@@ -455,11 +470,11 @@ def idle_status() -> Any:
     return {"node": "web2", "quorum": True, "members": members, "receipts": receipts}
 
 
-def is_passed_on(status: Any) -> bool:
+def is_open(status: Any) -> bool:
     """The status may also be the failure with which picored does not answer."""
     with mock.patch.object(script, "read_status", side_effect=[status]):
         script.update_gate("www")
-    return ask("POST /", body="1").status == 200
+    return not script.GATE_CLOSED.exists()
 
 
 @test
@@ -475,10 +490,10 @@ def gate_is_open_without_crowdsec_and_in_any_doubt() -> None:
     ]
     for change in changes:
         status = idle_status()
-        assert not is_passed_on(status)
+        assert not is_open(status)
         change(status)
-        assert is_passed_on(status), status
-    assert not is_passed_on(idle_status()) and is_passed_on(script.Failure("picored does not run"))
+        assert is_open(status), status
+    assert not is_open(idle_status()) and is_open(script.Failure("picored does not run"))
 
 
 @test
@@ -487,10 +502,10 @@ def gate_is_open_from_the_decision_to_publish_until_a_day_after() -> None:
     decided["members"][1]["apps"][0]["wanted"] = True
     written["receipts"][0]["published"] = ["web2"]
     for status in [decided, written]:
-        assert is_passed_on(status) and is_passed_on(idle_status())
+        assert is_open(status) and is_open(idle_status())
         for hours in [23, 25]:
             os.utime(script.LAST_PUBLISHED, (0, time.time() - hours * 3600))
-            assert is_passed_on(idle_status()) == (hours < 24)
+            assert is_open(idle_status()) == (hours < 24)
 
 
 @test
@@ -555,6 +570,7 @@ def main() -> None:
     exec(compile(arguments.script.read_text(), arguments.script, "exec"), vars(script))
     script.MIN_PAUSE_SECONDS = script.RETRY_SECONDS = script.MIN_FREE_BYTES = 0
     script.PATIENT_SECONDS = 4
+    script.GATE_WAIT_SECONDS = 1
 
     os.chdir(enter_namespaces())
     start_servers()
