@@ -1057,6 +1057,11 @@ STANDBY_STATE = Path("/var/lib/standby")
 STANDBY_RUN = Path("/run/standby")
 MAX_COMMAND_SECONDS = 60
 MAX_CONFIG_BYTES = 1_000_000
+# The same rule as in the standby's script: a key, a value and then a further word.
+COMMAND_AFTER_KEY = re.compile(
+    r"""\s*(?:(?:SITE|APP|HERE|OTHER|SERVICE|DATA|DATABASE|DATABASE_COMMAND|SQLITE|CERTIFICATES|WEB_SERVER)\+?="""
+    r"""(?:\([^"'`()#]*\)|(?:[^][\s"'`(){};&|\\]|"[^"`(\\]*"|'[^']*')*)[ \t]+)+[A-Za-z0-9/"'][^=\s]*(?:\s|$)"""
+)
 
 WEB_CONFIGS = ["/etc/nginx", "/etc/apache2", "/etc/httpd", "/etc/caddy"]
 UNUSED_CONFIGS = re.compile(r"-available/|(~|\.(bak|orig|old|swp|dpkg-\w+))$")
@@ -1115,6 +1120,11 @@ class Config:
 def read_config() -> Config:
     if not STANDBY_CONFIG.exists():
         raise Failure("set up the standby first: see `picored help standby`")
+    # bash would run the second word of `SERVICE=shop shop-worker` as root, at each run of the timer.
+    for number, line in enumerate(STANDBY_CONFIG.read_text(errors="replace").split("\n"), 1):
+        if COMMAND_AFTER_KEY.match(line):
+            raise Failure(f"{STANDBY_CONFIG}:{number} has a space in its value. Write KEY=value or KEY=(first second)")
+
     script = 'source "$0" >&2; printf "%s\\0" "$SITE" "$APP" "$OTHER" "$CERTIFICATES" "$WEB_SERVER" "${SERVICE[@]}"'
     site, app, other, certificates, web_server, *units = run("bash", "-ec", script, STANDBY_CONFIG).split("\0")[:-1]
 
