@@ -38,13 +38,18 @@ pub(super) fn is_content_unknown(status: &Status, app: &str) -> bool {
     let handlers = status.dns.iter().filter(|dns| dns.app == app && !differ(dns));
     let failing = Vec::from_iter(handlers.flat_map(|dns| &dns.names).filter(|name| !name.up_to_date));
 
-    let mut leaving = Vec::from_iter(super::unseen(status, app));
-    for member in &status.members {
-        if member.apps.iter().any(|own| own.name == app && !own.wanted) {
-            leaving.push(&member.name);
-        }
-    }
-    leaving.iter().any(|server| failing.iter().any(|name| name.had(server) == Some(true)))
+    let must_leave = |server: &String| match status.members.iter().find(|member| member.name == *server) {
+        Some(member) => member.apps.iter().any(|own| own.name == app && !own.wanted),
+        None => true,
+    };
+    failing.iter().flat_map(|name| name.published.iter().flatten()).any(must_leave)
+}
+
+/// The servers in the names of `dns` that the node has not seen since it started. They may have been forgotten since.
+pub(super) fn unseen_servers<'a>(status: &Status, dns: &'a DnsStatus) -> Vec<&'a str> {
+    let published = dns.names.iter().flat_map(|name| name.published.iter().flatten());
+    let unseen = published.filter(|server| status.members.iter().all(|member| member.name != **server));
+    unseen.map(String::as_str).collect()
 }
 
 /// `a.example.org and b.example.org`
@@ -171,6 +176,11 @@ www (blog.example.org, www.example.org): 1 of 4 servers in DNS, 2 partly
 
         status.dns[0].names[0].published = Some(vec!["web1".into(), "web4".into(), "web5".into()]);
         assert!(text(&status, "www", false, noon()).contains("the record is unknown"));
+
+        status.unseen_by_app.clear();
+        assert!(text(&status, "www", false, noon()).contains("the record is unknown"), "also once it is forgotten");
+        let alarm = verdict::alarms(&status, None, noon()).remove(0).text;
+        assert!(alarm.starts_with("DNS is wrong (web5 should be out)"), "{alarm}");
     }
 
     #[test]

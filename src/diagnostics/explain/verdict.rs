@@ -145,6 +145,9 @@ fn dns_failure(status: &Status, app: Option<&str>, now: Wall) -> Option<ProblemS
     let differences = [(true, "should be out"), (false, "should be in")].into_iter().filter_map(|(is_in, should)| {
         let wrong = servers.iter().filter(|it| it.published == Some(is_in) && it.wanted != is_in);
         let mut names: Vec<_> = wrong.map(|it| it.member.as_str()).collect();
+        if is_in {
+            names.extend(failing.iter().flat_map(|dns| super::names::unseen_servers(status, dns)));
+        }
         names.sort_unstable();
         names.dedup();
         (!names.is_empty()).then(|| format!("{} {should}", list(&names, MAX_NAMES)))

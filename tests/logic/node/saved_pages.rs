@@ -143,6 +143,21 @@ fn takeover_is_not_advised_for_another_application_without_a_primary() {
 }
 
 #[test]
+fn without_saved_pages_the_takeover_is_advised_for_the_published_primary() {
+    let mut net = site_with(1, &chat());
+    for machine in 0..2 {
+        let mut config = net.running_config(machine);
+        config.apps[0].selection.mode = Mode::Primary;
+        config.apps[3].name = "db".parse().unwrap();
+        config.apps.remove(2);
+        net.reconfigure(machine, config).unwrap();
+    }
+    net.run(30_000);
+
+    assert!(selection(&net, "www").moved_by_standby && !selection(&net, "db").moved_by_standby);
+}
+
+#[test]
 fn switchover_pages_nobody() {
     for seed in seeds(3) {
         let mut net = site(seed);

@@ -21,6 +21,7 @@ impl Known {
     }
 
     /// The applications that the recipe may move: those in the primary mode on its servers. With saved pages, the name tells.
+    /// Otherwise it is one that a handler publishes.
     pub(crate) fn standby_candidates(&self) -> BTreeSet<&AppName> {
         let Some(copy) = self.app_named(COPY_APP) else { return BTreeSet::new() };
 
@@ -33,8 +34,11 @@ impl Known {
             }
         }
 
+        let is_published = |app: &&AppName| self.published_last().any(|(receipt, _)| receipt.app == **app);
         if candidates.iter().any(|app| self.is_primary_check(app)) {
             candidates.retain(|app| self.is_primary_check(app));
+        } else if candidates.iter().any(is_published) {
+            candidates.retain(is_published);
         }
         candidates
     }
