@@ -188,9 +188,9 @@ force_way_back() {
     go_back --force
 }
 
-# The web server also runs on the standby, so it would not notice that the takeover has replaced its settings.
+# The web server also runs on the standby, so it may not have loaded the settings that are on the disk now.
 reload_web_server() {
-    if [[ " ${directories[*]}" != *' /etc/'* ]] || ! systemctl --quiet is-active -- "${WEB_SERVER:-}" 2>/dev/null; then return; fi
+    if [[ -z ${WEB_SERVER:-} ]] || ! systemctl --quiet is-active -- "$WEB_SERVER" 2>/dev/null; then return; fi
     systemctl reload-or-restart "$WEB_SERVER" || warn "$WEB_SERVER has not loaded its settings: see \`journalctl -u $WEB_SERVER\`"
 }
 

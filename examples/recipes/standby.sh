@@ -1589,9 +1589,9 @@ force_way_back() {
     go_back --force
 }
 
-# The web server also runs on the standby, so it would not notice that the takeover has replaced its settings.
+# The web server also runs on the standby, so it may not have loaded the settings that are on the disk now.
 reload_web_server() {
-    if [[ " ${directories[*]}" != *' /etc/'* ]] || ! systemctl --quiet is-active -- "${WEB_SERVER:-}" 2>/dev/null; then return; fi
+    if [[ -z ${WEB_SERVER:-} ]] || ! systemctl --quiet is-active -- "$WEB_SERVER" 2>/dev/null; then return; fi
     systemctl reload-or-restart "$WEB_SERVER" || warn "$WEB_SERVER has not loaded its settings: see \`journalctl -u $WEB_SERVER\`"
 }
 
@@ -2140,6 +2140,11 @@ managed_files() {
 # What editors, package upgrades, picored and takeovers leave beside a file.
 is_leftover() { [[ $1 == *@(~|.sw[op]|.dpkg-*|.ucf-*|.picored-*|.until-*|.incoming?(/*)) ]]; }
 
+# What an operator keeps before an edit. nginx loads each file in sites-enabled, whatever its name.
+is_backup() {
+    [[ $1 != *-enabled/* && ${1##*/} == @(*.@(bak|backup|old|orig|save)*([-._0-9])|*.@(conf|ini)+([-._0-9])|'#'*'#') ]]
+}
+
 # Prints the records for the trees $1.
 inspect_settings() {
     local packages managed package version value path
@@ -2151,7 +2156,7 @@ inspect_settings() {
 
     managed=$(managed_files)
     changed_files "$1" | while IFS=$'\t' read -r value path; do
-        if is_copied "$path" || is_leftover "$path" || has_line "$managed" "$path"; then continue; fi
+        if is_copied "$path" || is_leftover "$path" || is_backup "$path" || has_line "$managed" "$path"; then continue; fi
         record setting file "$path" "$value"
     done
 }

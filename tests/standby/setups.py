@@ -17,6 +17,7 @@ RECIPES = Path(__file__).resolve().parents[2] / "examples/recipes"
 CONFIG = "SITE=www.example.org\nAPP=www\nHERE=203.0.113.1\nOTHER=203.0.113.2\nSERVICE=shop\nDATA=/srv/shop\n"
 SET_UP = "standby set-up"
 DATABASE = "/srv/shop/db.sqlite3"
+FUNCTIONS = "source <(sed '/^case /,$d' /usr/local/bin/standby)"
 
 # Each is the seventh line of a config, with a part of its remedy.
 MISTAKES = {
@@ -51,6 +52,10 @@ WORKING_LINES = [
     "# SERVICE=shop shop-worker\r",
     "WEB_SERVER=nginx\r",
 ]
+
+BACKUP_SUFFIXES = ["~", ".dpkg-old", ".bak", ".bak2", ".backup-2026-05-04", ".old", ".orig", ".save.1", ".20260504"]
+BACKUPS = [f"php.ini{it}" for it in BACKUP_SUFFIXES] + ["#nginx.conf#", "sites-available/shop.bak"]
+SETTINGS = ["php.ini", "www.bakery.org", "203.0.113.1", "sites-enabled/shop.bak", "a.old/b.conf"]
 
 # The files of a web server's config, and the other sites that may use port 9000.
 OWN = "server {\n  server_name example.org www.example.org;\n  location / { proxy_pass http://%s; }\n}\n"
@@ -143,9 +148,22 @@ def without_dpkg_the_setup_says_what_is_not_compared(pair: Pair) -> None:
     pair.a.run("for it in /usr/local/bin /usr/bin; do mv $it/hidden $it/dpkg-query; done")
 
 
+def backups_of_settings_are_not_compared(pair: Pair) -> None:
+    for name in BACKUPS + SETTINGS:
+        write(pair.a, shlex.quote(f"/etc/server/{name}"), "text")
+    script = f"{FUNCTIONS}; directories=(/srv/shop) CERTIFICATES=; inspect_settings 'server /etc/server'"
+    records = expect(pair.a, f"bash -c {shlex.quote(script)}", True)
+    assert sorted(re.findall(r"/etc/server/(\S+)", records)) == sorted(SETTINGS), records
+
+
+def a_takeover_loads_the_settings_of_the_web_server(pair: Pair) -> None:
+    write(pair.a, "/etc/standby.conf", f"{CONFIG}WEB_SERVER=nginx\n")
+    pair.a.run(SET_UP)
+    pair.b.run("rm -f /run/nginx-reloaded; standby take-over; test -e /run/nginx-reloaded")
+
+
 def only_sites_that_may_use_an_address_are_named(pair: Pair) -> None:
-    functions = "source <(sed '/^case /,$d' /usr/local/bin/standby)"
-    script = f"{functions}; SITE=www.example.org; web_statements web | sites_using :9000"
+    script = f"{FUNCTIONS}; SITE=www.example.org; web_statements web | sites_using :9000"
     for files, expected in WEB_CONFIGS:
         pair.a.run("rm -rf /etc/web")
         for name, text in files.items():
@@ -173,6 +191,8 @@ TESTS: list[Callable[[Pair], None]] = [
     only_an_unused_sqlite_file_may_stay_unlisted,
     a_new_redis_is_reported_until_it_is_accepted,
     without_dpkg_the_setup_says_what_is_not_compared,
+    backups_of_settings_are_not_compared,
+    a_takeover_loads_the_settings_of_the_web_server,
     only_sites_that_may_use_an_address_are_named,
     many_new_files_cost_less_than_a_second,
 ]
