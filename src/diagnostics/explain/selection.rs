@@ -149,7 +149,7 @@ mod tests {
     use super::super::verdict::problems;
     use super::*;
     use crate::admin::Deliveries;
-    use picored_core::types::status::{AppStatus, Level};
+    use picored_core::types::status::Level;
 
     /// web1 is in DNS, and web2 is its backup.
     fn with_backup() -> Status {
