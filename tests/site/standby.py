@@ -479,12 +479,15 @@ def broken_server(site: Site) -> None:
 
 def stray_process(site: Site) -> None:
     server = site.standby
-    server.write("/etc/nginx/conf.d/stray.conf", f"server {{ listen 127.0.0.1:{PORT}; return 204; }}")
+    # Only the standby loads the file. Both have it, because a difference in the settings would be reported first.
+    for machine in (site.active, server):
+        machine.write("/etc/nginx/conf.d/stray.conf", f"server {{ listen 127.0.0.1:{PORT}; return 204; }}")
     server.run("systemctl reload nginx")
     is_up = f'.members[] | select(.name == "{server.name}").apps[] | select(.name == "www").state == "up"'
     wait_for("the standby's check passes", lambda: server.succeeds(f"picored status --json | jq -e '{is_up}'"))
     for command in ["sudo standby copy", TAKE_OVER]:
         refuses(server, command, "passes on the standby")
+    site.active.run("rm /etc/nginx/conf.d/stray.conf")
     server.run("rm /etc/nginx/conf.d/stray.conf; systemctl reload nginx")
     site.verify("a process on the standby that systemd did not start")
 
