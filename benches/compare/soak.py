@@ -16,21 +16,26 @@ from pathlib import Path
 from agents import name
 from soak_checks import Checks
 from soak_config import ALERT_HANDLER, DEFAULT_TTL, LAYOUTS, PAGER_AND_WEBHOOK, ROLLING_DEPLOY
-from soak_faults import Round, draw_faults
+from soak_faults import Round, draw_faults, with_failed_website
 from soak_lab import Lab, laboratory
+from soak_refusals import Refusals, drop_in
 from transcript import Transcript
 
 HANDLERS = PAGER_AND_WEBHOOK + ALERT_HANDLER + ROLLING_DEPLOY
 
 
-def soak(lab: Lab, seconds: int, seed: int) -> None:
+def soak(lab: Lab, seconds: int, seed: int, is_refusing: bool) -> None:
     transcript, checks = lab.transcript, Checks(lab)
     generator = random.Random(str(seed))
     rounds: list[Round] = []
+    refusals = Refusals(lab) if is_refusing else None
 
     while not rounds or transcript.now() - checks.start < seconds:
         start, leader = transcript.now(), lab.leader()
-        current = Round(len(rounds) + 1, start, draw_faults(generator, lab.layout, leader))
+        faults = draw_faults(generator, lab.layout, leader)
+        if is_refusing:
+            faults = with_failed_website(generator, lab.layout, faults)
+        current = Round(len(rounds) + 1, start, faults)
         rounds.append(current)
 
         transcript.log(f"=== {current}; {name(leader)} leads")
@@ -39,6 +44,8 @@ def soak(lab: Lab, seconds: int, seed: int) -> None:
 
     log_totals(lab, rounds)
     checks.after_run()
+    if refusals is not None:
+        refusals.check()
 
 
 def log_totals(lab: Lab, rounds: list[Round]) -> None:
@@ -62,6 +69,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seconds", type=int, default=1800, help="no round starts after this time (default: %(default)s)")
     parser.add_argument("--seed", type=int, default=1, help="selects the faults (default: %(default)s)")
     parser.add_argument("--ttl", type=int, default=DEFAULT_TTL, help="the record's TTL (default: %(default)s)")
+    parser.add_argument("--refuse-connections", action="store_true", help="with that drop-in, and more failed websites")
     parser.add_argument("--logs", type=Path, metavar="DIRECTORY", help="save the daemons' logs there")
     return parser.parse_args()
 
@@ -71,9 +79,10 @@ def main() -> None:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
 
     transcript, layout = Transcript(), LAYOUTS[arguments.layout]
-    with laboratory(transcript, arguments.picored, layout, arguments.ttl, HANDLERS, arguments.logs) as lab:
+    additions = HANDLERS + drop_in() if arguments.refuse_connections else HANDLERS
+    with laboratory(transcript, arguments.picored, layout, arguments.ttl, additions, arguments.logs) as lab:
         lab.start_visitors()
-        soak(lab, arguments.seconds, arguments.seed)
+        soak(lab, arguments.seconds, arguments.seed, arguments.refuse_connections)
 
     if transcript.failures:
         sys.exit("\n".join([f"failed with --layout {arguments.layout} --seed {arguments.seed}:", *transcript.failures]))

@@ -270,3 +270,14 @@ def draw_faults(generator: random.Random, layout: Layout, leader: int) -> list[F
         pause = generator.uniform(0, 60 if kind == "deploy" else 12)
         faults.append(Fault(kind, node, seconds, fraction, pause))
     return faults
+
+
+def with_failed_website(generator: random.Random, layout: Layout, faults: list[Fault]) -> list[Fault]:
+    """Lets a website fail first, so that the other faults meet a server that refuses connections."""
+    # A deploy waits until all websites work.
+    if any(fault.kind in ("deploy", "bad-deploy") for fault in faults):
+        return faults
+
+    kind = generator.choice(["hang", "502"])
+    node = generator.choice(sorted(layout.servers))
+    return [Fault(kind, node, seconds=generator.choice([45, 70]), fraction=0, pause=generator.uniform(15, 30)), *faults]

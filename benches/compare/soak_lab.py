@@ -191,6 +191,8 @@ class Lab:
     def boot(self, node: int) -> None:
         self.announce(f"{name(node)} boots")
         self.picored.renew_boot_id(node)
+        # A refusal does not outlast its kernel.
+        subprocess.run(self.hosts[node].wrap("nft", "flush", "ruleset"), check=True)
         self.plug_in(node)
         self.daemons.start(node)
 

@@ -1,6 +1,7 @@
 """The visitors of soak.py: they probe every website, and compute which share of the visits a DNS record would serve."""
 
 import bisect
+import enum
 import functools
 import socket
 import statistics
@@ -18,6 +19,12 @@ PROBE_INTERVAL_SECONDS = 0.5
 CONNECT_TIMEOUT_SECONDS, RESPONSE_TIMEOUT_SECONDS = 1.5, 5
 # The visitors' cached records have this many different ages, spread evenly over the TTL.
 CACHE_AGES = 20
+
+
+class Visit(enum.Enum):
+    SERVED = enum.auto()
+    REFUSED = enum.auto()
+    LOST = enum.auto()
 
 
 class Sample(NamedTuple):
@@ -50,14 +57,16 @@ class Score(NamedTuple):
         )
 
 
-def serves_page(node: int) -> bool:
+def visit(node: int, port: int = PORT) -> Visit:
     try:
-        with socket.create_connection((address(node), PORT), CONNECT_TIMEOUT_SECONDS) as connection:
+        with socket.create_connection((address(node), port), CONNECT_TIMEOUT_SECONDS) as connection:
             connection.settimeout(RESPONSE_TIMEOUT_SECONDS)
             connection.sendall(b"GET / HTTP/1.0\r\n\r\n")
-            return b" 200 " in connection.recv(100)
+            return Visit.SERVED if b" 200 " in connection.recv(100) else Visit.LOST
+    except ConnectionRefusedError:
+        return Visit.REFUSED
     except OSError:
-        return False
+        return Visit.LOST
 
 
 def served_share(record: frozenset[int], healthy: frozenset[int]) -> float:
@@ -100,6 +109,11 @@ class Visitors:
                     yield Outage(node, start, sample.time - start)
                     start = None
 
+    def history(self) -> list[RecordChange]:
+        """No visitor has cached one of the partial records from the cluster's first start."""
+        first_complete = [change.servers for change in self.provider.history].index(self.layout.primaries)
+        return self.provider.history[first_complete:]
+
     def score(self, since: float, until: float) -> Score:
         primaries = self.layout.primaries
         health = [
@@ -116,12 +130,9 @@ class Visitors:
                 served_share(record_at(history, time - age), healthy) for time, healthy in period for age in self.cache_ages
             )
 
-        # No visitor has cached one of the partial records from the cluster's first start.
-        first_complete = [change.servers for change in self.provider.history].index(primaries)
-        actual = self.provider.history[first_complete:]
         fixed = [RecordChange(0, primaries)]
         instant = [RecordChange(time, (healthy & primaries) or healthy or primaries) for time, healthy in health]
-        return Score(mean_share(actual), mean_share(fixed), mean_share(instant), until - since)
+        return Score(mean_share(self.history()), mean_share(fixed), mean_share(instant), until - since)
 
     def _probe(self, node: int, sample: Sample) -> None:
-        sample.results[node] = serves_page(node)
+        sample.results[node] = visit(node) is Visit.SERVED

@@ -67,12 +67,17 @@ class Site:
         lab, start = self.lab, self.transcript.now()
 
         for node in nodes:
+            handlers = self._handlers(node)
             lab.announce(f"{name(node)} restarts with {program}")
             lab.daemons.stop(node, signal.SIGUSR1)
             lab.picored.programs[node] = program
             lab.daemons.start(node)
             time.sleep(QUIET_SECONDS)
             self.wait_until_healthy()
+
+            # A handler that the operator has not chosen could refuse the visitors of other sites.
+            if self._handlers(node) != handlers:
+                self.transcript.fail(f"{name(node)} had the handlers {handlers}, and now has {self._handlers(node)}")
 
         self._check_kept(lab.layout.primaries, start)
         for message in lab.receivers.chat:
@@ -127,6 +132,9 @@ class Site:
 
     def wait_until_healthy(self) -> None:
         self._wait_until("the site is healthy", lambda: self.lab.is_ready() and not self.checks.problems())
+
+    def _handlers(self, node: int) -> list[str]:
+        return sorted(handler["name"] for handler in self.lab.get(node, "/v1/status")["handlers"])
 
     def _lose(self, node: int) -> None:
         lab = self.lab

@@ -13,8 +13,9 @@ PORT = 80
 class Website:
     """Answers every request with 200, until it is told otherwise."""
 
-    def __init__(self, host: Namespace) -> None:
+    def __init__(self, host: Namespace, port: int = PORT) -> None:
         self.host = host
+        self.port = port
         self.responsive = threading.Event()
         self.status = "200 OK"
         # Seconds that each request waits for its answer.
@@ -28,7 +29,7 @@ class Website:
         self.responsive.set()
         if self.listener is None:
             with self.host.entered():
-                self.listener = socket.create_server(("", PORT))
+                self.listener = socket.create_server(("", self.port))
             threading.Thread(target=self._accept, args=(self.listener,), daemon=True).start()
 
     def refuse(self) -> None:
