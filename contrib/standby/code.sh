@@ -170,6 +170,7 @@ report_difference() {
     log) text="$HOSTNAME lacks $name with the owner $there, so the application may not start. Create it there." ;;
     cron) text="the cron jobs with \`standby is-active\` differ between the servers. Install the same ones on both." ;;
     cron_daemon) text="cron runs on only one server, so a takeover changes which jobs run. Start and enable it on both." ;;
+    web_server) text="$name does not run on $HOSTNAME, so the site may stay down after a takeover. Start and enable it." ;;
     services) text="SERVICE in $CONFIG differs between the servers. Run \`standby set-up\` on the active one." ;;
     user | group) text="the $kind $name owns files in DATA, but is missing on $HOSTNAME. Create it there." ;;
     esac

@@ -46,6 +46,7 @@ inspect() {
     fact services SERVICE
     fact cron jobs
     [[ -z $(guarded_cron_jobs) ]] || fact cron_daemon state
+    if has_separate_web_server && [[ -n $(measure_web_server "$WEB_SERVER") ]]; then fact web_server "$WEB_SERVER"; fi
     inspect_owners
     inspect_code "$(shipped_checksums "$trees")"
     inspect_settings "$trees"

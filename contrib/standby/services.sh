@@ -142,6 +142,11 @@ require_not_replaced() {
     fi
 }
 
+# A web server that is not in SERVICE runs on both servers.
+has_separate_web_server() { [[ -n ${WEB_SERVER:-} && " ${units[*]} " != *" ${WEB_SERVER%.service}.service "* ]]; }
+
+measure_web_server() { if systemctl --quiet is-active -- "$1" 2>/dev/null; then echo running; fi; }
+
 # Even `certbot renew --dry-run` starts a stopped web server, which systemd then can neither stop nor start.
 stop_stray_web_server() {
     local pid name=${SERVICE%.service} deadline=$((SECONDS + MAX_ANSWER_SECONDS))

@@ -188,9 +188,12 @@ force_way_back() {
     go_back --force
 }
 
-# The web server also runs on the standby, so it may not have loaded the settings that are on the disk now.
+# The web server also runs on the standby, so it may not have loaded the settings that are on the disk now, or have died.
 reload_web_server() {
-    if [[ -z ${WEB_SERVER:-} ]] || ! systemctl --quiet is-active -- "$WEB_SERVER" 2>/dev/null; then return; fi
+    [[ -n ${WEB_SERVER:-} ]] || return 0
+    if [[ -z $(measure_web_server "$WEB_SERVER") ]]; then
+        if ! has_separate_web_server || ! systemctl --quiet is-enabled -- "$WEB_SERVER" 2>/dev/null; then return 0; fi
+    fi
     systemctl reload-or-restart "$WEB_SERVER" || warn "$WEB_SERVER has not loaded its settings: see \`journalctl -u $WEB_SERVER\`"
 }
 

@@ -472,6 +472,11 @@ require_not_replaced() {
     fi
 }
 
+# A web server that is not in SERVICE runs on both servers.
+has_separate_web_server() { [[ -n ${WEB_SERVER:-} && " ${units[*]} " != *" ${WEB_SERVER%.service}.service "* ]]; }
+
+measure_web_server() { if systemctl --quiet is-active -- "$1" 2>/dev/null; then echo running; fi; }
+
 # Even `certbot renew --dry-run` starts a stopped web server, which systemd then can neither stop nor start.
 stop_stray_web_server() {
     local pid name=${SERVICE%.service} deadline=$((SECONDS + MAX_ANSWER_SECONDS))
@@ -1589,9 +1594,12 @@ force_way_back() {
     go_back --force
 }
 
-# The web server also runs on the standby, so it may not have loaded the settings that are on the disk now.
+# The web server also runs on the standby, so it may not have loaded the settings that are on the disk now, or have died.
 reload_web_server() {
-    if [[ -z ${WEB_SERVER:-} ]] || ! systemctl --quiet is-active -- "$WEB_SERVER" 2>/dev/null; then return; fi
+    [[ -n ${WEB_SERVER:-} ]] || return 0
+    if [[ -z $(measure_web_server "$WEB_SERVER") ]]; then
+        if ! has_separate_web_server || ! systemctl --quiet is-enabled -- "$WEB_SERVER" 2>/dev/null; then return 0; fi
+    fi
     systemctl reload-or-restart "$WEB_SERVER" || warn "$WEB_SERVER has not loaded its settings: see \`journalctl -u $WEB_SERVER\`"
 }
 
@@ -2039,6 +2047,7 @@ report_difference() {
     log) text="$HOSTNAME lacks $name with the owner $there, so the application may not start. Create it there." ;;
     cron) text="the cron jobs with \`standby is-active\` differ between the servers. Install the same ones on both." ;;
     cron_daemon) text="cron runs on only one server, so a takeover changes which jobs run. Start and enable it on both." ;;
+    web_server) text="$name does not run on $HOSTNAME, so the site may stay down after a takeover. Start and enable it." ;;
     services) text="SERVICE in $CONFIG differs between the servers. Run \`standby set-up\` on the active one." ;;
     user | group) text="the $kind $name owns files in DATA, but is missing on $HOSTNAME. Create it there." ;;
     esac
@@ -2448,6 +2457,7 @@ inspect() {
     fact services SERVICE
     fact cron jobs
     [[ -z $(guarded_cron_jobs) ]] || fact cron_daemon state
+    if has_separate_web_server && [[ -n $(measure_web_server "$WEB_SERVER") ]]; then fact web_server "$WEB_SERVER"; fi
     inspect_owners
     inspect_code "$(shipped_checksums "$trees")"
     inspect_settings "$trees"

@@ -218,6 +218,17 @@ def lost_jobs(site: Site) -> None:
     report("root's worker, a cron job's script and a stopped cron are reported, but no log or unrelated unit")
 
 
+def web_server(site: Site) -> None:
+    assert site.standby.run(COPY) == ""
+    site.standby.run("systemctl kill --signal KILL nginx")
+    refuses(site.standby, COPY, f"nginx does not run on {site.standby.name}")
+
+    site.active.unplug()
+    force(site, "a takeover with a dead web server")
+    assert site.standby.run(COPY) == ""
+    report("a dead web server on the standby is reported, and a takeover starts it")
+
+
 def link(site: Site) -> None:
     active, standby = site.active, site.standby
     on_both(site, COPY)
@@ -383,7 +394,7 @@ def connections(site: Site) -> None:
 
 
 CHANGES = [deploy, fresh_checkout, differences, outside, lost_jobs, link, space, bind_mount, trial_restores, moved]
-TRIALS = {it.__name__: it for it in [jobs, *CHANGES, interrupt, connections, way_back]}
+TRIALS = {it.__name__: it for it in [jobs, *CHANGES, web_server, interrupt, connections, way_back]}
 
 
 def main() -> None:

@@ -42,7 +42,8 @@ pub(super) fn granting(name: &HandlerName, source: &str, said: &Description, con
         let _ = writeln!(text, "on = [{}]", events.join(", "));
     }
     let end_of_head = text.len();
-    text += "# apps = [\"...\"] # without this it gets the events of all applications, and may write the DNS record of each\n";
+    let records = if said.is_notifier { "" } else { ", and may write the DNS record of each" };
+    let _ = writeln!(text, "# apps = [\"...\"] # without this it gets the events of all applications{records}");
     // Only the operator can say which server a secret is for. Under a derived grant, it would go to a host that the
     // component chose.
     for want in of_kind("secret") {

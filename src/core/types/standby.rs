@@ -15,7 +15,8 @@ pub const PRIMARY_SUFFIX: &str = "-primary";
 pub const READ_ONLY: &str = "The standby can only show saved pages.";
 
 /// What to do when the application runs on no server. If only picored is away, a forced takeover would split the data.
-/// The checks cannot tell a slow takeover from a failure, so the reader must.
-pub const TAKE_OVER: &str = "Unless a takeover is running, check whether the active server still accepts writes. If it \
-                             does not, and you cannot repair it, run `sudo standby take-over --force` on the standby. \
-                             `picored help takeover` has the steps.";
+/// The checks cannot tell a slow takeover from a failure, so the reader must. A server that is only cut off would take
+/// writes again when its network returns.
+pub const TAKE_OVER: &str = "Unless a takeover is running, check whether the active server still accepts writes. If you \
+                             cannot reach it, switch it off. If it accepts none, and you cannot repair it, run `sudo \
+                             standby take-over --force` on the standby. `picored help takeover` has the steps.";

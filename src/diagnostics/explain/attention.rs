@@ -398,6 +398,20 @@ mod tests {
     }
 
     #[test]
+    fn sent_notice_makes_up_for_a_manual_run_only() {
+        let letter = delivery("permanent", "2026-01-31T11:51:00.000Z");
+        let manual = DeliveryStatus { event_id: "manual/web1/1".into(), ..letter.clone() };
+        let dead = |letter: &DeliveryStatus| Deliveries { pending: Vec::new(), dead: vec![letter.clone()] };
+        let mut status = site();
+        status.handlers[0].succeeded.insert("dns".into(), "2026-01-31T11:50:00.000Z".into());
+        assert_eq!(of(&status, &dead(&manual), noon()).len(), 1);
+
+        status.handlers[0].succeeded.insert("dns".into(), "2026-01-31T11:59:00.000Z".into());
+        assert_eq!(of(&status, &dead(&manual), noon()), []);
+        assert_eq!(of(&status, &dead(&letter), noon()).len(), 1);
+    }
+
+    #[test]
     fn failure_is_omitted_while_another_server_does_the_work() {
         let retried = Deliveries { pending: vec![delivery("waiting", "2026-01-31T12:00:30.000Z")], dead: Vec::new() };
         let mut status = site();

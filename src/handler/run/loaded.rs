@@ -308,8 +308,8 @@ impl Loaded {
 
     /// Makes a test incident of a notifier's event that is made up, or that an operator has sent by hand.
     ///
-    /// A notifier may rely on the attribute `incident`. Without it, a correct script would be reported as crashing, or would open a
-    /// ticket with the key `undefined`. The built-in notifiers have their own texts for such events.
+    /// A notifier may rely on the attributes `incident` and `message`. Without them, a correct script would be reported as crashing,
+    /// or would open a ticket with the key `undefined`. The built-in notifiers have their own texts for such events.
     pub(crate) fn as_delivered(&self, mut event: Event, mode: &Mode) -> Event {
         let is_made_up = match mode {
             Mode::Preflight(_) => true,
@@ -318,8 +318,14 @@ impl Loaded {
         };
         let is_own_notifier = self.description.is_notifier && !matches!(self.handler.source, Source::Builtin(_));
         let has_incident = event.attributes.iter().any(|(key, _)| key == "incident");
-        if is_made_up && is_own_notifier && !has_incident {
-            event.attributes.extend(["incident", "incident-state"].map(|key| (key.to_owned(), "test".to_owned())));
+        if !is_made_up || !is_own_notifier || has_incident {
+            return event;
+        }
+
+        event.attributes.extend(["incident", "incident-state"].map(|key| (key.to_owned(), "test".to_owned())));
+        if !event.attributes.iter().any(|(key, _)| key == "message") {
+            let message = "Test: this is a test message from picored. No action is needed.";
+            event.attributes.push(("message".to_owned(), message.to_owned()));
         }
         event
     }

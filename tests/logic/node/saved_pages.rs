@@ -184,6 +184,7 @@ fn chat_advises_a_takeover_only_when_a_switchover_would_be_over() {
 
     let late = net.messages(30).join("\n");
     assert!(late.contains("Unless a takeover is running") && late.contains("take-over --force"), "{late}");
+    assert!(late.contains("switch it off"), "{late}");
 }
 
 #[test]

@@ -56,6 +56,23 @@ async fn changed_script_waits_for_approval_and_the_pinned_copy_runs() {
 }
 
 #[tokio::test]
+async fn manual_run_gives_a_notifier_a_message() {
+    let script = br#"
+        import { attributes } from "picored";
+        export const description = { attributes: { incidents: "true" } };
+        export default (event) => attributes(event).message;
+    "#;
+    let site = Site::cold();
+    let node = site.start(&setup(&site, script, ""));
+    runs(&node, script).await;
+    node.shows("a quorum", |status| status.quorum.then_some(())).await;
+
+    let (_, output, error) = node.told(&["handler", "run", "told"]).await;
+    assert!(output.contains("No action is needed."), "{output}{error}");
+    stop(node).await;
+}
+
+#[tokio::test]
 async fn uploaded_script_needs_approval_only_for_more_rights() {
     let site = Site::cold();
     let node = site.start(&setup(&site, &saying("old"), ""));
@@ -210,6 +227,7 @@ async fn approval_and_inspect_show_the_grants_in_force() {
     };
     let report: Value = serde_json::from_str(&inspect("--json").await).unwrap();
     assert!(report["basis"] == "running" && report["grants"].to_string().contains("/v2.js"), "{report}");
+    assert!(report["grants"].to_string().contains("allow_encoded_slash = true"), "{report}");
     assert!(inspect("--diff").await.contains("\n-export default () => 'v2.js';\n"));
     stop(node).await;
     assert_eq!(inspect("--script").await, text, "without a daemon, the lock names the version");

@@ -163,7 +163,10 @@ fn request<'w>(
         };
         if !is_fit {
             let (want, _) = section.provider.settings().find(|(want, _)| want.value == key).unzip();
-            let help = format!("write one value: {}", super::section::lower(want.map_or(key, |it| it.explanation())));
+            let help = match want.map_or(key, |it| it.explanation()) {
+                "" => "write one value, without spaces, `%`, `?` or `#`".to_owned(),
+                explanation => format!("write one value: {}", super::section::lower(explanation)),
+            };
             return Err(findings.report(
                 section.place_of(key),
                 format!("`{}` cannot be part of a URL", quoted(key)),

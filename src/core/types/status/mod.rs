@@ -35,6 +35,7 @@ pub use self::selection::SelectionStatus;
 pub(crate) use self::turn::failed_action;
 pub use self::turn::{DeployStatus, TurnPhase, TurnProgress, TurnStatus, TurnStep, TurnWork};
 pub use self::warning::{Warning, Warnings};
+use crate::types::event::Origin;
 use crate::types::stored_delivery::{LastEnd, StoredDelivery};
 use crate::types::tag::Tags;
 use crate::types::value_status::ValueStatus;
@@ -160,11 +161,15 @@ pub struct Status {
 impl Status {
     /// Whether a run after this dead letter has succeeded in its scope, on any node. Each run writes the whole
     /// published set, so that one did its work too.
+    ///
+    /// A manual run of a notifier has an application's scope, in which nothing else ever runs. So a sent notice counts for it.
     pub fn is_made_up_for(&self, letter: &DeliveryStatus) -> bool {
         let receipts = self.receipts.iter().filter(|it| it.handler.as_ref() == Some(&letter.handler));
         let elsewhere = receipts.filter(|it| it.app == letter.scope && !it.revision.is_empty()).map(|it| &it.time);
         let handlers = self.handlers.iter().filter(|handler| handler.name == letter.handler);
-        let here = handlers.filter_map(|handler| handler.succeeded.get(&letter.scope));
+        let is_manual = letter.event_id.starts_with(Origin::MANUAL_PREFIX);
+        let counts = |scope: &String| *scope == letter.scope || (is_manual && *scope == letter.handler);
+        let here = handlers.flat_map(|it| &it.succeeded).filter(|(scope, _)| counts(scope)).map(|(_, time)| time);
         elsewhere.chain(here).any(|time| *time > letter.time)
     }
 

@@ -140,6 +140,7 @@ impl Driver {
             let described = loaded.map(|it| Handler { source: own.source.clone(), ..it.handler().clone() });
             described.as_ref().unwrap_or(own).to_section()
         };
+        let in_effect = |running: &Handler| Handler { http: running.effective_http(), ..running.clone() }.to_section();
         let base = RolloutBase {
             cluster: config.cluster_label(),
             is_enabled: config.operator.is_enabled(),
@@ -154,7 +155,7 @@ impl Driver {
             is_failing: lifecycle.is_some_and(Lifecycle::is_failing),
             lacks_majority: !status.quorum || rollouts.any(|it| it.lacks_majority),
             section: config.handlers.iter().find(|own| own.name == handler).map(section),
-            running_section: self.handlers.current(&handler).map(|loaded| loaded.handler().to_section()),
+            running_section: self.handlers.current(&handler).map(|loaded| in_effect(loaded.handler())),
             version: self.handlers.current(&handler).map(|loaded| loaded.description().version.clone()),
             ..RolloutBase::default()
         };
