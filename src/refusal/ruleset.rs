@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::Settings;
 
@@ -45,6 +46,8 @@ impl Ruleset<'_> {
     ///
     /// - The refused addresses expire in the kernel. A daemon that is killed or loses its majority renews nothing, and
     ///   the rest of the table then matches no packet.
+    /// - The lease's end is also in a rule, as a date. An operator who saves the firewall during a refusal would otherwise get
+    ///   a new lease with each reload of that file.
     /// - The chain comes before destination NAT, so it also covers a port that a container publishes.
     /// - A packet from a bridge that lacks the destination address comes from one of this server's own containers.
     /// - Only a connection's first packet is rejected. After the reset of an open connection, Chromium would send a
@@ -53,6 +56,7 @@ impl Ruleset<'_> {
     pub(super) fn replacement(&self) -> String {
         let Settings { table, ports, lease, .. } = self.settings;
         let ports = joined(ports.iter());
+        let end = (SystemTime::now() + *lease).duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let lease = lease.as_secs();
 
         let refused4 = elements(self.refused, IpAddr::is_ipv4);
@@ -70,6 +74,7 @@ table {table} {{
     set exempt4 {{ type ipv4_addr;{exempt4} }}
     set exempt6 {{ type ipv6_addr;{exempt6} }}
     chain refuse {{
+        meta time > {end} accept
         iif lo accept
         ip saddr @exempt4 accept
         ip6 saddr @exempt6 accept

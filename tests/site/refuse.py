@@ -247,8 +247,9 @@ def bad_arguments(own: str, peer: str) -> list[list[str]]:
 
 
 def rules(server: Machine) -> list[object]:
-    """All tables, chains and rules, without the sets."""
-    objects = json.loads(server.run("nft --json --stateless list ruleset"))["nftables"]
+    """All tables, chains and rules, without the sets and the date on which the lease ends."""
+    text = re.sub(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d", "DATE", server.run("nft --json --stateless list ruleset"))
+    objects = json.loads(text)["nftables"]
     return [{kind: fields | {"handle": 0}} for it in objects for kind, fields in it.items() if kind != "set"]
 
 

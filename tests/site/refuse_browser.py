@@ -32,6 +32,8 @@ CURRENT_CADDY = ROOT / "target/tools/caddy/bin/caddy"
 RENEWALS_SECONDS = 12
 # Chromium closes a QUIC connection after 30 s without a request.
 QUIC_IDLE_SECONDS = 33
+# A little more than Apache's default KeepAliveTimeout.
+APACHE_IDLE_SECONDS = 7
 CURL_COULD_NOT_CONNECT = 7
 
 CERTIFICATE, KEY = "/etc/ssl/www.crt", "/etc/ssl/www.key"
@@ -84,11 +86,19 @@ class WebServer(NamedTuple):
     setup: str = ""
     # How long the visitor must be idle before it moves.
     pause_seconds: int = 0
+    reloads: int = 1
 
 
 WEB_SERVERS = {
     "nginx": WebServer("nginx", "/etc/nginx/conf.d/www.conf", NGINX),
-    "apache": WebServer("apache2", "/etc/apache2/sites-enabled/www.conf", APACHE, setup="a2enmod ssl http2 proxy_http"),
+    "apache": WebServer(
+        "apache2",
+        "/etc/apache2/sites-enabled/www.conf",
+        APACHE,
+        setup="a2enmod ssl http2 proxy_http",
+        pause_seconds=APACHE_IDLE_SECONDS,
+        reloads=0,
+    ),
     "caddy": WebServer("caddy", "/etc/caddy/Caddyfile", CADDY),
     "caddy-h3": WebServer("caddy", "/etc/caddy/Caddyfile", CADDY, "h3", setup="install /mnt/caddy /usr/bin/"),
     "old-caddy-h3": WebServer("caddy", "/etc/caddy/Caddyfile", CADDY, "h3", pause_seconds=QUIC_IDLE_SECONDS),
@@ -218,9 +228,9 @@ def check_visitor(site: Site) -> None:
         site.break_shop()
         if not web.pause_seconds:
             wait_for("the visitor moves during its order", lambda: get(tab)[:2] == (200, "web2"), 10)
-        site.assert_reloads(1)
+        site.assert_reloads(web.reloads)
 
-        # The old Caddy gets this request on the order's connection, which a wrong rule would now break.
+        # Apache and the old Caddy get this request on the order's connection, which a wrong rule would now break.
         later = get(tab)
         on_each(site.servers, lambda server: server.run("touch /run/shop/answer"))
         answer = Answer(*json.loads(tab.evaluate("order")))
@@ -228,13 +238,13 @@ def check_visitor(site: Site) -> None:
         assert answer == from_web1, f"the order got {answer}"
 
         if web.pause_seconds:
-            assert later == Answer(503, "web1", web.protocol), f"this Caddy is better than the manual says: {later}"
+            assert later == Answer(503, "web1", web.protocol), f"{web.unit} is better than the manual says: {later}"
             time.sleep(web.pause_seconds)
             later = get(tab)
         assert later[:2] == (200, "web2"), f"the visitor got {later}"
 
     when = "after a pause" if web.pause_seconds else "at once"
-    report(f"{web.unit}, {web.protocol}: one reload, the visitor moved {when}, and its POST was answered and ran once")
+    report(f"{web.unit}, {web.protocol}: {web.reloads} reloads, the visitor moved {when}, and its POST was answered and ran once")
 
 
 def check_reloads(site: Site) -> None:

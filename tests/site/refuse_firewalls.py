@@ -10,6 +10,7 @@ firewalld need the packages in target/tools/ufw, and the part containers those i
 import argparse
 import re
 import subprocess
+import time
 import tomllib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -23,6 +24,7 @@ from refuse_probes import ANSWERED, PRIVATE, REFUSED, enable_forwarding, expect,
 COMMAND = tomllib.loads((ROOT / "examples/recipes/refuse.toml").read_text())["action"]["refuse"]["command"]
 # Without --reload, because nginx would then close the idle connections that must survive the table.
 ACTION = re.sub(r" --reload \S+", "", " ".join(["/mnt/picored", *COMMAND[1:]]))
+LEASE = int(COMMAND[COMMAND.index("--lease") + 1])
 TABLE = "inet picored_refuse"
 OTHER_SITE = "203.0.113.51", "2001:db8::51"
 
@@ -135,6 +137,14 @@ def plain(lab: Lab) -> None:
         lab.expect_visitors(ANSWERED)
         server.run(f"{ACTION} {lab.argument()}")
     report("the next renewal refuses again after `flush ruleset`")
+
+    with lab.refusal():
+        server.run("nft list ruleset > /run/saved.nft")
+    time.sleep(LEASE + 1)
+    server.run("nft --file /run/saved.nft")
+    lab.expect_visitors(ANSWERED)
+    server.run(f"{ACTION} off")
+    report("rules that were saved during a refusal refuse nobody later")
 
     # A host of virtual machines has its public address on a bridge, so its visitors arrive as containers do.
     server.run(f"""

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use picored_core::config::{App, Mode};
 use picored_core::protocol::message::MaintenanceOrder;
 use picored_sim::{Invariant, Mood, Simulation, System, Template};
 use rand::RngExt;
@@ -12,6 +13,16 @@ use crate::troubles::{Troubles, what_was_done};
 
 fn refusing(simulation: &Simulation) -> Vec<usize> {
     (0..simulation.len()).filter(|machine| simulation.refuses_connections(*machine)).collect()
+}
+
+/// The record of the second site has only one server at a time.
+fn with_second_site(mut template: Template) -> Template {
+    let mut shop = App { name: "shop".parse().unwrap(), ..template.apps[0].clone() };
+    shop.selection.mode = Mode::Single;
+
+    template.apps.push(shop);
+    template.handlers[0].apps.clear();
+    template
 }
 
 fn stir(simulation: &mut Simulation, troubles: &mut Troubles) {
@@ -37,6 +48,7 @@ fn no_storm_makes_a_refusal_harmful_or_lasting() {
     storms(12, |seed| {
         let count = 3 + (seed % 3) as usize;
         let template = if seed.is_multiple_of(2) { with_observers() } else { Template::website() };
+        let template = if seed % 5 == 4 { with_second_site(template) } else { template };
         let mut simulation = settled(seed, System::Picored, perhaps_with_backups(seed, template).with_refusal(), count);
 
         let mut troubles = Troubles::default();

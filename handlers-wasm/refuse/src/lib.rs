@@ -82,9 +82,10 @@ fn refuse(action: &str, refused: &BTreeSet<IpAddr>, exempt: &BTreeSet<IpAddr>) -
 }
 
 fn accept(action: &str, event: &Event, text: &str) -> Outcome {
-    // After a start, `off` shows whether the action works, and ends a refusal that a crash has left behind.
+    // After a start, `off` shows whether the action works, and ends a refusal that a crash has left behind. The event
+    // of a start is replaced if the server has no majority yet.
     let before = load_state();
-    if before == OFF && event.cause() != Some("start") {
+    if before == OFF && !matches!(event.cause(), Some("start" | "majority")) {
         return Outcome::unchanged(text);
     }
 

@@ -35,17 +35,15 @@ impl Site {
 
     pub(crate) fn refused_addresses(&self) -> BTreeSet<IpAddr> {
         let own = self.own_name.as_str();
-        let mut refused = BTreeSet::new();
-        for app in &self.apps {
-            if app.has_failed_on(own) && app.has_alternative_to(own) {
-                refused.extend(app.addresses_of(own));
-            }
-        }
+        let mut refused: BTreeSet<IpAddr> = self.apps.iter().flat_map(|app| app.addresses_of(own)).collect();
 
-        // A refusal hits all sites at an address. One that is held, in maintenance or not checked yet may well work.
+        // A refusal hits all sites at an address. One that is held, in maintenance or not checked yet may well work. One
+        // that a backup has taken over has visitors who know no other address.
         for app in &self.apps {
-            if !app.has_failed_on(own) {
-                refused.retain(|address| !app.addresses_of(own).contains(address));
+            for address in app.addresses_of(own) {
+                if !app.has_failed_on(own) || !app.has_alternative_to(own, address) {
+                    refused.remove(&address);
+                }
             }
         }
         refused
@@ -75,14 +73,17 @@ impl App {
         instance.health == "failing" && is_own_check && !instance.published
     }
 
-    /// Whether a cached answer can still lead to the member, and also has the address of a server that works.
-    fn has_alternative_to(&self, member: &str) -> bool {
+    /// Whether a cached answer can still lead to this address of the member, and also has the address of a server that works.
+    ///
+    /// Many visitors have no IPv6, so only IPv4 replaces IPv4. But nearly all who are refused over IPv6 go on over IPv4.
+    fn has_alternative_to(&self, member: &str, address: IpAddr) -> bool {
         let Some(instance) = self.instance(member) else { return false };
-        let addresses = self.addresses_of(member);
+        let own = self.addresses_of(member);
+        let replaces = |other: &IpAddr| !own.contains(other) && (other.is_ipv4() || address.is_ipv6());
 
         values(&instance.attributes, "cached-with").any(|other| {
             let works = self.instance(other).is_some_and(|it| it.health == "healthy" && it.published);
-            works && !self.addresses_of(other).is_subset(&addresses)
+            works && self.addresses_of(other).iter().any(replaces)
         })
     }
 

@@ -56,7 +56,7 @@ pub(super) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Pro
     found.extend(status.operator_holds.iter().filter(|hold| !has_left(&hold.name)).map(
         |OperatorHoldStatus { name, node, until }| {
             let until = until.as_ref().map_or_else(String::new, |until| format!(" until {}", moment(until, now)));
-            let text = format!("an operator holds {name} on {node}{until}: it stays {} if it fails", place(status));
+            let text = format!("an operator on {node} holds {name}{until}: it stays {} if it fails", place(status));
             ProblemKind::Hold.about(name, text, format!("To end this, run `picored release {name}` on {node}."))
         },
     ));

@@ -45,7 +45,7 @@ impl Simulation {
 }
 
 fn should_refuse(snapshot: &Snapshot) -> bool {
-    let mut has_alternative = false;
+    let mut has_failed = false;
     for instances in snapshot.instances.values() {
         let Some(own) = find(instances, &snapshot.node.name) else { continue };
         if own.cause != Some(Cause::Check) || own.is_published {
@@ -53,9 +53,12 @@ fn should_refuse(snapshot: &Snapshot) -> bool {
         }
 
         let mut others = own.cached_with.iter().filter_map(|member| find(instances, member));
-        has_alternative |= others.any(|other| other.health == Health::Healthy && other.is_published);
+        if !others.any(|other| other.health == Health::Healthy && other.is_published) {
+            return false;
+        }
+        has_failed = true;
     }
-    has_alternative
+    has_failed
 }
 
 fn find<'a>(instances: &'a [Instance], member: &NodeName) -> Option<&'a Instance> {

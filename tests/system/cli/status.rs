@@ -108,7 +108,7 @@ Needs attention:
     for part in [
         "- web2 does not run dns: its config differs from that of most servers\n",
         "- a new component of dns waits for approval: it asks for more than the one that runs\n",
-        "- an operator holds www on web1: it stays published if it fails\n",
+        "- an operator on web1 holds www: it stays published if it fails\n",
         "  handler    dns, ready: builtin:dns-powerdns 0123456789ab (unpinned); rolled-back at 2026-01-31 11:00 UTC (",
         "for www (app-down): done in 12.3 ms, try 2: published 1 address\\nforged  line\n",
     ] {

@@ -160,7 +160,7 @@ async fn a_hold_survives_a_restart() {
     let (code, _, error) = node.told(&["events", "--kind", "join"]).await;
     assert!(code == Some(1) && error.contains("there is no such kind of event. Kinds: member-up, "), "{error}");
     let (_, out, _) = node.told(&["status"]).await;
-    assert!(out.contains(" an operator holds www on n1: it stays published if it fails\n"), "{out}");
+    assert!(out.contains(" an operator on n1 holds www: it stays published if it fails\n"), "{out}");
     assert!(node.told(&["release", "n1"]).await.1 == format!("the hold of n1 on this server has ended\n{held}"));
     assert_eq!(node.told(&["release", "www"]).await.1, "the hold of www on this server has ended\n");
     let (code, _, error) = node.told(&["release", "www"]).await;

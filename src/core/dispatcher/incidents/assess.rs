@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::condition::{Cause, Condition, Health, Obstacle};
 use super::departures::Departures;
 use super::outages::Outages;
+use super::refusal;
 use super::subject::Subject;
 use super::troubles::Troubles;
 use super::turns::is_part_of_turn;
@@ -262,7 +263,8 @@ impl<'a> Assessment<'a> {
         // A notifier may ignore planned work, so a failure among it decides the attributes.
         let failed = new.iter().find(|it| it.has_failed());
         let duration = failed.map(|it| self.duration_sentence(it)).unwrap_or_default();
-        let text = wording::conditions(self.cx.known, &new) + &duration + &self.takeover_sentence(&new);
+        let advice = self.takeover_sentence(&new) + &refusal::sentence(self.cx.known, &new);
+        let text = wording::conditions(self.cx.known, &new) + &duration + &advice;
         Some(Self::notice(kind, "open", &text, failed.unwrap_or(&new[0]), changes))
     }
 
@@ -296,7 +298,7 @@ impl<'a> Assessment<'a> {
             kind.filter(|_| !(conditions.iter().any(|it| self.is_unsettled(it)) && self.may_wait(Some(server))))?;
         let has_stopped = moved.iter().any(|it| self.has_stopped_answering(it));
         let describe = if has_stopped { wording::conditions } else { wording::dns_update };
-        let text = format!("Update: {}", describe(self.cx.known, &moved));
+        let text = format!("Update: {}{}", describe(self.cx.known, &moved), refusal::sentence(self.cx.known, &moved));
         Some(Self::notice(kind, "update", &text, moved[0], changes))
     }
 

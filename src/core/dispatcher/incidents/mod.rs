@@ -27,6 +27,7 @@ mod outages;
 mod ports;
 mod primary;
 mod protection;
+mod refusal;
 mod reminder;
 mod replicate;
 mod served;
