@@ -52,7 +52,8 @@ impl Ruleset<'_> {
     /// - A packet from a bridge that lacks the destination address comes from one of this server's own containers.
     /// - Only a connection's first packet is rejected. After the reset of an open connection, Chromium would send a
     ///   running POST again to the next server.
-    /// - For QUIC, those are the long headers of the types Initial and 0-RTT. Open connections use short headers.
+    /// - For QUIC, those are the long headers of the types Initial and 0-RTT. Open connections use short headers. With a mask
+    ///   instead of the ranges, nftables 1.1.3 would list a rule that it cannot read, and a saved firewall would not load.
     pub(super) fn replacement(&self) -> String {
         let Settings { table, ports, lease, .. } = self.settings;
         let ports = joined(ports.iter());
@@ -80,7 +81,7 @@ table {table} {{
         ip6 saddr @exempt6 accept
         meta iifkind \"bridge\" fib daddr . iif type != local accept
         tcp dport {{ {ports} }} tcp flags & (syn | ack) == syn reject with tcp reset
-        udp dport {{ {ports} }} @th,64,8 & 0xa0 == 0x80 reject
+        udp dport {{ {ports} }} @th,64,8 {{ 0x80-0x9f, 0xc0-0xdf }} reject
     }}
     chain prerouting {{
         type filter hook prerouting priority -150; policy accept;
