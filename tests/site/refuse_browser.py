@@ -6,7 +6,8 @@ Usage: PICORED=target/debug/picored tests/site/refuse_browser.py CASE...
 Each case gets two new servers with examples/recipes/refuse.toml. The visitor is Chromium, and its resolver keeps the answer
 with both addresses, so only the refusal can move it. The web servers are Debian's, with their default settings.
 
-nginx, apache, caddy  The visitor uses HTTP/2.
+nginx, caddy          The visitor uses HTTP/2.
+apache                The same, but Apache is not reloaded, so the visitor moves only after a pause.
 caddy-h3              The visitor uses HTTP/3, and Caddy is the current one in target/tools/caddy.
 old-caddy-h3          The reload of Caddy 2.6 leaves HTTP/3 connections open, so the visitor moves only after a pause.
 reloads               nginx has a broken config during one failure, a repaired one during the next, and is then stopped.
@@ -244,7 +245,7 @@ def check_visitor(site: Site) -> None:
         assert later[:2] == (200, "web2"), f"the visitor got {later}"
 
     when = "after a pause" if web.pause_seconds else "at once"
-    report(f"{web.unit}, {web.protocol}: {web.reloads} reloads, the visitor moved {when}, and its POST was answered and ran once")
+    report(f"{web.unit}, {web.protocol}: the visitor moved {when}, and its POST was answered and ran once")
 
 
 def check_reloads(site: Site) -> None:
