@@ -398,15 +398,14 @@ mod tests {
     }
 
     #[test]
-    fn sent_notice_makes_up_for_a_manual_run_only() {
+    fn failed_manual_run_of_a_notifier_is_no_lasting_problem() {
         let letter = delivery("permanent", "2026-01-31T11:51:00.000Z");
         let manual = DeliveryStatus { event_id: "manual/web1/1".into(), ..letter.clone() };
         let dead = |letter: &DeliveryStatus| Deliveries { pending: Vec::new(), dead: vec![letter.clone()] };
         let mut status = site();
-        status.handlers[0].succeeded.insert("dns".into(), "2026-01-31T11:50:00.000Z".into());
         assert_eq!(of(&status, &dead(&manual), noon()).len(), 1);
 
-        status.handlers[0].succeeded.insert("dns".into(), "2026-01-31T11:59:00.000Z".into());
+        status.handlers[0].notifier = true;
         assert_eq!(of(&status, &dead(&manual), noon()), []);
         assert_eq!(of(&status, &dead(&letter), noon()).len(), 1);
     }

@@ -3,6 +3,7 @@
 //! Plain data with stable names; programs read it as JSON.
 
 mod app;
+mod delivery;
 mod dns;
 mod drill;
 mod handler;
@@ -22,6 +23,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 pub use self::app::{ListedStatus, MaintenanceStatus, UnreachedFamily};
+pub use self::delivery::DeliveryStatus;
 pub use self::dns::{Content, DnsFailure, DnsStatus, FailedUpdate, NameStatus, UpdateWarning};
 pub use self::drill::{DrillResult, DrillStatus};
 pub use self::handler::{
@@ -35,8 +37,7 @@ pub use self::selection::SelectionStatus;
 pub(crate) use self::turn::failed_action;
 pub use self::turn::{DeployStatus, TurnPhase, TurnProgress, TurnStatus, TurnStep, TurnWork};
 pub use self::warning::{Warning, Warnings};
-use crate::types::event::Origin;
-use crate::types::stored_delivery::{LastEnd, StoredDelivery};
+use crate::types::stored_delivery::StoredDelivery;
 use crate::types::tag::Tags;
 use crate::types::value_status::ValueStatus;
 
@@ -159,20 +160,6 @@ pub struct Status {
 }
 
 impl Status {
-    /// Whether a run after this dead letter has succeeded in its scope, on any node. Each run writes the whole
-    /// published set, so that one did its work too.
-    ///
-    /// A manual run of a notifier has an application's scope, in which nothing else ever runs. So a sent notice counts for it.
-    pub fn is_made_up_for(&self, letter: &DeliveryStatus) -> bool {
-        let receipts = self.receipts.iter().filter(|it| it.handler.as_ref() == Some(&letter.handler));
-        let elsewhere = receipts.filter(|it| it.app == letter.scope && !it.revision.is_empty()).map(|it| &it.time);
-        let handlers = self.handlers.iter().filter(|handler| handler.name == letter.handler);
-        let is_manual = letter.event_id.starts_with(Origin::MANUAL_PREFIX);
-        let counts = |scope: &String| *scope == letter.scope || (is_manual && *scope == letter.handler);
-        let here = handlers.flat_map(|it| &it.succeeded).filter(|(scope, _)| counts(scope)).map(|(_, time)| time);
-        elsewhere.chain(here).any(|time| *time > letter.time)
-    }
-
     /// The applications of `server` whose DNS updates fail while the state of their names is not known. A failed run may
     /// have written some names, so the receipts do not show that the server is out.
     pub fn unconfirmed_apps(&self, server: &str) -> impl Iterator<Item = &str> {
@@ -376,48 +363,6 @@ pub struct ReceiptStatus {
     /// The names of the DNS records; none if they are not known, or the handler keeps no record.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub records: Vec<String>,
-}
-
-/// One delivery that runs, waits or was given up.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DeliveryStatus {
-    /// Its name.
-    pub delivery: String,
-    /// For which handler.
-    pub handler: String,
-    /// The scope's name: the application's, else the handler's.
-    pub scope: String,
-    /// The event's kind.
-    pub event: String,
-    /// The event's id.
-    pub event_id: String,
-    /// The member that it is about.
-    pub member: Option<String>,
-    /// Its state.
-    pub state: state::Delivery,
-    /// The try that runs or comes next; of one that was given up, the last that was made. From 1.
-    pub attempt: u32,
-    /// Since when it runs or when it is due, or when it was given up: RFC 3339, UTC.
-    pub time: String,
-    /// How the try before ended.
-    pub last: Option<LastEnd>,
-}
-
-impl From<&StoredDelivery> for DeliveryStatus {
-    fn from(stored: &StoredDelivery) -> Self {
-        Self {
-            delivery: stored.id().to_string(),
-            handler: stored.handler.to_string(),
-            scope: stored.app.as_ref().map_or_else(|| stored.handler.to_string(), ToString::to_string),
-            event: stored.event.to_string(),
-            event_id: stored.event_id.clone(),
-            member: stored.member.as_ref().map(ToString::to_string),
-            state: stored.outcome.as_str().into(),
-            attempt: stored.attempt,
-            time: stored.time.rfc3339(),
-            last: Some(stored.last.clone()),
-        }
-    }
 }
 
 /// One member.
