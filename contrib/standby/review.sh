@@ -149,14 +149,19 @@ record_accepted() {
     done <<<"$1" | without_repeats >"$RUN/warnings"
 }
 
-# A difference between the servers may be the very reason for a switchover, so only data that would stay behind prevents it.
+# A difference between the servers may be the very reason for a switchover. So only data that would stay behind prevents it,
+# and a dead web server, which would keep a working site down until the way back.
 review_switchover() {
     local records findings
     [[ -e $STATE/accepted ]] || return 0
+    start_web_server
     records=$(attempt inspect_both)
 
     findings=$(findings_in "$(sed -nE '/^(fault|notice)\toutside /p' <<<"$records")")
     [[ -z $findings ]] || fail "$findings To take over without that data, add --force"
+
+    findings=$(findings_in "$(sed -n '/^notice\tweb_server /p' <<<"$records")")
+    [[ -z $findings ]] || fail "$findings"
     findings_in "$records" | sed 's/^/Warning: /' >&2
 }
 

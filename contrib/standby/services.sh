@@ -147,6 +147,12 @@ has_separate_web_server() { [[ -n ${WEB_SERVER:-} && " ${units[*]} " != *" ${WEB
 
 measure_web_server() { if systemctl --quiet is-active -- "$1" 2>/dev/null; then echo running; fi; }
 
+# One that is disabled, or in SERVICE, is stopped on purpose.
+start_web_server() {
+    if ! has_separate_web_server || ! systemctl --quiet is-enabled -- "$WEB_SERVER" 2>/dev/null; then return 0; fi
+    systemctl start "$WEB_SERVER" || warn "$WEB_SERVER does not start: see \`journalctl -u $WEB_SERVER\`"
+}
+
 # Even `certbot renew --dry-run` starts a stopped web server, which systemd then can neither stop nor start.
 stop_stray_web_server() {
     local pid name=${SERVICE%.service} deadline=$((SECONDS + MAX_ANSWER_SECONDS))

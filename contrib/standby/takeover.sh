@@ -192,7 +192,8 @@ force_way_back() {
 reload_web_server() {
     [[ -n ${WEB_SERVER:-} ]] || return 0
     if [[ -z $(measure_web_server "$WEB_SERVER") ]]; then
-        if ! has_separate_web_server || ! systemctl --quiet is-enabled -- "$WEB_SERVER" 2>/dev/null; then return 0; fi
+        start_web_server
+        return
     fi
     systemctl reload-or-restart "$WEB_SERVER" || warn "$WEB_SERVER has not loaded its settings: see \`journalctl -u $WEB_SERVER\`"
 }

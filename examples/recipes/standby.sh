@@ -477,6 +477,12 @@ has_separate_web_server() { [[ -n ${WEB_SERVER:-} && " ${units[*]} " != *" ${WEB
 
 measure_web_server() { if systemctl --quiet is-active -- "$1" 2>/dev/null; then echo running; fi; }
 
+# One that is disabled, or in SERVICE, is stopped on purpose.
+start_web_server() {
+    if ! has_separate_web_server || ! systemctl --quiet is-enabled -- "$WEB_SERVER" 2>/dev/null; then return 0; fi
+    systemctl start "$WEB_SERVER" || warn "$WEB_SERVER does not start: see \`journalctl -u $WEB_SERVER\`"
+}
+
 # Even `certbot renew --dry-run` starts a stopped web server, which systemd then can neither stop nor start.
 stop_stray_web_server() {
     local pid name=${SERVICE%.service} deadline=$((SECONDS + MAX_ANSWER_SECONDS))
@@ -1598,7 +1604,8 @@ force_way_back() {
 reload_web_server() {
     [[ -n ${WEB_SERVER:-} ]] || return 0
     if [[ -z $(measure_web_server "$WEB_SERVER") ]]; then
-        if ! has_separate_web_server || ! systemctl --quiet is-enabled -- "$WEB_SERVER" 2>/dev/null; then return 0; fi
+        start_web_server
+        return
     fi
     systemctl reload-or-restart "$WEB_SERVER" || warn "$WEB_SERVER has not loaded its settings: see \`journalctl -u $WEB_SERVER\`"
 }
@@ -2560,14 +2567,19 @@ record_accepted() {
     done <<<"$1" | without_repeats >"$RUN/warnings"
 }
 
-# A difference between the servers may be the very reason for a switchover, so only data that would stay behind prevents it.
+# A difference between the servers may be the very reason for a switchover. So only data that would stay behind prevents it,
+# and a dead web server, which would keep a working site down until the way back.
 review_switchover() {
     local records findings
     [[ -e $STATE/accepted ]] || return 0
+    start_web_server
     records=$(attempt inspect_both)
 
     findings=$(findings_in "$(sed -nE '/^(fault|notice)\toutside /p' <<<"$records")")
     [[ -z $findings ]] || fail "$findings To take over without that data, add --force"
+
+    findings=$(findings_in "$(sed -n '/^notice\tweb_server /p' <<<"$records")")
+    [[ -z $findings ]] || fail "$findings"
     findings_in "$records" | sed 's/^/Warning: /' >&2
 }
 

@@ -20,6 +20,7 @@ from standby_shop import ENABLED, UNITS, Shop
 JOBS = PAGE["Workers and scheduled jobs"]
 [LAST_GOOD] = TAKEOVER_PAGE["If the newest copy does not work"].blocks("sh")
 COPY = "sudo standby copy"
+START_TIME = "systemctl show --value --property ActiveEnterTimestampMonotonic shop"
 CITEXT = "/usr/share/postgresql/*/extension/citext.control"
 
 
@@ -227,6 +228,16 @@ def web_server(site: Site) -> None:
     force(site, "a takeover with a dead web server")
     assert site.standby.run(COPY) == ""
     report("a dead web server on the standby is reported, and a takeover starts it")
+
+    site.standby.run("echo 'typo on;' > /etc/nginx/conf.d/typo.conf; systemctl stop nginx")
+    started = site.active.run(START_TIME)
+    refuses(site.standby, TAKE_OVER, "nginx does not start", f"nginx does not run on {site.standby.name}")
+    assert site.active.run(START_TIME) == started, "the working site was stopped"
+
+    site.standby.run("rm /etc/nginx/conf.d/typo.conf")
+    site.take_over(TAKE_OVER)
+    site.verify("a switchover that first starts the web server")
+    report("a switchover leaves the site alone while the standby's web server cannot start")
 
 
 def link(site: Site) -> None:
