@@ -243,6 +243,9 @@ def web_server(site: Site) -> None:
 def link(site: Site) -> None:
     active, standby = site.active, site.standby
     on_both(site, COPY)
+    # A server that an earlier trial has unplugged warns about its witness until it next asks it.
+    wait_for("the status is OK", lambda: standby.succeeds(STATUS), 90)
+
     active.run("mv /srv/shop/uploads /srv/photos; ln -s /srv/photos /srv/shop/uploads; touch /srv/shop/later")
     refuses(standby, COPY, "/srv/photos")
     standby.run(f"test -e {STATE}/good/data/uploads/photo -a -e {STATE}/copy/data/later")
