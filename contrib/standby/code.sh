@@ -175,9 +175,9 @@ report_difference() {
     user | group) text="the $kind $name owns files in DATA, but is missing on $HOSTNAME. Create it there." ;;
     esac
 
-    # A setup for another reason must not hide that the standby has nothing to start.
-    if [[ $kind == services || ($kind == @(path|image) && -z $here) ]]; then
-        fault "$text"
+    # A setup for another reason must not hide that the standby has nothing to start, or cannot answer visitors.
+    if [[ $kind == @(services|web_server) || ($kind == @(path|image) && -z $here) ]]; then
+        record fault "$kind" "$text"
         return
     fi
     # Both values are in the key, so that an accepted difference does not hide the next one. Their order survives a takeover.

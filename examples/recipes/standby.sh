@@ -2059,9 +2059,9 @@ report_difference() {
     user | group) text="the $kind $name owns files in DATA, but is missing on $HOSTNAME. Create it there." ;;
     esac
 
-    # A setup for another reason must not hide that the standby has nothing to start.
-    if [[ $kind == services || ($kind == @(path|image) && -z $here) ]]; then
-        fault "$text"
+    # A setup for another reason must not hide that the standby has nothing to start, or cannot answer visitors.
+    if [[ $kind == @(services|web_server) || ($kind == @(path|image) && -z $here) ]]; then
+        record fault "$kind" "$text"
         return
     fi
     # Both values are in the key, so that an accepted difference does not hide the next one. Their order survives a takeover.
@@ -2578,8 +2578,8 @@ review_switchover() {
     findings=$(findings_in "$(sed -nE '/^(fault|notice)\toutside /p' <<<"$records")")
     [[ -z $findings ]] || fail "$findings To take over without that data, add --force"
 
-    findings=$(findings_in "$(sed -n '/^notice\tweb_server /p' <<<"$records")")
-    [[ -z $findings ]] || fail "$findings"
+    findings=$(findings_in "$(sed -n '/^fault\tweb_server\t/p' <<<"$records")")
+    [[ -z $findings ]] || fail "$findings The application stays on $OTHER."
     findings_in "$records" | sed 's/^/Warning: /' >&2
 }
 
@@ -2639,12 +2639,13 @@ prove_copy() {
     ask_other
     require_newer_other
     update_volumes
+    # A web server that lacks them does not start, and would be reported as dead.
+    copy_certificates
     records=$(inspect_both)
     accept_notices "$records"
     record_accepted "$records"
 
     copy_data
-    copy_certificates
     ((${#databases[@]} == 0)) || try_restore
     if [[ -n $(findings_in "$records") ]]; then
         findings_in "$records" | tee "$RUN/findings" | sed '1i picored will report that standby-copy fails, because:' >&2

@@ -229,15 +229,20 @@ def web_server(site: Site) -> None:
     assert site.standby.run(COPY) == ""
     report("a dead web server on the standby is reported, and a takeover starts it")
 
+    site.standby.run("mv /etc/letsencrypt /root/certificates; rm /run/standby/loaded-certificates; systemctl stop nginx")
+    assert "nginx" not in site.active.run(SET_UP, USER)
+    report("set-up does not report a web server that only lacked its certificates")
+
     site.standby.run("echo 'typo on;' > /etc/nginx/conf.d/typo.conf; systemctl stop nginx")
+    assert "nginx does not run" in site.active.run(SET_UP, USER)
     started = site.active.run(START_TIME)
-    refuses(site.standby, TAKE_OVER, "nginx does not start", f"nginx does not run on {site.standby.name}")
+    refuses(site.standby, TAKE_OVER, "nginx does not start", "The application stays on")
     assert site.active.run(START_TIME) == started, "the working site was stopped"
 
     site.standby.run("rm /etc/nginx/conf.d/typo.conf")
     site.take_over(TAKE_OVER)
     site.verify("a switchover that first starts the web server")
-    report("a switchover leaves the site alone while the standby's web server cannot start")
+    report("a switchover leaves the site alone while the standby's web server cannot start, even after set-up")
 
 
 def link(site: Site) -> None:
