@@ -229,7 +229,9 @@ def web_server(site: Site) -> None:
     assert site.standby.run(COPY) == ""
     report("a dead web server on the standby is reported, and a takeover starts it")
 
-    site.standby.run("mv /etc/letsencrypt /root/certificates; rm /run/standby/loaded-certificates; systemctl stop nginx")
+    # Otherwise the timer is overdue, and fetches the certificates before set-up looks.
+    site.standby.run("systemctl start standby-copy")
+    site.standby.run("rm -r /etc/letsencrypt /run/standby/loaded-certificates; systemctl stop nginx")
     assert "nginx" not in site.active.run(SET_UP, USER)
     report("set-up does not report a web server that only lacked its certificates")
 
