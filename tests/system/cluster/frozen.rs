@@ -16,7 +16,8 @@ use picored_testkit::{paths, warm_cache};
 
 use super::record::{APP, KEY, provider, secret};
 
-const FROZEN: &str = "0.1.0/c 0.1.0/javascript 0.1.0/rust 0.1.2/dns-powerdns 0.1.2/dns-powerdns-js 0.1.2/javascript";
+const FROZEN: &str = "0.1.0/c 0.1.0/javascript 0.1.0/rust 0.1.2/dns-powerdns 0.1.2/dns-powerdns-js 0.1.2/javascript \
+                      0.1.4/dns-powerdns-js";
 
 #[tokio::test]
 async fn frozen_dns_handlers_are_publishers_and_fail_over() {

@@ -402,6 +402,12 @@ async fn state_directory_of_0_10_0_opens_whole() {
     assert_incident_and_value_survive("0.10.0").await;
 }
 
+/// The same.
+#[tokio::test]
+async fn state_directory_of_0_11_0_opens_whole() {
+    assert_incident_and_value_survive("0.11.0").await;
+}
+
 async fn assert_incident_and_value_survive(release: &str) {
     let (site, website) = (Site::new(), Website::start(|_| Answer::Good).await);
     let url = format!("http://{}", website.address());

@@ -2,6 +2,7 @@
 //! and one that speaks `wasi:http` are frozen in `wit/frozen`, and this host has to take them as they are. CPython, of
 //! 20 MB, is built by the CI instead. Three stock handlers of picored 0.3.0 stand for its Rust SDK: between them they use
 //! HTTP, DNS updates, values and actions. `dns-gandi`, `floating-hetzner`, `notify` and `dns-powerdns-js` are those of 0.4.0.
+//! picored 0.11.0 built `0.1.4/dns-powerdns-js`, which has its script engine.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -67,10 +68,12 @@ async fn handlers_of_every_version_and_language_go_on_working() {
     let expected = "0.1.0/c 0.1.0/javascript 0.1.0/rust 0.1.0/wasi-http 0.1.1/c 0.1.1/javascript 0.1.1/rust \
                     0.1.2/c 0.1.2/dns-gandi 0.1.2/dns-powerdns 0.1.2/dns-powerdns-js 0.1.2/dns-rfc2136 \
                     0.1.2/floating-hetzner 0.1.2/javascript 0.1.2/notify 0.1.2/on-change \
-                    0.1.2/setjmp 0.1.2/throw 0.1.2/zig 0.1.3/c 0.1.3/rust 0.1.3/zig 0.1.4/c 0.1.4/rust 0.1.4/zig";
+                    0.1.2/setjmp 0.1.2/throw 0.1.2/zig 0.1.3/c 0.1.3/rust 0.1.3/zig \
+                    0.1.4/c 0.1.4/dns-powerdns-js 0.1.4/rust 0.1.4/zig";
     assert_eq!(tried.join(" "), expected);
     publishers.sort();
     let expected = "0.1.0/c 0.1.0/javascript 0.1.0/rust 0.1.2/dns-gandi 0.1.2/dns-powerdns \
-                    0.1.2/dns-powerdns-js 0.1.2/dns-rfc2136 0.1.2/floating-hetzner 0.1.2/javascript";
+                    0.1.2/dns-powerdns-js 0.1.2/dns-rfc2136 0.1.2/floating-hetzner 0.1.2/javascript \
+                    0.1.4/dns-powerdns-js";
     assert_eq!(publishers.join(" "), expected);
 }
