@@ -56,7 +56,8 @@ impl Prober {
         hosts.sort_by_key(|host| std::cmp::Reverse(host.len()));
         let it = Comparison { prober: self, app, check, hosts };
 
-        let own = async || Some(it.pages(own_host, check.options.redirects.is_some()).await?.pop()?.digest);
+        let follows = check.options.redirects.is_some() || check.options.follows_within_site;
+        let own = async || Some(it.pages(own_host, follows).await?.pop()?.digest);
         let seen = own().await?;
         // A published name without a site of its own is only the target of a CNAME, and the check names the real site.
         let default = match visible.domain() {

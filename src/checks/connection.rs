@@ -4,17 +4,12 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use picored_core::types::failure::Failure;
-use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout};
 
 use crate::net::tls;
-
-/// How long a connection must stay open if nothing is sent on it.
-const RELAY: Duration = Duration::from_millis(300);
 
 /// Connects to any of the host's addresses.
 pub(super) async fn connect(
@@ -51,25 +46,6 @@ pub(super) async fn dial(addresses: &[SocketAddr], deadline: Instant) -> Result<
         }
     }
     Err(errors.into_iter().max_by_key(|error| error.kind() == io::ErrorKind::ConnectionRefused))
-}
-
-/// Checks that a service is behind the connection. A relay such as docker's proxy accepts connections for a service
-/// that is down, and closes them as soon as it finds out. A real server either waits for the client, or sends a
-/// greeting before it closes.
-pub(super) async fn is_served(
-    mut stream: TcpStream,
-    deadline: Instant,
-    doing: &mut &'static str,
-) -> Result<(), String> {
-    *doing = "checking that the connection stays open";
-    let now = Instant::now();
-    let until = now + RELAY.min(deadline.saturating_duration_since(now) / 2);
-    let ended = match timeout_at(until, stream.read(&mut [0])).await {
-        Err(_) | Ok(Ok(1..)) => return Ok(()),
-        Ok(Ok(0)) => "connection closed".to_owned(),
-        Ok(Err(error)) => io_reason(&error),
-    };
-    Err(format!("{ended} immediately, without data: is a service running behind this port?"))
 }
 
 pub(super) fn is_own_end(stream: &TcpStream) -> bool {

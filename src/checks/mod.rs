@@ -1,11 +1,12 @@
 //! Probes an application and returns one verdict. A probe is one connection (with one request for an HTTP or gRPC check,
 //! and another for each redirect that it follows) or one run of a command.
 //!
-//! Each probe starts from scratch, has a single deadline, and reads no more of a response than it needs. An application
+//! Each probe makes new connections, has a deadline, and reads no more of a response than it needs. An application
 //! that hangs, trickles or floods therefore has a bounded cost and fails like any other. The driver calls this when the
 //! core says a check is due, and the core interprets the verdict.
 
 pub(crate) mod account;
+mod answered;
 pub(crate) mod browse;
 mod compare;
 mod connection;
@@ -13,6 +14,8 @@ mod credentials;
 mod exec;
 mod http;
 mod request;
+mod site_redirect;
+mod tcp;
 mod timer;
 mod visit;
 mod walk;
@@ -36,14 +39,16 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use self::connection::{connect, io_failure, io_reason, is_own_end, is_served};
+use self::answered::Answered;
+use self::connection::{connect, io_failure, io_reason, is_own_end};
 use self::credentials::Credentials;
 use self::exec::Runs;
-use self::http::{Request, Transport};
+use self::http::{Redirect, Request, Transport};
 pub use self::request::Mistake;
 use self::timer::Timer;
 use crate::net::host;
 use crate::net::tls::{self, Tls};
+use crate::storage::journal::{Journal, Values};
 use crate::sys::small_file;
 
 /// The maximum number of concurrent DNS lookups per application. An unanswered lookup holds its slot for seconds, while
@@ -123,6 +128,9 @@ pub struct Prober {
     commands: Arc<BTreeMap<AppName, Runs>>,
     /// The DNS lookup permits of each check that has resolved a name.
     lookups: Arc<Mutex<BTreeMap<AppName, Arc<Semaphore>>>>,
+    answered: Arc<Answered>,
+    /// The names, beside a check's own, to which it follows a redirect by default.
+    published_names: Vec<String>,
     timer: Timer,
 }
 
@@ -179,20 +187,54 @@ impl Prober {
                 credentials: Arc::new(credentials),
                 commands: Arc::new(commands),
                 lookups: Arc::default(),
+                answered: Arc::default(),
+                published_names: Vec::new(),
                 timer: Timer::REAL,
             }),
             false => Err(errors),
         }
     }
 
+    /// Restores what has answered the checks from `values`, the content of `journal`, and persists it there from now on.
+    pub fn persist_in(&mut self, journal: Journal, values: &Values) {
+        self.answered = Arc::new(Answered::restore(journal, values));
+    }
+
+    /// Becomes the prober of a reloaded config, and forgets what has answered. So an operator can end a failure after
+    /// closing a port or replacing a service on purpose.
+    pub fn reload(&mut self, new: Self) {
+        self.answered.clear();
+        *self = Self { answered: self.answered.clone(), ..new };
+    }
+
+    /// A prober for an application that is published under these `names`.
+    #[must_use]
+    pub fn for_names(&self, names: Vec<String>) -> Self {
+        Self { published_names: names, ..self.clone() }
+    }
+
     /// Probes `app` once; it must be one of the applications passed to `new`. `Err` is a short reason for the operator.
-    /// The probe finishes within the application's `timeout`, and dropping the future cancels it.
+    /// The probe finishes within the application's `timeout`, or within twice that if it follows a redirect by default.
+    /// Dropping the future cancels it.
     pub async fn probe(&self, app: &App) -> Result<(), String> {
         self.probe_with_certificate(app, &mut Certificate::Unchecked).await.map_err(|failure| failure.text)
     }
 
     /// Like [`Self::probe`], but also tells the failure's kind, and sets `certificate` if an HTTP or gRPC server responds.
     pub async fn probe_with_certificate(&self, app: &App, certificate: &mut Certificate) -> Result<(), Failure> {
+        let redirect = self.probe_as_configured(app, certificate).await?;
+        if let (Check::Http(check), Some(redirect)) = (&app.check, redirect)
+            && check.options.follows_within_site
+        {
+            // Boxed, so that a check without a redirect does not pay for this large future.
+            let arrival = Box::pin(self.follow_within_site(app, check, redirect)).await;
+            arrival.map_err(|failure| failure.map_text(|text| self.redact(app, text)))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the redirect with which the check has passed, if there is one.
+    async fn probe_as_configured(&self, app: &App, certificate: &mut Certificate) -> Result<Option<Redirect>, Failure> {
         let config = self.tls(app).await?;
         let deadline = Instant::now() + app.timeout;
         let mut doing = "resolving the name";
@@ -202,20 +244,9 @@ impl Prober {
                     let verdict = self.request(app, check, config, deadline, &mut doing, certificate).await;
                     verdict.map_err(|failure| failure.map_text(|text| self.redact(app, text)))
                 }
-                Check::Tcp(check) => {
-                    let mut addresses = self.resolve(&app.name, &check.host, check.port, &mut doing).await?;
-                    loop {
-                        let stream = connect(&check.host, &addresses, deadline, &mut doing).await?;
-                        let peer = stream.peer_addr().map_err(|error| io_reason(&error))?;
-                        let verdict = is_served(stream, deadline, &mut doing).await;
-                        addresses.retain(|address| *address != peer);
-                        if verdict.is_ok() || addresses.is_empty() {
-                            break verdict.map_err(Failure::from);
-                        }
-                    }
-                }
+                Check::Tcp(check) => self.probe_tcp(app, check, deadline, &mut doing).await.map(|()| None),
                 Check::Exec(check) => match self.commands.get(&app.name) {
-                    Some(runs) => runs.ask(check, &mut doing).await.map_err(Failure::from_report),
+                    Some(runs) => runs.ask(check, &mut doing).await.map(|()| None).map_err(Failure::from_report),
                     None => Err("the command is not part of the loaded config".into()),
                 },
                 Check::Ttl(_) => Err("TTL checks are passive and cannot be probed".into()),
@@ -296,6 +327,7 @@ impl Prober {
     async fn config(&self, trust: &Trust) -> Result<Arc<tls::Client>, String> {
         match self.trusted.get(trust) {
             Some(config) => Ok(config.clone()),
+            None if *trust == Trust::Anyone => Ok(tls::without_resumption(&*tls::trusting_anyone()?)),
             None => Ok(tls::without_resumption(&*self.platform.platform().await?)),
         }
     }

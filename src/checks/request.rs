@@ -10,7 +10,8 @@ use picored_core::types::visit::Finding;
 use rustls::sign::SingleCertAndKey;
 use tokio::time::{Instant, timeout_at};
 
-use super::http::{self, Answer, Hop, Request, Transport};
+use super::http::{self, Answer, Hop, Redirect, Request, Transport};
+use super::site_redirect::Arrival;
 use super::{Prober, connect};
 use crate::net::tls;
 
@@ -22,6 +23,8 @@ pub(super) const MAX_REDIRECTS: usize = 5;
 pub enum Mistake {
     /// The URL only redirects, to this target.
     Redirect(String),
+    /// The check follows redirects, but finds no page of this server behind the one to this target.
+    DeadEnd(String),
     /// The check fails, but would pass after a change.
     Setting {
         /// Why it fails.
@@ -33,6 +36,7 @@ pub enum Mistake {
 
 impl Prober {
     /// Probes `check`, the check of `app`. `config` is set for HTTPS. Sets `certificate` once its server has responded.
+    /// Returns the redirect with which the check has passed, if there is one.
     pub(super) async fn request(
         &self,
         app: &App,
@@ -41,7 +45,7 @@ impl Prober {
         deadline: Instant,
         doing: &mut &'static str,
         certificate: &mut Certificate,
-    ) -> Result<(), Failure> {
+    ) -> Result<Option<Redirect>, Failure> {
         let mut hop: Option<Box<Hop>> = None;
         for _ in 0..=MAX_REDIRECTS {
             let current = hop.as_ref().map_or(check, |hop| &hop.check);
@@ -61,12 +65,12 @@ impl Prober {
                 let expiring = |until| Certificate::Expiring { host: tls.server_name.to_string(), until };
                 *certificate = answer.end.map_or(Certificate::Fine, expiring);
             }
-            let Some(redirect) = answer.redirect.filter(|_| check.options.redirects.is_some()) else {
+            let Some(redirect) = answer.redirect.as_ref().filter(|_| check.options.redirects.is_some()) else {
                 // A check that passes without any certificate of its own name has none that could expire.
                 if answer.verdict.is_ok() && *certificate == Certificate::Unchecked {
                     *certificate = Certificate::Fine;
                 }
-                return answer.verdict.map_err(|reason| explain(reason).into());
+                return answer.verdict.map(|()| answer.redirect).map_err(|reason| explain(reason).into());
             };
             let next = Box::new(redirect.follow(check, current)?);
             if next.other_origin.is_some() && self.redact(app, redirect.location.clone()) != redirect.location {
@@ -91,12 +95,15 @@ impl Prober {
             async move { timeout_at(deadline, self.ask(app, &check, config, deadline, &mut "")).await.ok() }
         };
         let reason = match ask(check.clone()).await? {
+            Ok(Answer { redirect: Some(_), .. }) if check.options.redirects.is_some() => return None,
+            Ok(Answer { redirect: Some(redirect), verdict: Ok(()), .. }) if check.options.follows_within_site => {
+                return match self.follow_within_site(app, check, redirect).await.ok()? {
+                    Arrival::Page => None,
+                    Arrival::Redirect(location) => Some(Mistake::DeadEnd(self.redact(app, location))),
+                };
+            }
             Ok(Answer { redirect: Some(redirect), .. }) => {
-                return check
-                    .options
-                    .redirects
-                    .is_none()
-                    .then(|| Mistake::Redirect(self.redact(app, redirect.location)));
+                return Some(Mistake::Redirect(self.redact(app, redirect.location)));
             }
             // A server that expects no PROXY header takes it for a bad request.
             Ok(answer) => answer.verdict.err().filter(|_| check.options.proxy_protocol.is_some())?,
@@ -142,18 +149,25 @@ impl Prober {
             Arc::make_mut(config).config_mut().client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(key));
         }
         let config = config.map(|config| http::with_alpn(config, options));
-        let transport = match &options.socket {
-            Some(path) => {
-                *doing = "connecting";
-                Transport::unix(path, options).await?
-            }
-            None => {
-                let host = check.url.host_str().ok_or("the URL has no host")?.trim_matches(['[', ']']);
-                let addresses = self.resolve(&app.name, host, http::port(check)?, doing).await?;
-                Transport::tcp(connect(host, &addresses, deadline, doing).await?, options).await?
-            }
-        };
+        let transport = self.open(app, check, deadline, doing).await?;
         http::ask(&Request { check, secrets: &secrets, kept_bytes: 0, body_wait: None }, config, transport, doing).await
+    }
+
+    /// Connects to the check's socket or host.
+    pub(super) async fn open(
+        &self,
+        app: &App,
+        check: &HttpCheck,
+        deadline: Instant,
+        doing: &mut &'static str,
+    ) -> Result<Transport, Failure> {
+        if let Some(path) = &check.options.socket {
+            *doing = "connecting";
+            return Transport::unix(path, &check.options).await;
+        }
+        let host = check.url.host_str().ok_or("the URL has no host")?.trim_matches(['[', ']']);
+        let addresses = self.resolve(&app.name, host, http::port(check)?, doing).await?;
+        Ok(Transport::tcp(connect(host, &addresses, deadline, doing).await?, &check.options).await?)
     }
 
     /// Redacts the secrets of `app` from a text that may quote its server.

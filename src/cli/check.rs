@@ -8,7 +8,7 @@ use std::process::{Command, ExitCode, Stdio};
 use std::sync::Arc;
 
 use anyhow::bail;
-use picored_core::config::{App, Check, Config, Spoken};
+use picored_core::config::{App, Config, Spoken};
 use picored_core::types::redact::without_passwords;
 use serde::Serialize;
 
@@ -37,7 +37,7 @@ const SERVICE_STATE_DIR: &str = "/var/lib/picored";
 ///
 /// Besides errors, it prints warnings about things that cannot work. It compiles each handler and tries it without a
 /// network, to find settings that the handler would refuse. It warns if the handlers' reads would use up a provider's
-/// quota. It requests the URL of each HTTP check once, and warns if the answer is only a redirect. It also looks up the
+/// quota. It requests the URL of each HTTP check once, and warns if it gets no further than a redirect. It also looks up the
 /// names in `seeds`.
 ///
 /// It warns about the paths and programs of managed files and actions that picored would refuse. Under systemd, only
@@ -305,9 +305,5 @@ fn pace(app: &App) -> Option<String> {
     let (name, longest) = (&app.name, Spoken(app.interval + hanging));
     let time =
         if refused.is_zero() { format!("within {longest}") } else { format!("after {} to {longest}", Spoken(refused)) };
-    let limit = match app.check {
-        Check::Tcp(_) => ". A `tcp` check passes while a hung program's port still accepts connections",
-        _ => "",
-    };
-    Some(format!("app {name}: a failure would be noticed {time}{limit}\n"))
+    Some(format!("app {name}: a failure would be noticed {time}\n"))
 }

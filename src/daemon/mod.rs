@@ -104,10 +104,16 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         metrics: metrics.clone(),
         secrets,
     })?;
+    host.replace_tls(Arc::new(Tls::for_handlers(handlers).map_err(|errors| anyhow::anyhow!("{}", errors.join("\n")))?));
+    let mut prober = Prober::new(apps, host.tls()).map_err(|errors| {
+        let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
+        anyhow::anyhow!("{}", errors.join("\n"))
+    })?;
     // The node works without the journal: what it derives from its view needs no disk.
     let (journal, stored_deliveries, stored_roles, stored_ports) = match state.journal() {
         Ok((journal, values)) => {
             host.persist_state(journal.clone(), &values, handlers);
+            prober.persist_in(journal.clone(), &values);
             let stored_deliveries = driver::stored_deliveries(&journal, &values);
             (Some(journal), stored_deliveries, driver::stored_roles(&values), driver::stored_ports(&values))
         }
@@ -117,11 +123,6 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
             Default::default()
         }
     };
-    host.replace_tls(Arc::new(Tls::for_handlers(handlers).map_err(|errors| anyhow::anyhow!("{}", errors.join("\n")))?));
-    let prober = Prober::new(apps, host.tls()).map_err(|errors| {
-        let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
-        anyhow::anyhow!("{}", errors.join("\n"))
-    })?;
     let (udp, tcp) = bind_both(node.bind).await.map_err(|BindError { transport, error }| {
         let remedy = match error.kind() {
             ErrorKind::AddrInUse => {

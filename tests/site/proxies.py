@@ -205,13 +205,13 @@ class Server:
         return self.run("cat /run/trial.toml; rm /run/trial.toml"), said
 
 
-def prepare(lab: Path) -> None:
+def prepare(lab: Path, handler: type[Services] = Services) -> None:
     """Creates the network and the files that all servers share."""
     assert ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0, "this test needs root"
     ip("link add lan up type bridge")
     ip(f"address add {SERVICES}/32 dev lan")
     ip("route add 11.0.0.0/24 dev lan")
-    services = ThreadingTCPServer((SERVICES, 8081), Services)
+    services = ThreadingTCPServer((SERVICES, 8081), handler)
     threading.Thread(target=services.serve_forever, daemon=True).start()
     for name, text in {"ssh": SSH, "scp": SCP, "application.conf": APPLICATION}.items():
         (lab / name).write_text(text)

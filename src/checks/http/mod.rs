@@ -104,6 +104,8 @@ pub(super) struct Answer {
     pub(super) body: Vec<u8>,
     /// Set if the response is a redirect.
     pub(super) redirect: Option<Redirect>,
+    /// Whether its `Server` header names nginx.
+    pub(super) is_from_nginx: bool,
     /// The check's verdict.
     pub(super) verdict: Result<(), String>,
     /// When the server's certificate expires, if that is relevant and soon.
@@ -212,7 +214,8 @@ async fn evaluate(
         Err(format!("status {status}, expected {}", ranges(&check.expect_status)))
     };
     let redirect = is_redirect.then_some(Redirect { status, location: headers.location });
-    Answer { status, body: kept, redirect, verdict, end: None }
+    let is_from_nginx = matches!(headers.server.split('/').next(), Some("nginx" | "openresty"));
+    Answer { status, body: kept, redirect, is_from_nginx, verdict, end: None }
 }
 
 /// Reads and searches the body until it is complete or [`MAX_BODY_BYTES`] have arrived. With `stream`, reads only until

@@ -1,4 +1,4 @@
-//! Turns a redirect into the next request of a check with `follow_redirects`.
+//! Turns a redirect into the next request of a check.
 //!
 //! A check is about this server, but the site's name leads to any server in DNS. So the name in a redirect is never
 //! resolved: the request goes to the check's own address, with that name as its `Host`. Headers, secrets and the client
@@ -9,7 +9,7 @@ use url::{Host, Position, Url};
 
 /// A response that redirects.
 pub(in crate::checks) struct Redirect {
-    pub(super) status: u16,
+    pub(in crate::checks) status: u16,
     pub(in crate::checks) location: String,
 }
 

@@ -54,6 +54,7 @@ pub(super) struct Headers {
     content_length: String,
     pub(super) content_type: String,
     pub(super) location: String,
+    pub(super) server: String,
     transfer_encoding: String,
 }
 
@@ -76,6 +77,7 @@ impl Headers {
             "content-length" => Some(&mut self.content_length),
             "content-type" => Some(&mut self.content_type),
             "location" => Some(&mut self.location),
+            "server" => Some(&mut self.server),
             "transfer-encoding" => Some(&mut self.transfer_encoding),
             _ => None,
         }

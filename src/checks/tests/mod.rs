@@ -4,6 +4,8 @@ mod exec;
 mod http2;
 mod kinds;
 mod response;
+mod site_redirect;
+mod tcp;
 mod tls;
 mod visit;
 
@@ -214,7 +216,7 @@ async fn wrong_status_is_named_with_what_was_expected() {
 }
 
 #[tokio::test]
-async fn redirect_is_evaluated_and_not_followed() {
+async fn redirect_is_evaluated_like_any_response() {
     // It points to a port where a second request would be refused.
     let redirect = "HTTP/1.1 302 Found\r\nLocation: http://127.0.0.1:1/\r\n\r\n";
     assert_eq!(verdict(redirect, |_| ()).await, Ok(()));

@@ -158,7 +158,7 @@ pub enum Trust {
     Anyone,
 }
 
-/// A TCP check: it connects, sends nothing, and closes the connection.
+/// A TCP check: it connects, sends nothing, and waits for a sign that the service runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TcpCheck {
     /// A name, resolved for each check, or an address without brackets.
@@ -194,8 +194,10 @@ pub struct HttpOptions {
     pub client_cert: Option<ClientCert>,
     /// Secrets to send, each in another header.
     pub auth: Vec<CheckAuth>,
-    /// Set if redirects are followed, to the certificates that are trusted after a redirect to https.
+    /// Set if all redirects are followed, to the certificates that are trusted after a redirect to https.
     pub redirects: Option<Trust>,
+    /// Whether a redirect that passes is followed to the site's own names, in search of a server error.
+    pub follows_within_site: bool,
     /// A text that the first 64 KiB of the body must not contain.
     pub reject_body: Option<String>,
     /// Whether the next check may start while an earlier one still waits for its response.

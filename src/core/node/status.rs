@@ -20,6 +20,12 @@ use crate::types::time::Wall;
 use crate::types::uptime::length;
 
 impl Node {
+    /// The names under which any member's handlers publish `app`.
+    pub fn published_names(&self, app: &AppName) -> Vec<String> {
+        let all = self.dispatcher.records.published_names(&self.known);
+        all.into_iter().filter(|(of, _)| of == app).map(|(_, name)| name).collect()
+    }
+
     /// A snapshot of what this node knows and does.
     pub fn status(&self) -> Status {
         let state = match (self.known.is_leaving, self.local.is_draining(), self.known.is_joined()) {

@@ -13,7 +13,8 @@ use super::{Driver, Report, wall};
 impl Driver {
     /// Checks one of this node's applications.
     pub(super) fn check(&mut self, number: u64, app: App) {
-        let (prober, metrics, history) = (self.prober.clone(), self.metrics.clone(), self.check_history.clone());
+        let prober = self.prober.for_names(self.node.published_names(&app.name));
+        let (metrics, history) = (self.metrics.clone(), self.check_history.clone());
         let reports = self.reports.0.clone();
         self.start_check(number, async move {
             let (begun, mut certificate) = (Instant::now(), Certificate::Unchecked);

@@ -243,7 +243,7 @@ impl Driver {
         if plan.is_empty() && audit.trust.withdrawn.is_empty() {
             self.node.repeat_visits();
             // Files that the config names may still have changed, such as a renewed `ca_file`.
-            self.prober = prober;
+            self.prober.reload(prober);
             self.handlers.host().replace_tls(tls);
             self.reload.config = Arc::new(config);
             if self.reload.config.operator.is_enabled() {
@@ -261,7 +261,7 @@ impl Driver {
         self.apply_keys(keys);
         self.node.set_value_signers(self.clock.now(), &config);
         // A running handler keeps its config. Its next run uses the new one.
-        self.prober = prober;
+        self.prober.reload(prober);
         self.handlers.host().replace_secrets(secrets);
         self.handlers.host().replace_tls(tls);
         let client = Client::new(self.reload.path.clone(), self.state.path().to_owned());

@@ -18,6 +18,9 @@ use crate::telemetry::log::printable;
 /// The timeout for all URLs together.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
+const COUNTS_AS_GOOD: &str = "which counts as good even where the application behind it is down";
+const OWN_URL: &str = "a URL that the application itself answers";
+
 /// Requests each URL as the daemon would. URLs that do not respond are ignored here. A redirect is doubtful, since a web
 /// server may redirect even when its application is down.
 pub(super) async fn warnings(config: &Config) -> Vec<String> {
@@ -27,11 +30,12 @@ pub(super) async fn warnings(config: &Config) -> Vec<String> {
     let mut asking = JoinSet::new();
     for (place, app) in asked.enumerate() {
         let names = config.published_names(app);
-        let (prober, app) = (prober.clone(), app.clone());
+        let (prober, app) = (prober.for_names(names.clone()), app.clone());
         asking.spawn(async move {
             let Check::Http(check) = &app.check else { return None };
             let warning = match prober.diagnose(&app).await? {
                 Mistake::Redirect(to) => redirected(app.name.as_str(), check, &to, &names),
+                Mistake::DeadEnd(to) => only_redirect(app.name.as_str(), &to, COUNTS_AS_GOOD, OWN_URL),
                 Mistake::Setting { reason, remedy } => {
                     format!("the check of app {} fails ({reason}), but passes if you {remedy}", app.name)
                 }
@@ -98,14 +102,13 @@ fn wants(check: &HttpCheck) -> bool {
 
 fn redirected(app: &str, check: &HttpCheck, to: &str, names: &[String]) -> String {
     let counts = check.expect_status.iter().any(|(from, to)| (*from..=*to).contains(&301));
-    let effect = if counts {
-        "which counts as good even where the application behind it is down"
-    } else {
-        "which `expect_status` does not accept"
-    };
+    let effect = if counts { COUNTS_AS_GOOD } else { "which `expect_status` does not accept" };
     // Another site, such as a login service, says nothing about the application.
     let target = instead(&check.url, &check.headers, to).filter(|_| check.other_site(to, names).is_none());
-    let remedy = target.unwrap_or_else(|| "a URL that the application itself answers".into());
+    only_redirect(app, to, effect, target.as_deref().unwrap_or(OWN_URL))
+}
+
+fn only_redirect(app: &str, to: &str, effect: &str, remedy: &str) -> String {
     format!("the check of app {app} only gets a redirect to {}, {effect}: check {remedy}", printable(to))
 }
 

@@ -82,7 +82,7 @@ async fn nginx_is_checked_over_sockets_proxy_protocol_and_http2() {
         let (prober, app) = prober(&site, &keys);
         let remedy = prober.diagnose(&app).await.map(|mistake| match mistake {
             Mistake::Setting { remedy, .. } => remedy,
-            Mistake::Redirect(_) => "a redirect",
+            Mistake::Redirect(_) | Mistake::DeadEnd(_) => "a redirect",
         });
         assert_eq!(remedy, expected, "{keys}");
     }
@@ -117,6 +117,7 @@ async fn nginx_gets_secrets_only_at_the_origin_of_the_check() {
         (format!("http = 'http://{web}/both', {both}"), ""),
         (format!("http = 'http://{web}/both', {BASIC}"), "status 403"),
         (format!("http = 'http://{web}/same', expect_status = '200'"), "status 302"),
+        (format!("http = 'http://{web}/same'"), ""),
         (format!("http = 'http://{web}/same', follow_redirects = true"), "after a redirect: status 401"),
         (format!("http = 'http://{web}/same', {follow}, expect_body = 'Active connections'"), ""),
         (format!("http = 'http://{web}/port', {follow}, expect_body = '127.0.71.1 []'"), ""),
@@ -131,7 +132,7 @@ async fn nginx_gets_secrets_only_at_the_origin_of_the_check() {
 
     let (prober, app) = prober(&site, &format!("http = 'http://{web}/leak', {both}"));
     let redacted = format!("http://[secret].test:{}/basic", web.port());
-    assert_eq!(prober.diagnose(&app).await, Some(Mistake::Redirect(redacted)));
+    assert_eq!(prober.diagnose(&app).await, Some(Mistake::DeadEnd(redacted)));
     let (prober, app) = self::prober(&site, &format!("http = 'http://{web}/basic', {BASIC}"));
     write_private(&site, "secret", "rotated-too-early");
     assert_eq!(prober.probe(&app).await, Err("status 401".into()), "the file is read again");

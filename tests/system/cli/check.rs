@@ -245,9 +245,21 @@ fn check_warns_of_a_url_that_only_redirects() {
     let expected = "warning: the check of app www only gets a redirect to https://www.example.org/, which counts as good \
                     even where the application behind it is down: check http = \"https://127.0.0.1/\", headers = { Host = \
                     \"www.example.org\" }\n";
-    assert_eq!(check(""), expected);
+    assert_eq!(check(", follow_redirects = false"), expected);
+    assert!(check("").ends_with("is down: check a URL that the application itself answers\n"));
     assert!(check(", expect_status = \"200\"").contains("which `expect_status` does not accept"));
     assert_eq!(check(", expect_status = \"301\""), "", "it is what is wanted");
+}
+
+#[test]
+fn check_accepts_a_redirect_that_leads_to_a_page() {
+    let page = Recorder::start(|_| response(200, "", "")).origin();
+    let address = Recorder::start(move |_| response(301, &format!("location: {page}/\r\n"), "")).address();
+    let site = Site::new();
+    let text = site.good().replace("127.0.0.1:8080", &address.to_string());
+
+    let output = command(&["check", "--strict", "--config", &site.config(&text)]).output().unwrap();
+    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
 }
 
 #[test]

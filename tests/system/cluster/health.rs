@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use picored_core::types::status::Status;
-use picored_testkit::node::program;
+use picored_testkit::node::{Line, program};
 use picored_testkit::site::{Site, free_address};
 use picored_testkit::wait::found;
 use picored_testkit::website::{Answer, Website};
 use rustix::process::Signal;
 use serde_json::Value;
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 
 #[tokio::test]
@@ -191,4 +192,36 @@ async fn maintenance_recognizes_a_server_or_a_time_in_place_of_the_application()
         let (found, _, error) = node.told(&[&["maintenance"], words].concat()).await;
         assert!(found == Some(code) && error.contains(end), "{words:?}: {found:?}, {error}");
     }
+}
+
+#[tokio::test]
+async fn frozen_service_stays_down_through_a_restart_until_a_reload() {
+    let site = Site::new();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let quick = "interval = \"200ms\"\ntimeout = \"1s\"\nrise = 1\nfall = 1";
+    let setup = site.setup("n1", "127.0.0.1:0").tcp_app("mail", listener.local_addr().unwrap(), quick);
+    let is_verdict = |line: &Line| line["target"] == "picored::health";
+
+    // The service greets its first clients, and then accepts no more.
+    let node = site.start(&setup);
+    for _ in 0..3 {
+        let (mut stream, _) = site.until("a check", listener.accept()).await.unwrap();
+        stream.write_all(b"220 mail.example.org\r\n").await.unwrap();
+    }
+    node.logs("the failure", 1, |line| is_verdict(line) && line["state"] == "down").await;
+    node.signal(Signal::TERM);
+    node.end().await;
+
+    let node = site.start(&setup);
+    let first = node.logs("a verdict", 1, is_verdict).await.remove(0);
+    assert_eq!(first["state"], "down");
+    assert!(first["reason"].as_str().unwrap().contains("`picored reload` forgets that"), "{first:?}");
+
+    assert_eq!(node.reload(&[]).await.0, Some(0));
+    node.logs("its return", 1, |line| is_verdict(line) && line["state"] == "up").await;
+    node.signal(Signal::TERM);
+    node.end().await;
+
+    let node = site.start(&setup);
+    assert_eq!(node.logs("a verdict", 1, is_verdict).await[0]["state"], "up");
 }

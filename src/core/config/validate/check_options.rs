@@ -45,6 +45,8 @@ pub(super) fn options(
     let auth = auth(table, request, secrets, findings);
     let follows = table.truth("follow_redirects", findings);
     let overlap = table.truth("overlap", findings);
+    // Each of these keys says what a redirect means.
+    let has_default_redirects = ["follow_redirects", "expect_status"].iter().all(|key| table.get(key).is_none());
     Ok(HttpOptions {
         protocol: protocol?,
         socket: socket?,
@@ -52,6 +54,7 @@ pub(super) fn options(
         client_cert: client_cert?,
         auth: auth?,
         redirects: (follows? == Some(true)).then(|| request.trust.clone()),
+        follows_within_site: has_default_redirects && table.get("http").is_some(),
         reject_body: None,
         overlap: overlap?.unwrap_or(false),
     })

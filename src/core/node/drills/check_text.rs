@@ -54,7 +54,17 @@ fn http_text(check: &HttpCheck) -> String {
 }
 
 fn options_text(options: &HttpOptions) -> String {
-    let HttpOptions { protocol, socket, proxy_protocol, client_cert, auth, redirects, reject_body, overlap } = options;
+    let HttpOptions {
+        protocol,
+        socket,
+        proxy_protocol,
+        client_cert,
+        auth,
+        redirects,
+        follows_within_site: _,
+        reject_body,
+        overlap,
+    } = options;
     let protocol = match protocol {
         CheckProtocol::Http1 => "Http1".to_owned(),
         CheckProtocol::Http2 => "Http2".to_owned(),

@@ -121,7 +121,7 @@ impl Lab {
         let timing = if page == CACHED { APP.replace("30s", "3s") } else { APP.to_owned() };
         let sections = format!(
             "[[app]]\nname = 'www'\npublish = ['{address}']\nport = {port}\n\
-             check.http = 'http://{address}:{port}{page}'\n{timing}\n{more}\n[turns]\nhealthy_for = '0s'\n"
+             check.http = 'http://{address}:{port}{page}'\ncheck.follow_redirects = false\n{timing}\n{more}\n[turns]\nhealthy_for = '0s'\n"
         );
 
         setup.in_cluster(&format!("expect = 2\nresolver = '{}'\n{sections}", self.resolver))

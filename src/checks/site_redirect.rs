@@ -1,0 +1,171 @@
+//! Looks behind the redirect with which a check has passed, because a web server redirects without its application.
+//!
+//! The operator has not asked for these requests, so only clear evidence fails the check: a server error, or the silence of
+//! a target that has answered before. They stay on this server and among the site's names. They carry no secret, because
+//! the target may have a certificate that only a CDN trusts, so none is verified. Called by the prober.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use picored_core::config::site_names::SiteNames;
+use picored_core::config::{App, CheckMethod, HttpCheck, Trust};
+use picored_core::types::failure::Failure;
+use tokio::time::Instant;
+
+use super::Prober;
+use super::answered::{HAS_ANSWERED, Target};
+use super::http::{self, Answer, MAX_BODY_BYTES, Redirect, Request};
+use super::request::MAX_REDIRECTS;
+
+/// nginx's strictest rate limit admits one request in a minute.
+const MAX_RATE_LIMIT_PAUSE: Duration = Duration::from_secs(65);
+
+/// Where the redirects of a check that passes end.
+pub(super) enum Arrival {
+    /// At a response of this server that is no redirect.
+    Page,
+    /// At a redirect to this location, about which nothing is known.
+    Redirect(String),
+}
+
+impl Prober {
+    /// Follows `redirect`, the response to `check`. The redirects share a `timeout` of their own, so that two pages which
+    /// each fit into it do not fail together.
+    pub(super) async fn follow_within_site(
+        &self,
+        app: &App,
+        check: &HttpCheck,
+        mut redirect: Redirect,
+    ) -> Result<Arrival, Failure> {
+        let started = Instant::now();
+        let mut visited = vec![check.clone()];
+        for redirects in 1..=MAX_REDIRECTS {
+            let next = self.next_request(app, check, &visited[redirects - 1], &redirect);
+            // A site that waits for a cookie redirects in a circle.
+            let Some(next) = next.filter(|next| visited.iter().all(|it| it.visible_url() != next.visible_url())) else {
+                break;
+            };
+            let origin = next.visible_url().origin().ascii_serialization();
+            let explain = |reason: String| format!("after a redirect to {origin}: {reason}");
+            let target = Target::new(&app.name, redirects, origin.clone());
+
+            let answer = match self.visit_target(app, &next, started + app.timeout).await {
+                Ok(answer) => answer,
+                Err(failure) if self.answered.contains(&target) => {
+                    return Err(failure.map_text(|reason| explain(format!("{reason} ({HAS_ANSWERED})"))));
+                }
+                Err(_) => break,
+            };
+            let pause = self.answered.last_time(&target).map(|time| time.elapsed());
+            if next.url.path() != check.url.path() && may_be_rate_limit(&answer, pause) {
+                return Ok(Arrival::Page);
+            }
+            if (500..600).contains(&answer.status) {
+                return Err(explain(format!("status {}", answer.status)).into());
+            }
+
+            // A page that needs nearly the whole timeout would miss it now and then, although the site works.
+            if started.elapsed() <= app.timeout / 2 {
+                self.answered.record(&target);
+            }
+            let Some(further) = answer.redirect else { return Ok(Arrival::Page) };
+            redirect = further;
+            visited.push(next);
+        }
+        Ok(Arrival::Redirect(redirect.location))
+    }
+
+    /// The request that follows `redirect`, the response to `current`. `None` if it would say nothing about this site.
+    fn next_request(
+        &self,
+        app: &App,
+        check: &HttpCheck,
+        current: &HttpCheck,
+        redirect: &Redirect,
+    ) -> Option<HttpCheck> {
+        let hop = redirect.follow(check, current).ok()?;
+        let has_secret = self.redact(app, redirect.location.clone()) != redirect.location;
+        if has_secret || !self.is_within_site(check, &hop.check) || leaves_own_port(check, &hop.check) {
+            return None;
+        }
+
+        let mut next = hop.check;
+        if let Some(tls) = next.tls.as_mut().filter(|_| hop.other_origin.is_some()) {
+            tls.trust = Trust::Anyone;
+        }
+        if next.method != CheckMethod::Head {
+            next.method = CheckMethod::Get;
+        }
+        Some(next)
+    }
+
+    fn is_within_site(&self, check: &HttpCheck, next: &HttpCheck) -> bool {
+        let own = check.visible_url();
+        let own_hosts = own.host_str().into_iter().chain(check.url.host_str()).chain(["localhost"]);
+        let names = SiteNames::from_iter(own_hosts.chain(self.published_names.iter().map(String::as_str)));
+        next.url.host() == check.url.host() && next.visible_url().host_str().is_some_and(|host| names.contains(host))
+    }
+
+    /// Sends one request without secrets and without a client certificate.
+    async fn visit_target(&self, app: &App, check: &HttpCheck, deadline: Instant) -> Result<Answer, Failure> {
+        let mut doing = "resolving the name";
+        let work = async {
+            let config = match &check.tls {
+                Some(tls) => Some(http::with_alpn(self.config(&tls.trust).await?, &check.options)),
+                None => None,
+            };
+            let transport = self.open(app, check, deadline, &mut doing).await?;
+            // Only the status counts, but many applications log an error if their client leaves before the body.
+            let body_wait = Some(app.timeout / 4);
+            let request = Request { check, secrets: &[], kept_bytes: MAX_BODY_BYTES, body_wait };
+            http::ask(&request, config, transport, &mut doing).await
+        };
+        let answer = self.timer.timeout(deadline.saturating_duration_since(Instant::now()), pin!(work)).await;
+        answer.unwrap_or_else(|| Err(Failure::timeout(format!("timed out after {:?} {doing}", app.timeout))))
+    }
+}
+
+/// A login page often has a rate limit that the checks exceed, and nginx then answers with 503. It reports a dead application
+/// with 502 or 504, and a rate limit lets a request through at times. `pause` is the time since the last one got through.
+fn may_be_rate_limit(answer: &Answer, pause: Option<Duration>) -> bool {
+    answer.status == 503 && answer.is_from_nginx && pause.is_some_and(|pause| pause < MAX_RATE_LIMIT_PAUSE)
+}
+
+/// Whether a check of the application's own port or socket is sent to the proxy in front of it. The application has then
+/// answered already. And the proxy may get its backends from this check, so that its 503 would keep them all out for good.
+fn leaves_own_port(check: &HttpCheck, next: &HttpCheck) -> bool {
+    if check.options.socket.is_some() {
+        return next.url.origin() != check.url.origin();
+    }
+    check.url.port().is_some() && next.url.port().is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::checks::tests::configured;
+
+    #[test]
+    fn lasting_503_is_no_rate_limit() {
+        let answer =
+            Answer { status: 503, body: Vec::new(), redirect: None, is_from_nginx: true, verdict: Ok(()), end: None };
+        let pauses = [Some(Duration::from_secs(60)), Some(Duration::from_secs(70)), None];
+        assert_eq!(pauses.map(|pause| may_be_rate_limit(&answer, pause)), [true, false, false]);
+    }
+
+    #[test]
+    fn check_of_the_application_is_not_led_to_its_proxy() {
+        for (keys, location, expected) in [
+            ("http = 'http://127.0.0.1/'", "https://www.example.org/", false),
+            ("http = 'http://127.0.0.1:8080/'", "https://www.example.org/", true),
+            ("http = 'http://127.0.0.1:8080/'", "https://www.example.org:8443/", false),
+            ("http = 'http://127.0.0.1:8080/'", "http://www.example.org/login", false),
+            ("http = 'http://localhost/', socket = '/a'", "https://www.example.org/", true),
+            ("http = 'http://localhost/', socket = '/a'", "/login", false),
+        ] {
+            let check = configured(&format!("{keys}, headers = {{ Host = 'www.example.org' }}"), "");
+            let next = Redirect { status: 301, location: location.into() }.follow(&check, &check).unwrap().check;
+            assert_eq!(leaves_own_port(&check, &next), expected, "{keys} to {location}");
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! The course of a TCP probe: connects, and finds out whether a running service is behind the connection.
+//!
+//! It sends no data, so a service sees the same as from a client that connects and closes. Called by the prober.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use picored_core::config::{App, TcpCheck};
+use picored_core::types::failure::Failure;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout};
+
+use super::answered::Target;
+use super::{Prober, connect, io_reason};
+
+/// How long a probe waits for something that a working service need not do.
+const BRIEF_WAIT: Duration = Duration::from_millis(300);
+
+impl Prober {
+    /// Passes if a service runs at any address of the host. The caller enforces the `deadline`.
+    pub(super) async fn probe_tcp(
+        &self,
+        app: &App,
+        check: &TcpCheck,
+        deadline: Instant,
+        doing: &mut &'static str,
+    ) -> Result<(), Failure> {
+        let target = Target::new(&app.name, 0, format!("{}:{}", check.host, check.port));
+        let mut addresses = self.resolve(&app.name, &check.host, check.port, doing).await?;
+        loop {
+            let stream = connect(&check.host, &addresses, deadline, doing).await?;
+            let peer = stream.peer_addr().map_err(|error| io_reason(&error))?;
+            let verdict = self.await_service(stream, &target, deadline, doing).await;
+            addresses.retain(|address| *address != peer);
+            if verdict.is_ok() || addresses.is_empty() {
+                return verdict.map_err(Failure::from);
+            }
+        }
+    }
+
+    async fn await_service(
+        &self,
+        mut stream: TcpStream,
+        target: &Target,
+        deadline: Instant,
+        doing: &mut &'static str,
+    ) -> Result<(), String> {
+        *doing = "checking that the connection stays open";
+        if has_greeting(&mut stream, deadline).await? {
+            self.answered.record(target);
+            return Ok(());
+        }
+
+        // The kernel accepts connections for a frozen service too, but only a running one reacts to their end. Data, a
+        // close and a reset all show that, so the results do not matter.
+        let reaction = async {
+            let _ = stream.shutdown().await;
+            let _ = stream.read(&mut [0]).await;
+        };
+        if self.answered.contains(target) {
+            *doing = "waiting for the service to react (it has answered before; `picored reload` forgets that)";
+            reaction.await;
+        } else if self.timer.timeout(brief_wait(deadline), pin!(reaction)).await.is_some() {
+            // Only a prompt reaction counts. A service that closes idle connections on a timer would meet the whole
+            // timeout by chance, and then fail most later checks.
+            self.answered.record(target);
+        }
+        Ok(())
+    }
+}
+
+/// Whether the service speaks first. A relay such as docker's proxy accepts connections for a service that is down, and
+/// closes them as soon as it finds out. A real server either waits for the client, or sends a greeting before it closes.
+async fn has_greeting(stream: &mut TcpStream, deadline: Instant) -> Result<bool, String> {
+    let ended = match timeout(brief_wait(deadline), stream.read(&mut [0])).await {
+        Err(_) => return Ok(false),
+        Ok(Ok(1..)) => return Ok(true),
+        Ok(Ok(0)) => "connection closed".to_owned(),
+        Ok(Err(error)) => io_reason(&error),
+    };
+    Err(format!("{ended} immediately, without data: is a service running behind this port?"))
+}
+
+fn brief_wait(deadline: Instant) -> Duration {
+    BRIEF_WAIT.min(deadline.saturating_duration_since(Instant::now()) / 2)
+}

@@ -1,0 +1,166 @@
+//! Tests how a check without `follow_redirects` judges what lies behind a redirect.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
+use std::time::Duration;
+
+use picored_core::config::{App, Check};
+use picored_testkit::http::{Recorder, path, response};
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpListener;
+
+use super::{PATIENT, SHORT, app, closed_port, configured, read_head, stepping_prober};
+use crate::checks::Prober;
+use crate::checks::answered::HAS_ANSWERED;
+
+const HOST: &str = "headers = { Host = 'www.example.org' }";
+
+fn redirecting(location: String) -> Recorder {
+    Recorder::start(move |_| response(308, &format!("location: {location}\r\n"), ""))
+}
+
+fn checking(server: &Recorder, keys: &str) -> App {
+    app(Check::Http(configured(&format!("http = '{}', {keys}", server.origin()), "")), PATIENT)
+}
+
+/// The verdict of a check with these `keys`, if it is redirected to a page of `host` that has this `status`.
+async fn verdict(host: &str, status: u16, keys: &str) -> Result<(), String> {
+    let target = Recorder::start(move |_| response(status, "", ""));
+    let front = redirecting(format!("http://{host}:{}/", target.address().port()));
+    stepping_prober(&[]).for_names(vec!["shop.example".into()]).probe(&checking(&front, keys)).await
+}
+
+/// Lets `listener` answer the redirected request of one probe after `delay`.
+async fn answer_once(prober: &Prober, app: &App, listener: &TcpListener, status: u16, delay: Duration) -> bool {
+    let serve = async {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        read_head(&mut stream).await;
+        tokio::time::sleep(delay).await;
+        stream.write_all(response(status, "", "").as_bytes()).await.unwrap();
+    };
+    tokio::join!(prober.probe(app), serve).0.is_ok()
+}
+
+/// A check, and the listener to which it is redirected.
+async fn redirected() -> (App, TcpListener) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let front = redirecting(format!("http://{}/", listener.local_addr().unwrap()));
+    (checking(&front, HOST), listener)
+}
+
+#[tokio::test]
+async fn server_error_under_a_name_of_the_site_fails() {
+    for host in ["www.example.org", "example.org", "shop.example", "localhost", "127.0.0.1"] {
+        let reason = verdict(host, 502, HOST).await.unwrap_err();
+        assert!(reason.starts_with(&format!("after a redirect to http://{host}:")), "{reason}");
+        assert!(reason.ends_with(": status 502"), "{reason}");
+    }
+}
+
+#[tokio::test]
+async fn login_and_other_sites_pass() {
+    for status in [200, 401, 403, 404, 429] {
+        assert_eq!(verdict("www.example.org", status, HOST).await, Ok(()), "{status}");
+    }
+    for host in ["login.example.org", "127.0.0.2"] {
+        assert_eq!(verdict(host, 502, HOST).await, Ok(()), "{host}");
+    }
+}
+
+#[tokio::test]
+async fn written_keys_keep_their_meaning() {
+    for keys in ["follow_redirects = false", "expect_status = '200-399'", "expect_status = '308'"] {
+        assert_eq!(verdict("127.0.0.1", 502, keys).await, Ok(()), "{keys}");
+    }
+    assert!(verdict("127.0.0.1", 401, "follow_redirects = true").await.is_err());
+}
+
+#[tokio::test]
+async fn target_that_has_never_answered_passes() {
+    let (closed, _socket) = closed_port();
+    let (silent, _listener) = redirected().await;
+    let prober = stepping_prober(&[]);
+
+    for app in [checking(&redirecting(format!("https://{closed}/")), HOST), App { timeout: SHORT, ..silent }] {
+        assert_eq!([prober.probe(&app).await, prober.probe(&app).await], [Ok(()), Ok(())]);
+    }
+}
+
+#[tokio::test]
+async fn target_that_has_answered_must_go_on_until_a_reload() {
+    let (app, listener) = redirected().await;
+    let mut prober = stepping_prober(&[]);
+    assert!(answer_once(&prober, &app, &listener, 200, Duration::ZERO).await);
+
+    let reason = prober.probe(&App { timeout: SHORT, ..app.clone() }).await.unwrap_err();
+    assert!(reason.ends_with(&format!("timed out after 1s waiting for the response ({HAS_ANSWERED})")), "{reason}");
+
+    drop(listener);
+    assert!(prober.probe(&app).await.unwrap_err().ends_with(&format!("connection refused ({HAS_ANSWERED})")));
+
+    prober.reload(stepping_prober(&[]));
+    assert_eq!(prober.probe(&app).await, Ok(()));
+}
+
+#[tokio::test]
+async fn slow_page_may_miss_the_timeout() {
+    // A proxy's quick error, while the application starts, says nothing about the page's speed either.
+    for (status, delay) in [(200, SHORT * 3 / 5), (502, Duration::ZERO)] {
+        let (app, listener) = redirected().await;
+        let app = App { timeout: SHORT, ..app };
+        let prober = stepping_prober(&[]);
+        answer_once(&prober, &app, &listener, status, delay).await;
+
+        assert_eq!(prober.probe(&app).await, Ok(()), "{status}");
+    }
+}
+
+#[tokio::test]
+async fn endless_redirects_pass_and_are_cut_short() {
+    let circle = redirecting("/login".into());
+    let spiral = redirecting("further/".into());
+
+    for (server, requests) in [(circle, 2), (spiral, 6)] {
+        assert_eq!(stepping_prober(&[]).probe(&checking(&server, HOST)).await, Ok(()));
+        assert_eq!(server.seen().len(), requests);
+    }
+}
+
+#[tokio::test]
+async fn target_gets_no_secret_and_no_post() {
+    let directory = tempfile::tempdir().unwrap();
+    let secret = directory.path().join("secret");
+    std::fs::write(&secret, "correct-horse-battery").unwrap();
+
+    for (location, requests) in [("/login", 2), ("/login?key=correct-horse-battery", 1)] {
+        let server = redirecting(location.into());
+        let keys =
+            format!("http = '{}', method = 'POST', auth = {{ scheme = 'bearer', secret = 'a' }}", server.origin());
+        let apps = [app(Check::Http(configured(&keys, &format!("a.file = {secret:?}"))), PATIENT)];
+        assert_eq!(stepping_prober(&apps).probe(&apps[0]).await, Ok(()));
+
+        let seen = server.seen();
+        assert_eq!(seen.len(), requests);
+        assert!(seen[1..].iter().all(|it| it.starts_with("GET ") && !it.contains("horse")), "{seen:?}");
+    }
+}
+
+#[tokio::test]
+async fn rate_limit_of_nginx_at_a_login_passes() {
+    for (software, is_spared) in [("nginx/1.22.1", true), ("Apache/2.4", false)] {
+        let status = Arc::new(AtomicU16::new(200));
+        let login = status.clone();
+        let server = Recorder::start(move |request| match path(request) {
+            "/login" => response(login.load(Ordering::SeqCst), &format!("server: {software}\r\n"), ""),
+            _ => response(302, "location: /login\r\n", ""),
+        });
+        let app = checking(&server, HOST);
+        let prober = stepping_prober(&[]);
+        assert_eq!(prober.probe(&app).await, Ok(()));
+
+        status.store(502, Ordering::SeqCst);
+        assert!(prober.probe(&app).await.is_err());
+        status.store(503, Ordering::SeqCst);
+        assert_eq!(prober.probe(&app).await.is_ok(), is_spared, "{software}");
+    }
+}
