@@ -103,6 +103,7 @@ impl<'s> World<'s> {
     }
 
     /// Starts a server. Its daemon has a mount namespace of its own, in which the kernel's boot id reads `boot_id`.
+    /// The last server is a container: it sees the host's id there, and its unit passes its own.
     pub(super) async fn boot(&self, index: usize, boot_id: &str) -> Machine<'s> {
         let server = &self.servers[index];
         let nginx = server.start("site", &mut Command::new(server.path("/usr/local/bin/supervisor")));
@@ -111,7 +112,12 @@ impl<'s> World<'s> {
             .await;
         let mut daemon = Command::new("unshare");
         daemon.args(["--mount", "sh", "-ec", r#"mount --bind "$0" /proc/sys/kernel/random/boot_id; exec "$@""#]);
-        daemon.arg(server.install("/run/boot_id", boot_id)).arg(program());
+        let is_container = index + 1 == self.servers.len();
+        daemon.arg(server.install("/run/boot_id", if is_container { "host" } else { boot_id }));
+        if is_container {
+            daemon.arg("env").arg(format!("PICORED_BOOT_ID={boot_id}"));
+        }
+        daemon.arg(program());
         Machine { node: self.site.start_by(daemon, &self.setups[index]), _nginx: nginx }
     }
 
