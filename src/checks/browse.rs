@@ -78,11 +78,6 @@ fn reply(error: NoResponse) -> Reply {
     error.untrusted().unwrap_or_else(|| error.into())
 }
 
-/// Whether this machine has `address`, so that a request to it passes no router.
-pub(crate) fn is_local(address: IpAddr) -> bool {
-    address.is_loopback() || source_for(address) == Some(address)
-}
-
 /// Fails for an address that this machine cannot reach, or that no site can have, such as a link-local one.
 fn check_route(address: IpAddr) -> Result<(), Reply> {
     let is_test_network = matches!(closed_range(address), Some("loopback" | "documentation" | "benchmarks"));

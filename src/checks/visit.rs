@@ -3,7 +3,7 @@
 //! The requests are made one after another, so that a visit needs the memory of one check. None has the secrets or the
 //! headers of the application's check, and no name of a site is resolved to find its server.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use picored_core::boundary::visit::{Question, Site, Visit};
@@ -19,7 +19,7 @@ use super::compare::{READ_BYTES, distinctive_digest, title};
 use super::http::{self, Answer, Request, Transport};
 use super::walk::{Route, Walk};
 use super::{Prober, connect, witness};
-use crate::net::tls;
+use crate::net::{interfaces, tls};
 
 /// The shortest timeout of a request. A home page on another server can take longer than a local health endpoint.
 pub(super) const MIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -83,7 +83,7 @@ impl Prober {
             return Finding::Unclear;
         };
         let found: Vec<_> = found.iter().map(SocketAddr::ip).collect();
-        let is_own = are_own(&found, &app.publish, |address| source_for(address) == Some(address));
+        let is_own = are_own(&found, &app.publish, interfaces::is_local);
         if is_own { Finding::Right } else { Finding::OtherServer }
     }
 
@@ -299,11 +299,8 @@ pub(super) fn request_at(url: &Url, address: IpAddr, trust: &Trust) -> HttpCheck
 
 /// The address from which this machine would send to `target`, if it has a usable one. Nothing is sent.
 pub(super) fn source_for(target: IpAddr) -> Option<IpAddr> {
-    let any: IpAddr = if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    let socket = UdpSocket::bind((any, 0)).ok()?;
-    socket.connect((target, 9)).ok()?;
     // A router can announce a default route to a machine that has only link-local and loopback addresses.
-    let source = socket.local_addr().ok()?.ip();
+    let source = interfaces::source_towards(target)?;
     (target.is_loopback() || !matches!(closed_range(source), Some("link-local" | "loopback"))).then_some(source)
 }
 

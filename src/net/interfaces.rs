@@ -3,7 +3,7 @@
 //! systemd unit of earlier releases hides `/proc/net`.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::OwnedFd;
 
 use picored_core::config::{AddressSource, Reach};
@@ -14,6 +14,8 @@ use tokio::net::UdpSocket;
 
 /// A machine with more addresses has the rest ignored.
 const MAX_ADDRESSES: usize = 4096;
+/// Any port will do to ask for a route.
+const DISCARD_PORT: u16 = 9;
 /// The kernel fills no more than this at a time.
 const BUFFER_LEN: usize = 32 << 10;
 /// The sizes of `nlmsghdr`, `ifaddrmsg` and `rtattr`.
@@ -47,6 +49,27 @@ fn open(groups: u32, flags: SocketFlags) -> io::Result<OwnedFd> {
 /// Whether this machine has an interface with this name.
 pub(crate) fn exists(name: &str) -> bool {
     open(0, SocketFlags::empty()).is_ok_and(|socket| netdevice::name_to_index(&socket, name).is_ok())
+}
+
+/// Whether this machine has `address`: it is a valid source for a route to itself. A bind alone would not tell, because
+/// load balancers often allow binding to any address.
+pub(crate) fn is_local(address: IpAddr) -> bool {
+    // IPv4 validates a given source, and IPv6 chooses the destination itself as the source if it can.
+    let source = if address.is_ipv4() { route(address, address) } else { source_towards(address) };
+    source == Some(address)
+}
+
+/// The address from which this machine would send to `target`.
+pub(crate) fn source_towards(target: IpAddr) -> Option<IpAddr> {
+    let any: IpAddr = if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    route(any, target)
+}
+
+/// The source address of the route. Connecting a UDP socket only looks it up, and sends nothing.
+fn route(from: IpAddr, to: IpAddr) -> Option<IpAddr> {
+    let socket = std::net::UdpSocket::bind((from, 0)).ok()?;
+    socket.connect((to, DISCARD_PORT)).ok()?;
+    Some(socket.local_addr().ok()?.ip())
 }
 
 /// All public and private addresses. Blocks while the kernel is changing an interface.
@@ -200,6 +223,12 @@ mod tests {
             body.resize(body.len().next_multiple_of(4), 0);
         }
         body
+    }
+
+    #[test]
+    fn only_this_machines_addresses_are_local() {
+        assert!(is_local([127, 0, 0, 1].into()));
+        assert!(!is_local([203, 0, 113, 77].into()));
     }
 
     #[test]

@@ -4,13 +4,13 @@
 //! wrong guess at that one would refuse another site's visitors, so an address that is in doubt is not refused.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
+use std::net::IpAddr;
 
 use anyhow::Context;
 use picored_core::config::Reach;
 use picored_core::types::address::InterfaceAddress;
 
-use crate::net::interfaces;
+use crate::net::interfaces::{self, source_towards};
 
 #[derive(Debug, Default)]
 pub(super) struct Destinations {
@@ -59,15 +59,6 @@ fn destination(
     // A cloud gives each further public address a private one on the same interface.
     let candidates = interfaces.iter().filter(|own| own.interface == *uplink && is_same_family(&own.address));
     (candidates.count() == 1).then_some(source)
-}
-
-/// Connecting a UDP socket only looks the route up, and sends nothing.
-fn source_towards(address: IpAddr) -> Option<IpAddr> {
-    let any: IpAddr = if address.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    let socket = UdpSocket::bind((any, 0)).ok()?;
-
-    socket.connect((address, 443)).ok()?;
-    Some(socket.local_addr().ok()?.ip())
 }
 
 #[cfg(test)]

@@ -22,13 +22,17 @@ until ip -6 address show temporary | grep -F "inet6 $(source_address)/" > /dev/n
 "#;
 
 /// nginx has its default site on port 80, and sites on port 443 whose certificate is self-signed. It also plays PowerDNS.
+/// As beside keepalived, any address may be bound, also those of the other server in the record.
 const ORIGIN: &str = r#"
 ip link set lo up
+echo 1 | tee /proc/sys/net/ipv{4,6}/ip_nonlocal_bind
 for address in 203.0.113.5 203.0.113.6 2001:db8::5; do ip address add $address dev lo; done
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=origin -keyout tls.key -out tls.crt \
     -addext subjectAltName=DNS:www.example.org,DNS:api.example.org
 rrset() { echo "{\"name\": \"$1.example.org.\", \"type\": \"$2\", \"ttl\": 60, \"records\": [{\"content\": \"$3\", \"disabled\": false}]}"; }
 rrsets="$(rrset '*' A 203.0.113.5), $(rrset '*' AAAA 2001:db8::5), $(rrset api A 203.0.113.6)"
+pair() { echo "{\"name\": \"pair.example.org.\", \"type\": \"$1\", \"ttl\": 60, \"records\": [{\"content\": \"$2\", \"disabled\": false}, {\"content\": \"$3\", \"disabled\": false}]}"; }
+rrsets="$rrsets, $(pair A 203.0.113.5 203.0.113.7), $(pair AAAA 2001:db8::5 2001:db8::7)"
 cat > nginx.conf <<END
 daemon off; master_process off; user root; pid nginx.pid; events {}
 http {
@@ -48,6 +52,7 @@ init() { "$0" init --yes --try --key key --dns powerdns --record $1.example.org 
 init www
 init api
 init nameless
+init pair
 init typed --check-site https://typed.example.org/
 "#;
 
@@ -71,6 +76,7 @@ fn origin_keeps_its_addresses_and_is_checked_over_https_if_its_certificate_has_t
         ("www", both, "https", true, "its issuer is unknown"),
         ("api", r#""203.0.113.6""#, "https", true, "status 404"),
         ("nameless", both, "http", false, "may be the web server's default site"),
+        ("pair", both, "http", false, "may be the web server's default site"),
         ("typed", both, "https", false, "add tls_skip_verify = true"),
     ] {
         let [config, said] =

@@ -15,8 +15,8 @@ use super::plan::Site;
 use super::report::{Abort, Report};
 use super::visitor::{Entrance, Request, Seen, Target, Usual, entrances};
 use super::{Drill, blind, zone};
-use crate::checks::browse::is_local;
 use crate::checks::welcome::is_welcome_page;
+use crate::net::interfaces::is_local;
 
 const REPAIR: &str = "Repair the site there: its application, its certificate, or the firewall. If visitors use another \
                       port, set `port` in [[app]].";

@@ -14,7 +14,8 @@ use super::chat::Chat;
 use super::dns::Dns;
 use super::operator::OperatorAnswers;
 use super::site::SiteCheck;
-use super::{own_address, text};
+use super::text;
+use crate::net::interfaces;
 
 /// The port that nodes gossip on.
 pub(super) const PORT: u16 = 7946;
@@ -135,7 +136,7 @@ pub(super) fn addresses(text: &str) -> Result<(Vec<IpAddr>, Vec<String>), String
         let source = word.split('/').next().unwrap_or_default();
         match word.parse() {
             Ok(address) => fixed.push(address),
-            Err(_) if source == "auto" || own_address::is_interface(source) => sources.push(word.to_owned()),
+            Err(_) if source == "auto" || interfaces::exists(source) => sources.push(word.to_owned()),
             Err(_) => {
                 return Err(format!(
                     "`{word}` is not an IP address, such as 203.0.113.5 or 2001:db8::5, nor `auto` or an interface of \
