@@ -21,6 +21,19 @@ until ip -6 address show temporary | grep -F "inet6 $(source_address)/" > /dev/n
 "$0" init --yes --try=no --key key --out given.toml --publish "$(source_address)" > given.txt
 "#;
 
+/// Runs `init` with seeds on a machine whose public address it finds itself.
+const JOINING: &str = r#"
+ip link add v0 type veth peer name v1
+ip link set v0 up
+ip link set v1 up
+ip address add 2e00:1::5/64 dev v0 nodad
+ip -6 route add default dev v0
+init() { "$0" init --yes --try=no --key key --seed 2e00:1::1 --out $1.toml "${@:2}" > $1.txt; }
+init backend --check http://127.0.0.1:8080/health
+init named --check http://127.0.0.1:8080/health --record www.example.org
+init site --check-site https://www.example.org/
+"#;
+
 /// nginx has its default site on port 80, and sites on port 443 whose certificate is self-signed. It also plays PowerDNS.
 /// As beside keepalived, any address may be bound, also those of the other server in the record.
 const ORIGIN: &str = r#"
@@ -101,4 +114,15 @@ fn temporary_ipv6_address_is_never_the_default_and_gets_a_warning() {
     }
     let warned = ["default.txt", "given.txt"].map(|name| read(name).contains("is a temporary IPv6 address"));
     assert_eq!(warned, [false, true]);
+}
+
+#[test]
+fn script_that_names_neither_the_site_nor_its_addresses_gets_a_backend() {
+    let dir = run(JOINING);
+    for (name, app) in [("backend", "api"), ("named", "www"), ("site", "www")] {
+        let [config, said] =
+            ["toml", "txt"].map(|kind| fs::read_to_string(dir.path().join(format!("{name}.{kind}"))).unwrap());
+        assert!(config.contains(&format!("[[app]]\nname = \"{app}\"\n")), "{config}");
+        assert_eq!(said.contains("this server is a backend"), app == "api", "{said}");
+    }
 }

@@ -25,6 +25,8 @@ pub(super) const PAGE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHO
 pub(super) const NONE: &str = "none";
 /// The check if the site's name is unknown.
 pub(super) const UNNAMED_CHECK: &str = "http://127.0.0.1:80/";
+/// The application of a server that gets no visitors from DNS.
+pub(super) const BACKEND_APP: &str = "api";
 /// How many nodes a site should have: one may fail, and the others are still a majority.
 pub(super) const GOOD_SIZE: u16 = 3;
 
@@ -66,6 +68,8 @@ pub(super) struct Answers {
     pub(super) check: Option<Check>,
     /// The check's timeout in seconds, if the default is too short.
     pub(super) timeout: Option<u64>,
+    /// Whether a server that may be a backend gets the website's visitors.
+    pub(super) gets_visitors: Option<bool>,
     /// The cluster's name.
     pub(super) cluster: String,
     /// The file of the cluster's key.
@@ -96,6 +100,11 @@ impl Answers {
             let errors = errors.iter().map(|error| format!("{}: {}", error.message, error.help));
             errors.collect::<Vec<_>>().join("\n")
         })
+    }
+
+    /// Whether its application is [`BACKEND_APP`]. A DNS handler always needs the website.
+    pub(super) fn is_backend(&self) -> bool {
+        self.gets_visitors == Some(false) && self.dns.is_none()
     }
 
     /// The files of all secrets in the config, each with a description of its content.

@@ -6,6 +6,7 @@
 mod access;
 mod advice;
 mod answers;
+mod backend;
 mod chat;
 mod chat_questions;
 mod check_trial;
@@ -102,7 +103,8 @@ pub(super) struct Args {
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
     /// A public address of this machine that visitors use; may be repeated. If the address changes, write `auto` or an
-    /// interface. A temporary IPv6 address is never the default [default: the machine's addresses that the record has,
+    /// interface. With --yes and --seed, a server that is given no name of the site gets its visitors only if it has this
+    /// flag. A temporary IPv6 address is never the default [default: the machine's addresses that the record has,
     /// or else its public addresses at which the site answers]
     #[arg(long, value_name = "ADDRESS")]
     publish: Vec<String>,
@@ -123,9 +125,8 @@ pub(super) struct Args {
     #[arg(long, value_name = "NUMBER")]
     expect: Option<u16>,
     /// For two servers: an outside address, or `none`. A server that reaches this witness may take the silent other
-    /// server out of DNS. The command proposes the DNS provider's API, unless that runs on one of the two servers. With
-    /// --yes, it only names the proposal in a note [default: proposed at a terminal if there are two servers, otherwise
-    /// none]
+    /// server out of DNS. For `two_node = "trust-survivor"`, write `none` [default: the API of a hosted DNS provider. A terminal
+    /// also proposes a self-hosted API that is on neither server, or else asks. A script with --expect 2 stops instead]
     #[arg(long, value_name = "HOST:PORT")]
     witness: Option<String>,
     /// Whether the site keeps uploads or a database, such as SQLite, on this server. The answer changes

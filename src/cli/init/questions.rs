@@ -38,6 +38,7 @@ impl Questions<'_> {
             seeds: Vec::new(),
             check: None,
             timeout: None,
+            gets_visitors: None,
             cluster: args.cluster.clone(),
             key: args.key.clone(),
             expect: args.expect,
@@ -75,7 +76,7 @@ impl Questions<'_> {
     /// Shows the warnings about the seeds and the number of servers.
     pub(super) fn lint_cluster(&self, answers: &Answers) -> anyhow::Result<()> {
         let mut warnings = warnings(&Answers { check: None, ..answers.clone() }, self.tries())?;
-        if self.asks_for_witness(answers) {
+        if self.offers_witness(answers) {
             let premature = two_server_warning(&Answers { expect: Some(2), seeds: Vec::new(), ..answers.clone() });
             warnings.retain(|warning| Some(warning) != premature.as_ref());
         }

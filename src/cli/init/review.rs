@@ -5,7 +5,7 @@
 use anyhow::bail;
 
 use super::Args;
-use super::answers::{Answers, Check, NONE, PAGE};
+use super::answers::{Answers, BACKEND_APP, Check, NONE, PAGE};
 use super::dns;
 use super::plan::Plan;
 use super::prompt::Question;
@@ -80,6 +80,7 @@ impl Questions<'_> {
             if matches!(line, Line::Names | Line::Check) {
                 questions.warn_of_other_sites(plan)?;
             }
+            questions.set_visitors(plan)?;
             questions.set_refusal(plan)?;
         }
     }
@@ -125,6 +126,7 @@ impl Questions<'_> {
         match line {
             Line::Names => self.change_names(plan)?,
             Line::Provider => self.change_provider(plan)?,
+            Line::Changes if plan.may_be_backend() => plan.answers.gets_visitors = None,
             Line::Changes => match &mut plan.answers.dns {
                 Some(dns) => {
                     let text = "Only show what picored would write, without any failover yet";
@@ -277,7 +279,7 @@ impl Line {
 }
 
 fn changes(plan: &Plan) -> Option<Vec<String>> {
-    let dns = plan.answers.dns.as_ref()?;
+    let Some(dns) = &plan.answers.dns else { return changes_by_others(&plan.answers).map(|line| vec![line]) };
     let mut lines = Vec::from_iter(dns.dry_run.then(|| DRY_RUN.to_owned()));
     match &plan.zone {
         Some(zone) => lines.extend(dns.records.iter().flat_map(|name| zone.changes(name, &plan.answers.publish))),
@@ -290,6 +292,16 @@ fn changes(plan: &Plan) -> Option<Vec<String>> {
     }
     lines.extend(plan.cache_warning());
     Some(lines)
+}
+
+/// What the cluster does with a server that has no DNS handler itself.
+fn changes_by_others(answers: &Answers) -> Option<String> {
+    if answers.is_backend() {
+        return Some(format!("none: this server is a backend, with the application {BACKEND_APP}"));
+    }
+
+    let joins_site = !answers.seeds.is_empty() && answers.check.is_some();
+    joins_site.then(|| "if the other servers write a record, they add this one while it is healthy".to_owned())
 }
 
 fn witness(answers: &Answers) -> Option<Vec<String>> {

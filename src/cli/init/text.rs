@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use picored_core::config::DEFAULT_ADMIN_SOCKET;
 
-use super::answers::{Answers, Check, PAGE, PORT, is_url};
+use super::answers::{Answers, BACKEND_APP, Check, PAGE, PORT, is_url};
 use crate::cli::common::quoting::quoted;
 
 /// The whole file.
@@ -88,13 +88,17 @@ fn app(answers: &Answers, check: &Check) -> String {
         Some(seconds) => format!("# Several times as long as the page took at setup.\ntimeout = \"{seconds}s\""),
         None => "# timeout = \"2s\"".to_owned(),
     };
+    let (name, purpose) = match answers.is_backend() {
+        true => (BACKEND_APP, "A backend. It stays out of the website's DNS record, which has the servers of `www`."),
+        false => ("www", "The website. Its addresses stay in DNS while the check succeeds."),
+    };
     format!(
         "\
-# The website. Its addresses stay in DNS while the check succeeds. Each application has a section of its own.
-# Other checks: a command, {{ exec = [\"/usr/bin/...\"] }}, or {{ ttl = \"30s\" }}, if something runs `picored beat www`
+# {purpose} Each application has a section of its own.
+# Other checks: a command, {{ exec = [\"/usr/bin/...\"] }}, or {{ ttl = \"30s\" }}, if something runs `picored beat {name}`
 # at least every 30 s.
 [[app]]
-name = \"www\"
+name = \"{name}\"
 publish = [{}]
 {comment}check = {{ {keys} }}
 # A cheap health page allows a check each second. But a few seconds matter little beside a TTL of 60 s.

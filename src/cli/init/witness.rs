@@ -1,8 +1,8 @@
 //! The witness of two servers, for which `init` proposes the DNS provider's API.
 //!
 //! A server that cannot reach that API cannot write the record either, so it is the right test of whether a server is
-//! online. An API on one of the two servers is no such test. Only an accepted plan or `--witness` sets a witness, never a default
-//! of a script, because it lets one server change DNS alone.
+//! online. An API on one of the two servers is no such test. Only the operator knows where a self-hosted API runs, so a
+//! script gets just a hosted provider's.
 
 use std::net::IpAddr;
 
@@ -11,6 +11,7 @@ use super::dns::Dns;
 use super::prompt::Question;
 use super::questions::Questions;
 use super::{own_address, trial};
+use crate::cli::common::arguments::UsageError;
 
 pub(super) const RISK: &str =
     "If both reach the witness but not each other, each publishes itself, and visitors may switch between them.";
@@ -25,20 +26,47 @@ impl Questions<'_> {
         self.args.witness.is_some() || (self.ask.talks() && answers.expect == Some(2) && answers.check.is_some())
     }
 
-    /// Proposes the witness, or asks for it. A script only learns which one it could set.
-    pub(super) fn witness(&self, answers: Answers) -> anyhow::Result<Answers> {
-        if !self.asks_for_witness(&answers) {
-            let api = two_server_warning(&answers).and_then(|_| self.outside_api(&answers));
-            self.ask.warn(api.map(|(dns, api)| {
-                let condition = if may_be_self_hosted(dns) { ", unless it runs on one of them" } else { "" };
-                format!(
-                    "the DNS provider can be the witness of two servers{condition}: add witness = \"{api}\" to [cluster] on \
-                     both, or pass --witness {api} to init. {RISK}"
-                )
-            }))?;
+    /// Whether two servers will have a witness, unless the operator declines it.
+    pub(super) fn offers_witness(&self, answers: &Answers) -> bool {
+        self.asks_for_witness(answers) || (self.is_scripted_pair(answers) && hosted_api(answers).is_some())
+    }
+
+    fn is_scripted_pair(&self, answers: &Answers) -> bool {
+        !self.ask.talks() && answers.check.is_some() && two_server_warning(answers).is_some()
+    }
+
+    /// Sets the witness for a script without `--witness`. Nobody reads a script's notes, so a pair that would not fail over
+    /// is an error.
+    fn witness_of_script(&self, answers: Answers) -> anyhow::Result<Answers> {
+        if let Some(api) = hosted_api(&answers) {
+            self.ask.warn([format!("the witness of two servers is {api}, unless you pass --witness none. {RISK}")])?;
+            return answers.with(|it| it.witness = Some(api)).map_err(anyhow::Error::msg);
+        }
+
+        let remedy = match self.outside_api(&answers) {
+            Some(api) => format!("pass --witness {api}, unless that runs on one of them"),
+            None => "pass --witness HOST:PORT, with an address outside both that accepts TCP connections".to_owned(),
+        };
+        // Without --expect, more servers may follow.
+        if answers.expect.is_none() {
+            self.ask
+                .warn(self.outside_api(&answers).map(|_| format!("if the site has two servers, {remedy}. {RISK}")))?;
             return Ok(answers);
         }
-        let proposal = || answers.witness.clone().or_else(|| Some(self.outside_api(&answers)?.1));
+
+        let why = format!(
+            "--witness is missing, so a dead one of the two servers would stay in DNS: {remedy}. To do without a witness, \
+             pass --witness none"
+        );
+        Err(UsageError(why).into())
+    }
+
+    /// Proposes the witness, or asks for it.
+    pub(super) fn witness(&self, answers: Answers) -> anyhow::Result<Answers> {
+        if !self.asks_for_witness(&answers) {
+            return if self.is_scripted_pair(&answers) { self.witness_of_script(answers) } else { Ok(answers) };
+        }
+        let proposal = || answers.witness.clone().or_else(|| self.outside_api(&answers));
         let mut question = self.proposed(Question {
             flag: "--witness",
             text: "The witness, HOST:PORT or none",
@@ -62,8 +90,8 @@ impl Questions<'_> {
         Ok(answers)
     }
 
-    /// The record and HOST:PORT of its API, unless that is known to be on one of the two servers.
-    fn outside_api<'a>(&self, answers: &'a Answers) -> Option<(&'a Dns, String)> {
+    /// HOST:PORT of the DNS provider's API, unless that is known to be on one of the two servers.
+    fn outside_api(&self, answers: &Answers) -> Option<String> {
         let dns = answers.dns.as_ref()?;
         let api = dns.host_and_port();
         let lookup = |name: &str| if self.tries() { trial::lookup(name) } else { Vec::new() };
@@ -74,13 +102,22 @@ impl Questions<'_> {
             || addresses.iter().any(|address| address.is_loopback() || answers.publish.contains(address))
             || !own_address::local(&addresses).is_empty();
         // The site's names lead to the servers, whatever their addresses are now.
-        (!is_seed && !is_here && !dns.records.contains(&host)).then_some((dns, api))
+        (!is_seed && !is_here && !dns.records.contains(&host)).then_some(api)
     }
 }
 
 /// The warning of `picored check` for two servers that have no witness.
 pub(super) fn two_server_warning(answers: &Answers) -> Option<String> {
     answers.config().ok()?.advice(None).map(str::to_owned)
+}
+
+/// HOST:PORT of the DNS provider's API, if a company runs it.
+fn hosted_api(answers: &Answers) -> Option<String> {
+    let api = answers.dns.as_ref().filter(|dns| !may_be_self_hosted(dns))?.host_and_port();
+
+    // The default of a self-hosted program is on this machine.
+    let is_here = address_of(&target(&api)?).is_some_and(|address| address.is_loopback());
+    (!is_here).then_some(api)
 }
 
 pub(super) fn may_be_self_hosted(dns: &Dns) -> bool {

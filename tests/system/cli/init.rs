@@ -26,6 +26,8 @@ pub(super) const PLAN: &str = "the number of a line to change it";
 pub(super) const ACCEPT: (&str, &str) = (PLAN, "");
 /// The question about local data. A dialogue without it answers by flag.
 pub(super) const DATA: &str = "uploads or a database on this server";
+/// The question to a server that joins without a name of the site.
+pub(super) const VISITORS: &str = "get the website's visitors";
 /// The question about refusing connections. A dialogue without it answers by flag.
 pub(super) const ONLY_SITE: &str = "the only one on port";
 

@@ -5,7 +5,7 @@ use std::fs;
 use picored_testkit::http::{Recorder, response};
 
 use super::command;
-use super::init::{ACCEPT, DATA, PLAN, init, installed, talk, written};
+use super::init::{ACCEPT, DATA, PLAN, VISITORS, init, installed, talk, written};
 use super::terminal::Terminal;
 
 const SERVER: &str = "--name=web1 --publish=203.0.113.5 --expect=3";
@@ -49,6 +49,7 @@ fn neither_a_later_server_nor_a_complete_command_is_asked_about_data() {
         let flags = format!("--service=no {SERVER} {SITE} {flags}");
         let mut terminal = Terminal::start(&mut installed(dir.path(), &Vec::from_iter(flags.split(' '))));
         if has_plan {
+            terminal.answer(VISITORS, "yes");
             terminal.answer(PLAN, "");
         }
 

@@ -66,28 +66,48 @@ fn terminal_proposes_the_providers_api_as_the_witness() {
 }
 
 #[test]
-fn script_gets_no_witness_but_learns_of_an_api_outside_both_servers() {
-    for (more, expected) in [
-        ("--dns=hetzner", Some("api.hetzner.cloud:443")),
-        ("--dns=powerdns --dns-api=https://ns1.example.org:8443 --seed=203.0.113.6", Some("ns1.example.org:8443")),
-        ("--dns=rfc2136 --dns-api=2001:db8::53", Some("[2001:db8::53]:53")),
-        ("--dns=rfc2136 --dns-api=203.0.113.53:80", Some("203.0.113.53:80")),
-        ("--dns=none", None),
-        ("--dns=hetzner --witness=none", None),
-        ("--dns=hetzner --seed=203.0.113.6 --seed=203.0.113.7", None),
-        ("--dns=powerdns", None),
-        ("--dns=powerdns --dns-api=http://localhost:8081", None),
-        ("--dns=powerdns --dns-api=https://www.example.org:8443", None),
-        ("--dns=rfc2136 --dns-api=::1", None),
-        ("--dns=rfc2136 --dns-api=203.0.113.5", None),
-        ("--dns=rfc2136 --dns-api=203.0.113.6 --seed=203.0.113.6", None),
-        ("--dns=rfc2136 --dns-api=web2.example.org --seed=WEB2.example.org", None),
+fn script_gets_a_hosted_api_as_the_witness_unless_it_declines_or_has_more_servers() {
+    let without_size = ONE_OF_TWO.replace(" --expect=2", "");
+    for (flags, more, expected) in [
+        (ONE_OF_TWO, "--dns=hetzner", Some("api.hetzner.cloud:443")),
+        (ONE_OF_TWO, "--dns=hetzner --seed=203.0.113.6", Some("api.hetzner.cloud:443")),
+        (ONE_OF_TWO, "--dns=hetzner --witness=none", None),
+        (ONE_OF_TWO, "--dns=powerdns --witness=none", None),
+        (ONE_OF_TWO, "--dns=hetzner --seed=203.0.113.6 --seed=203.0.113.7", None),
+        (&without_size, "--dns=hetzner", Some("api.hetzner.cloud:443")),
+        (&without_size, "--dns=hetzner --expect=3", None),
+        (&without_size, "--dns=rfc2136 --dns-api=203.0.113.53", None),
+    ] {
+        let (dir, flags) = (tempfile::tempdir().unwrap(), format!("--yes {flags} {more}"));
+        let output = init(dir.path(), "", &Vec::from_iter(flags.split(' ')));
+        assert!(output.status.success(), "{flags}: {output:?}");
+        assert_eq!(witness(dir.path()).as_deref(), expected, "{flags}");
+
+        let said = unwrapped(&String::from_utf8_lossy(&output.stdout));
+        assert!(expected.is_none() || said.contains(RISK) && !said.contains("a dead one stays published"), "{said}");
+    }
+}
+
+#[test]
+fn script_for_two_servers_stops_without_a_witness_and_learns_of_an_api_outside_both() {
+    for (more, proposed) in [
+        ("--dns=powerdns --dns-api=https://ns1.example.org:8443 --seed=203.0.113.6", "ns1.example.org:8443"),
+        ("--dns=rfc2136 --dns-api=2001:db8::53", "[2001:db8::53]:53"),
+        ("--dns=rfc2136 --dns-api=203.0.113.53:80", "203.0.113.53:80"),
+        ("--dns=none", "HOST:PORT"),
+        ("--dns=powerdns", "HOST:PORT"),
+        ("--dns=rfc2136", "HOST:PORT"),
+        ("--dns=powerdns --dns-api=http://localhost:8081", "HOST:PORT"),
+        ("--dns=powerdns --dns-api=https://www.example.org:8443", "HOST:PORT"),
+        ("--dns=rfc2136 --dns-api=::1", "HOST:PORT"),
+        ("--dns=rfc2136 --dns-api=203.0.113.5", "HOST:PORT"),
+        ("--dns=rfc2136 --dns-api=203.0.113.6 --seed=203.0.113.6", "HOST:PORT"),
+        ("--dns=rfc2136 --dns-api=web2.example.org --seed=WEB2.example.org", "HOST:PORT"),
     ] {
         let (dir, flags) = (tempfile::tempdir().unwrap(), format!("--yes {ONE_OF_TWO} {more}"));
         let output = init(dir.path(), "", &Vec::from_iter(flags.split(' ')));
-        let said = String::from_utf8_lossy(&output.stdout);
-        assert!(output.status.success() && witness(dir.path()).is_none(), "{more}: {output:?}");
-        let proposed = said.split_once("or pass --witness ").and_then(|(_, rest)| rest.split(' ').next());
-        assert_eq!((proposed, said.contains(RISK)), (expected, expected.is_some()), "{more}: {said}");
+        let said = unwrapped(&String::from_utf8_lossy(&output.stderr));
+        assert!(!output.status.success() && said.contains(&format!("pass --witness {proposed},")), "{more}: {said}");
+        assert_eq!(dir.path().read_dir().unwrap().count(), 0, "{more}");
     }
 }

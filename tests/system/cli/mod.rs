@@ -10,6 +10,7 @@ mod drop_ins;
 mod handler;
 mod init;
 mod init_advice;
+mod init_backend;
 mod init_check;
 mod init_plan;
 mod init_simulated;
