@@ -29,7 +29,8 @@ const LATE_WRITE: &str = "waits longer, because an older write may still reach t
 ///
 /// Its addresses leave DNS first. The daemon then waits until resolvers have forgotten them, and stops. That takes the
 /// record's TTL plus the provider's lag, up to an hour, or `drain_wait` if the config sets it. When this command has
-/// ended, you can stop the website too. Disable the service, or the next boot puts the server back into DNS.
+/// ended, you can stop the website too. If picored starts again, the server joins the cluster in maintenance, and stays out of
+/// DNS until `picored maintenance off`.
 ///
 /// If only failing servers would be left, the command fails at once and changes nothing. It also fails if DNS or a managed
 /// file may still have the addresses after the server has left. With --now, it does not fail, but warns if DNS cannot
@@ -104,7 +105,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         output::print(&format!("{node} has left\n"))?;
         if is_service(&args.daemon) {
             output::print(
-                "run `systemctl disable picored`, or the next boot puts it back into the cluster and into DNS\n",
+                "run `systemctl disable picored`, or the next boot puts it back into the cluster, in maintenance\n",
             )?;
         }
     }

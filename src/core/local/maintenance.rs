@@ -18,6 +18,9 @@ use crate::types::name::AppName;
 use crate::types::status::TurnPhase;
 use crate::types::time::{Instant, Now, Wall};
 
+/// The note of the maintenance in which a retired node starts. Every server's status shows it.
+const RETIRED: &str = "since `picored leave`; `picored maintenance off` there ends it";
+
 /// This node has no such application.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this server has no application {0}; it has {1}")]
@@ -112,8 +115,19 @@ impl Local {
         }
     }
 
+    /// Lets the next start be in maintenance. Somebody retires a server and forgets to disable the service, and a later boot
+    /// would send visitors to its outdated site. This run announces nothing, so handlers hear only of the leave.
+    pub(crate) fn retire(&mut self, known: &Known) {
+        self.is_retired = true;
+        self.persist_maintenance(known);
+    }
+
     fn persist_maintenance(&mut self, known: &Known) {
-        let maintained = known.maintained.clone().into_iter().collect();
-        self.out.output(Output::Maintain(maintained));
+        let mut maintained = known.maintained.clone();
+        if self.is_retired {
+            let term = Term { until: None, note: Some(RETIRED.parse().expect("one short line")) };
+            maintained.extend(known.settings.apps.iter().map(|app| (app.name.clone(), term.clone())));
+        }
+        self.out.output(Output::Maintain(maintained.into_iter().collect()));
     }
 }

@@ -60,6 +60,8 @@ pub(crate) struct Local {
     leaving: Option<leave::Leaving>,
     /// Whether this node was told to leave for good, and not only to stop.
     gives_up_vote: bool,
+    /// Whether an operator has told this node to leave, so that its next start is in maintenance.
+    is_retired: bool,
     rng: StdRng,
     pub(crate) out: Outbox,
 }
@@ -81,6 +83,7 @@ impl Local {
             draining: None,
             leaving: None,
             gives_up_vote: false,
+            is_retired: false,
             rng,
             out: Outbox::default(),
         }

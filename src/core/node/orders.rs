@@ -90,6 +90,16 @@ impl Node {
         }
     }
 
+    /// Remembers that an operator has told this node to leave, so that its next start is in maintenance.
+    pub fn retire(&mut self, now: Now) {
+        self.local(now, |it, known| it.retire(known));
+    }
+
+    /// The applications that an operator has put into maintenance.
+    pub fn maintained(&self) -> impl Iterator<Item = &AppName> {
+        self.known.maintained.keys()
+    }
+
     /// Starts to drain this node, which leaves for good afterwards. Returns the applications that stay published
     /// because they are up nowhere else.
     pub fn drain(&mut self, now: Now, rules: Drain) -> Vec<AppName> {

@@ -178,8 +178,9 @@ impl Driver {
         let _ = reply.send(done.map_err(refused));
     }
 
-    /// Leaves the cluster, either at once or after a drain.
+    /// Leaves the cluster at an operator's order, either at once or after a drain.
     fn leave(&mut self, now: bool, reply: Reply<admin::Leaving>) {
+        self.node.retire(self.clock.now());
         let kept = if now {
             self.leave_now();
             Vec::new()

@@ -24,6 +24,14 @@ impl Driver {
         self.reply_when_persisted(done.map_err(|error| Refusal::new(StatusCode::NOT_FOUND, error.to_string())), reply);
     }
 
+    /// Says at the start why this server will stay out of DNS.
+    pub(super) fn log_maintenance(&self) {
+        for app in self.node.maintained() {
+            let text = "`picored maintenance off` puts it back into DNS";
+            tracing::info!(target: "picored::node", %app, text, "starting in maintenance");
+        }
+    }
+
     pub(super) fn request_turn(&mut self, request: &TurnRequest) -> Result<TurnProgress, Refusal> {
         if request.is_reboot && request.step == TurnStep::Request && boot_id().is_empty() {
             let reason = "the daemon cannot read the kernel's boot id, so it would not notice the reboot: add \

@@ -269,6 +269,7 @@ impl Driver {
     /// # Errors
     /// If another node has this name, or the socket fails for good.
     pub async fn run(&mut self) -> anyhow::Result<()> {
+        self.log_maintenance();
         self.start_handlers();
         self.watch_interfaces();
         let mut told_to_stop = 0;

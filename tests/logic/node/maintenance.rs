@@ -117,3 +117,22 @@ fn maintenance_off_without_maintenance_keeps_the_results() {
     net.run(1000);
     assert_eq!(net.checks.started[&2], checks);
 }
+
+#[test]
+fn a_retired_server_starts_in_maintenance_but_one_that_left_at_its_stop_returns() {
+    for is_retired in [false, true] {
+        let mut net = Net::settled(1, 3);
+        if is_retired {
+            net.with_node(2, |node, now| node.retire(now));
+        }
+        net.leave(2);
+        net.run(20_000);
+
+        net.start(2);
+        net.run(120_000);
+        assert_eq!(net.record().len(), if is_retired { 2 } else { 3 });
+
+        net.maintain(2, false, None).unwrap();
+        net.run_until("it is back in DNS", 30_000, |net| net.record().len() == 3);
+    }
+}

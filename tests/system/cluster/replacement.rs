@@ -1,8 +1,9 @@
-//! The seeds that `picored join-script` gives to a new server, while other servers run, are away or are gone.
+//! The seeds that `picored join-script` gives to a new server, while other servers run, are away or are gone, and the
+//! start of a server that has left.
 
 use std::path::Path;
 
-use picored_testkit::node::program;
+use picored_testkit::node::{is, program};
 use picored_testkit::site::{Site, free_address};
 use picored_testkit::wait::found;
 use tokio::process::Command;
@@ -58,4 +59,21 @@ async fn new_server_gets_no_seed_of_a_server_that_is_gone_or_replaced() {
     std::fs::write(drop_ins.join("seeds.toml"), format!("cluster.seeds = [\"{dead}\"]")).unwrap();
     let (_, warnings) = seeds_for(&config, "n1").await;
     assert!(warnings.contains(&format!("seeds.toml has the seed {dead}, whose server is gone")), "{warnings}");
+}
+
+#[tokio::test]
+async fn server_that_was_told_to_leave_starts_in_maintenance() {
+    let site = Site::new();
+    let setup = site.setup("n1", "127.0.97.4:0").app_checked("{ ttl = \"1h\" }", "");
+    let node = site.start(&setup);
+    node.joined().await;
+    assert_eq!(node.told(&["leave", "--now"]).await.0, Some(0));
+    node.end().await;
+
+    let node = site.start(&setup);
+    let lines = node.logs("the maintenance", 1, |line| is(line, "picored::node", "starting in maintenance")).await;
+    assert!(lines[0]["text"].as_str().unwrap().contains("`picored maintenance off`"), "{lines:?}");
+    node.shows("the maintenance", |status| (status.members[0].apps[0].state == "maintenance").then_some(())).await;
+    let (_, shown, _) = node.told(&["status"]).await;
+    assert!(Vec::from_iter(shown.split_whitespace()).join(" ").contains("`picored maintenance off`"), "{shown}");
 }
