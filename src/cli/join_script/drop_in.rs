@@ -160,7 +160,8 @@ fn backup_priority(app: &App, shared: &[ConfigFile]) -> anyhow::Result<u16> {
         );
     }
 
-    Ok(u16::from(app.selection.priority) + 1)
+    let own = app.selection.inherited_priority.unwrap_or(app.selection.priority);
+    Ok(u16::from(own) + 1)
 }
 
 /// The key and the address of a check that connects to an address.

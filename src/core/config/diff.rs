@@ -356,7 +356,7 @@ fn app_keys(old: &App, new: &App) -> Vec<String> {
         tags,
         selection,
     } = old;
-    let Selection { priority, min_up, mode, fallback, fallback_after } = selection;
+    let Selection { priority, inherited_priority, min_up, mode, fallback, fallback_after } = selection;
     let has_check = !old.is_only_observed() || !new.is_only_observed();
     differing([
         ("check", has_check && *check != new.check),
@@ -368,7 +368,7 @@ fn app_keys(old: &App, new: &App) -> Vec<String> {
         ("mode", *mode != new.selection.mode),
         ("observe", *observe != new.observe),
         ("port", *port != new.port),
-        ("priority", *priority != new.selection.priority),
+        ("priority", *priority != new.selection.priority || *inherited_priority != new.selection.inherited_priority),
         ("publish", *publish != new.publish || *publish_from != new.publish_from),
         ("retry_interval", *retry_interval != new.retry_interval),
         ("rise", *rise != new.rise),

@@ -9,6 +9,9 @@ use std::time::Duration;
 pub struct Selection {
     /// This server's priority; 1 is the best.
     pub priority: u8,
+    /// The priority above 1 that comes with the addresses of another section. A section that writes another one has none.
+    /// Whether it applies depends on the other servers (`publisher::selection`).
+    pub inherited_priority: Option<u8>,
     /// The next priority is published too while fewer servers than this are up.
     pub min_up: u8,
     /// How many servers are published.
@@ -22,7 +25,14 @@ pub struct Selection {
 impl Default for Selection {
     /// All healthy servers are published, and there is no fallback.
     fn default() -> Self {
-        Self { priority: 1, min_up: 1, mode: Mode::All, fallback: Vec::new(), fallback_after: Duration::from_secs(30) }
+        Self {
+            priority: 1,
+            inherited_priority: None,
+            min_up: 1,
+            mode: Mode::All,
+            fallback: Vec::new(),
+            fallback_after: Duration::from_secs(30),
+        }
     }
 }
 

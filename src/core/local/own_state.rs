@@ -136,7 +136,8 @@ impl Local {
         }
     }
 
-    /// Adds the end and the note of each maintenance and the state of each certificate, as far as the node state has room.
+    /// Adds each inherited priority, the end and the note of each maintenance, and the state of each certificate, as far as the
+    /// node state has room.
     fn with_details(&self, known: &Known, mut apps: Vec<AppReport>) -> Vec<AppReport> {
         /// For the empty fields before a detail, and the longer length prefix.
         const OVERHEAD: usize = 16;
@@ -150,6 +151,9 @@ impl Local {
             *used <= ROOM_FOR_APPS
         };
         for (index, app) in known.settings.apps.iter().enumerate() {
+            let inherited = app.selection.inherited_priority;
+            apps[index].inherited_priority = inherited.filter(|_| fits(&apps, wire::size(&inherited)));
+
             // Any stop looks like maintenance, so a term tells the others that this one may take long.
             let is_stopping = self.draining.is_some() || self.leaving.is_some();
             let term = known.maintained.get(&app.name).filter(|term| is_stopping || **term != Term::default());

@@ -159,6 +159,8 @@ pub struct AppReport {
     pub tags: Tags,
     /// Its priority, mode and fallback, unless all are the defaults.
     pub selection: Option<Box<Selection>>,
+    /// See [`Selection::inherited_priority`]. It travels apart from `selection`, which cannot grow.
+    pub inherited_priority: Option<u8>,
     /// The state of the certificate that its check verifies.
     pub certificate: Certificate,
     /// What only a later release can read.
@@ -168,6 +170,7 @@ pub struct AppReport {
 impl AppReport {
     /// The application as `app` describes it, not yet checked.
     pub fn new(app: &crate::config::App) -> Self {
+        let selection = Selection { inherited_priority: None, ..app.selection.clone() };
         Self {
             name: app.name.clone(),
             state: AppState::Unknown,
@@ -179,7 +182,8 @@ impl AppReport {
             maintenance: None,
             certificate: Certificate::Fine,
             tags: app.tags.clone(),
-            selection: (app.selection != Selection::default()).then(|| Box::new(app.selection.clone())),
+            selection: (selection != Selection::default()).then(|| Box::new(selection)),
+            inherited_priority: None,
             later: Later::default(),
         }
     }
@@ -489,6 +493,7 @@ pub(crate) mod tests {
             maintenance: None,
             tags: Tags::new(),
             selection: None,
+            inherited_priority: None,
             symptom: Symptom::Steady,
             certificate: Certificate::Fine,
             later: Later::default(),

@@ -144,6 +144,7 @@ mod tests {
             maintenance: None,
             tags: Default::default(),
             selection: None,
+            inherited_priority: None,
             certificate: Default::default(),
             later: Default::default(),
         };

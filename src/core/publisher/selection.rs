@@ -18,7 +18,7 @@ use crate::cluster::known::Known;
 use crate::config::{Mode, Selection};
 use crate::governor::{FALLBACK, Gate, Policy, Role};
 use crate::protocol::chosen::Chosen;
-use crate::protocol::node_state::ShortDigest;
+use crate::protocol::node_state::{AppReport, ShortDigest};
 use crate::protocol::overflow::{OVERFLOW_ENTRY, pack};
 use crate::protocol::receipt::{Members, Receipt};
 use crate::protocol::vote::{MAX_OUT, Out};
@@ -30,7 +30,7 @@ use crate::types::time::Now;
 /// primary or else the single mode if any member has it, the highest `min_up`, and the first member's fallback.
 fn policy(known: &Known, app: &AppName) -> Option<Policy> {
     let mut all_reports = known.node_states.iter().filter_map(|node_state| node_state.app(app));
-    if !all_reports.any(|report| report.selection.is_some()) {
+    if !all_reports.any(|report| report.selection.is_some() || report.inherited_priority.is_some()) {
         return None;
     }
 
@@ -39,19 +39,18 @@ fn policy(known: &Known, app: &AppName) -> Option<Policy> {
     for (name, member) in known.view.members() {
         let Some(report) = known.node_states.get(name).and_then(|state| state.app(app)) else { continue };
         let selection = report.selection.as_deref().unwrap_or(&default);
-        reports.push((name, member.presence, report.port, selection));
+        reports.push((member.presence, report.port, selection));
     }
-    let priorities = reports.iter().map(|(name, .., selection)| ((*name).clone(), selection.priority)).collect();
 
     // The config of a member that is away may be outdated.
-    if reports.iter().any(|(_, presence, ..)| !presence.has_departed()) {
-        reports.retain(|(_, presence, ..)| !presence.has_departed());
+    if reports.iter().any(|(presence, ..)| !presence.has_departed()) {
+        reports.retain(|(presence, ..)| !presence.has_departed());
     }
-    reports.sort_by_key(|(_, presence, ..)| !presence.is_running());
+    reports.sort_by_key(|(presence, ..)| !presence.is_running());
 
     let mut fallback = Vec::new();
     let mut fallback_after = default.fallback_after;
-    if let Some(&(_, _, port, selection)) = reports.iter().find(|(.., selection)| !selection.fallback.is_empty()) {
+    if let Some(&(_, port, selection)) = reports.iter().find(|(.., selection)| !selection.fallback.is_empty()) {
         let member = NodeName::new(FALLBACK).expect("letters");
         for &address in &selection.fallback {
             fallback.push(Endpoint { member: member.clone(), address, port });
@@ -60,12 +59,30 @@ fn policy(known: &Known, app: &AppName) -> Option<Policy> {
     }
 
     Some(Policy {
-        priorities,
+        priorities: priorities(known, app),
         min_up: reports.iter().map(|(.., selection)| selection.min_up).max()?.into(),
         mode: reports.iter().map(|(.., selection)| selection.mode).max()?,
         fallback,
         fallback_after,
     })
+}
+
+/// The priority of each member that has `app`. Inherited ones apply, unless the operator has ranked the members for it.
+///
+/// Two servers may each be the other's backup: web2 for `www`, and web1 for `shop`. If web2 took its priority for `shop` from
+/// `www`, both would be equal there.
+fn priorities(known: &Known, app: &AppName) -> BTreeMap<NodeName, u8> {
+    let report = |name| Some((name, known.node_states.get(name)?.app(app)?));
+    let reports: BTreeMap<_, _> = known.view.members().keys().filter_map(report).collect();
+    let written = |report: &AppReport| report.selection.as_ref().map_or(1, |it| it.priority);
+
+    // `join-script --backup` writes the priority that a server would inherit. That must not promote an earlier backup server
+    // to the primary's side.
+    let has_primary = reports.values().any(|it| written(it) == 1 && it.inherited_priority.is_none());
+    let is_ranked = reports.values().any(|it| written(it) > 1 && (it.inherited_priority.is_none() || !has_primary));
+
+    let priority = |report: &AppReport| report.inherited_priority.filter(|_| !is_ranked).unwrap_or(written(report));
+    reports.into_iter().map(|(name, report)| (name.clone(), priority(report))).collect()
 }
 
 impl Publisher {

@@ -79,11 +79,13 @@ impl Generator {
             observers: self.rng.random_range(0..3),
             maintenance: None,
             certificate: Default::default(),
+            inherited_priority: None,
             symptom: Default::default(),
             tags: BTreeMap::new(),
             selection: self.rng.random_bool(0.5).then(|| {
                 Box::new(picored_core::config::Selection {
                     priority: self.rng.random(),
+                    inherited_priority: None,
                     min_up: self.rng.random_range(0..3),
                     mode: picored_core::config::Mode::NAMES[self.rng.random_range(0..2)].1,
                     fallback: vec![[192, 0, 2, 99].into(); self.rng.random_range(0..3)],

@@ -1,5 +1,7 @@
 //! Priorities, the single-server mode and the fallback, with whole nodes on a virtual network.
 
+mod inherited;
+
 use std::net::IpAddr;
 use std::time::Duration;
 

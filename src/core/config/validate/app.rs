@@ -8,7 +8,7 @@ use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text};
 use super::super::{AddressSource, App, Check, MAX_PUBLISH_PER_APP, Observe};
 use super::secret::Secrets;
-use super::selection::selection;
+use super::selection::{inherit_priority, selection};
 use super::tags::TagReader;
 use super::value::{count, duration, name, not_dialable};
 use super::{address_source, app_check, at_most, remedy};
@@ -60,7 +60,8 @@ pub(super) fn apps(
         };
         apps.push(app(table, published, tags, secrets, findings));
     }
-    let apps = all(apps.into_iter())?;
+    let mut apps = all(apps.into_iter())?;
+    inherit_priority(&mut apps, tables);
 
     let mut total = 0;
     for (app, table) in apps.iter().zip(tables) {

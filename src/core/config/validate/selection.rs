@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text};
-use super::super::{MAX_PUBLISH_PER_APP, Mode, Selection};
+use super::super::{App, MAX_PUBLISH_PER_APP, Mode, Selection};
 use super::value::{count, duration, not_dialable};
 use super::{at_most, choice, remedy};
 use crate::permissions::policy::quoted;
+use crate::types::standby::{COPY_APP, PAGES_APP};
 
 pub(super) fn selection(table: &Table<'_>, findings: &mut Findings) -> Result<Selection, Reported> {
     let default = Selection::default();
@@ -30,11 +31,36 @@ pub(super) fn selection(table: &Table<'_>, findings: &mut Findings) -> Result<Se
     }
     Ok(Selection {
         priority: priority?,
+        inherited_priority: None,
         min_up: min_up?,
         mode: mode?,
         fallback: fallback?,
         fallback_after: fallback_after?,
     })
+}
+
+/// Passes a backup server's priority on with its addresses. The section of a further site is the same on all servers, and
+/// would otherwise send that site's visitors to the backup.
+pub(super) fn inherit_priority(apps: &mut [App], tables: &[Table<'_>]) {
+    // With saved pages, the standby's recipe sets the priority from the server's role, and for one application only.
+    if apps.iter().any(|app| app.name.as_str() == PAGES_APP) {
+        return;
+    }
+
+    let sources = apps.iter().zip(tables).filter(|(_, table)| table.get("publish").is_some());
+    let priorities = Vec::from_iter(sources.map(|(app, _)| app.selection.priority));
+    let Some(&common) = priorities.first() else { return };
+    if common == 1 || priorities.iter().any(|priority| *priority != common) {
+        return;
+    }
+
+    for (app, table) in apps.iter_mut().zip(tables) {
+        let takes_addresses = table.get("publish").is_none() && !app.is_only_observed();
+        let has_own_rank = table.get("priority").is_some() && app.selection.priority != common;
+        if takes_addresses && !has_own_rank && app.name.as_str() != COPY_APP {
+            app.selection.inherited_priority = Some(common);
+        }
+    }
 }
 
 /// The addresses are sorted, so that their order is no difference between servers.

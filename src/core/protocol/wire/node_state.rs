@@ -94,6 +94,7 @@ struct Description {
     certificate: Certificate,
     /// Turns the single mode of `selection` into the primary mode.
     follows_primary: bool,
+    inherited_priority: Option<u8>,
     later: Later,
 }
 
@@ -105,10 +106,9 @@ fields!(growing Report {
 });
 fields!(growing Description {
     name, port, publish, observers;
-    optional tags, node_tags, selection, maintenance, certificate, follows_primary;
+    optional tags, node_tags, selection, maintenance, certificate, follows_primary, inherited_priority;
     later
 });
-fields!(fixed Selection { priority, min_up, mode, fallback, fallback_after });
 fields!(fixed HandlerTag { name, config, component });
 fields!(fixed Release { major, minor, patch });
 fields!(fixed Warnings { bits });
@@ -120,6 +120,28 @@ kinds!(Certificate { 0 Fine, 1 Unchecked, 2 Expiring { host, until } });
 kinds!(SurvivorRule { 0 Undecided, 1 Hold, 2 Trust, 3 Witness, 4 SilentWitness, 5 WitnessOnPeer });
 kinds!(VisitReport { 0 SiteAnswers, 1 SiteGone, 2 PortClosed(address), 3 PortUnreached(address), 4 PortReopened });
 kinds!(LocalHealth { 0 Working, 1 Unproven, 2 Warning, 3 Failing });
+
+/// Its fields are fixed, so the inherited priority travels in the [`Description`].
+impl Wire for Selection {
+    fn write(&self, to: &mut Vec<u8>) {
+        self.priority.write(to);
+        self.min_up.write(to);
+        self.mode.write(to);
+        self.fallback.write(to);
+        self.fallback_after.write(to);
+    }
+
+    fn read(from: &mut &[u8]) -> Option<Self> {
+        Some(Self {
+            priority: Wire::read(from)?,
+            inherited_priority: None,
+            min_up: Wire::read(from)?,
+            mode: Wire::read(from)?,
+            fallback: Wire::read(from)?,
+            fallback_after: Wire::read(from)?,
+        })
+    }
+}
 
 /// Releases up to 0.3 refuse a node state with a third mode, so the primary mode travels as the single mode and a flag.
 impl Wire for Mode {
@@ -204,22 +226,20 @@ fn with_mode(mut selection: Option<Box<Selection>>, from: Mode, to: Mode) -> Opt
 
 fn descriptions(node_state: &NodeState) -> Vec<Description> {
     let mut node_tags = node_state.tags.clone();
-    let describe =
-        |AppReport { name, port, publish, observers, maintenance, tags, selection, certificate, later, .. }| {
-            Description {
-                name,
-                port,
-                publish,
-                observers,
-                maintenance,
-                tags,
-                node_tags: std::mem::take(&mut node_tags),
-                follows_primary: selection.as_ref().is_some_and(|it| it.mode == Mode::Primary),
-                selection: with_mode(selection, Mode::Primary, Mode::Single),
-                certificate,
-                later,
-            }
-        };
+    let describe = |app: AppReport| Description {
+        name: app.name,
+        port: app.port,
+        publish: app.publish,
+        observers: app.observers,
+        maintenance: app.maintenance,
+        tags: app.tags,
+        node_tags: std::mem::take(&mut node_tags),
+        follows_primary: app.selection.as_ref().is_some_and(|it| it.mode == Mode::Primary),
+        selection: with_mode(app.selection, Mode::Primary, Mode::Single),
+        certificate: app.certificate,
+        inherited_priority: app.inherited_priority,
+        later: app.later,
+    };
     node_state.apps.iter().cloned().map(describe).collect()
 }
 
@@ -335,6 +355,7 @@ impl Report {
                 maintenance,
                 tags,
                 selection,
+                inherited_priority: app.inherited_priority,
                 certificate,
                 later,
             }

@@ -178,3 +178,25 @@ fn admin_socket_is_found_in_a_config_that_is_invalid_elsewhere() {
         assert_eq!(file.admin_socket(), expected.map(Into::into), "{text}");
     }
 }
+
+#[test]
+fn priority_comes_with_the_addresses_of_a_backup_server() {
+    let section = |name: &str, keys: &str| format!("[[app]]\nname = '{name}'\ncheck = {{ ttl = '5m' }}\n{keys}\n");
+    let backup = "publish = ['192.0.2.1']\npriority = 2";
+    for (first, name, keys, other, expected) in [
+        (backup, "shop", "", "", Some(2)),
+        (backup, "shop", "priority = 2", "", Some(2)),
+        (backup, "shop", "priority = 1", "", None),
+        (backup, "shop", "priority = 3", "", None),
+        (backup, "shop", "publish = ['192.0.2.1']", "", None),
+        (backup, "shop", "", &section("api", "publish = ['192.0.2.1']"), None),
+        (backup, "shop", "", &section("standby-pages", ""), None),
+        (backup, "standby-copy", "", "", None),
+        ("publish = ['192.0.2.1']", "shop", "", "", None),
+    ] {
+        let text = with_sections(&(section("www", first) + &section(name, keys) + other));
+        let apps = parse(&text).apps;
+        let app = apps.iter().find(|app| app.name.as_str() == name).unwrap();
+        assert_eq!(app.selection.inherited_priority, expected, "{text}");
+    }
+}
