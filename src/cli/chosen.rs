@@ -18,7 +18,7 @@ pub(super) const STRICT_ERROR: u8 = 255;
 /// Use this command to guard a job that is scheduled on every server, but must run on only one of them.
 ///
 /// At a terminal, it names the chosen server. Without a terminal it prints nothing, so cron sends no mail. The
-/// exception is when it does not know of a chosen server: then it prints the reason on standard error.
+/// exception is when it does not know of a chosen server, or cannot reach it: then it prints the reason on standard error.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -32,7 +32,7 @@ pub(super) struct Args {
     daemon: Daemon,
     /// The application
     app: AppName,
-    /// Exit with 255 if no chosen server is known, and after any error, even a wrong command line. Exit code 1 then
+    /// Exit with 255 if no chosen server is known or reachable, and after any error, even a wrong command line. Exit code 1 then
     /// always means that another server is chosen
     #[arg(long)]
     strict: bool,

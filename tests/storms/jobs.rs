@@ -9,6 +9,7 @@ use picored_sim::{Invariant, Simulation, System, Template, node_name};
 use rand::RngExt;
 
 use crate::known::{assert_none, storms};
+use crate::pair::{Layout, pair};
 use crate::setting::{nodes, perhaps_with_backups, secs, seeds, settled, without_holds};
 use crate::troubles::{Troubles, what_was_done};
 
@@ -141,5 +142,42 @@ fn two_servers_are_never_chosen_in_any_storm() {
         troubles.mend(&mut simulation);
         simulation.run(secs(60));
         until_chosen(&mut simulation, &Vec::from_iter(0..count), 120);
+    });
+}
+
+#[test]
+fn two_servers_that_may_act_alone_are_not_both_chosen_while_their_sites_answer() {
+    storms(6, |seed| {
+        let layout = [Layout::Equal, Layout::Backup, Layout::Single][(seed % 3) as usize];
+        let mut simulation = with_jobs(pair(seed, layout, seed % 2 == 0));
+        let failing = simulation.rng().random_range(0..2);
+        for _ in 0..12 {
+            let machine = simulation.rng().random_range(0..2);
+            match simulation.rng().random_range(0..8) {
+                0..3 => drop(simulation.cut_links([(0, 1)])),
+                3 | 4 => simulation.mend_all(),
+                // A server asks only for a site that it knows as healthy. So one stays healthy, and a start finds the link whole.
+                5 => simulation.set_apps(failing, !simulation.apps_answer(failing)),
+                _ if !simulation.runs(machine) => {
+                    simulation.mend_all();
+                    simulation.start(machine);
+                    simulation.run(secs(30));
+                }
+                6 => simulation.power_off(machine),
+                _ => simulation.end_daemon_only(machine, true),
+            }
+            let pause = simulation.rng().random_range(0..90_000);
+            simulation.run(Duration::from_millis(pause));
+        }
+
+        simulation.mend_all();
+        for machine in 0..2 {
+            simulation.set_apps(machine, true);
+            if !simulation.runs(machine) {
+                simulation.start(machine);
+            }
+        }
+        simulation.run(secs(60));
+        until_chosen(&mut simulation, &[0, 1], 120);
     });
 }

@@ -46,7 +46,10 @@ impl Choice {
         let (server, text) = match verdict {
             JobVerdict::Chosen => (Some(own), format!("this server, {own}, is chosen for {app}")),
             JobVerdict::Other(other) => (Some(other), format!("{other} is chosen for {app}, and this is {own}")),
-            JobVerdict::Changing => none("no server is chosen for up to 10 s after a failover or a change of leader"),
+            JobVerdict::Silent(other) => none(&format!(
+                "{other} is chosen, but only its site answers, so it may skip the job too; see `picored status`"
+            )),
+            JobVerdict::Changing => none("no server is chosen for up to 20 s after a failover or a change of leader"),
             JobVerdict::NoCandidate => none("no server is both healthy and published; see `picored status`"),
             JobVerdict::NoLeader => none("no leader has answered; see `picored status`"),
             JobVerdict::OldLeader(leader) => none(&format!("upgrade picored on the leader, {leader}")),

@@ -337,6 +337,8 @@ pub enum JobVerdict {
     Chosen,
     /// The named node is chosen instead.
     Other(NodeName),
+    /// The other one of two servers is chosen, but only its site answers. Its daemon may not run.
+    Silent(NodeName),
     /// No node is, because the choice is moving to another one.
     Changing,
     /// No node is both healthy and published.

@@ -6,8 +6,11 @@
 //! only within [`ANSWER_TIMEOUT`] of the question. So two servers never hear it within [`MIN_JOB_GAP`] of each other.
 //!
 //! A question without an answer also goes through other members, so one broken link skips no job.
+//!
+//! When only the gossip between two servers breaks, each of them leads. Each still loads the other's site, so both know the same
+//! candidates, and choose by a fixed order. Neither keeps an earlier choice, because only one of them knows it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rand::RngExt;
@@ -27,6 +30,8 @@ use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
 
 const LEASE: Duration = Duration::from_secs(10);
+/// A silent server says "yes" until its own check has noticed a failure. With the default timing, that takes up to another lease.
+const SILENT_LEASE: Duration = LEASE.saturating_mul(2);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The least time between one server's last "yes" and another's first. Clocks may differ by this much without a job
 /// running twice.
@@ -46,6 +51,8 @@ pub(crate) struct Facts<'a> {
     /// Whether this node leads now.
     pub(crate) leads: bool,
     pub(crate) governor: &'a Governor,
+    /// The other one of two servers, if it is unreachable and its daemon may still run.
+    pub(crate) silent_peer: Option<&'a NodeName>,
 }
 
 /// A question of this node that has no answer yet.
@@ -70,6 +77,8 @@ pub(crate) struct Jobs {
     leases: BTreeMap<AppName, Lease>,
     /// When the leases of earlier leaders have ended.
     grants_from: Instant,
+    /// The applications that were not healthy here when the other one of two servers fell silent.
+    unhealthy_at_split: BTreeSet<AppName>,
     rng: StdRng,
     pub(crate) out: Outbox,
 }
@@ -77,12 +86,51 @@ pub(crate) struct Jobs {
 impl Jobs {
     pub(crate) fn new(rng: StdRng) -> Self {
         let (questions, leases) = (BTreeMap::new(), BTreeMap::new());
-        Self { questions, leases, grants_from: Instant::default(), rng, out: Outbox::default() }
+        Self {
+            questions,
+            leases,
+            grants_from: Instant::default(),
+            unhealthy_at_split: BTreeSet::new(),
+            rng,
+            out: Outbox::default(),
+        }
     }
 
     pub(crate) fn on_elected(&mut self, now: Instant) {
-        self.leases.clear();
-        self.grants_from = now + LEASE;
+        // The survivor of two is elected again when the other's site falls silent, and that server's lease is longer.
+        let ends = std::mem::take(&mut self.leases).into_values().map(|lease| lease.until);
+        self.grants_from = ends.fold(now + LEASE, Instant::max);
+    }
+
+    /// Records what the other one of two servers last knew of this one, because it has gone missing or is back.
+    pub(crate) fn follow_absence(&mut self, known: &Known) {
+        let has_met = known.absent.as_ref().is_some_and(|peer| known.node_states.get(peer).is_some());
+        let apps = known.settings.apps.iter().map(|app| &app.name);
+        let unhealthy = apps.filter(|app| has_met && !is_healthy(known, &known.settings.name, app));
+        self.unhealthy_at_split = unhealthy.cloned().collect();
+    }
+
+    /// The choice of both servers, if the silent one is a candidate: the better priority, and then the first name.
+    fn choice_in_split<'a>(&self, known: &'a Known, facts: &Facts<'a>, app: &'a AppName) -> Option<&'a NodeName> {
+        let peer = facts.silent_peer.filter(|peer| is_silent_candidate(known, facts, peer, app))?;
+        if self.unhealthy_at_split.contains(app) {
+            // The peer does not ask for a site that it last saw failing. So it never learns of a recovery, and keeps the job.
+            return Some(peer);
+        }
+
+        let policy = facts.governor.policy(app);
+        let priority = |member: &NodeName| policy.and_then(|it| it.priorities.get(member)).copied().unwrap_or(1);
+        candidates(known, facts, app).chain([peer]).min_by_key(|member| (priority(member), *member))
+    }
+
+    /// Counts the leases that the silent one of two servers may be granting itself. Otherwise this node would take over the
+    /// moment that server's site fails.
+    pub(crate) fn assume_silent_leases(&mut self, known: &Known, facts: &Facts<'_>, now: Instant) {
+        for app in &known.answering {
+            if let Some(holder) = self.choice_in_split(known, facts, app).filter(|it| Some(*it) == facts.silent_peer) {
+                self.leases.insert(app.clone(), Lease { holder: holder.clone(), until: now + SILENT_LEASE });
+            }
+        }
     }
 
     /// Queues a question, and returns the id that its [`Output::JobVerdict`] will have.
@@ -196,20 +244,44 @@ impl Jobs {
 
     /// The leader's choice for `app`. Renews the lease if the chosen node is `asker`.
     fn choose(&mut self, known: &Known, facts: &Facts<'_>, now: Instant, app: &AppName, asker: &NodeName) -> JobChoice {
-        let candidates = || facts.governor.published(app).filter(|member| is_healthy(known, member, app));
         let previous = self.leases.get(app);
-        let current = candidates().find(|member| previous.is_some_and(|lease| lease.holder == **member));
-        let Some(holder) = current.or_else(|| candidates().next()).cloned() else { return JobChoice::NoCandidate };
+        let is_previous = |member: &&NodeName| previous.is_some_and(|lease| lease.holder == **member);
+        let holder = self
+            .choice_in_split(known, facts, app)
+            .or_else(|| candidates(known, facts, app).find(is_previous))
+            .or_else(|| candidates(known, facts, app).next());
+        let Some(holder) = holder else { return JobChoice::NoCandidate };
+
         let mut until = previous.map_or(self.grants_from, |lease| lease.until);
-        if current.is_none() && now < until && known.safeguards.has(Safeguard::JobLease) {
+        if !is_previous(&holder) && now < until && known.safeguards.has(Safeguard::JobLease) {
             return JobChoice::Changing;
         }
-        if holder == *asker {
+        if holder == asker {
             until = now + LEASE;
         }
         self.leases.insert(app.clone(), Lease { holder: holder.clone(), until });
-        JobChoice::Node(holder)
+        JobChoice::Node(holder.clone())
     }
+}
+
+fn candidates<'a>(known: &'a Known, facts: &Facts<'a>, app: &'a AppName) -> impl Iterator<Item = &'a NodeName> {
+    facts.governor.published(app).filter(move |member| is_healthy(known, member, app))
+}
+
+/// Whether the silent `peer` takes itself for healthy and published, as far as this node can tell.
+fn is_silent_candidate(known: &Known, facts: &Facts<'_>, peer: &NodeName, app: &AppName) -> bool {
+    if !known.site_answers(app, peer) || !known.safeguards.has(Safeguard::SilentCandidate) {
+        return false;
+    }
+    if known.node_states.get(peer).is_none() {
+        // This node has restarted since, so only the receipts tell.
+        return known.published_last().any(|(receipt, _)| receipt.app == *app && receipt.has_published(peer));
+    }
+
+    // A server that has recovered writes itself back, and this node may read the record only minutes later.
+    let returns =
+        known.recognised.contains(app) && facts.governor.policy(app).is_none_or(|it| it.always_publishes(peer));
+    returns || facts.governor.is_published(app, peer)
 }
 
 fn is_healthy(known: &Known, member: &NodeName, app: &AppName) -> bool {
@@ -219,6 +291,7 @@ fn is_healthy(known: &Known, member: &NodeName, app: &AppName) -> bool {
 
 fn verdict(known: &Known, app: &AppName, choice: JobChoice) -> JobVerdict {
     match choice {
+        JobChoice::Node(other) if known.lost_peer() == Some(&other) => JobVerdict::Silent(other),
         JobChoice::Node(other) if other != known.settings.name => JobVerdict::Other(other),
         JobChoice::Node(own) if is_healthy(known, &own, app) => JobVerdict::Chosen,
         // This node knows of its own failure before the leader does.

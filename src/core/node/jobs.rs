@@ -9,9 +9,10 @@ use crate::types::time::Now;
 impl Node {
     /// Calls the owner `jobs`, and carries out its effects.
     pub(super) fn jobs<T>(&mut self, now: Now, call: impl FnOnce(&mut Jobs, &Known, &jobs::Facts<'_>) -> T) -> T {
-        let Self { known, election, publisher, jobs, .. } = self;
+        let Self { known, election, publisher, jobs, visits, .. } = self;
         let (leader, leads) = (election.leader(known), election.leads(now.at));
-        let result = call(jobs, known, &jobs::Facts { leader, leads, governor: publisher.governor() });
+        let silent_peer = known.lost_peer().filter(|_| !visits.peer_refuses_gossip(known));
+        let result = call(jobs, known, &jobs::Facts { leader, leads, governor: publisher.governor(), silent_peer });
         self.jobs.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
         result
     }

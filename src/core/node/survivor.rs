@@ -63,12 +63,15 @@ impl Node {
         if has_changed {
             (self.known.absent, self.known.stopped_peer) = (absent, stopped);
             self.dispatcher(now, |it, cx| it.guards.follow_absence(cx, &mut it.scheduler.out));
+            self.jobs.follow_absence(&self.known);
         }
 
         self.visit_missing(now);
         if !has_changed && self.known.missing_peer().is_none() {
             return;
         }
+
+        self.jobs(now, |it, known, facts| it.assume_silent_leases(known, facts, now.at));
 
         let was_back = std::mem::replace(&mut self.known.is_peer_back, self.dispatcher.guards.is_peer_back());
         if self.known.is_peer_back && !was_back {

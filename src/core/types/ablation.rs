@@ -41,6 +41,8 @@ pub enum Safeguard {
     DoneWork,
     /// No server is chosen for jobs before the lease of the previous one has ended.
     JobLease,
+    /// Two servers that reach only each other's sites choose the same one for jobs.
+    SilentCandidate,
     /// Servers stay published when removals do not help.
     Stay,
     /// Members keep copies of feeds. Without it, a node stands in for one of 0.5.0.
@@ -67,7 +69,7 @@ pub enum Safeguard {
 
 impl Safeguard {
     /// All defences.
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 29] = [
         Self::DownNoticeFilter,
         Self::BuddyNotice,
         Self::Confirmations,
@@ -85,6 +87,7 @@ impl Safeguard {
         Self::TurnStandby,
         Self::DoneWork,
         Self::JobLease,
+        Self::SilentCandidate,
         Self::Stay,
         Self::SharedFeed,
         Self::HealthRuns,

@@ -28,12 +28,15 @@
 //! - web2 was last healthy and in service. web1 cannot see maintenance that web2 has begun during the split.
 //! - The mode is neither `single` nor `primary`.
 
+mod gossip_port;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
 use url::Url;
 
+use self::gossip_port::GossipPort;
 use super::addresses::Addresses;
 use super::ipv4::OwnIpv4;
 use super::{Visited, plan};
@@ -81,6 +84,7 @@ pub(super) struct Absent {
     /// The applications that answer only over IPv6, although both servers publish IPv4.
     without_ipv4: BTreeSet<AppName>,
     own_ipv4: OwnIpv4,
+    gossip_port: GossipPort,
 }
 
 fn period(known: &Known) -> Duration {
@@ -153,6 +157,7 @@ impl Absent {
             answers: BTreeMap::new(),
             without_ipv4: BTreeSet::new(),
             own_ipv4: OwnIpv4::default(),
+            gossip_port: GossipPort::default(),
         }
     }
 
@@ -216,6 +221,11 @@ impl Absent {
             let question = self.own_ipv4.start(known, first + questions.len() as u64);
             questions.extend(question.map(|question| (*app, question)));
         }
+
+        if let Some(app) = known.settings.apps.first().filter(|_| !self.answers.is_empty()) {
+            let question = self.gossip_port.start(known, &self.member, first + questions.len() as u64);
+            questions.extend(question.map(|question| (app, question)));
+        }
         questions
     }
 
@@ -247,7 +257,7 @@ impl Absent {
     }
 
     pub(super) fn awaits(&self, number: u64) -> bool {
-        self.running.contains_key(&number) || self.own_ipv4.awaits(number)
+        self.running.contains_key(&number) || self.own_ipv4.awaits(number) || self.gossip_port.awaits(number)
     }
 
     pub(super) fn finish(&mut self, known: &Known, now: Instant, number: u64, finding: &Finding, visited: &[Visited]) {
@@ -258,6 +268,9 @@ impl Absent {
                 }
             }
             (_, Finding::Connection(connection)) if self.own_ipv4.awaits(number) => self.own_ipv4.finish(*connection),
+            (_, Finding::Connection(connection)) if self.gossip_port.awaits(number) => {
+                self.gossip_port.finish(*connection)
+            }
             _ => {}
         }
     }
@@ -318,6 +331,10 @@ impl Absent {
         // The survivor of two servers adds the other one again when it answers. Any other removal is final, so it waits.
         let patience = if known.absent.is_some() { Duration::ZERO } else { known.failover_time() };
         (now.since(*self.silent_since.get(app)?) >= patience).then_some(AwaySite::Gone)
+    }
+
+    pub(super) const fn refuses_gossip(&self) -> bool {
+        self.gossip_port.is_refusing()
     }
 
     pub(super) fn lacks_ipv4(&self) -> bool {

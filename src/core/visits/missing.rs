@@ -74,6 +74,11 @@ impl Visits {
         self.missing_peer(known).is_some_and(Absent::lacks_ipv4)
     }
 
+    /// Whether nothing listens at the gossip port of the missing one of two servers.
+    pub(crate) fn peer_refuses_gossip(&self, known: &Known) -> bool {
+        self.missing_peer(known).is_some_and(Absent::refuses_gossip)
+    }
+
     pub(crate) fn hurry_absent(&mut self, now: Instant) {
         for absent in self.absent.values_mut() {
             absent.hurry(now);

@@ -61,7 +61,8 @@ pub enum Invariant {
     BadReleaseStops,
     /// No turn keeps a healthy, idle server out while the record has no healthy one.
     StandbyServes,
-    /// `picored chosen` is true on no server whose check fails, and never on two servers within the promised gap.
+    /// `picored chosen` is true on no server whose check fails, and never on two servers within the promised gap. Only
+    /// two servers that reach neither each other's daemon nor site may both be chosen.
     OneChosen,
     /// Over a fault of ten TTLs or more, at most 5% of all visits are lost that a fixed record would have served.
     NoWorseThanFixed,

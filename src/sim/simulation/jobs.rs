@@ -11,6 +11,9 @@ use crate::machine::Arrival;
 use crate::oracle::Invariant;
 use crate::trace::What;
 
+/// Two servers that see each other's sites again need this long to agree.
+const AGREE_TIME: Duration = Duration::from_secs(30);
+
 /// The jobs of the first application.
 #[derive(Debug, Default)]
 pub struct Jobs {
@@ -19,11 +22,17 @@ pub struct Jobs {
     /// Each machine that was chosen in place of another, with the time of its first "yes".
     pub chosen: Vec<(usize, Instant)>,
     last_yes: Instant,
+    /// When two servers that may act alone last had no way to learn of each other.
+    fully_split: Option<Instant>,
 }
 
 impl Simulation {
     /// Runs `picored chosen` on every machine, now and then again after each `period`.
     pub fn schedule_jobs(&mut self, period: Duration) {
+        if self.is_fully_split() {
+            self.jobs.fully_split = Some(self.now);
+        }
+
         let app = self.template.apps[0].name.clone();
         for machine in 0..self.len() {
             if self.goes_on(machine) {
@@ -33,6 +42,14 @@ impl Simulation {
         self.arrivals.push(self.now + period, Arrival::Jobs(period));
     }
 
+    fn is_fully_split(&self) -> bool {
+        if self.len() != 2 || !self.template.trusts_survivor() {
+            return false;
+        }
+        let has_gossip = self.network.reaches(0, 1) && self.network.reaches(1, 0);
+        !has_gossip && !self.truth().has_site_path(0, 1)
+    }
+
     pub(super) fn on_job_verdict(&mut self, machine: usize, verdict: JobVerdict) {
         if verdict == JobVerdict::Chosen {
             let previous = self.jobs.chosen.last().map(|(previous, _)| *previous);
@@ -40,7 +57,8 @@ impl Simulation {
             if previous != Some(machine) {
                 self.jobs.chosen.push((machine, self.now));
             }
-            let mistake = match previous.filter(|previous| *previous != machine && gap < MIN_JOB_GAP) {
+            let is_excused = self.jobs.fully_split.is_some_and(|at| self.now.since(at) <= AGREE_TIME);
+            let mistake = match previous.filter(|previous| *previous != machine && gap < MIN_JOB_GAP && !is_excused) {
                 Some(previous) => Some(format!("{gap:?} after {}", self.machines[previous].name)),
                 None => self.machines[machine].calls_app_down.then(|| "although its check fails".into()),
             };

@@ -10,6 +10,7 @@ use picored_core::types::address::Family;
 use picored_core::types::visit::{AddressResult, Connection, Finding, Page, Reply};
 
 use super::Simulation;
+use crate::network::Tcp;
 
 /// How long the daemon waits for a silent address.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -54,6 +55,10 @@ impl Simulation {
         let finding = if let Question::Addresses { addresses, .. } = &visit.question {
             self.visits.requests += addresses.len();
             Finding::Addresses(addresses.iter().map(|address| self.visit_address(visitor, *address)).collect())
+        } else if let Question::Port(address) = &visit.question
+            && let Some(server) = self.addresses.get(address)
+        {
+            Finding::Connection(self.try_gossip_port(visitor, *server))
         } else if let Question::Port(address) = &visit.question {
             self.visits.connections += 1;
             Finding::Connection(match self.visit_address(visitor, address.ip()).reply {
@@ -83,6 +88,17 @@ impl Simulation {
             if hangs { TIMEOUT } else { self.visits.takes },
             Input::Visited(visit.number, Box::new(finding)),
         );
+    }
+
+    fn try_gossip_port(&self, visitor: usize, server: usize) -> Connection {
+        if !self.network.reaches(visitor, server) || !self.network.reaches(server, visitor) {
+            return Connection::Silent;
+        }
+        match self.network.tcp_at(server) {
+            Tcp::Open if self.machines[server].runs() => Connection::Accepted,
+            Tcp::Open | Tcp::Refused => Connection::Refused,
+            Tcp::Dropped | Tcp::Ignored => Connection::Silent,
+        }
     }
 
     fn visit_address(&self, visitor: usize, address: IpAddr) -> AddressResult {

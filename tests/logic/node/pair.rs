@@ -1,5 +1,7 @@
 //! Features that count servers work with two, and on the survivor of two.
 
+mod jobs;
+
 use std::time::Duration;
 
 use picored_core::boundary::rollout::Probation;

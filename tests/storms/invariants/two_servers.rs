@@ -47,6 +47,18 @@ fn an_alert_that_goes_by_the_wanted_set_calls_a_published_server_out() {
 }
 
 #[test]
+fn without_the_silent_candidate_both_servers_are_chosen() {
+    for has_bug in [false, true] {
+        let mut simulation = pair(1, Layout::Equal, true);
+        restart(&mut simulation, 0..2, has_bug.then_some(Safeguards::without(Safeguard::SilentCandidate)));
+        simulation.schedule_jobs(secs(1));
+        simulation.cut_links([(0, 1)]);
+        simulation.run(secs(60));
+        assert_eq!(simulation.violations().iter().any(|it| it.invariant == Invariant::OneChosen), has_bug);
+    }
+}
+
+#[test]
 fn without_asking_its_site_a_broken_link_replaces_the_primary() {
     control(Invariant::PrimaryStays, |simulation, has_bug| {
         restart(simulation, 0..2, has_bug.then_some(Safeguards::without(Safeguard::SiteAnswers)));
