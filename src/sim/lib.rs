@@ -36,7 +36,9 @@ pub use program::System;
 pub use provider::{Api, MAX_WRITE_DELAY, Mood, Provider, RUN_TIMEOUT, Sets};
 pub use report::Report;
 pub use scenario::{Fault, FaultKind, Progress, Scenario, ScenarioError};
-pub use simulation::{Caller, Calls, Checks, Command, EPOCH_MS, Jobs, Order, Rollouts, Simulation, Turns, component};
+pub use simulation::{
+    Caller, Calls, Checks, Command, EPOCH_MS, Firewall, Jobs, Order, Rollouts, Simulation, Turns, component,
+};
 pub use template::{Template, address, fallback_name, node_name, published};
 pub use trace::{Line, Trace, What};
 pub use visitors::Served;

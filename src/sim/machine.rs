@@ -137,6 +137,8 @@ pub(crate) struct Machine {
     pub(crate) has_crashed: bool,
     /// Whether its applications are out of reach for all others.
     pub(crate) is_hidden: bool,
+    /// Whether its firewall keeps the visitors out.
+    pub(crate) has_closed_port: bool,
     /// Whether only its daemon was ended. Otherwise its applications end with the daemon.
     pub(crate) outlives_daemon: bool,
     /// Whether its uplink has failed.
@@ -202,6 +204,7 @@ impl Machine {
             is_broken: false,
             has_crashed: false,
             is_hidden: false,
+            has_closed_port: false,
             outlives_daemon: false,
             is_offline: false,
             calls_app_down: false,
@@ -245,6 +248,12 @@ impl Machine {
 
     pub(crate) fn has_address(&self, address: &IpAddr) -> bool {
         self.apps.iter().flat_map(|app| self.addresses_of(app)).any(|own| own == *address)
+    }
+
+    /// Whether it publishes `auto`, and its NAT forwards the site's port at `address` to it.
+    pub(crate) fn is_forwarded_from(&self, address: IpAddr) -> bool {
+        let mut sources = self.apps.iter().flat_map(|app| &app.publish_from);
+        self.address.ip() == address && sources.any(|source| source.interface.is_none())
     }
 
     /// Whether its applications answer their own checks.

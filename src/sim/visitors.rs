@@ -134,7 +134,8 @@ impl Visitors {
 
 /// Cuts between the servers do not keep visitors from reaching them.
 fn accepts(machine: &Machine) -> bool {
-    (machine.is_there() || machine.outlives_daemon) && machine.serves() && !machine.is_hidden && !machine.is_offline
+    let is_open = !machine.is_hidden && !machine.has_closed_port && !machine.is_offline;
+    (machine.is_there() || machine.outlives_daemon) && machine.serves() && is_open
 }
 
 fn served(machine: &Machine, visits: f64) -> f64 {

@@ -14,7 +14,7 @@ use picored_core::types::ablation::{Safeguard, Safeguards};
 use picored_core::types::event::{EventKind, Origin};
 use picored_core::types::snapshot::Snapshot;
 use picored_core::types::status::Phase;
-use picored_sim::{Calls, Command, Invariant, Order, Simulation, System, Template, What};
+use picored_sim::{Calls, Command, Firewall, Invariant, Order, Simulation, System, Template, What, published};
 
 use crate::mixed::{dns, keys_after, release, with_interface};
 use crate::pair::{Layout, pair, pair_of, with_chat};
@@ -548,6 +548,42 @@ fn without_connections_between_visits_a_closed_port_reaches_nobody() {
         simulation.run(secs(140));
         simulation.open_port(&closure);
         simulation.run(secs(30));
+    });
+}
+
+#[test]
+fn a_run_that_drops_the_last_ipv4_address_is_found() {
+    control(Invariant::KeepsIpv4, |simulation, has_bug| {
+        for machine in 1..3 {
+            let mut config = simulation.running_config(machine);
+            config.apps[0].publish = vec![published(machine, 0)[1]];
+            simulation.reconfigure(machine, config).unwrap();
+        }
+        simulation.run(secs(30));
+
+        simulation.bug = has_bug.then_some(|output| {
+            with_snapshot(output, "dns", |snapshot| {
+                snapshot.apps.values_mut().for_each(|set| set.endpoints.retain(|it| it.address.is_ipv6()));
+            })
+        });
+        simulation.set_apps(0, false);
+        simulation.run(secs(330));
+        simulation.bug = None;
+        simulation.set_apps(0, true);
+        simulation.run(secs(330));
+    });
+}
+
+#[test]
+fn without_test_visits_a_new_server_behind_a_closed_port_costs_visits() {
+    control(Invariant::NoWorseThanFixed, |simulation, has_bug| {
+        simulation.admit_visitors();
+        let new = simulation.add_with(|settings| settings.test_visits = !has_bug);
+        simulation.set_firewall(new, Firewall::Closed);
+        simulation.run(secs(600));
+        simulation.judge_visits();
+        simulation.set_firewall(new, Firewall::Open);
+        simulation.run(secs(120));
     });
 }
 

@@ -60,6 +60,8 @@ pub struct AppHealth {
     pub is_shared: bool,
     /// Whether a handler cannot publish it, as when a provider does not know the server.
     pub is_unusable: bool,
+    /// Whether its addresses are new, and have not answered another member yet.
+    pub is_untested: bool,
     /// Whether an operator holds it: then it stays published even if it fails.
     pub is_held: bool,
     /// Whether its member still answers most of the voters, although the leader does not hear it.

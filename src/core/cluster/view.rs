@@ -127,6 +127,8 @@ pub struct MemberApp {
     pub state: AppState,
     /// How its checks fail.
     pub symptom: Symptom,
+    /// Whether its addresses are new, and have not answered another member yet.
+    pub is_untested: bool,
     /// Whether it counts as up.
     pub up: bool,
     /// When `up` last changed; unknown if that was before this node first saw the application.
@@ -142,6 +144,13 @@ pub struct MemberApp {
     pub observers: u8,
     /// The version of the newest observer report, if the observers report it down.
     pub observed: Option<Version>,
+}
+
+impl MemberApp {
+    /// Whether it counts as down only because its port has closed to the other members.
+    pub(crate) const fn has_closed_port(&self) -> bool {
+        self.observed.is_some() && self.observers == 0
+    }
 }
 
 /// This node's view.
@@ -355,6 +364,7 @@ fn apps_after(wall: Wall, before: Option<&Member>, fact: &Fact<'_>) -> BTreeMap<
             digest: ShortDigest::of_sight(&app.name, fact.name),
             state,
             symptom: if has_symptoms { app.symptom } else { Symptom::Unreported },
+            is_untested: app.is_untested,
             up: reports_up && observed.is_none(),
             since: None,
             health: Health::Unknown,

@@ -7,12 +7,12 @@
 //! | reason | gates |
 //! |---|---|
 //! | an operator wants it (a leave, maintenance, an application that is gone from its node's config) | never empty |
-//! | its member is down | also: operator, quorum, site answers |
+//! | its member is down | also: operator, quorum, site answers, last IPv4 |
 //! | its own node reports that its check fails | also: shared, panic |
 //! | most of its observers do not reach it | also: budget |
 //!
-//! Additions pass at once, except for a member whose checks have failed several times lately (`flap`) and is not a primary. A gate
-//! opens by itself when its cause is over. While no member is healthy, `outage` chooses the members that
+//! Additions pass at once, except for a member whose checks have failed several times lately (`flap`) and is not a primary, and
+//! for one whose address is `untested`. A gate opens by itself when its cause is over. While no member is healthy, `outage` chooses the members that
 //! `never empty` keeps.
 //!
 //! Other programs have the same gates:
@@ -22,7 +22,7 @@
 //! - a delay before a flapping server is published again: gdnsd
 //!
 //! Members are published and removed whole, with all their addresses. A [`Policy`] may keep healthy members on standby,
-//! and `family` may withdraw one address family.
+//! and `family` may withdraw one address family, or keep only the last IPv4 addresses.
 
 mod family;
 mod flap;
@@ -30,6 +30,7 @@ mod outage;
 mod policy;
 mod shared;
 mod standby;
+mod untested;
 
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,11 +71,15 @@ pub enum Gate {
     Budget,
     /// Too many checks fail at once.
     Panic,
+    /// No other published member has an IPv4 address.
+    LastIpv4,
+    /// The member's addresses are new, and have not answered another member yet.
+    Untested,
 }
 
 impl Gate {
     /// All gates, in order.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 10] = [
         Self::NeverEmpty,
         Self::Operator,
         Self::Quorum,
@@ -83,6 +88,8 @@ impl Gate {
         Self::Flap,
         Self::Budget,
         Self::Panic,
+        Self::LastIpv4,
+        Self::Untested,
     ];
 
     /// The gate's name in JSON, events and metrics.
@@ -96,12 +103,19 @@ impl Gate {
             Self::Flap => "flap",
             Self::Budget => "budget",
             Self::Panic => "panic",
+            Self::LastIpv4 => "last-ipv4",
+            Self::Untested => "untested",
         }
+    }
+
+    /// Whether the gate delays an addition. All others delay a removal.
+    pub const fn keeps_out(self) -> bool {
+        matches!(self, Self::Flap | Self::Untested)
     }
 
     /// An explanation for people: what the gate does, and why.
     pub fn explanation(self) -> String {
-        format!("it stays {} DNS: {}", if self == Self::Flap { "out of" } else { "in" }, self.reason())
+        format!("it stays {} DNS: {}", if self.keeps_out() { "out of" } else { "in" }, self.reason())
     }
 
     /// Why the gate is closed.
@@ -115,6 +129,8 @@ impl Gate {
             Self::Flap => "it failed repeatedly, and must stay healthy for a while first",
             Self::Budget => "only its observers report it down, and too many others were removed within 5 minutes",
             Self::Panic => "too many checks fail at once to be believed",
+            Self::LastIpv4 => "no other server has IPv4, and the A record is never emptied",
+            Self::Untested => "its address is new, and has not answered another server yet",
         }
     }
 }
@@ -188,6 +204,8 @@ struct Governed {
     is_undecided: bool,
     /// The members that were published at any time since no member is healthy.
     published_in_outage: BTreeSet<NodeName>,
+    /// Since when the first published set has waited for untested members.
+    awaits_tests_since: Option<Instant>,
     /// See [`Governor::set_abandoned`].
     is_abandoned: bool,
 }
@@ -328,22 +346,32 @@ impl Governed {
         let standing = |member: &NodeName| claims.get(member).map_or(AppCondition::TakenOut, |claim| claim.standing);
         let mut delays = BTreeMap::new();
         let (mut published, mut available, mut flapping) = (Published::new(), Vec::new(), Vec::new());
+        let mut untested = Vec::new();
         let is_flapping = |member: &NodeName| self.delays.get(member) == Some(&Gate::Flap);
         for (member, claim) in claims {
             match claim.standing {
                 AppCondition::Up if self.published.contains_key(member) => {
                     published.insert(member.clone(), claim.endpoints.clone());
                 }
+                AppCondition::Up if claim.is_untested => untested.push(member),
                 AppCondition::Up if self.may_return(conditions, member) => available.push(member),
                 AppCondition::Up => flapping.push(member),
                 AppCondition::Unknown if is_flapping(member) => drop(delays.insert(member.clone(), Gate::Flap)),
                 _ => {}
             }
         }
-        let others = || published.keys().chain(available.iter().copied()).collect();
-        if leads && !flapping.is_empty() && self.needs_flapping(others(), &flapping) {
+        let others = || Vec::from_iter(published.keys().chain(available.iter().copied()));
+        if leads
+            && !flapping.is_empty()
+            && (self.needs_flapping(others(), &flapping) || family::adds_ipv4(claims, &others(), &flapping))
+        {
             available.append(&mut flapping);
         }
+        if leads && published.is_empty() && available.is_empty() && self.needs_untested(claims, &untested) {
+            available.append(&mut untested);
+        }
+        self.await_first_tests(now, &mut available, &untested);
+        delays.extend(untested.into_iter().map(|member| (member.clone(), Gate::Untested)));
         delays.extend(flapping.into_iter().map(|member| (member.clone(), Gate::Flap)));
         self.watch_outage(now, claims);
         let entering = self.select(conditions.role, claims, available, &mut published, &mut delays);
@@ -395,7 +423,11 @@ impl Governed {
         let mut left = published.len() + leaving.len() + self.standby.members.len();
         // Certain failures use up the budget before uncertain ones.
         leaving.sort_by_key(|(member, _)| standing(member));
-        for (member, endpoints) in leaving {
+        for (index, &(member, endpoints)) in leaving.iter().enumerate() {
+            // The members that come later have failed less certainly, so one of them keeps the A record instead.
+            let later = leaving[index + 1..].iter().map(|(_, endpoints)| *endpoints);
+            let is_last_ipv4 =
+                || family::has_ipv4(endpoints) && !published.values().chain(later).any(|it| family::has_ipv4(it));
             let is_held = claims.get(member).is_some_and(|claim| claim.is_held);
             let is_unconfirmed = claims.get(member).is_some_and(|claim| claim.is_unconfirmed);
             let gate = match standing(member) {
@@ -413,6 +445,7 @@ impl Governed {
                 {
                     Some(Gate::Panic)
                 }
+                _ if !published.is_empty() && is_last_ipv4() => Some(Gate::LastIpv4),
                 _ if conditions.role == Role::Follows => {
                     published.insert(member.clone(), endpoints.clone());
                     self.is_undecided = true;
@@ -426,6 +459,11 @@ impl Governed {
             };
             match gate {
                 None => left -= 1,
+                Some(Gate::LastIpv4) => {
+                    delays.insert(member.clone(), Gate::LastIpv4);
+                    published
+                        .insert(member.clone(), endpoints.iter().filter(|it| it.address.is_ipv4()).cloned().collect());
+                }
                 Some(gate) => {
                     delays.insert(member.clone(), gate);
                     published.insert(member.clone(), endpoints.clone());
@@ -491,8 +529,9 @@ impl Governed {
             Gate::Flap => self.failures.get(member)?.returns_at(&conditions.rules),
             Gate::Budget => self.spent(conditions.now).map(|(_, at)| at + BUDGET_WINDOW).min(),
             Gate::NeverEmpty | Gate::Operator | Gate::Quorum | Gate::SiteAnswers | Gate::Shared | Gate::Panic => None,
+            Gate::LastIpv4 | Gate::Untested => None,
         });
-        let ends = ends.chain(self.shared.deadline());
+        let ends = ends.chain(self.shared.deadline()).chain(self.test_deadlines());
         ends.chain(self.standby.fallback_at()).filter(|end| *end > conditions.now).min()
     }
 }

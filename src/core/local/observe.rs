@@ -208,7 +208,7 @@ impl Local {
             });
         }
         let down = down.into_iter().map(|(family, (app, member))| ShortDigest::of_observation(app, member, family));
-        recovered.into_iter().chain(down).collect()
+        recovered.into_iter().chain(down).chain(known.port_observations.iter().copied()).collect()
     }
 
     /// The failing checks behind this node's reports.

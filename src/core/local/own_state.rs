@@ -74,14 +74,14 @@ impl Local {
         self.out.push(Effect::Announce);
     }
 
-    /// The node state, with the reasons of other owners' `faults`, and the reports about `ports`.
+    /// The node state, with the reasons of other owners' `faults`, and the reports about `ports` and `responses`.
     /// A turn may `restrict` an application's state.
     pub(crate) fn own_state(
         &self,
         known: &Known,
         sequence: u64,
         faults: &[(ShortDigest, String)],
-        ports: &[(ShortDigest, VisitReport)],
+        [ports, responses]: [&[(ShortDigest, VisitReport)]; 2],
         restrict: impl Fn(&AppName, AppState) -> AppState,
     ) -> NodeState {
         let before = known.node_states.get(&known.settings.name);
@@ -92,7 +92,8 @@ impl Local {
                 if is_maintained { AppState::Maintenance } else { restrict(&app.name, verdict(known, app, health)) };
             let before = before.and_then(|node_state| node_state.apps.iter().find(|it| it.name == app.name));
             let changed = before.filter(|it| it.state == state).map_or(sequence, |it| it.changed);
-            AppReport { state, symptom: health.symptom(), changed, publish, ..AppReport::new(app) }
+            let is_untested = known.is_untested(app);
+            AppReport { state, symptom: health.symptom(), is_untested, changed, publish, ..AppReport::new(app) }
         });
         let apps = self.with_details(known, apps.collect());
         let sites = known.away_sites.iter().map(|(subject, site)| (*subject, site.report()));
@@ -131,7 +132,7 @@ impl Local {
             tags: known.settings.tags.clone(),
             is_stopping: self.draining.is_some(),
             reasons: self.reasons(known, faults, &visits),
-            visits: VisitReports::new(&visits),
+            visits: VisitReports::new(&[&visits, responses].concat()),
             later: known.later.clone(),
         }
     }

@@ -30,6 +30,10 @@ impl Local {
             let claims = apps.flat_map(|app| {
                 known.view.claimed(app).map(|(address, member)| (app.clone(), (*address, Some(member.clone()))))
             });
+            let own = &known.settings.name;
+            let untested = Vec::from_iter(known.settings.apps.iter().filter(|app| known.is_untested(app)));
+            let claims = claims
+                .filter(|(app, (_, member))| member.as_ref() != Some(own) || untested.iter().all(|it| it.name != *app));
             let kept = &known.claims;
             let claims = claims.filter(|(app, claim)| kept.get(app).is_none_or(|kept| !kept.contains(claim)));
             let claims: Vec<_> = claims.collect();
@@ -43,6 +47,15 @@ impl Local {
             self.add_claimed(known, claims);
             self.out.push(Effect::Reconcile(moved));
         }
+    }
+
+    /// Persists this node's own addresses of `app`, which thereby are no longer untested.
+    pub(crate) fn admit_addresses(&mut self, known: &mut Known, app: &AppName) {
+        let Some(config) = known.settings.apps.iter().find(|it| it.name == *app) else { return };
+        let addresses = known.addresses.published(config).into_iter().chain(config.selection.fallback.iter().copied());
+        let claims = addresses.map(|address| (app.clone(), (address, Some(known.settings.name.clone())))).collect();
+        self.add_claimed(known, claims);
+        self.out.push(Effect::Announce);
     }
 
     /// Merges the claims that others know of, including those of members that were gone before this node started.

@@ -377,7 +377,7 @@ impl Node {
         let fault = self.dispatcher.fault_text(&self.known).map(|text| (ShortDigest::of_fault(name), text));
         let faults: Vec<_> = turn.into_iter().chain(fault).collect();
         let (turn, work) = self.turns.own_state();
-        let ports = self.visits.port_reports();
+        let ports = self.visits.reports();
         NodeState {
             has_files: self.known.settings.handlers.iter().any(|handler| self.known.mode(handler).is_proxy()),
             turn,

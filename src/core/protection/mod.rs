@@ -363,7 +363,9 @@ impl<'a> Question<'_, 'a> {
             match after.delays(self.app).find(|(name, _)| *name == server).map(|(_, gate)| gate) {
                 _ if claims[server].is_held && claims.values().any(serves) => Some(Gap::Held(server)),
                 None | Some(Gate::NeverEmpty) if !has_spare => Some(Gap::NoSpare(server)),
-                None if needs_ipv4 && !spares().any(|name| self.has_ipv4(name)) => Some(Gap::NoIpv4Spare(server)),
+                None | Some(Gate::LastIpv4) if needs_ipv4 && !spares().any(|name| self.has_ipv4(name)) => {
+                    Some(Gap::NoIpv4Spare(server))
+                }
                 gate => gate.map(|gate| Gap::Gate(server, gate)),
             }
         };

@@ -145,6 +145,8 @@ pub struct AppReport {
     pub state: AppState,
     /// How its checks fail.
     pub symptom: Symptom,
+    /// Whether its addresses are new, and must answer another member before they are published.
+    pub is_untested: bool,
     /// The node state's sequence when the state last changed: part of the event's id.
     pub changed: u64,
     /// The port of its endpoints; 0 if there is none.
@@ -175,6 +177,7 @@ impl AppReport {
             name: app.name.clone(),
             state: AppState::Unknown,
             symptom: Symptom::Steady,
+            is_untested: false,
             changed: 0,
             port: app.endpoint_port(),
             publish: app.publish.clone(),
@@ -495,6 +498,7 @@ pub(crate) mod tests {
             selection: None,
             inherited_priority: None,
             symptom: Symptom::Steady,
+            is_untested: false,
             certificate: Certificate::Fine,
             later: Later::default(),
         };

@@ -35,7 +35,7 @@ impl NodeState {
     pub(crate) fn fitted(mut self) -> Self {
         let is_short = self.failing.len() <= RESERVED_FAILING && self.sees_down.len() <= RESERVED_SEES_DOWN;
         let is_plain = self.work.is_none() && self.drills.is_empty() && self.splits == 0 && self.visits.is_empty();
-        if is_short && is_plain {
+        if is_short && is_plain && self.apps.iter().all(|app| !app.is_untested) {
             return self;
         }
 

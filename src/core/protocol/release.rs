@@ -56,6 +56,11 @@ impl Release {
         (self.major, self.minor) >= (0, 11)
     }
 
+    /// Whether nodes of this release report if a new address answers their visits.
+    pub fn tests_new_addresses(self) -> bool {
+        (self.major, self.minor) >= (0, 12)
+    }
+
     /// Whether nodes of this release keep copies of feeds. Earlier ones each make events from their own view.
     pub fn has_feeds(self) -> bool {
         (self.major, self.minor) >= (0, 6)

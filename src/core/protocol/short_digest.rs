@@ -95,6 +95,11 @@ impl ShortDigest {
         Self::of_bytes(["\0port", app.as_str(), member.as_str()].join("\0").as_bytes())
     }
 
+    /// The digest under which a member reports whether the addresses of another one respond to its visits.
+    pub(crate) fn of_visited(member: &NodeName) -> Self {
+        Self::of_bytes(["\0visited", member.as_str()].join("\0").as_bytes())
+    }
+
     /// The digest of an application's site on a member whose daemon is away.
     pub(crate) fn of_away_site(app: &AppName, member: &NodeName) -> Self {
         Self::of_bytes(["\0away", app.as_str(), member.as_str()].join("\0").as_bytes())

@@ -18,9 +18,9 @@ const UNREACHED: char = '?';
 /// One result. The most important ones come first, because a list is cut at its end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum VisitReport {
-    /// The site works on a member whose daemon is away.
+    /// The site works on a member whose daemon is away, or the address of a visited member responds.
     SiteAnswers,
-    /// It no longer answers there, or a stranger does in its place.
+    /// It does not answer there, or a stranger does in its place.
     SiteGone,
     /// Connections keep failing, although the watcher's network works.
     PortClosed(SocketAddr),
@@ -60,7 +60,7 @@ impl VisitReport {
     }
 }
 
-/// Each result with its subjects. A site is named by `ShortDigest::of_away_site`, and a port by `ShortDigest::of_port`.
+/// Each result with its subjects, which come from `ShortDigest::of_away_site`, `of_visited` and `of_port`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VisitReports(pub(super) BTreeMap<VisitReport, Vec<ShortDigest>>);
 

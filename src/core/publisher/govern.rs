@@ -18,7 +18,7 @@ use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::known::Known;
 use crate::cluster::presence::Presence;
 use crate::config::Mode;
-use crate::governor::{Conditions, Role};
+use crate::governor::{Conditions, Gate, Role};
 use crate::protocol::episode::Episode;
 use crate::protocol::node_state::{AppState, ShortDigest};
 use crate::types::ablation::Safeguard;
@@ -277,10 +277,11 @@ impl Publisher {
 
         let mut changed = Vec::new();
         for (app, update) in updates {
-            for (member, reason, standing) in update.delayed {
+            // Each new server is untested for a second or two. One that stays so has a warning.
+            for (member, reason, standing) in update.delayed.into_iter().filter(|it| it.1 != Gate::Untested) {
                 self.out.notice(Notice::Held { app: app.clone(), member, reason, standing });
             }
-            for (member, reason) in update.released {
+            for (member, reason) in update.released.into_iter().filter(|it| it.1 != Gate::Untested) {
                 let is_published = self.governor.published(&app).any(|published| *published == member);
                 self.out.notice(Notice::Released { app: app.clone(), member, reason, is_published });
             }

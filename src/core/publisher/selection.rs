@@ -2,7 +2,7 @@
 //!
 //! A decision lists the members that are out, so a member that the leader has not met yet counts as published. That is
 //! wrong for a backup. For these applications the leader therefore also lists the members that are in ([`Chosen`]).
-//! It does the same during a shared failure, because other nodes do not add a failing member by themselves.
+//! It does the same during a shared failure and for an untested member, because other nodes add neither by themselves.
 //!
 //! Health does not tell which member was chosen, and decisions do not survive a restart of all nodes. So each choice has
 //! a receipt, which a node persists as soon as it has the decision. No handler runs before a majority has the decision,
@@ -171,6 +171,11 @@ impl Publisher {
         let is_listed = |app: &&AppName| {
             self.governor.policy(app).is_some()
                 || self.governor.delays(app).any(|(_, gate)| matches!(gate, Gate::NeverEmpty | Gate::Shared))
+                || known
+                    .view
+                    .claims(app)
+                    .iter()
+                    .any(|(member, it)| it.is_untested && self.governor.is_published(app, member))
                 || self.away.iter().any(|(member, of)| of == *app && !known.is_running(member))
         };
         let apps = known.view.apps().filter(|app| is_listed(app) && !self.waiting.contains(*app));

@@ -192,7 +192,9 @@ impl Publisher {
             }
         };
         let past = |member: &NodeName| {
-            take_over(Evidence {
+            // That a decision does not list a new member as out may only mean that the leader has not met it yet.
+            let is_new_address = claims[member].is_untested && in_receipt(member) != InReceipt::Listed;
+            let past = take_over(Evidence {
                 position,
                 decision: decision(member),
                 receipt: in_receipt(member),
@@ -203,7 +205,8 @@ impl Publisher {
                     && known.awaits_returns
                     && at_start.is_none_or(|it| it.has_published(member)),
                 has_known_address: claims[member].endpoints.iter().any(|it| claimed.contains(&it.address)),
-            })
+            });
+            past.filter(|past| *past != Past::Published || !is_new_address)
         };
         // Only the decision takes a published member out, or else a new leader's receipt.
         let stays = |member: &NodeName| {

@@ -47,9 +47,9 @@ impl Publisher {
     }
 }
 
-/// Whether `observer` ends the verdict. Earlier releases only withdraw their report.
+/// Whether `observer` ends the verdict. Earlier releases and the watchers of ports only withdraw their report.
 fn has_reached(known: &Known, tally: &Tally<'_>, observer: &NodeState) -> bool {
-    if observer.release.confirms_checks() {
+    if observer.release.confirms_checks() && !tally.is_of_port {
         known.verdicts.recovery_tag(tally.tag, &observer.node).is_some_and(|tag| observer.sees_down.contains(&tag))
     } else {
         !observer.sees_down.contains(&tally.tag)

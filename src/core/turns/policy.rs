@@ -209,7 +209,9 @@ impl Turns {
     /// How many servers would serve `app` while `member` is away.
     pub(super) fn healthy_others(&self, known: &Known, member: &NodeName, app: &AppName) -> usize {
         let members = known.view.members().iter();
-        let healthy = members.filter(|(_, it)| it.apps.get(app).is_some_and(|app| app.up && app.state == AppState::Up));
+        let healthy = members.filter(|(_, it)| {
+            it.apps.get(app).is_some_and(|app| app.up && app.state == AppState::Up && !app.is_untested)
+        });
         healthy.filter(|(other, _)| self.stays(known, member, other)).count()
     }
 }

@@ -51,6 +51,9 @@ pub struct WatchedPort {
     pub address: SocketAddr,
     /// What the node has last found there.
     pub state: PortState,
+    /// Whether the node has ever found it open. Only then can it take the member out of DNS.
+    #[serde(default)]
+    pub was_open: bool,
 }
 
 /// Whether a [`WatchedPort`] accepts connections.

@@ -2,6 +2,11 @@
 //!
 //! A failure alone proves nothing, because a firewall may admit only a CDN. It counts if another address answers in the
 //! same visit. A request to this node's own address passes no firewall, so its answer says little about the others.
+//!
+//! Two servers have no third address, so they exchange their results (`responses`). If only one of them reaches the other, the
+//! silent address is a fault too.
+
+mod responses;
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -43,8 +48,8 @@ pub(super) struct Addresses {
     detection: Duration,
     /// The best page that another member has shown in its last visit.
     others_page: Option<Page>,
-    /// The digest of the page that this node has last shown while its check passed.
-    own_digest: Option<u64>,
+    /// The page that this node has last shown while its check passed.
+    own_page: Option<Page>,
 }
 
 #[derive(Debug)]
@@ -59,6 +64,12 @@ struct Target {
     is_suspect: bool,
     /// Whether gossip has lost the member for a moment since this address last answered. The address may be gone.
     was_suspect: bool,
+    /// Whether the member stays out of DNS until this address answers.
+    is_untested: bool,
+    /// Whether the member reaches this node's site over this family, although this address has never answered.
+    is_one_way: bool,
+    /// Whether the last visit has got any response. `None` before the first one, or if this node has no route there.
+    has_responded: Option<bool>,
     failure: Option<Failure>,
 }
 
@@ -108,6 +119,8 @@ fn judge(visit: &Visit<'_>, target: &Target, result: &AddressResult) -> Option<V
         Some(if is_expired { Verdict::Fault } else { Verdict::Untested })
     } else if result.reply == Reply::NoRoute {
         Some(Verdict::NoFamily)
+    } else if target.is_one_way && matches!(result.reply, Reply::Silent(_) | Reply::Failed(_)) {
+        Some(Verdict::Fault)
     } else if expected == Grade::Bad || (!target.is_own && target.is_near && family().any(fails_at_nat)) {
         Some(Verdict::Untested)
     } else if family().all(|(it, result)| !it.is_own && is_silent(result)) {
@@ -122,7 +135,7 @@ fn judge(visit: &Visit<'_>, target: &Target, result: &AddressResult) -> Option<V
 fn targets(known: &Known, app: &App) -> Vec<Target> {
     let own = &known.settings.name;
     let members = known.view.members();
-    let serves = |(name, _): &(&NodeName, &Member)| known.serves(name, &app.name);
+    let serves = |(name, _): &(&NodeName, &Member)| known.passes_check(name, &app.name);
 
     let after = members.range::<NodeName, _>((Excluded(own), Unbounded));
     let before = members.range::<NodeName, _>(..own);
@@ -142,6 +155,9 @@ fn targets(known: &Known, app: &App) -> Vec<Target> {
                     is_near: Reach::of(member.address.ip()) == Some(Reach::Private),
                     is_suspect: member.presence.is_suspect(),
                     was_suspect: false,
+                    is_untested: member.apps[&app.name].is_untested,
+                    is_one_way: false,
+                    has_responded: None,
                     failure: None,
                 });
             }
@@ -162,7 +178,7 @@ impl Addresses {
             answered: BTreeSet::new(),
             detection: Duration::ZERO,
             others_page: None,
-            own_digest: None,
+            own_page: None,
         });
         new.detection = app.time_to_down().map_or(Duration::ZERO, |(_, hanging)| app.interval + hanging);
         let mut old = std::mem::replace(&mut new.targets, targets(known, app));
@@ -173,6 +189,8 @@ impl Addresses {
                     let is_doubtful = target.is_suspect && new.answered.contains(&target.address);
                     has_news |= is_doubtful && !same.was_suspect;
                     (target.failure, target.was_suspect) = (same.failure.take(), same.was_suspect || is_doubtful);
+                    target.is_one_way = same.is_one_way;
+                    target.has_responded = same.has_responded;
                 }
                 None => has_news = true,
             }
@@ -206,13 +224,17 @@ impl Addresses {
         // Behind a NAT, a request for the own address may get the router's page.
         let own = visit.iter().filter(|(target, it)| target.is_own && it.is_local && it.reply.grade() == Grade::Good);
         if let Some(page) = own.filter_map(|(_, it)| it.page.as_ref()).min_by_key(|page| page.status) {
-            self.own_digest = page.digest;
+            self.own_page = Some(page.clone());
         }
 
         let verdicts: Vec<_> = self.targets.iter().map(|it| judge(&visit, it, result_of(it)?)).collect();
         for (target, verdict) in self.targets.iter_mut().zip(verdicts) {
             let before = target.failure.take();
             let Some(AddressResult { reply, .. }) = result_of(target) else { continue };
+            target.has_responded = match reply {
+                Reply::NoRoute => None,
+                reply => Some(!matches!(reply, Reply::Silent(_) | Reply::Failed(_))),
+            };
             let Some(verdict) = verdict else {
                 self.answered.extend((reply.grade() > Grade::Bad).then_some(target.address));
                 target.was_suspect &= target.is_suspect;
@@ -230,6 +252,7 @@ impl Addresses {
         let faults = failures().filter(|it| it.verdict == Verdict::Fault);
         match faults.map(|it| if it.is_reported { RECHECK } else { RETRY }).min() {
             Some(pause) => self.schedule.finish(now, pause),
+            None if self.awaits_untested() => self.schedule.finish(now, RECHECK),
             None if failures().next().is_some() => self.schedule.back_off(now),
             None => self.schedule.finish(now, INTERVAL),
         }
@@ -240,15 +263,19 @@ impl Addresses {
         self.others_page.as_ref().filter(|page| page.status < 300).map(|page| page.path.as_str())
     }
 
+    fn own_digest(&self) -> Option<u64> {
+        self.own_page.as_ref()?.digest
+    }
+
     /// Whether `page` is what this node or the other server has last shown while it was healthy.
     pub(super) fn is_site_page(&self, page: &Page) -> bool {
         let others_digest = self.others_page.as_ref().and_then(|it| it.digest);
-        page.digest.is_some() && [self.own_digest, others_digest].contains(&page.digest)
+        page.digest.is_some() && [self.own_digest(), others_digest].contains(&page.digest)
     }
 
     /// Whether healthy servers have shown the same page. Otherwise its title may have the time, or the server's name.
     pub(super) fn has_uniform_page(&self) -> bool {
-        self.own_digest.is_some() && self.own_digest == self.others_page.as_ref().and_then(|page| page.digest)
+        self.own_digest().is_some() && self.own_digest() == self.others_page.as_ref().and_then(|page| page.digest)
     }
 
     /// Whether visits begin at this port.
@@ -256,19 +283,22 @@ impl Addresses {
         self.site.urls.iter().any(|url| url.port_or_known_default() == Some(port))
     }
 
-    /// The other members' addresses that keep giving no response, although the site answers on a third server.
+    /// The other members' addresses that keep giving no response, although the site answers on a third server, or to them.
     pub(super) fn unresponsive(&self) -> Vec<(&NodeName, SocketAddr)> {
         let mut found = Vec::new();
-        let Some(page) = &self.others_page else { return found };
+        let page = self.others_page.as_ref().or(self.own_page.as_ref());
+        let Some(port) = page.map(|it| it.port).or_else(|| self.site.urls.first()?.port_or_known_default()) else {
+            return found;
+        };
 
         for target in self.targets.iter().filter(|target| !target.is_own) {
             if let Some(failure) = &target.failure
                 && failure.is_reported
                 && failure.verdict == Verdict::Fault
                 && matches!(failure.reply, Reply::Silent(_) | Reply::Failed(_))
-                && self.has_answer_over(Family::of(target.address))
+                && (target.is_one_way || self.has_answer_over(Family::of(target.address)))
             {
-                found.push((&target.member, SocketAddr::new(target.address, page.port)));
+                found.push((&target.member, SocketAddr::new(target.address, port)));
             }
         }
         found
@@ -314,12 +344,13 @@ impl Addresses {
         ))
     }
 
-    /// One problem for each verdict that has lasted. `node` is this node.
-    pub(super) fn problems(&self, node: &NodeName, app: &App) -> impl Iterator<Item = ProblemStatus> {
-        [Verdict::Fault, Verdict::Untested, Verdict::NoFamily].into_iter().filter_map(|it| self.problem(node, app, it))
+    /// One problem for each verdict that has lasted.
+    pub(super) fn problems(&self, known: &Known, app: &App) -> impl Iterator<Item = ProblemStatus> {
+        [Verdict::Fault, Verdict::Untested, Verdict::NoFamily].into_iter().filter_map(|it| self.problem(known, app, it))
     }
 
-    fn problem(&self, node: &NodeName, app: &App, verdict: Verdict) -> Option<ProblemStatus> {
+    fn problem(&self, known: &Known, app: &App, verdict: Verdict) -> Option<ProblemStatus> {
+        let node = &known.settings.name;
         let failed = self.targets.iter().filter_map(|target| Some((target, target.failure.as_ref()?)));
         let failed: Vec<_> = failed.filter(|(_, it)| it.verdict == verdict && it.is_reported).collect();
         let (first, url) = (failed.first()?.0.address, &self.site.urls[0]);
@@ -350,11 +381,20 @@ impl Addresses {
                 ProblemKind::UnreachableAddress.about(&app.name, text, remedy)
             }
             Verdict::Fault => {
-                let text = format!("{node} does not find {name} at {places}, but it does at another address");
+                let Target { member, is_untested, is_one_way, .. } = failed[0].0;
+                let evidence = match is_one_way {
+                    true => format!("although {member} finds it on {node}"),
+                    false => "but it does at another address".to_owned(),
+                };
+                let text = format!("{node} does not find {name} at {places}, {evidence}");
+                let exclusion = match is_untested {
+                    true => format!(" {member} stays out of DNS until it answers. {}", known.acceptance_advice()),
+                    false => String::new(),
+                };
                 let target = if first.is_ipv6() { format!("[{first}]") } else { first.to_string() };
                 let remedy = format!(
                     "Let the web server listen there, open port {ports} in the firewall, or remove the address from \
-                     `publish`.{other_port} To try it: curl -iL --connect-to '::{target}:' {}",
+                     `publish`.{other_port}{exclusion} To try it: curl -iL --connect-to '::{target}:' {}",
                     &url[..Position::AfterPath]
                 );
                 ProblemKind::UnreachableAddress.about(&app.name, text, remedy)
@@ -396,6 +436,9 @@ mod tests {
             is_near: false,
             is_suspect: false,
             was_suspect: false,
+            is_untested: false,
+            is_one_way: false,
+            has_responded: None,
             failure: None,
         };
         let mut addresses = Addresses {
@@ -406,7 +449,7 @@ mod tests {
             answered: BTreeSet::new(),
             detection: Duration::ZERO,
             others_page: None,
-            own_digest: None,
+            own_page: None,
         };
         let mut pause_after = |status| {
             let now = addresses.schedule.due;

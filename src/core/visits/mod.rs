@@ -4,11 +4,13 @@
 //! config, `addresses` judges the published addresses, and `own_check` judges this node's check. These visits start during the
 //! node's housekeeping and use no randomness, so they cost no wake-up of their own.
 //!
-//! Between visits, `watch` connects to the addresses that have answered. With three servers or more, its findings are gossiped.
-//! `absent` asks for the site of a member that is `missing`. Only that answer influences a decision.
+//! Between visits, `watch` connects to the addresses that have answered. With three servers or more, its findings are gossiped,
+//! and can take a server out of DNS. `admission` keeps a new address out until it has answered. `absent` asks for the site of a
+//! member that is `missing`.
 
 mod absent;
 mod addresses;
+mod admission;
 mod ipv4;
 mod missing;
 mod own_check;
@@ -20,6 +22,7 @@ use std::time::Duration;
 
 use self::absent::Absent;
 use self::addresses::Addresses;
+use self::admission::Test;
 use self::own_check::OwnCheck;
 use self::watch::Watch;
 use crate::boundary::effect::{AddressNews, Doubt, Effect, Outbox};
@@ -105,10 +108,20 @@ pub(crate) struct Visits {
     is_pair: bool,
     /// Whether there was a start or a reload, whose config may accept the closed ports.
     has_new_config: bool,
+    /// Whether it was a reload. Without a notifier, that is the only way to accept them.
+    is_reloaded: bool,
+    /// The tests of this node's untested applications.
+    tests: BTreeMap<AppName, Test>,
+    /// Whether the operator has just accepted the tests that have failed.
+    is_failure_accepted: bool,
     /// The watched ports, as they are on disk.
     stored_ports: Vec<WatchedPort>,
     /// What this node gossips about the ports that it watches.
     port_reports: Vec<(ShortDigest, VisitReport)>,
+    /// Those of them that it reports as an observer.
+    observations: Vec<ShortDigest>,
+    /// What it gossips about the responses to its visits.
+    responses: Vec<(ShortDigest, VisitReport)>,
     /// The ports that any member reports as closed, while their servers are in service.
     closed_ports: Vec<ClosedPort>,
     /// The warnings that have been logged, each with the time at which it began.
@@ -135,13 +148,15 @@ impl Visits {
         }
         if self.has_new_config && known.has_loaded_handlers() {
             self.has_new_config = false;
-            if known.accepts_closed_ports() {
+            if known.are_ports_closed_on_purpose() || self.is_reloaded && known.accepts_closed_ports() {
+                self.is_failure_accepted = true;
                 self.forget_closed_ports();
             }
         }
 
         let revision = known.view.revision();
-        let max_age = |planned| if planned == revision { MAX_PLAN_AGE } else { MIN_PLAN_AGE };
+        let lacks_name = self.lacks_name_for_test(known);
+        let max_age = |planned| if planned == revision && !lacks_name { MAX_PLAN_AGE } else { MIN_PLAN_AGE };
         if self.planned.is_none_or(|(at, planned)| now.at.since(at) >= max_age(planned)) {
             self.planned = Some((now.at, revision));
             self.is_pair = is_pair;
@@ -168,24 +183,33 @@ impl Visits {
         }
     }
 
-    /// Gossips what the watches have found, and follows the reports of all members.
+    /// Gossips what the visits and the watches have found, and follows the reports of all members.
     fn exchange_port_reports(&mut self, known: &Known, now: Now) {
         let mut reports = Vec::new();
-        for visited in &self.apps {
-            if let Some(watch) = &visited.watch
-                && !self.is_pair
-            {
-                reports.extend(watch.reports(known, &visited.app));
+        let mut observations = Vec::new();
+        for visited in &mut self.apps {
+            visited.addresses.iter_mut().for_each(|addresses| addresses.compare_directions(known));
+
+            let Some(watch) = visited.watch.as_ref().filter(|_| !self.is_pair) else { continue };
+            reports.extend(watch.reports(known, &visited.app));
+            if !known.are_ports_closed_on_purpose() {
+                observations.extend(watch.observations(known, &visited.app));
             }
         }
-        if reports != self.port_reports {
+
+        let responses = self.responses(known);
+        if reports != self.port_reports || observations != self.observations || responses != self.responses {
             self.port_reports = reports;
+            self.observations = observations;
+            self.responses = responses;
             self.out.push(Effect::Announce);
         }
 
         let mut closed = known.closed_ports();
-        closed.retain(|it| known.serves(&it.server, &it.app));
-        if closed != self.closed_ports {
+        closed.retain(|it| known.passes_check(&it.server, &it.app));
+        // A warning says what a closed port has done to DNS, which changes later.
+        let has_closed_port = self.warnings.iter().any(|it| it.kind == ProblemKind::UnreachableAddress);
+        if closed != self.closed_ports || has_closed_port {
             self.closed_ports = closed;
             self.report(known, now);
         }
@@ -221,8 +245,13 @@ impl Visits {
         }
     }
 
-    pub(crate) fn port_reports(&self) -> &[(ShortDigest, VisitReport)] {
-        &self.port_reports
+    /// The reports about ports, and those about responses.
+    pub(crate) fn reports(&self) -> [&[(ShortDigest, VisitReport)]; 2] {
+        [&self.port_reports, &self.responses]
+    }
+
+    pub(crate) fn observations(&self) -> &[ShortDigest] {
+        &self.observations
     }
 
     fn start(&mut self, known: &Known, app: &App, question: Question) {
@@ -244,6 +273,7 @@ impl Visits {
     pub(crate) fn repeat(&mut self) {
         self.planned = None;
         self.has_new_config = true;
+        self.is_reloaded = true;
         for visited in &mut self.apps {
             visited.addresses.iter_mut().for_each(|it| it.schedule.hurry());
             visited.check.iter_mut().chain(&mut visited.redirect).for_each(|it| it.schedule.hurry());
@@ -336,12 +366,12 @@ impl Visits {
 
             match visited.watch.as_ref().and_then(|it| it.closed_port(known, app)) {
                 Some(port) => closed.push(port),
-                None => found.extend(visited.addresses.iter().flat_map(|it| it.problems(&known.settings.name, app))),
+                None => found.extend(visited.addresses.iter().flat_map(|it| it.problems(known, app))),
             }
         }
 
         for port in closed {
-            let remedy = format!("{} {}", port.remedy(), known.acceptance_advice());
+            let remedy = format!("{} {}", port.remedy(known), known.acceptance_advice());
             found.push(ProblemKind::UnreachableAddress.about(&port.app, port.text(), remedy));
         }
         found

@@ -6,20 +6,13 @@
 use url::Url;
 
 use crate::boundary::visit::{Question, Site};
-use crate::config::{App, Check, CheckMethod, CheckProtocol, HttpCheck, Mode, Trust};
+use crate::cluster::known::websites::{origins, page_check};
+use crate::config::{App, CheckMethod, HttpCheck, Trust};
 use crate::permissions::policy::domain::is_among;
 use crate::types::name::AppName;
 
 /// Each name takes requests. So a visit asks for no more, and an application with more is not compared with its check.
 const MAX_COMPARED_NAMES: usize = 16;
-
-/// The application's check, if that asks for a page.
-fn page_check(app: &App) -> Option<&HttpCheck> {
-    match &app.check {
-        Check::Http(check) if !matches!(check.options.protocol, CheckProtocol::Grpc { .. }) => Some(check),
-        _ => None,
-    }
-}
 
 /// The published name that the check sends to its server, if it sends one.
 fn checked_name(check: &HttpCheck, names: &[&str]) -> Option<String> {
@@ -51,25 +44,14 @@ pub(super) fn names_of<'a>(app: &App, names: &'a [(AppName, String)]) -> Vec<&'a
     names.iter().filter(|(of, _)| *of == app.name).map(|(_, name)| name.as_str()).collect()
 }
 
-/// How to ask for the site. `None` if it is not known to be a website. In a trial on one machine, whatever listens at
-/// ports 80 and 443 is not assumed to be the site.
+/// How to ask for the site. `None` if it is not known to be a website.
 pub(super) fn site(app: &App, names: &[&str], is_trial: bool) -> Option<Site> {
     if let Some(observe) = &app.observe {
         let trust = observe.check.trust().cloned().unwrap_or(Trust::Anyone);
         return Some(Site { urls: vec![observe.check.url.clone()], aliases: Vec::new(), trust });
     }
     let (name, check) = (site_name(app, names)?, page_check(app));
-    let usual = vec![("http", 80), ("https", 443)];
-    let origins = match (app.port, app.check.port(), check) {
-        (Some(port), checked, Some(check)) if port == checked && check.options.socket.is_none() => {
-            vec![(check.url.scheme(), port)]
-        }
-        (Some(443), ..) | (None, 443, _) => vec![("https", 443)],
-        (Some(80), ..) | (None, 80, _) => usual,
-        // The `primary` mode is for databases.
-        (None, _, Some(_)) if !is_trial && app.selection.mode != Mode::Primary => usual,
-        _ => return None,
-    };
+    let origins = origins(app, is_trial)?;
     let urls = origins.into_iter().map(|(scheme, port)| Url::parse(&format!("{scheme}://{name}:{port}/")).ok());
     // The site may have a private CA, unless the check shows that the system's roots accept it.
     let tls = check.and_then(|check| check.tls.as_ref());

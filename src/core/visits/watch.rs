@@ -1,8 +1,8 @@
 //! Connects to the published addresses of the members that this node visits, once they have answered a visit, or have failed
 //! visits that another address has answered. The list is persisted, so neither a reload nor a restart ends a report.
 //!
-//! Gossip may take another way than the visitors, and a full visit is too expensive to repeat twice a minute. A lost address is
-//! only reported, because a firewall that blocks just this node looks the same.
+//! Gossip may take another way than the visitors, and a full visit is too expensive to repeat twice a minute. One watcher's loss
+//! is only reported, because a firewall that blocks just this node looks the same. Two of them can remove a server (`observations`).
 //!
 //! A failed connection counts only if a *control* connection succeeds right after it. That goes to a third server's site, so a
 //! broken uplink here raises no alarm. Without a third site, it goes to the witness. If the control fails too, the port is
@@ -13,8 +13,10 @@
 //! watches more than two addresses. The alert is called `port/NAME`. An application with observers gets no such alert,
 //! because the observers take the address out of DNS.
 //!
-//! A server remembers these addresses across restarts. It forgets the closed ones at a reload or a start only if none
-//! of its handlers would report them: either all ignore `unreachable-address`, or none sends alerts.
+//! A server remembers these addresses across restarts. It forgets the closed ones if all its notifiers ignore
+//! `unreachable-address`, or at a reload if it has no notifier.
+
+mod observations;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -64,6 +66,7 @@ struct Port {
     /// Since when connections have failed together with their controls.
     unreached_since: Option<Instant>,
     state: PortState,
+    was_open: bool,
     /// When it has opened again, if that is recent.
     reopened: Option<Instant>,
 }
@@ -86,20 +89,21 @@ impl Port {
             failures: None,
             unreached_since: None,
             state: PortState::Open,
+            was_open: false,
             reopened: None,
         }
     }
 
     /// Whether its state is from before this node's start, and is about to be tested. It may have been repaired since.
     fn is_outdated(&self, known: &Known, app: &AppName) -> bool {
-        self.state != PortState::Open && self.misses == 0 && known.serves(&self.member, app)
+        self.state != PortState::Open && self.misses == 0 && known.passes_check(&self.member, app)
     }
 
     /// Its member, if that says that it serves `app`. Any other failure has its own problem.
     ///
     /// A suspect counts, because a server that has lost its address is suspected again and again.
     fn server<'a>(&self, known: &'a Known, app: &App) -> Option<&'a Member> {
-        known.view.members().get(&self.member).filter(|_| known.serves(&self.member, &app.name))
+        known.view.members().get(&self.member).filter(|_| known.passes_check(&self.member, &app.name))
     }
 
     /// Whether its member still has this address.
@@ -116,7 +120,7 @@ impl Port {
 
     fn record_answer(&mut self, now: Instant, pause: Duration) {
         let reopened = if self.state == PortState::Open { self.reopened } else { Some(now) };
-        *self = Self { reopened, ..Self::new(&self.member, self.address, now + pause) };
+        *self = Self { reopened, was_open: true, ..Self::new(&self.member, self.address, now + pause) };
     }
 
     /// Records a connection that was not accepted, and chooses its control.
@@ -131,7 +135,8 @@ impl Port {
         self.misses = self.misses.saturating_add(1);
 
         let has_gossip_there = self.server(known, app).is_some_and(|it| it.address.ip() == self.address.ip());
-        let is_host_reached = has_gossip_there || connection == Connection::Refused;
+        let is_one_way = !self.was_open && known.responds_to(&self.member) == Some(true);
+        let is_host_reached = has_gossip_there || is_one_way || connection == Connection::Refused;
         self.control = match (third, &known.settings.witness) {
             (Some(address), _) => Some(Question::Port(address)),
             (None, Some(witness)) if !is_host_reached => {
@@ -168,7 +173,8 @@ impl Watch {
     pub(super) fn restore(app: &AppName, stored: &[WatchedPort]) -> Self {
         let mut watch = Self::default();
         for port in stored.iter().filter(|port| port.app == *app) {
-            watch.ports.push(Port { state: port.state, ..Port::new(&port.member, port.address, Instant::default()) });
+            let new = Port::new(&port.member, port.address, Instant::default());
+            watch.ports.push(Port { state: port.state, was_open: port.was_open, ..new });
         }
         watch
     }
@@ -179,6 +185,7 @@ impl Watch {
             member: port.member.clone(),
             address: port.address,
             state: port.state,
+            was_open: port.was_open,
         })
     }
 
@@ -212,7 +219,8 @@ impl Watch {
             let Some(page) = page else { continue };
             let pause = self.pause();
             let Some(port) = self.ports.iter_mut().find(|it| it.address.ip() == address) else {
-                self.ports.push(Port::new(member, SocketAddr::new(address, page.port), now + RECHECK));
+                let new = Port::new(member, SocketAddr::new(address, page.port), now + RECHECK);
+                self.ports.push(Port { was_open: true, ..new });
                 continue;
             };
 
@@ -305,6 +313,12 @@ impl Watch {
         self.ports.iter().find(is_unanswered).map(|it| &it.member)
     }
 
+    /// Whether connections to all watched ports of `member` keep failing.
+    pub(super) fn has_lost(&self, member: &NodeName) -> bool {
+        let mut ports = self.ports.iter().filter(|port| port.member == *member).peekable();
+        ports.peek().is_some() && ports.all(|port| port.state != PortState::Open && port.misses > 0)
+    }
+
     /// What this node gossips about the ports of `app`.
     pub(super) fn reports(&self, known: &Known, app: &AppName) -> BTreeMap<ShortDigest, VisitReport> {
         let mut ports =
@@ -341,7 +355,7 @@ impl Watch {
     /// What one of two servers finds at the other's addresses.
     pub(super) fn state(&self, known: &Known, app: &App) -> AddressState {
         if let Some(closed) = self.closed_port(known, app) {
-            return AddressState::Lost { text: closed.text(), remedy: closed.remedy() };
+            return AddressState::Lost { text: closed.text(), remedy: closed.remedy(known) };
         }
 
         let count = others(known, app).count();

@@ -167,7 +167,7 @@ impl Standing {
             let text = match gate {
                 _ if !contents.is_empty() => gate.explanation(),
                 Gate::NeverEmpty => "it stays published: no server is healthy, and the set is never emptied".into(),
-                Gate::Flap => format!("it is not published yet: {}", gate.reason()),
+                _ if gate.keeps_out() => format!("it is not published yet: {}", gate.reason()),
                 _ => format!("it stays published: {}", gate.reason()),
             };
             if gate == Gate::Operator { format!("{text}; {} ends it", releases.join(" and ")) } else { text }

@@ -7,6 +7,8 @@ use std::fmt;
 pub enum Invariant {
     /// A record that has had one of our addresses is never empty, not even between two requests.
     NeverEmpty,
+    /// No failure takes the last IPv4 address out of a record.
+    KeepsIpv4,
     /// After healing, all nodes run one version of each handler.
     OneVersion,
     /// No phase after staging is first reached on a node that is cut off from the majority.
@@ -77,8 +79,8 @@ pub enum Invariant {
     PrimaryStays,
     /// An address that has left DNS and gone to a stranger is never published again.
     NoStranger,
-    /// A port that stays closed on one server causes exactly one alert that names it, and no all-clear. A short closure
-    /// causes none.
+    /// A port that stays closed on one server causes exactly one alert that names it, and no all-clear. An update needs a change
+    /// of DNS, and a short closure causes no alert.
     ClosedPortIsReported,
     /// Neither of two servers tells a receiver that the other's application is down because it was offline itself.
     NoFalseDeath,
@@ -94,8 +96,9 @@ pub enum Invariant {
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 41] = [
+    pub const ALL: [Self; 42] = [
         Self::NeverEmpty,
+        Self::KeepsIpv4,
         Self::OneVersion,
         Self::RolloutMajority,
         Self::OneValue,

@@ -19,6 +19,7 @@ mod invariant;
 mod lone;
 mod majority;
 mod pair;
+mod ports;
 mod protection;
 mod refusing;
 mod stranding;
@@ -29,7 +30,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use picored_core::config::{Mode, Profile};
-use picored_core::types::name::{AppName, HandlerName};
+use picored_core::types::name::{AppName, HandlerName, NodeName};
 use picored_core::types::status::Phase;
 use picored_core::types::time::Instant;
 
@@ -70,7 +71,7 @@ pub enum Cause {
     SoleSurvivor,
     /// Its own check failed `fall` times in a row.
     FailedCheck,
-    /// The checks of at least two observers failed `fall` times in a row.
+    /// The checks of at least two observers failed `fall` times in a row, or two other servers have seen its port close.
     Observers,
     /// It is a backup, and the same run publishes `min_up` servers of a better priority that passed a check.
     Standby,
@@ -134,6 +135,7 @@ pub(crate) struct Oracle {
     pub(crate) healths: Healths,
     pub(crate) incidents: Incidents,
     pub(crate) pair: pair::Pair,
+    pub(crate) ports: ports::Ports,
     pub(crate) refusing: refusing::Refusing,
     lone: lone::LoneFailures,
     pub(crate) turns: Turns,
@@ -160,6 +162,7 @@ impl Oracle {
             healths: Healths::default(),
             incidents: Incidents::default(),
             pair: pair::Pair::new(template),
+            ports: ports::Ports::default(),
             refusing: refusing::Refusing::default(),
             lone: lone::LoneFailures::default(),
             turns: Turns::default(),
@@ -263,6 +266,14 @@ impl Oracle {
         violations
     }
 
+    /// Judges a run that removes the last IPv4 address of `app`, which is that of `server`.
+    pub(crate) fn judge_last_ipv4(&self, truth: &Truth<'_>, app: &AppName, server: &NodeName) -> Option<Violation> {
+        let subject = truth.machines.iter().position(|machine| machine.name == *server)?;
+        let has_failed = !matches!(self.cause(truth, app, subject)?, Cause::Order | Cause::Standby);
+        let has_room = self.template.app(app)?.selection.mode == Mode::All;
+        (has_failed && has_room).then(|| Invariant::KeepsIpv4.broken(format!("{app} loses its A record with {server}")))
+    }
+
     /// Judges a run that starts now, by the members that it publishes and removes. Returns its mistakes.
     pub(crate) fn on_run(&mut self, truth: &Truth<'_>, runner: usize, sets: &Sets, removed: &Sets) -> Vec<String> {
         let (mut mistakes, mut removes_any) = (Vec::new(), false);
@@ -308,7 +319,7 @@ impl Oracle {
             .then_some(Cause::Order)
             .or_else(|| self.history.was_lost(subject, since, truth.now))
             .or((!own.is_empty()).then_some(Cause::FailedCheck))
-            .or((observers.len() >= 2).then_some(Cause::Observers))
+            .or((observers.len() >= 2 || self.ports.watchers(subject, since) >= 2).then_some(Cause::Observers))
             .or_else(|| self.is_displaced(truth, app, subject).then_some(Cause::Standby))
     }
 

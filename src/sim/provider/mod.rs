@@ -154,6 +154,15 @@ impl Zone {
         asked.0.iter().map(removed).collect()
     }
 
+    /// The records that would have no IPv4 address left, each with the member of one that it has now.
+    pub(crate) fn losing_ipv4<'a>(&'a self, asked: &'a Asked) -> impl Iterator<Item = (&'a AppName, &'a NodeName)> {
+        asked.0.iter().filter_map(|(app, change)| {
+            let mut after = self.entries(app).filter(|entry| !change.removes(entry)).chain(&change.wanted);
+            let (_, member) = self.entries(app).find(|(address, _)| address.is_ipv4())?;
+            after.all(|(address, _)| address.is_ipv6()).then_some((app, member))
+        })
+    }
+
     /// Whether the records lack an address that `asked` wants.
     pub(crate) fn lacks(&self, asked: &Asked) -> bool {
         asked.0.iter().any(|(app, change)| change.wanted.iter().any(|it| self.entries(app).all(|entry| entry != it)))

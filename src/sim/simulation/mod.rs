@@ -49,6 +49,7 @@ use crate::trace::{Line, Trace, What};
 use crate::visitors::Visitors;
 
 pub use self::checks::Checks;
+pub use self::firewall::Firewall;
 pub use self::jobs::Jobs;
 pub use self::rollouts::{Order, Rollouts, component};
 pub(crate) use self::runs::Run;

@@ -93,7 +93,10 @@ impl Simulation {
         self.measures.on_run();
         let asked = Asked::new(run);
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
-        let violations = self.oracle.judge_additions(&truth, &asked.members());
+        let mut violations = self.oracle.judge_additions(&truth, &asked.members());
+        for (app, server) in self.zone.losing_ipv4(&asked) {
+            violations.extend(self.oracle.judge_last_ipv4(&truth, app, server));
+        }
         for mistake in self.oracle.on_run(&truth, machine, &asked.members(), &self.zone.removed_by(&asked)) {
             self.note(Some(machine), What::Wrong(mistake));
         }

@@ -54,14 +54,14 @@ impl Simulation {
     pub(super) fn visit(&mut self, visitor: usize, visit: &Visit) {
         let finding = if let Question::Addresses { addresses, .. } = &visit.question {
             self.visits.requests += addresses.len();
-            Finding::Addresses(addresses.iter().map(|address| self.visit_address(visitor, *address)).collect())
+            Finding::Addresses(addresses.iter().map(|address| self.connect_to(visitor, *address)).collect())
         } else if let Question::Port(address) = &visit.question
             && let Some(server) = self.addresses.get(address)
         {
             Finding::Connection(self.try_gossip_port(visitor, *server))
         } else if let Question::Port(address) = &visit.question {
             self.visits.connections += 1;
-            Finding::Connection(match self.visit_address(visitor, address.ip()).reply {
+            Finding::Connection(match self.connect_to(visitor, address.ip()).reply {
                 Reply::NoRoute | Reply::Silent(_) => Connection::Silent,
                 Reply::Failed(_) => Connection::Refused,
                 _ => Connection::Accepted,
@@ -101,9 +101,20 @@ impl Simulation {
         }
     }
 
+    /// Visits `address`, and lets the oracle know whether its port was open.
+    fn connect_to(&mut self, visitor: usize, address: IpAddr) -> AddressResult {
+        let result = self.visit_address(visitor, address);
+        if let Some(&server) = self.publishers.get(&address).filter(|server| **server != visitor) {
+            let is_accepted = !matches!(result.reply, Reply::NoRoute | Reply::Silent(_) | Reply::Failed(_));
+            self.oracle.ports.record(self.now, visitor, server, address, is_accepted);
+        }
+        result
+    }
+
     fn visit_address(&self, visitor: usize, address: IpAddr) -> AddressResult {
         let is_local = self.machines[visitor].has_address(&address) && !self.visits.behind_nat.contains(&visitor);
         let server = self.publishers.get(&address).map(|it| &self.machines[*it]).filter(|it| it.has_address(&address));
+        let server = server.or_else(|| self.machines.iter().find(|it| it.is_forwarded_from(address)));
         let is_open = !self.checks.broken.contains(&address);
         let is_cut = self.publishers.get(&address).is_some_and(|server| !self.truth().has_site_path(visitor, *server));
         let ends = [Some(&visitor), self.publishers.get(&address)];

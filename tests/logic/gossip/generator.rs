@@ -81,6 +81,7 @@ impl Generator {
             certificate: Default::default(),
             inherited_priority: None,
             symptom: Default::default(),
+            is_untested: false,
             tags: BTreeMap::new(),
             selection: self.rng.random_bool(0.5).then(|| {
                 Box::new(picored_core::config::Selection {

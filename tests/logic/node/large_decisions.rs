@@ -70,8 +70,10 @@ fn candidate_that_has_missed_a_large_decision_fetches_it() {
     net.set_apps(4, false);
     net.run(40_000);
     net.kill(0);
-    net.mend_all();
+    // Only web2 reaches a majority.
+    net.cut([(2, 3), (3, 2), (2, 4), (4, 2), (3, 4), (4, 3)]);
     net.run_until("web2 leads", 60_000, |net| net.node(1).leads(net.now().at));
+    net.mend_all();
     net.run(20_000);
     assert_eq!(net.record(), names(1..4));
 }

@@ -30,6 +30,7 @@ mod instances;
 mod intermittent;
 mod keys;
 mod large_decisions;
+mod last_ipv4;
 mod last_resort;
 mod local_faults;
 mod lost_majority;

@@ -135,7 +135,8 @@ fn a_new_application_is_unknown_until_it_is_checked() {
         |net: &Net| net.node(0).status().members[0].apps.iter().map(|app| app.state.clone()).collect::<Vec<_>>();
     assert_eq!(states(&net), ["unknown", "up"]);
     net.run_until("all know", 10_000, |net| net.events(EventKind::AppUp).len() == 9);
-    net.run(2000);
+    // Its addresses must answer a test visit first.
+    net.run(6000);
     assert_eq!(verdicts(&net), vec![(AppName::new("shop").unwrap(), AppState::Up); 3]);
     let shop = net.runs().into_iter().rfind(|(_, _, run)| run.delivery.key.scope() == "shop").unwrap().2;
     assert_eq!(shop.snapshot.apps[&AppName::new("shop").unwrap()].endpoints.len(), 3);

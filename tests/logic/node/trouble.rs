@@ -130,7 +130,8 @@ fn a_scope_is_run_by_a_node_that_has_its_handler() {
                 net.start_as(slot, settings);
             }
             net.run_until("all are up", 30_000, |net| net.all_see_up(3));
-            net.run_until("published", 5000, |net| net.record() == net.healthy());
+            // The other nodes can test its address only once its first run has named the site.
+            net.run_until("published", 12_000, |net| net.record() == net.healthy());
             net.kill((with_handler + 1) % 3);
             net.run_until("published again", 12_000, |net| net.record() == net.healthy());
         }

@@ -2,6 +2,8 @@
 
 mod changed_address;
 pub(crate) mod closed_port;
+mod new_address;
+mod port_removal;
 mod stranger;
 
 use std::net::IpAddr;
@@ -145,9 +147,9 @@ fn firewalls_that_admit_only_a_cdn_are_a_note_with_ever_rarer_visits() {
 }
 
 #[test]
-fn other_of_two_servers_gets_a_warning_only_for_a_response_of_its_site() {
+fn other_of_two_servers_gets_a_warning_for_an_error_or_for_silence_in_one_direction() {
     for (reply, kind) in [
-        (silent(), UntestedAddress),
+        (silent(), UnreachableAddress),
         (Reply::Status(502), UnreachableAddress),
         (Reply::LacksName("it does not serve example.org".into()), UnreachableAddress),
     ] {

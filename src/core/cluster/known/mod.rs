@@ -10,6 +10,7 @@ mod pair;
 pub(crate) mod ports;
 mod published;
 mod standby;
+pub(crate) mod websites;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -112,6 +113,8 @@ pub(crate) struct Known {
     pub(crate) lacks_ipv4: bool,
     /// What this node finds at the sites of published members whose daemons are away, while no member is healthy.
     pub(crate) away_sites: BTreeMap<ShortDigest, away::AwaySite>,
+    /// The closed ports that this node reports as an observer, under the tags of observers.
+    pub(crate) port_observations: Vec<ShortDigest>,
     /// Whether members from before this node's start still have time to return, before their addresses are removed.
     pub(crate) awaits_returns: bool,
 }
@@ -174,6 +177,7 @@ impl Known {
             recognised: BTreeSet::new(),
             lacks_ipv4: false,
             away_sites: BTreeMap::new(),
+            port_observations: Vec::new(),
             awaits_returns: true,
             settings,
         }

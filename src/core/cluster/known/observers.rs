@@ -2,12 +2,15 @@
 //!
 //! An *outside observer* observes an application that it does not have. Earlier releases do not know of it, and would
 //! choose other observers than this one. So it counts only while no such release runs, and all nodes still agree.
+//!
+//! An application without observers has the watchers of its ports in their place, on the terms of `ports`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Known;
 use crate::cluster::rendezvous;
 use crate::protocol::node_state::{NodeState, ShortDigest, Version};
+use crate::protocol::visit_reports::VisitReport;
 use crate::types::address::Family;
 use crate::types::name::{AppName, NodeName};
 
@@ -23,6 +26,8 @@ pub(crate) struct Tally<'a> {
     pub(crate) tag: ShortDigest,
     /// Its live observers. A member that is away has none.
     pub(crate) observers: Vec<&'a NodeState>,
+    /// Whether these are the watchers that report its port as closed, or as open again.
+    pub(crate) is_of_port: bool,
 }
 
 impl Tally<'_> {
@@ -61,20 +66,33 @@ impl Known {
         let mut tallies = Vec::new();
         for node_state in self.node_states.iter().filter(|node_state| !node_state.has_no_vote()) {
             let member = &node_state.node;
-            for report in node_state.apps.iter().filter(|report| report.observers > 0) {
+            for report in &node_state.apps {
                 let app = &report.name;
                 let is_published = |family: &Family| report.publish.iter().any(|ip| Family::of(*ip) == *family);
                 let families = Family::ALL.into_iter().filter(is_published);
                 for family in std::iter::once(None).chain(families.map(Some)) {
                     let tag = ShortDigest::of_observation(app, member, family);
-                    if !reported.contains(&tag) && self.verdicts.since(tag).is_none() {
+                    let is_upheld = self.verdicts.since(tag).is_some();
+                    if !reported.contains(&tag) && !is_upheld {
                         continue;
                     }
 
-                    let count = if running.contains_key(member) { report.observers } else { 0 };
-                    let chosen = observers(app, member, running.values().copied(), count);
-                    let observers = chosen.into_iter().map(|name| running[name]).collect();
-                    tallies.push(Tally { app, member, family, tag, observers });
+                    if report.observers > 0 {
+                        let count = if running.contains_key(member) { report.observers } else { 0 };
+                        let chosen = observers(app, member, running.values().copied(), count);
+                        let observers = chosen.into_iter().map(|name| running[name]).collect();
+                        tallies.push(Tally { app, member, family, tag, observers, is_of_port: false });
+                    } else if reported.contains(&tag) && self.can_do_without(member, report, family) {
+                        let observers = port_watchers(app, member, tag, running.values().copied());
+                        let tally = Tally { app, member, family, tag, observers, is_of_port: true };
+                        let is_decided = is_upheld || tally.majority().is_some();
+                        tallies.push(tally);
+
+                        // Watchers report each family too. Withdrawing one would not wait for the budget.
+                        if is_decided {
+                            break;
+                        }
+                    }
                 }
             }
         }
@@ -112,6 +130,20 @@ fn observers<'a>(
     let eligible = running
         .filter(|it| it.app(app).is_some_and(|own| own.observers > 0) || counts_outside && it.only_observes(app));
     rendezvous::observers(app, member, eligible.map(|it| &it.node), count.into())
+}
+
+/// The `running` members that report the port of `app` on `member` under this `tag`, or that have found it open again.
+fn port_watchers<'a>(
+    app: &AppName,
+    member: &NodeName,
+    tag: ShortDigest,
+    running: impl Iterator<Item = &'a NodeState>,
+) -> Vec<&'a NodeState> {
+    let port = ShortDigest::of_port(app, member);
+    let has_report = |state: &&NodeState| {
+        state.sees_down.contains(&tag) || state.visit_report(port) == Some(VisitReport::PortReopened)
+    };
+    running.filter(has_report).collect()
 }
 
 fn counts_outside_observers<'a>(mut running: impl Iterator<Item = &'a NodeState>) -> bool {

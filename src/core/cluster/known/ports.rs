@@ -1,15 +1,20 @@
-//! What the members of a cluster of three or more report about each other's published ports.
+//! What the members of a cluster of three or more report about each other's published ports, and what follows for DNS.
 //!
 //! `visits/watch.rs` makes the reports, and the status and the incident `port` read them. A report is part of its watcher's
 //! node state (`protocol/visit_reports.rs`).
+//!
+//! Watchers that have seen the port open also report it as observers do, and `observers` counts them. But a firewall that admits
+//! only a CDN, or that bans the other servers, looks like a closed port. So their reports count only while the visitors lose
+//! nothing by a removal: see [`Known::can_do_without`].
 
 use std::net::SocketAddr;
 
 use super::Known;
 use crate::cluster::presence::Presence;
-use crate::config::Handler;
-use crate::protocol::node_state::{AppState, NodeState, ShortDigest};
+use crate::config::{Handler, Mode, Selection};
+use crate::protocol::node_state::{AppReport, AppState, NodeState, ShortDigest, Symptom};
 use crate::protocol::visit_reports::VisitReport;
+use crate::types::address::Family;
 use crate::types::name::{AppName, NodeName};
 use crate::types::status::Warning;
 use crate::types::text::list;
@@ -37,17 +42,55 @@ impl ClosedPort {
         format!("{watchers} cannot connect to {app} at {address} ({server}), whose check passes{others}")
     }
 
-    pub(crate) fn remedy(&self) -> String {
-        if self.is_shared {
-            return "Visitors may fail on all of them. Check their firewalls and web servers.".to_owned();
-        }
+    pub(crate) fn consequence(&self, known: &Known) -> Consequence {
+        let Self { app, server, address, .. } = self;
+        let Some(seen) = known.view.members().get(server).and_then(|it| it.apps.get(app)) else {
+            return Consequence::Nothing;
+        };
+        let mut receipts = known.published_last().filter(|(receipt, _)| receipt.app == *app);
+        let is_in_dns = receipts.any(|(receipt, _)| receipt.has_published(server));
+        let withdrawn = known.view.unreached_families.get(app).and_then(|families| families.get(server));
 
-        format!(
-            "Visitors may fail there too, and picored does not remove {} for this. Check its firewall, its uplink and \
-             whether its web server listens at that address, or run `picored maintenance on` there.",
-            self.server
-        )
+        if !is_in_dns && seen.has_closed_port() {
+            Consequence::Removed
+        } else if !is_in_dns && seen.is_untested {
+            Consequence::NotAdded
+        } else if seen.up && withdrawn == Some(&Family::of(address.ip())) {
+            Consequence::Withdrawn
+        } else {
+            Consequence::Nothing
+        }
     }
+
+    pub(crate) fn remedy(&self, known: &Known) -> String {
+        const STEPS: &str = "Check its firewall, its uplink and whether its web server listens at that address";
+
+        let server = &self.server;
+        match self.consequence(known) {
+            Consequence::Removed => format!("{server} is out of DNS until the port opens. {STEPS}."),
+            Consequence::NotAdded => format!("{server} is new, and stays out of DNS until it answers. {STEPS}."),
+            Consequence::Withdrawn => format!("picored withdraws that address from DNS until the port opens. {STEPS}."),
+            Consequence::Nothing if self.is_shared => {
+                "Visitors may fail on all of them. Check their firewalls and web servers.".to_owned()
+            }
+            Consequence::Nothing => format!(
+                "Visitors may fail there too, and picored does not keep {server} out of DNS for this. {STEPS}, or run \
+                 `picored maintenance on` there."
+            ),
+        }
+    }
+}
+
+/// What a closed port has done to DNS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Consequence {
+    Nothing,
+    /// The server has left DNS.
+    Removed,
+    /// The server is new, and has not entered DNS.
+    NotAdded,
+    /// Only the addresses of that family leave DNS.
+    Withdrawn,
 }
 
 /// Whether the operator has told this notifier that ports are closed on purpose.
@@ -60,7 +103,8 @@ pub(crate) fn acceptance_advice(handler: &Handler) -> String {
     let mut kinds = handler.notify_ignore.clone();
     kinds.push(Warning::UNREACHABLE_ADDRESS.name());
     format!(
-        "If the port is closed on purpose, set `notify_ignore = {kinds:?}` for the handler {} on all servers.",
+        "If the port is closed on purpose, set `notify_ignore = {kinds:?}` for the handler {} on all servers. Closed ports \
+         then keep no server out of DNS.",
         handler.name
     )
 }
@@ -91,6 +135,66 @@ impl Known {
         member.presence.is_running() && member.apps.get(app).is_some_and(|app| app.up && app.state == AppState::Up)
     }
 
+    /// The same, or it would if its port were open.
+    pub(crate) fn passes_check(&self, member: &NodeName, app: &AppName) -> bool {
+        let seen = self.view.members().get(member).and_then(|it| it.apps.get(app));
+        self.serves(member, app) || seen.is_some_and(|it| it.has_closed_port())
+    }
+
+    /// Whether the visitors of `server`, or those of one address `family`, have equal servers to go to. Otherwise a ban of the
+    /// other servers could move them to a backup or to saved pages, or take the last working address out of DNS.
+    pub(super) fn can_do_without(&self, server: &NodeName, report: &AppReport, family: Option<Family>) -> bool {
+        let default = Selection::default();
+        let own = report.selection.as_deref().unwrap_or(&default);
+
+        // A server whose uplink is broken reaches nobody, which says nothing about the others.
+        let is_watcher = |state: &&NodeState| state.node != *server && self.is_running(&state.node);
+        let watchers = Vec::from_iter(self.node_states.iter().filter(|it| it.reports_failed_port()).filter(is_watcher));
+
+        let mut others = Vec::new();
+        let mut min_up = own.min_up;
+        for state in self.node_states.iter() {
+            let Some(other) = state.app(&report.name) else { continue };
+            let selection = other.selection.as_deref().unwrap_or(&default);
+            if selection.mode != Mode::All {
+                return false;
+            }
+            min_up = min_up.max(selection.min_up);
+
+            if state.node != *server
+                && selection.priority <= own.priority
+                && self.is_healthy(state, other)
+                && reported_port(&watchers, &report.name, &state.node, PortState::Unreached).is_none()
+            {
+                others.push((other, selection.priority));
+            }
+        }
+
+        let has_family = |family| others.iter().flat_map(|(it, _)| &it.publish).any(|it| Family::of(*it) == family);
+        let mut lost =
+            report.publish.iter().map(|it| Family::of(*it)).filter(|it| family.is_none_or(|only| only == *it));
+        others.len() >= min_up.into() && others.iter().any(|(_, it)| *it == own.priority) && lost.all(has_family)
+    }
+
+    /// Whether an application takes visitors and has no trouble with them. The view may not have caught up with `report` yet.
+    fn is_healthy(&self, state: &NodeState, report: &AppReport) -> bool {
+        let was_up =
+            || self.view.members().get(&state.node).and_then(|it| it.apps.get(&report.name)).is_some_and(|it| it.up);
+        let passes = report.state == AppState::Up || report.state == AppState::Unknown && was_up();
+        let is_running = state.node == self.settings.name || self.membership.active().any(|it| it.name == state.node);
+
+        passes
+            && is_running
+            && state.leaving.is_none()
+            && !report.is_untested
+            && report.symptom != Symptom::Intermittent
+    }
+
+    /// Whether the watchers' reports about `app` on `server` may be about to take it out of DNS.
+    pub(crate) fn is_port_removal_likely(&self, app: &AppName, server: &NodeName) -> bool {
+        self.tallies().iter().any(|tally| tally.is_of_port && tally.app == app && tally.member == server)
+    }
+
     /// The ports that running members report as closed, including those of servers that are out of service by now.
     pub(crate) fn closed_ports(&self) -> Vec<ClosedPort> {
         let is_watcher = |state: &&NodeState| state.reports_failed_port() && self.is_running(&state.node);
@@ -119,13 +223,21 @@ impl Known {
     ///
     /// One watcher that reaches no site may have a broken uplink. If all of them do, a new firewall rule is the likely cause.
     fn shared_closure(&self, watchers: &[&NodeState], app: &AppName) -> Option<Vec<ClosedPort>> {
+        let servers = Vec::from_iter(self.view.claims(app).keys().filter(|server| self.passes_check(server, app)));
         let mut ports = Vec::new();
-        for server in self.view.claims(app).keys().filter(|server| self.serves(server, app)) {
+        for &server in &servers {
             if watchers.iter().all(|watcher| watcher.node != *server) {
                 return None;
             }
 
+            // One server that is cut off in both directions loses all others, and they lose it.
             let port = reported_port(watchers, app, server, PortState::Unreached)?;
+            let subject = ShortDigest::of_port(app, server);
+            let reports =
+                watchers.iter().filter_map(|it| reported_address(it.visit_report(subject)?, PortState::Unreached));
+            if servers.len() > 2 && reports.count() < 2 {
+                return None;
+            }
             ports.push(ClosedPort { is_shared: true, ..port });
         }
         (ports.len() > 1).then_some(ports)
@@ -151,9 +263,14 @@ impl Known {
         self.settings.handlers.iter().find(|handler| self.mode(handler).is_notifier && !ignores_closed_ports(handler))
     }
 
-    /// Whether no notifier reports closed ports. Only then may a reload or a start forget them.
+    /// Whether no notifier reports closed ports. Only then may a reload forget them.
     pub(crate) fn accepts_closed_ports(&self) -> bool {
         self.has_loaded_handlers() && self.port_notifier().is_none()
+    }
+
+    /// Whether the config says that ports are closed on purpose. One without notifiers says nothing.
+    pub(crate) fn are_ports_closed_on_purpose(&self) -> bool {
+        self.accepts_closed_ports() && self.settings.handlers.iter().any(ignores_closed_ports)
     }
 
     /// The sentence that says how to end the warning about a port that is closed on purpose.

@@ -59,6 +59,11 @@ impl Known {
                 }
             }
         }
+
+        // The operator may have put a server into the record before picored ran there. It must not leave for being new.
+        for address in self.untested_addresses(app) {
+            claimed.remove(address);
+        }
         claimed.into_iter().collect()
     }
 

@@ -66,6 +66,7 @@ impl Claims {
                 is_running: member.presence.is_running(),
                 is_shared: false,
                 is_unusable: false,
+                is_untested: app.is_untested,
                 is_held: is_held(app_name.as_str()) || is_held(name.as_str()),
                 is_unconfirmed: false,
                 is_answering: false,

@@ -14,7 +14,7 @@ use crate::types::event::EventKind;
 /// How bad a failure is. A higher grade is worth another message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Grade {
-    /// A file has only a warning, a turn is only stuck, or only some names fail.
+    /// A file has only a warning, a turn is only stuck, only some names fail, or a closed port has no visitors.
     Minor,
     Usual,
     /// An overload, several primaries, or the loss of all seeds.
@@ -153,8 +153,8 @@ impl Assessment<'_> {
 
 fn is_news(subject: &Subject, before: Option<Grade>, grade: Grade) -> bool {
     match subject {
-        // No primary is no improvement on several.
-        Subject::Primary(_) => Some(grade) != before,
+        // No primary is no improvement on several. A closed port's alert must not go on saying that visitors fail there.
+        Subject::Primary(_) | Subject::Port(_) => Some(grade) != before,
         _ => Some(grade) > before,
     }
 }

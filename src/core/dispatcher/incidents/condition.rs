@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::cluster::known::Known;
 use crate::cluster::presence::{Presence, Reach};
-use crate::cluster::view::Member;
+use crate::cluster::view::{Member, MemberApp};
 use crate::dispatcher::facts::Context;
 use crate::dispatcher::records::{Failure, Records};
 use crate::governor::Gate;
@@ -47,6 +47,8 @@ pub(super) enum Obstacle<'a> {
     Failure(&'a str),
     /// The operator of the zone has disabled its addresses.
     Disabled,
+    /// Its port is closed to the other servers, which has an incident of its own.
+    ClosedPort,
     /// The change is under way.
     Pending,
 }
@@ -102,6 +104,8 @@ impl<'a> Condition<'a> {
             records.retain(|it| !is_right(it));
             if let Some((_, gate)) = facts.governor.delays(app).find(|(name, _)| *name == server) {
                 Obstacle::Gate(gate)
+            } else if is_wanted && member.and_then(|it| it.apps.get(app)).is_some_and(MemberApp::has_closed_port) {
+                Obstacle::ClosedPort
             } else if let Some(failure) = records.iter().find_map(|it| lasting_failure(known, it)) {
                 Obstacle::Failure(&failure.reason)
             } else if records.iter().all(|it| it.is_disabled(known, server)) {
@@ -139,7 +143,7 @@ fn health<'a>(known: &'a Known, server: &NodeName, member: &Member, app: Option<
 
     let Some(app) = app else { return Health::Up };
     let Some(seen) = member.apps.get(app) else { return Health::Up };
-    if seen.up {
+    if seen.up || seen.has_closed_port() {
         return Health::Up;
     }
 

@@ -149,6 +149,7 @@ fn obstacle(obstacle: Obstacle<'_>) -> String {
         Obstacle::Gate(gate) => gate.reason().into(),
         Obstacle::Failure(reason) => format!("the DNS update failed: {reason}"),
         Obstacle::Disabled => "its addresses are disabled in the zone".into(),
+        Obstacle::ClosedPort => "the other servers cannot connect to it".into(),
         Obstacle::Pending => "the DNS update has not finished yet".into(),
     }
 }

@@ -18,6 +18,19 @@ impl RecordStore {
         self.records(known).iter().filter(|it| it.scope.1 == *app).map(Records::cache_time).max().unwrap_or_default()
     }
 
+    /// Whether a record of `app` has an address of this node, whether a handler or the operator has put it there.
+    pub(crate) fn has_own_address(&self, known: &Known, app: &AppName) -> bool {
+        let own = &known.settings.name;
+        if known.published_last().any(|(receipt, _)| receipt.app == *app && receipt.published.names(own)) {
+            return true;
+        }
+
+        let Some(report) = known.node_states.get(own).and_then(|state| state.app(app)) else { return false };
+        let records = self.records(known);
+        let runs = records.iter().filter(|it| it.scope.1 == *app).filter_map(|it| it.success);
+        runs.flat_map(|run| &run.dns.foreign).any(|address| report.publish.contains(address))
+    }
+
     /// Where this node is published with each of its `apps`, according to the receipts and, while runs fail, the state of
     /// each name. This takes one pass over the records, however many applications there are.
     pub(super) fn listings<'a>(

@@ -67,6 +67,8 @@ pub struct Report {
     drills: Vec<DrillNews>,
     splits: u8,
     visits: VisitReports,
+    /// A bit for each application whose addresses are untested.
+    untested: u64,
     later: Later,
 }
 
@@ -101,7 +103,8 @@ struct Description {
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
     optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, departure, has_files, local_health, turn,
-        refused, intermittent, work, survivor_rule, observes, is_transient, warnings, drills, splits, visits;
+        refused, intermittent, work, survivor_rule, observes, is_transient, warnings, drills, splits, visits,
+        untested;
     later
 });
 fields!(growing Description {
@@ -250,8 +253,8 @@ fn bit(index: usize) -> u64 {
     u32::try_from(index).map_or(0, |index| 1_u64.unbounded_shl(index))
 }
 
-fn apps_with(node_state: &NodeState, symptom: Symptom) -> u64 {
-    node_state.apps.iter().enumerate().filter(|(_, app)| app.symptom == symptom).map(|(index, _)| bit(index)).sum()
+fn apps_with(node_state: &NodeState, has_bit: fn(&AppReport) -> bool) -> u64 {
+    node_state.apps.iter().enumerate().filter(|(_, app)| has_bit(app)).map(|(index, _)| bit(index)).sum()
 }
 
 impl From<&NodeState> for Report {
@@ -293,8 +296,9 @@ impl From<&NodeState> for Report {
             drills: node_state.drills.clone(),
             splits: node_state.splits,
             visits: node_state.visits.clone(),
-            refused: apps_with(node_state, Symptom::Refused),
-            intermittent: apps_with(node_state, Symptom::Intermittent),
+            refused: apps_with(node_state, |app| app.symptom == Symptom::Refused),
+            intermittent: apps_with(node_state, |app| app.symptom == Symptom::Intermittent),
+            untested: apps_with(node_state, |app| app.is_untested),
             tags: if node_state.apps.is_empty() { node_state.tags.clone() } else { Tags::new() },
             later,
         }
@@ -348,6 +352,7 @@ impl Report {
                 name,
                 state,
                 symptom,
+                is_untested: self.untested & bit(index) != 0,
                 changed,
                 port,
                 publish,

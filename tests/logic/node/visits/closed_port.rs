@@ -18,10 +18,15 @@ fn servers(count: usize) -> Net {
 }
 
 /// The incident and the state of each message about a port.
-fn alerts(net: &Net) -> Vec<String> {
+pub(super) fn alerts(net: &Net) -> Vec<String> {
     let messages =
         net.handlers.chat.iter().filter(|it| it.incident.starts_with("port/") || it.incident.starts_with("address/"));
     messages.map(|it| format!("{} {}", it.incident, it.state)).collect()
+}
+
+/// The same without the messages that say that the server has left DNS, or is back.
+fn without_updates(net: &Net) -> Vec<String> {
+    alerts(net).into_iter().filter(|it| !it.ends_with(" update")).collect()
 }
 
 pub(crate) fn accept_closed_ports(net: &mut Net) {
@@ -45,7 +50,10 @@ fn closed_port_is_one_alert_and_a_warning_on_every_server_until_it_opens() {
         net.checks.broken.insert(v4(closed));
         run_with_problems(&mut net, 110, &[]);
         assert_eq!(alerts(&net), [format!("port/web{} open", closed + 1)]);
-        assert_eq!((showing(&net, &UnreachableAddress).len(), net.record()), (count, names(0..count)));
+        assert_eq!(
+            (showing(&net, &UnreachableAddress).len(), net.record()),
+            (count, names((0..count).filter(|it| *it != closed)))
+        );
         assert!((0..count).all(|machine| !is_protected(&net, machine)));
 
         run_with_problems(&mut net, 800, &[]);
@@ -137,12 +145,12 @@ fn reload_restart_or_reboot_of_the_watchers_neither_prevents_nor_ends_the_alert(
                     interrupt(&mut net, machine);
                 }
                 net.run(300_000);
-                assert_eq!(alerts(&net), [format!("{incident} open")], "{:#?}", net.chat());
+                assert_eq!(without_updates(&net), [format!("{incident} open")], "{:#?}", net.chat());
             }
 
             net.visits.paths.clear();
             net.run(60_000);
-            assert_eq!(alerts(&net)[1..], [format!("{incident} resolved")]);
+            assert_eq!(without_updates(&net)[1..], [format!("{incident} resolved")]);
         }
     }
 }

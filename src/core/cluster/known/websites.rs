@@ -1,0 +1,63 @@
+//! Which applications are websites, and which of their addresses are *untested*: new, and not yet shown to answer visitors.
+//!
+//! A node stores its own address among the claimed ones only once `visits/admission.rs` has admitted it. Until then its node
+//! state calls the application untested, also after a restart, and the governor does not add it to the published set.
+
+use std::net::IpAddr;
+
+use super::Known;
+use crate::config::{App, Check, CheckProtocol, HttpCheck, Mode};
+use crate::protocol::node_state::{AppState, ShortDigest};
+use crate::protocol::visit_reports::VisitReport;
+use crate::types::name::{AppName, NodeName};
+
+/// The application's check, if that asks for a page.
+pub(crate) fn page_check(app: &App) -> Option<&HttpCheck> {
+    match &app.check {
+        Check::Http(check) if !matches!(check.options.protocol, CheckProtocol::Grpc { .. }) => Some(check),
+        _ => None,
+    }
+}
+
+/// The schemes and ports at which visitors ask for `app`. `None` if it is not known to be a website. In a trial on one machine,
+/// whatever listens at ports 80 and 443 is not assumed to be the site.
+pub(crate) fn origins(app: &App, is_trial: bool) -> Option<Vec<(&str, u16)>> {
+    let usual = vec![("http", 80), ("https", 443)];
+    match (app.port, app.check.port(), page_check(app)) {
+        (Some(port), checked, Some(check)) if port == checked && check.options.socket.is_none() => {
+            Some(vec![(check.url.scheme(), port)])
+        }
+        (Some(443), ..) | (None, 443, _) => Some(vec![("https", 443)]),
+        (Some(80), ..) | (None, 80, _) => Some(usual),
+        // The `primary` mode is for databases.
+        (None, _, Some(_)) if !is_trial && app.selection.mode != Mode::Primary => Some(usual),
+        _ => None,
+    }
+}
+
+impl Known {
+    /// Whether this node's `app` must answer another member before it is published.
+    pub(crate) fn is_untested(&self, app: &App) -> bool {
+        let is_trial = self.membership.identity().address.ip().is_loopback();
+        let is_website = app.observe.is_some() || origins(app, is_trial).is_some();
+        if is_trial || !is_website || !self.settings.test_visits || app.selection.mode == Mode::Primary {
+            return false;
+        }
+
+        let addresses = self.addresses.published(app);
+        !addresses.is_empty() && !self.addresses_of(&self.settings.name, &app.name).any(|it| addresses.contains(&it))
+    }
+
+    /// The untested addresses of `app` whose checks do not fail.
+    pub(super) fn untested_addresses(&self, app: &AppName) -> impl Iterator<Item = &IpAddr> {
+        let seen = self.view.running().filter_map(move |(_, member)| member.apps.get(app));
+        let untested = seen.filter(|it| it.is_untested && matches!(it.state, AppState::Up | AppState::Unknown));
+        untested.flat_map(|it| &it.publish)
+    }
+
+    /// Whether the addresses of this node respond to the visits of `visitor`, if that says so.
+    pub(crate) fn responds_to(&self, visitor: &NodeName) -> Option<bool> {
+        let report = self.node_states.get(visitor)?.visit_report(ShortDigest::of_visited(&self.settings.name))?;
+        Some(report == VisitReport::SiteAnswers)
+    }
+}

@@ -1,0 +1,125 @@
+//! A new address must answer another member before it enters DNS.
+//!
+//! The operator adds web2, and forgets port 80 in its firewall. Its check passes, so half of the visitors would get no page. web2
+//! therefore calls its application untested (`cluster/known/websites.rs`), and the members that visit it report whether it
+//! responds. web2 itself ends that state, so neither a restart nor a change of leader does.
+//!
+//! Silence alone proves nothing, because all firewalls may admit only a CDN. So it keeps web2 out only if web2 reaches another
+//! member's site. The governor publishes an untested member anyway if no other one is healthy.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::{Visited, Visits};
+use crate::cluster::known::Known;
+use crate::protocol::node_state::ShortDigest;
+use crate::protocol::visit_reports::VisitReport;
+use crate::types::name::{AppName, NodeName};
+use crate::types::time::Instant;
+
+/// How long an untested application waits for any report, as from a member without its address family. A visit to three silent
+/// members with two addresses each takes a minute.
+const MAX_UNREPORTED: Duration = Duration::from_secs(90);
+
+/// How far the test of one of this node's applications has got.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Test {
+    Waiting {
+        since: Instant,
+    },
+    /// A member gets no response from it, although this node reaches another member.
+    Failed,
+}
+
+impl Visited {
+    /// Whether this node reaches the site on `member`. A visit may be hours old, so a port that has closed since counts more.
+    fn reaches(&self, member: &NodeName) -> Option<bool> {
+        let has_responded = self.addresses.as_ref()?.has_response_from(member)?;
+        Some(has_responded && !self.watch.as_ref().is_some_and(|watch| watch.has_lost(member)))
+    }
+
+    /// The next state of the `test`. `None` admits the application.
+    fn advance(&self, known: &Known, now: Instant, test: Test) -> Option<Test> {
+        let others = Vec::from_iter(known.view.claims(&self.app).keys().filter(|it| **it != known.settings.name));
+        let reports = || others.iter().filter(|it| known.is_running(it)).filter_map(|it| known.responds_to(it));
+        if reports().any(|responds| responds) {
+            return None;
+        }
+
+        let releases = Vec::from_iter(others.iter().filter_map(|it| Some(known.node_states.get(it)?.release)));
+        if !releases.is_empty() && !releases.iter().any(|release| release.tests_new_addresses()) {
+            return None;
+        }
+
+        let results = Vec::from_iter(self.addresses.as_ref()?.members().into_iter().map(|it| self.reaches(it)));
+        if !results.is_empty() && results.iter().all(|result| *result == Some(false)) {
+            return None;
+        }
+
+        match test {
+            _ if results.contains(&Some(true)) && reports().next().is_some() => Some(Test::Failed),
+            Test::Waiting { since } if now.since(since) >= MAX_UNREPORTED => None,
+            test => Some(test),
+        }
+    }
+}
+
+impl Visits {
+    /// This node's untested applications that may now be published. `is_in_dns` says whether a record has one already.
+    pub(crate) fn admit(&mut self, known: &Known, now: Instant, is_in_dns: impl Fn(&AppName) -> bool) -> Vec<AppName> {
+        let mut admitted = Vec::new();
+        if self.planned.is_none() {
+            return admitted;
+        }
+
+        let mut tests = std::mem::take(&mut self.tests);
+        let is_failure_accepted = std::mem::take(&mut self.is_failure_accepted);
+        for app in known.settings.apps.iter().filter(|app| known.is_untested(app)) {
+            let test = tests.remove(&app.name).unwrap_or(Test::Waiting { since: now });
+            let is_accepted = known.are_ports_closed_on_purpose() || is_failure_accepted && test == Test::Failed;
+            let visited = self.apps.iter().find(|it| it.app == app.name && it.addresses.is_some());
+
+            let next = match visited {
+                _ if is_accepted || is_in_dns(&app.name) => None,
+                // Only a published name makes it a website.
+                None => None,
+                // Nobody visits an application whose check fails, so its test has not begun.
+                Some(_) if !known.passes_check(&known.settings.name, &app.name) => continue,
+                Some(visited) => visited.advance(known, now, test),
+            };
+            match next {
+                Some(test) => drop(self.tests.insert(app.name.clone(), test)),
+                None => admitted.push(app.name.clone()),
+            }
+        }
+        admitted
+    }
+
+    /// Whether a member waits for a visit that this node cannot make yet. Without the DNS handler, it learns the site's name
+    /// only from another node's first run.
+    pub(super) fn lacks_name_for_test(&self, known: &Known) -> bool {
+        let mut unnamed = known.settings.apps.iter().filter(|app| !self.named.contains(&app.name));
+        unnamed.any(|app| known.view.claims(&app.name).values().any(|claim| claim.is_untested))
+    }
+
+    /// Whether the visited members respond, for those that need to know: if either side is untested, or no third member has the
+    /// site. One site that responds shows that a member's address works.
+    pub(super) fn responses(&self, known: &Known) -> Vec<(ShortDigest, VisitReport)> {
+        let mut responses = BTreeMap::new();
+        for visited in &self.apps {
+            let claims = known.view.claims(&visited.app);
+            let is_untested = |name: &NodeName| claims.get(name).is_some_and(|claim| claim.is_untested);
+            let tells_all = claims.len() <= 2 || is_untested(&known.settings.name);
+
+            let members = visited.addresses.iter().flat_map(|addresses| addresses.members());
+            for member in members.filter(|member| tells_all || is_untested(member)) {
+                if let Some(responds) = visited.reaches(member) {
+                    *responses.entry(member).or_insert(false) |= responds;
+                }
+            }
+        }
+
+        let report = |responds| if responds { VisitReport::SiteAnswers } else { VisitReport::SiteGone };
+        responses.into_iter().map(|(member, responds)| (ShortDigest::of_visited(member), report(responds))).collect()
+    }
+}
