@@ -10,7 +10,7 @@ pub struct Selection {
     /// This server's priority; 1 is the best.
     pub priority: u8,
     /// The priority above 1 that comes with the addresses of another section. A section that writes another one has none.
-    /// Whether it applies depends on the other servers (`publisher::selection`).
+    /// Whether it applies depends on the other servers (`cluster::known::priorities`).
     pub inherited_priority: Option<u8>,
     /// The next priority is published too while fewer servers than this are up.
     pub min_up: u8,

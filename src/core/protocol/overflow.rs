@@ -137,6 +137,7 @@ mod tests {
             name: format!("site{number}").parse().unwrap(),
             state: AppState::Up,
             symptom: Default::default(),
+            is_untested: false,
             changed: 0,
             port: 0,
             publish: Vec::new(),

@@ -18,7 +18,7 @@ use crate::cluster::known::Known;
 use crate::config::{Mode, Selection};
 use crate::governor::{FALLBACK, Gate, Policy, Role};
 use crate::protocol::chosen::Chosen;
-use crate::protocol::node_state::{AppReport, ShortDigest};
+use crate::protocol::node_state::ShortDigest;
 use crate::protocol::overflow::{OVERFLOW_ENTRY, pack};
 use crate::protocol::receipt::{Members, Receipt};
 use crate::protocol::vote::{MAX_OUT, Out};
@@ -59,30 +59,12 @@ fn policy(known: &Known, app: &AppName) -> Option<Policy> {
     }
 
     Some(Policy {
-        priorities: priorities(known, app),
+        priorities: known.priorities(app),
         min_up: reports.iter().map(|(.., selection)| selection.min_up).max()?.into(),
         mode: reports.iter().map(|(.., selection)| selection.mode).max()?,
         fallback,
         fallback_after,
     })
-}
-
-/// The priority of each member that has `app`. Inherited ones apply, unless the operator has ranked the members for it.
-///
-/// Two servers may each be the other's backup: web2 for `www`, and web1 for `shop`. If web2 took its priority for `shop` from
-/// `www`, both would be equal there.
-fn priorities(known: &Known, app: &AppName) -> BTreeMap<NodeName, u8> {
-    let report = |name| Some((name, known.node_states.get(name)?.app(app)?));
-    let reports: BTreeMap<_, _> = known.view.members().keys().filter_map(report).collect();
-    let written = |report: &AppReport| report.selection.as_ref().map_or(1, |it| it.priority);
-
-    // `join-script --backup` writes the priority that a server would inherit. That must not promote an earlier backup server
-    // to the primary's side.
-    let has_primary = reports.values().any(|it| written(it) == 1 && it.inherited_priority.is_none());
-    let is_ranked = reports.values().any(|it| written(it) > 1 && (it.inherited_priority.is_none() || !has_primary));
-
-    let priority = |report: &AppReport| report.inherited_priority.filter(|_| !is_ranked).unwrap_or(written(report));
-    reports.into_iter().map(|(name, report)| (name.clone(), priority(report))).collect()
 }
 
 impl Publisher {

@@ -8,6 +8,7 @@ pub(crate) mod handlers;
 mod observers;
 mod pair;
 pub(crate) mod ports;
+mod priorities;
 mod published;
 mod standby;
 pub(crate) mod websites;

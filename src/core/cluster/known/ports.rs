@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 
 use super::Known;
 use crate::cluster::presence::Presence;
-use crate::config::{Handler, Mode, Selection};
+use crate::config::{Handler, Mode};
 use crate::protocol::node_state::{AppReport, AppState, NodeState, ShortDigest, Symptom};
 use crate::protocol::visit_reports::VisitReport;
 use crate::types::address::Family;
@@ -144,36 +144,36 @@ impl Known {
     /// Whether the visitors of `server`, or those of one address `family`, have equal servers to go to. Otherwise a ban of the
     /// other servers could move them to a backup or to saved pages, or take the last working address out of DNS.
     pub(super) fn can_do_without(&self, server: &NodeName, report: &AppReport, family: Option<Family>) -> bool {
-        let default = Selection::default();
-        let own = report.selection.as_deref().unwrap_or(&default);
+        let priorities = self.priorities(&report.name);
+        let Some(&own_priority) = priorities.get(server) else { return false };
 
         // A server whose uplink is broken reaches nobody, which says nothing about the others.
         let is_watcher = |state: &&NodeState| state.node != *server && self.is_running(&state.node);
         let watchers = Vec::from_iter(self.node_states.iter().filter(|it| it.reports_failed_port()).filter(is_watcher));
 
         let mut others = Vec::new();
-        let mut min_up = own.min_up;
-        for state in self.node_states.iter() {
+        let mut min_up = 1;
+        for (name, &priority) in &priorities {
+            let Some(state) = self.node_states.get(name) else { continue };
             let Some(other) = state.app(&report.name) else { continue };
-            let selection = other.selection.as_deref().unwrap_or(&default);
-            if selection.mode != Mode::All {
-                return false;
+            if let Some(selection) = &other.selection {
+                if selection.mode != Mode::All {
+                    return false;
+                }
+                min_up = min_up.max(selection.min_up);
             }
-            min_up = min_up.max(selection.min_up);
 
-            if state.node != *server
-                && selection.priority <= own.priority
-                && self.is_healthy(state, other)
-                && reported_port(&watchers, &report.name, &state.node, PortState::Unreached).is_none()
-            {
-                others.push((other, selection.priority));
+            let is_reached = reported_port(&watchers, &report.name, name, PortState::Unreached).is_none();
+            if name != server && priority <= own_priority && is_reached && self.is_healthy(state, other) {
+                others.push((other, priority));
             }
         }
 
+        let has_equal = others.iter().any(|(_, priority)| *priority == own_priority);
         let has_family = |family| others.iter().flat_map(|(it, _)| &it.publish).any(|it| Family::of(*it) == family);
         let mut lost =
             report.publish.iter().map(|it| Family::of(*it)).filter(|it| family.is_none_or(|only| only == *it));
-        others.len() >= min_up.into() && others.iter().any(|(_, it)| *it == own.priority) && lost.all(has_family)
+        has_equal && others.len() >= min_up.into() && lost.all(has_family)
     }
 
     /// Whether an application takes visitors and has no trouble with them. The view may not have caught up with `report` yet.
