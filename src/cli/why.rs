@@ -319,7 +319,7 @@ www (www.example.org): 2 of 4 servers in DNS
   web2  not in DNS  192.0.2.2  since 11:49:59 UTC (10 min ago): its check fails
   web3  not in DNS  192.0.2.3  since 2026-01-29 08:00 UTC (2 days ago): the server does not answer
   web4  in DNS      192.0.2.4
-  last written by web4 at 11:50:00 UTC (10 min ago)
+  confirmed by web4 at 11:50:00 UTC (10 min ago)
 "
         );
         let all = text("www", &site(), &Deliveries::default(), true, noon());

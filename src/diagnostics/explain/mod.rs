@@ -62,7 +62,7 @@ pub(crate) struct Application {
     /// How many of its servers are in DNS.
     heading: String,
     servers: Vec<Server>,
-    /// Which node wrote the DNS record, and what else the record contains.
+    /// Which node has confirmed the DNS record, and what else the record contains.
     notes: Vec<String>,
     /// This node's last drill.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -300,7 +300,8 @@ fn written(
     match revision.as_str() {
         "" => format!("{handler}{node} started to write the record at {} and has not finished", moment(time, now)),
         _ if standing::is_split(status, app) => format!("{handler}as {node} found or left it at {}", moment(time, now)),
-        _ => format!("{handler}last written by {node} at {}", moment(time, now)),
+        // A new leader's run has a receipt too if it only reads, which it can do with a token that no longer writes.
+        _ => format!("{handler}confirmed by {node} at {}", moment(time, now)),
     }
 }
 

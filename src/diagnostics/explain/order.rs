@@ -54,6 +54,6 @@ mod tests {
         status.receipts[0].published = healthy.map(|it| it.name.clone()).collect();
         let text = text(&status, "www", false, noon());
         let starts: Vec<_> = text.lines().filter_map(|line| line.split_whitespace().next()).collect();
-        assert_eq!(starts, ["www", "web7", "web12", "198", "last"], "{text}");
+        assert_eq!(starts, ["www", "web7", "web12", "198", "confirmed"], "{text}");
     }
 }

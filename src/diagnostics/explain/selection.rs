@@ -173,7 +173,7 @@ mod tests {
         assert_eq!(
             super::super::tests::text(&status, "www", false, noon()),
             "www (www.example.org): 1 of 2 servers in DNS, 1 on standby\n  web1  in DNS   192.0.2.1\n  web2  standby  \
-             192.0.2.2  priority 2\n  fallback: 198.51.100.9, when no server has been healthy for 30s\n  last written \
+             192.0.2.2  priority 2\n  fallback: 198.51.100.9, when no server has been healthy for 30s\n  confirmed \
              by web4 at 11:50:00 UTC (10 min ago)\n"
         );
         assert_eq!(problems(&status, &Deliveries::default(), noon()), []);

@@ -45,7 +45,7 @@ pub(crate) fn site() -> Status {
     Status { node, state, members, dns, receipts: vec![receipt], quorum: true, known_size: 4, ..Status::default() }
 }
 
-fn held(status: &mut Status, server: usize, reason: Gate) {
+pub(super) fn held(status: &mut Status, server: usize, reason: Gate) {
     let member = format!("web{server}");
     if reason != Gate::Flap {
         status.receipts[0].published.push(member.clone());
@@ -70,7 +70,7 @@ www (www.example.org): 2 of 4 servers in DNS
   web2  not in DNS  192.0.2.2  since 11:49:59 UTC (10 min ago): its check fails
   web3  not in DNS  192.0.2.3  since 2026-01-29 08:00 UTC (2 days ago): the server does not answer
   web4  in DNS      192.0.2.4
-  last written by web4 at 11:50:00 UTC (10 min ago)
+  confirmed by web4 at 11:50:00 UTC (10 min ago)
   www.example.org also has 198.51.100.9, which belongs to no server of this cluster. picored never removes it: if visitors must not be \
              sent there, delete it at the DNS provider. If picored runs there, join the two \
              clusters: use one name and key, add that server to cluster.seeds, and restart
@@ -95,7 +95,7 @@ www (www.example.org): 1 of 4 servers in DNS
              once to be believed
   web3  not in DNS  192.0.2.3  since 2026-01-29 08:00 UTC (2 days ago): the server does not answer
   web4  not in DNS  192.0.2.4  it left the cluster, was forgotten, or picored was stopped there
-  last written by web4 at 11:50:00 UTC (10 min ago)
+  confirmed by web4 at 11:50:00 UTC (10 min ago)
 "
         );
 }
@@ -160,7 +160,7 @@ www (www.example.org): 38 of 40 servers in DNS
   web2  not in DNS  192.0.2.2  since 11:49:59 UTC (10 min ago): its check fails
   web3  not in DNS  192.0.2.3  since 2026-01-29 08:00 UTC (2 days ago): the server does not answer
   38 others are healthy
-  last written by web4 at 11:50:00 UTC (10 min ago)
+  confirmed by web4 at 11:50:00 UTC (10 min ago)
 "
     );
     assert_eq!(text(&status, "www", true, noon()).lines().count(), 42);

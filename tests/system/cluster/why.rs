@@ -57,7 +57,7 @@ async fn every_node_explains_the_record() {
     assert_eq!(code, Some(0));
     assert!(text.starts_with("www (www.example.org): 2 of 3 servers in DNS\n  n1  in DNS      192.0.2.1\n"), "{text}");
     assert!(text.contains("\n  n2  not in DNS  192.0.2.2  since "), "{text}");
-    assert!(text.contains(" ago): its check fails (status 503") && text.contains("\n  last written by n"), "{text}");
+    assert!(text.contains(" ago): its check fails (status 503") && text.contains("\n  confirmed by n"), "{text}");
     let (_, text, _) = nodes[2].told(&["why", "n2", "--history"]).await;
     assert!(text.starts_with("n2 (127.0.0.1:") && text.contains(" is alive\n  www  not in DNS  192.0.2.2  "), "{text}");
     assert!(text.contains("app-down     www on n2"), "{text}");
