@@ -1,7 +1,8 @@
 //! PagerDuty's Events API v2: a failure triggers an alert, and its all-clear resolves it.
 //!
 //! Anything that needs nobody's attention is a change event, which pages nobody. An alert of low severity would not do,
-//! because PagerDuty would merge a later failure of that server into it. The host adds `routing_key` to each body.
+//! because PagerDuty would merge a later failure of that server into it. A risk has a key of its own, so it can be such an
+//! alert where no chat would show it. The host adds `routing_key` to each body.
 
 use picored_handler::http::Request;
 use picored_handler::{Event, Failure, cluster, config};
@@ -35,13 +36,29 @@ pub(crate) fn send(event: &Event, text: &str) -> Result<(), Failure> {
         "custom_details": { "message": text },
     });
     let state = event.attribute("incident-state").unwrap_or_default();
-    let Some(incident) = event.attribute("incident").filter(|_| !is_harmless(event, state)) else {
+    let Some(incident) = event.attribute("incident") else {
         return post("change/enqueue", json!({ "payload": payload }));
     };
+
+    let is_risk = incident == "unprotected" || incident.starts_with("warning/");
+    let is_unheard = is_risk && event.attribute("only-service") == Some("true");
+    if is_harmless(event, state) && !is_unheard {
+        post("change/enqueue", json!({ "payload": payload }))?;
+        // The operator may have added a chat since this risk has triggered an alert.
+        if !(is_risk && state == "resolved") {
+            return Ok(());
+        }
+    }
+
     // Each server may send the next notice of an incident, so the key must not depend on the sender.
     let key = format!("{group}/{incident}");
     if state != "resolved" {
-        payload["severity"] = if state == "test" { "info" } else { "critical" }.into();
+        payload["severity"] = match state {
+            "test" => "info",
+            _ if is_risk => "warning",
+            _ => "critical",
+        }
+        .into();
         payload["group"] = group.into();
         post(
             "enqueue",
