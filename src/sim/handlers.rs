@@ -83,8 +83,10 @@ pub struct ChatMessage {
     pub incident: String,
     /// The attribute `incident-state`.
     pub state: String,
-    /// Whether the stock notifier would give it to a pager as a change event, which neither triggers nor resolves an alert.
+    /// Whether the stock notifier would neither trigger nor resolve a critical alert with it at a pager.
     pub is_harmless: bool,
+    /// Whether it is a risk that no other service gets. At a pager, that is an alert with the severity `warning`.
+    pub is_only_service: bool,
 }
 
 impl ChatMessage {
@@ -93,10 +95,11 @@ impl ChatMessage {
             ["message", "incident", "incident-state"].map(|key| attribute(run, key).unwrap_or_default().to_owned());
         let is_harmless = matches!(attribute(run, "cause"), Some("maintenance" | "stop" | "rollout" | "unprotected"))
             || state == "update" && matches!(run.delivery.event.kind, EventKind::AppUp | EventKind::MemberUp);
-        Self { text, records, incident, state, is_harmless }
+        let is_only_service = attribute(run, "only-service").is_some();
+        Self { text, records, incident, state, is_harmless, is_only_service }
     }
 
-    /// Whether it would wake somebody.
+    /// Whether it would be a critical alert.
     pub fn pages(&self) -> bool {
         !self.is_harmless && self.state != "resolved"
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use picored_core::config::{Handler, Source, TcpCheck};
+use picored_core::types::event::RunEnd;
 use picored_core::types::status::ProblemKind;
 use picored_sim::{Simulation, System, node_name, run_with_problems};
 use rand::RngExt;
@@ -113,6 +114,36 @@ impl Site {
         self.require(heard.concat().concat() == expected, "wrong warnings");
     }
 
+    /// A server fails and recovers while the pager is out of reach. Afterwards, one message says so and leaves no alert.
+    fn unheard_outage(&mut self, machine: usize, is_death: bool, seconds: u64) {
+        self.simulation.handlers.chat_end = Some(RunEnd::Retry("status 503".into()));
+        if is_death {
+            self.simulation.kill(machine);
+        } else {
+            self.simulation.set_apps(machine, false);
+        }
+        self.run(seconds, &[]);
+        self.repair(machine);
+
+        self.simulation.handlers.chat_end = None;
+        let [pages, others] = self.run(400, &[]);
+        self.require(pages.is_empty(), "needless page");
+        self.require(others == [format!("server/{}", node_name(machine))], "not one closing message");
+    }
+
+    /// The database of all servers stops and returns. That is one page and one all-clear.
+    fn database_outage(&mut self, seconds: u64) {
+        let count = self.simulation.len();
+        (0..count).for_each(|machine| self.simulation.set_apps(machine, false));
+        let first = self.run(seconds, &[]);
+        (0..count).for_each(|machine| self.simulation.set_apps(machine, true));
+        let last = self.run(400, &[]);
+
+        let lengths = [first, last].map(|messages| messages.map(|it| it.len()));
+        self.require(lengths == [[1, 0], [0, 1]], "not one message for each change");
+        self.require_no_alert();
+    }
+
     fn kill_site(&mut self) {
         (0..self.simulation.len()).for_each(|machine| self.simulation.set_apps(machine, false));
         let [pages, _] = self.run(DETECTION, &[]);
@@ -146,6 +177,25 @@ fn people_hear_of_what_needs_them_and_of_nothing_else() {
     });
 }
 
+#[test]
+fn each_outage_is_told_once_also_if_it_is_shared_or_the_pager_is_down() {
+    storms(8, |seed| {
+        let count = 2 + (seed % 4) as usize;
+        let mut site = Site::new(seed, count, Duration::ZERO, Vec::new());
+        for _ in 0..3 {
+            let rng = site.simulation.rng();
+            let (machine, seconds) = (rng.random_range(0..count), rng.random_range(60..200));
+            match rng.random_range(0..3) {
+                0 => site.database_outage(seconds),
+                kind => site.unheard_outage(machine, kind == 1, seconds),
+            }
+        }
+
+        site.mistakes.extend(site.simulation.violations().iter().map(ToString::to_string));
+        assert_none(&site.mistakes, || format!("{:#?}", site.simulation.handlers.chat));
+    });
+}
+
 /// The controls of the judge.
 #[test]
 fn other_settings_are_noticed() {
@@ -158,4 +208,9 @@ fn other_settings_are_noticed() {
     deaf.full_disk(2, true);
     deaf.outage(1, true, 400);
     assert_eq!(deaf.mistakes, ["wrong warnings", "missing page"]);
+
+    let mut patient = Site::new(1, 3, secs(WAIT), Vec::new());
+    patient.unheard_outage(1, true, 60);
+    patient.database_outage(0);
+    assert_eq!(patient.mistakes, ["not one closing message", "not one message for each change"]);
 }

@@ -127,7 +127,7 @@ impl Site {
             instances(status, name).into_iter().partition(|(server, it)| is_healthy(status, server, it));
         let (own, others): (Vec<_>, Vec<_>) = healthy.iter().copied().partition(|(server, _)| **server == status.node);
         // A replica fails its check by design.
-        let has_primary = status.primaries(name).is_some_and(|it| !it.is_empty());
+        let has_primary = status.primaries(name).is_some() && !status.healthy_servers(name).is_empty();
         if own.is_empty() && !has_primary {
             return Err(format!("{name} is not healthy on {}", status.node));
         }

@@ -346,6 +346,8 @@ pub(crate) enum Doubt {
     Stray(String, IpAddr),
     /// This name resolves to no address.
     Unresolved(String),
+    /// The last removal from this name had no effect on what is served.
+    StillServed(String),
     /// The site has not answered at an address of this member.
     Address(NodeName),
     /// A drill of this node has failed.

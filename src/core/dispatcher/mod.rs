@@ -74,14 +74,15 @@ impl Dispatcher {
         notified: Vec<StoredNotified>,
         rng: StdRng,
     ) -> Self {
+        let incidents = incidents::Incidents::new(notified);
         Self {
             scheduler: scheduler::Scheduler::new(rng),
-            records: records::RecordStore::default(),
+            records: records::RecordStore::new(incidents.still_served.clone()),
             feeds: feeds::Feeds::new(feeds),
             single: single::SingleScopes::new(proven),
             guards: guards::Guards::default(),
             verifiers: verify::Verifiers::default(),
-            incidents: incidents::Incidents::new(notified),
+            incidents,
         }
     }
 

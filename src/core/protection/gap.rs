@@ -157,7 +157,10 @@ impl Gap<'_> {
         Some(match self {
             _ if self.has_own_notice() => return None,
             Self::StandbyCheck(_) => return None,
-            Self::Unproven(_) | Self::Doubt(Doubt::Unresolved(_) | Doubt::Drill | Doubt::BlindCheck) => return None,
+            Self::Unproven(_)
+            | Self::Doubt(Doubt::Unresolved(_) | Doubt::StillServed(_) | Doubt::Drill | Doubt::BlindCheck) => {
+                return None;
+            }
             Self::LastMajority { .. } => (ProblemKind::LastMajority, known.settings.cluster.to_string()),
             Self::NoWriter { handler: Some(handler), is_only_one: true, .. } => {
                 (ProblemKind::OneHandler, handler.to_string())
@@ -212,6 +215,7 @@ impl Gap<'_> {
                 format!("{name} resolves to {address}, which picored has not written")
             }
             Self::Doubt(Doubt::Unresolved(name)) => format!("{name} resolves to no address"),
+            Self::Doubt(Doubt::StillServed(name)) => format!("the last removal from {name} had no effect"),
             Self::Doubt(Doubt::Redirect(host)) => format!("this server's check gets only a redirect to {host}"),
             Self::Doubt(Doubt::Drill) => "a drill of this server has failed".to_owned(),
             Self::Doubt(Doubt::BlindCheck) => {

@@ -1,5 +1,6 @@
 //! What nodes report about their handlers, so that every node can describe the whole site.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -11,6 +12,7 @@ use crate::protocol::wire;
 use crate::types::dns_report::{DnsReport, MAX_RECORDS};
 use crate::types::event::Event;
 use crate::types::name::{AppName, HandlerName, NodeName};
+use crate::types::time::Wall;
 
 /// The maximum length of the reason in a [`RunFailure`], in bytes.
 pub const MAX_REASON: usize = 300;
@@ -168,7 +170,8 @@ pub struct Reported {
     /// still worked, so their failure is worth another message. For a primary: there were several, not none. For the
     /// warning `seed`: all seeds were gone.
     pub is_in_dns: bool,
-    /// The entry is no open incident. It says that the removal of a server has been reported.
+    /// The entry is no open incident. It says that the removal of a server has been reported, or with `is_server_wide`, that
+    /// the alert about a server could not be sent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_tombstone: bool,
 }
@@ -192,4 +195,16 @@ pub struct StoredNotified {
     /// What its entries are about, as far as this node knows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) names: Vec<(ShortDigest, SubjectNames)>,
+    /// What this node's own lookups have found. It is stored beside an empty list, which earlier releases ignore.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) still_served: Vec<StillServed>,
+}
+
+/// A name from which a removal has had no effect. It is never sent.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StillServed {
+    pub(crate) name: String,
+    pub(crate) since: Wall,
+    /// The written addresses that have been served since. If one of them is removed and disappears, the problem is over.
+    pub(crate) seen: Vec<IpAddr>,
 }

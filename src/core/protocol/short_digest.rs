@@ -161,6 +161,11 @@ impl ShortDigest {
         Self::of_bytes(&[b"\0shared\0", app.as_str().as_bytes()].concat())
     }
 
+    /// The key under which a node stores the names that still resolve to removed addresses.
+    pub(crate) fn of_still_served() -> Self {
+        Self::of_bytes(b"\0still served")
+    }
+
     /// The digest of the incident that the site would not survive the next failure.
     pub(crate) fn of_protection() -> Self {
         Self::of_bytes(b"\0protection\0")

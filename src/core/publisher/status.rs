@@ -52,6 +52,7 @@ impl Publisher {
             // A fallback that is in force stays until a server returns, even if no config has it any more.
             let fallback = active.or(policy.map(|it| &*it.fallback))?;
             let fallback_after = policy.map_or(Duration::ZERO, |it| it.fallback_after);
+            let maintained = self.governor.published(app).find(|it| is_primary && known.works_in_maintenance(app, it));
             Some(SelectionStatus {
                 app: app.to_string(),
                 mode: policy.map(|it| it.mode).unwrap_or_default().as_str().into(),
@@ -63,6 +64,7 @@ impl Publisher {
                 ignored_by: ignored_by.map(|leader| leader.node.to_string()),
                 moved_by_standby: known.is_moved_by_standby(app),
                 only_saved_pages: known.shows_only_saved_pages(app),
+                primary_in_maintenance: maintained.map(ToString::to_string),
             })
         };
         known.view.apps().filter_map(status).collect()

@@ -11,13 +11,14 @@ use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::time::Wall;
 
 /// What the attribute `incident` of a notice can be. A slash and the name of its subject may follow.
-pub const INCIDENT_KINDS: [&str; 19] = [
+pub const INCIDENT_KINDS: [&str; 20] = [
     "server",
     "intermittent",
     "address",
     "port",
     "dns",
     "majority",
+    "no-healthy-server",
     "shared",
     "fallback",
     "primary",

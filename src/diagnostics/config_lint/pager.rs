@@ -2,7 +2,7 @@
 
 use picored_core::config::{Handler, Source};
 
-pub(crate) const ADVICE: &str = "warnings and reminders need a chat too, because PagerDuty notifies nobody of them: see `picored help chats.pagerduty`";
+pub(crate) const ADVICE: &str = "warnings need a chat too, or they trigger alerts at PagerDuty, which may wake somebody: see `picored help chats.pagerduty`";
 
 /// The note if PagerDuty is the only service that gets notices, or else nothing.
 pub(crate) fn note(handlers: &[Handler]) -> String {

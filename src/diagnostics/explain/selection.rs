@@ -215,6 +215,19 @@ mod tests {
     }
 
     #[test]
+    fn primary_in_maintenance_is_critical_only_if_its_check_fails() {
+        let mut status = with_replica();
+        status.members[0].apps[0].state = "maintenance".into();
+        super::super::tests::held(&mut status, 1, picored_core::governor::Gate::NeverEmpty);
+        assert_eq!(problems(&status, &Deliveries::default(), noon())[0].level, Level::Critical);
+
+        status.selections[0].primary_in_maintenance = Some("web1".into());
+        assert_eq!(problems(&status, &Deliveries::default(), noon()), []);
+        let text = super::super::tests::text(&status, "www", false, noon());
+        assert!(text.contains("it stays the primary") && !text.contains("NONE"), "{text}");
+    }
+
+    #[test]
     fn takeover_is_advised_only_after_a_look_at_the_last_primary() {
         let remedy = |status: &Status| primary_alarms(status, None).next().unwrap().remedy;
         for state in ["left", "down"] {

@@ -65,6 +65,9 @@ pub(crate) struct Standing {
     is_intermittent: bool,
     #[serde(skip)]
     is_stopping: bool,
+    /// Whether it is in maintenance, and goes on working as the primary.
+    #[serde(skip)]
+    pub(super) is_maintained_primary: bool,
     /// What it does in its turn, or why it waits for one.
     #[serde(skip)]
     turn: Option<String>,
@@ -163,8 +166,12 @@ impl Standing {
         let holders = status.operator_holds.iter().filter(|held| Some(&held.name) == name || held.name == member.name);
         let releases: Vec<_> =
             holders.map(|held| format!("`picored release {}` on {}", held.name, held.node)).collect();
+        let selection = name.and_then(|app| super::selection::of(status, app));
+        let is_maintained_primary =
+            selection.is_some_and(|it| it.primary_in_maintenance.as_ref() == Some(&member.name));
         let explain = |gate: Gate| {
             let text = match gate {
+                Gate::NeverEmpty if is_maintained_primary => "it stays the primary until you switch over".into(),
                 _ if !contents.is_empty() => gate.explanation(),
                 Gate::NeverEmpty => "it stays published: no server is healthy, and the set is never emptied".into(),
                 _ if gate.keeps_out() => format!("it is not published yet: {}", gate.reason()),
@@ -199,6 +206,7 @@ impl Standing {
             refused: None,
             is_intermittent: app.is_some_and(|app| app.intermittent),
             is_stopping: member.stopping,
+            is_maintained_primary,
             turn: status.turns.iter().find(|turn| turn.node == member.name).map(|turn| turn.text.clone()),
             is_missing_voter: status.missing_votes.contains(&member.name),
             updates,
@@ -237,9 +245,9 @@ impl Standing {
         self.trouble().is_none()
     }
 
-    /// Whether it is healthy, or its site is known to answer although its server does not.
+    /// Whether it is healthy or a working primary, or its site is known to answer although its server does not.
     pub(super) fn serves(&self) -> bool {
-        self.is_healthy() || self.reason.as_deref() == Some(Gate::SiteAnswers.as_str())
+        self.is_healthy() || self.is_maintained_primary || self.reason.as_deref() == Some(Gate::SiteAnswers.as_str())
     }
 
     /// Whether its server runs, and its own check or those of its observers fail.

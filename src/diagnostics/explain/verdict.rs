@@ -78,8 +78,8 @@ pub(crate) fn problems(status: &Status, deliveries: &Deliveries, now: Wall) -> V
     for app in apps(status) {
         let mut servers = standings(status, app);
         let remedy = || format!("`picored why {app}` shows what happened.");
-        // A planned removal is a problem only if a gate delays it.
-        servers.retain(|it| !it.is_planned() || it.reason.is_some());
+        // A planned removal is a problem only if a gate delays it. Maintenance is not meant to remove a primary.
+        servers.retain(|it| !it.is_maintained_primary && (!it.is_planned() || it.reason.is_some()));
         // An application without a primary has an alarm.
         if status.primaries(app).is_none() && !servers.is_empty() && !servers.iter().any(Standing::serves) {
             found.push(ProblemKind::NoHealthyServer.about(app, format!("{app} is healthy on no server"), remedy()));

@@ -193,24 +193,15 @@ fn server_that_a_gate_keeps_is_reported_again_when_it_leaves_dns() {
     net.set_apps(1, false);
     assert_eq!(net.messages(30).len(), 2);
     net.set_apps(2, false);
-    let kept = "in DNS (www.example.org): no server is healthy, and a record is never emptied.";
-    let mut messages = net.messages(30);
-    messages.sort();
-    let expected = [
-        format!("Update: web1 is back {kept}"),
-        format!("Update: web2 is back {kept}"),
-        format!("{CHECK_FAILED} web3 is still {kept}"),
-    ];
-    assert_eq!(messages, expected);
-    net.set_apps(0, true);
     let messages = net.messages(30);
-    assert_eq!(
-        messages[0],
-        ALL_CLEAR.replacen("web3", "web1", 2) + " It was down for TIME: the check failed (timed out)."
-    );
-    assert!(messages.len() == 2 && messages[1].contains("share a failure"), "{messages:?}");
-    let messages = net.messages(200);
-    assert!(messages.len() == 3 && messages[2].ends_with("is out of DNS: www.example.org has web1."), "{messages:?}");
+    assert!(matches!(&messages[..], [it] if it.starts_with("www is healthy on no server")), "{messages:?}");
+
+    net.set_apps(0, true);
+    let messages = net.messages(230);
+    let all_clear = ALL_CLEAR.replacen("web3", "web1", 2) + " It was down for TIME: the check failed (timed out).";
+    assert!(messages.contains(&all_clear), "{messages:?}");
+    assert_eq!(messages.iter().filter(|it| it.contains("share a failure")).count(), 1, "{messages:?}");
+    assert!(messages.last().unwrap().ends_with("is out of DNS: www.example.org has web1."), "{messages:?}");
 }
 
 #[test]
@@ -237,7 +228,9 @@ fn chat_that_was_broken_gets_the_current_state() {
         let runs: Vec<_> = runs.map(|(at, slot, run)| (at, slot, run.delivery.attempt)).collect();
         assert!(runs.len() < 16, "{runs:?}");
         net.handlers.chat_end = None;
-        assert_eq!(net.messages(seconds), [format!("{CHECK_FAILED} {OUT}")]);
+        let missed = "Missed alert: web2 failed and recovered while no message could be sent. It was down for TIME: the check \
+                      failed (timed out).";
+        assert_eq!(net.messages(seconds), [&format!("{CHECK_FAILED} {OUT}"), missed]);
     }
 }
 

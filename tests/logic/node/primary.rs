@@ -354,3 +354,35 @@ fn each_alert_about_an_unreachable_primary_asks_for_a_check_before_a_takeover() 
         assert!(alert.contains("Check whether the last primary still accepts writes. If it does not"), "{alert}");
     }
 }
+
+#[test]
+fn working_primary_in_maintenance_is_a_primary() {
+    let mut net = database(1, 3);
+    net.maintain(0, true, None).unwrap();
+    net.run(900_000);
+
+    assert!(net.handlers.chat.iter().all(|message| !message.pages()), "{:?}", net.handlers.chat);
+    let planned = "www is down on web1: maintenance. web1 is still in DNS (www.example.org): it stays the primary until you \
+                   switch over.";
+    assert_eq!(net.messages(0), [planned]);
+    (0..3).for_each(|machine| assert_eq!(net.roles(machine)[0], "web1"));
+
+    net.set_apps(0, false);
+    let messages = net.messages(60);
+    assert!(matches!(&messages[..], [it] if it.starts_with("www has no primary")), "{messages:?}");
+    (0..3).for_each(|machine| assert_eq!(net.roles(machine)[0], ""));
+
+    net.set_apps(0, true);
+    assert_eq!(net.messages(60), ["All clear: web1 is the only primary of www. www.example.org has web1."]);
+}
+
+#[test]
+fn replica_in_maintenance_is_no_primary() {
+    let mut net = database(1, 3);
+    net.maintain(1, true, None).unwrap();
+    assert_eq!(net.messages(90), SILENCE);
+    assert_eq!(net.roles(2)[0], "web1");
+
+    net.set_apps(0, false);
+    assert_eq!(net.messages(90), [NO_PRIMARY]);
+}

@@ -6,7 +6,7 @@ use std::time::Duration;
 use picored_core::config::Source;
 use picored_core::types::event::RunEnd;
 use picored_core::types::lookup::LookupResult;
-use picored_core::types::status::ProblemKind;
+use picored_core::types::status::{ProblemKind, Protection};
 use picored_sim::published;
 use rand::RngExt;
 
@@ -269,4 +269,41 @@ fn old_copy_of_the_zone_gets_an_all_clear_only_after_its_repair() {
         net.resolver.forced = None;
         assert_eq!(fail_over(&mut net, 1), [0, 1], "seed {seed}");
     }
+}
+
+fn restart_all(net: &mut Net) {
+    (0..3).for_each(|machine| net.kill(machine));
+    (0..3).for_each(|machine| net.start_with_chat(machine, |_, _| {}));
+}
+
+#[test]
+fn problem_outlasts_a_restart_of_all_servers_until_a_removal_works() {
+    let mut net = after_removal(answer(all_addresses()));
+    assert_eq!(net.messages(300).len(), 1);
+    net.maintain(2, false, None).unwrap();
+    assert_eq!(net.messages(30).len(), 1);
+
+    restart_all(&mut net);
+    assert_eq!(net.messages(600), [""; 0]);
+    assert_kinds(&net, &[ProblemKind::StillServed]);
+    assert!(net.node(0).status().protection.iter().all(|it| it.state != Protection::Protected));
+
+    net.resolver.forced = None;
+    net.maintain(2, true, None).unwrap();
+    assert_eq!(net.messages(240).iter().filter(|it| it.starts_with("All clear: www.example.org")).count(), 1);
+
+    restart_all(&mut net);
+    net.run(60_000);
+    assert_kinds(&net, &[]);
+}
+
+#[test]
+fn repair_during_a_restart_ends_the_problem() {
+    let mut net = after_removal(answer(all_addresses()));
+    assert_eq!(net.messages(300).len(), 1);
+
+    net.resolver.forced = None;
+    restart_all(&mut net);
+    assert_eq!(net.messages(300), ["All clear: www.example.org no longer resolves to a removed address."]);
+    assert_kinds(&net, &[]);
 }

@@ -1,12 +1,13 @@
-//! Lasting warnings reach the chat once, and a weekly reminder lists what is still open. Neither pages.
+//! Lasting warnings reach the chat once, and a weekly reminder lists what is still open. Neither is critical.
 
-use picored_core::config::{Defaults, Source};
+use picored_core::config::{Defaults, Handler, Source};
+use picored_core::node::Settings;
 use picored_core::types::event::RunEnd;
 use picored_core::types::status::ProblemKind;
 use picored_sim::published;
 
 use crate::incidents::Change;
-use crate::net::Net;
+use crate::net::{Net, chat};
 
 const UNCHANGED: Change = |_, _| {};
 const NONE: [&str; 0] = [];
@@ -166,4 +167,42 @@ fn reminder_comes_once_a_week_while_something_is_open() {
     assert_eq!(heard(&mut net, 700, &[]), [ALL_CLEAR]);
     skip_a_week(&mut net);
     assert_eq!(heard(&mut net, 60, &[]), NONE);
+}
+
+#[test]
+fn notifier_learns_whether_another_service_hears_of_a_risk() {
+    fn add(settings: &mut Settings, service: &str, dry_run: bool) {
+        settings.handlers[1].config.insert("service".into(), "pagerduty".into());
+        let config = [("service".into(), service.into())].into();
+        settings.handlers.push(Handler { name: "other".parse().unwrap(), config, dry_run, ..chat() });
+    }
+    let sites: [(Change, bool); 4] = [
+        (UNCHANGED, true),
+        (|_, settings| add(settings, "slack", false), false),
+        (|_, settings| add(settings, "slack", true), true),
+        (|_, settings| add(settings, "pagerduty", false), true),
+    ];
+
+    for (change, is_only_service) in sites {
+        let mut net = Net::with_chat(1, change);
+        net.stop(1);
+        net.maintain(0, true, None).unwrap();
+        picored_sim::run_with_problems(&mut net, 700, FULL_DISK);
+
+        let runs = net.runs();
+        let own = runs.iter().map(|(.., run)| &run.delivery).filter(|it| it.key.handler.as_str() == "chat");
+        let mut told = own.filter(|it| it.event.attributes.iter().any(|(key, _)| key == "only-service"));
+        assert_eq!(told.clone().any(|it| it.event.id.starts_with("incident/warning/disk/")), is_only_service);
+        assert!(told.all(|it| !it.event.id.starts_with("incident/server/")));
+    }
+}
+
+#[test]
+fn only_notifier_learns_that_nobody_else_hears_of_an_unprotected_site() {
+    let mut net = Net::new(1);
+    (0..2).for_each(|machine| net.start_with_chat(machine, UNCHANGED));
+    net.run(700_000);
+
+    let [message] = &net.handlers.chat[..] else { panic!("{:?}", net.handlers.chat) };
+    assert!(message.text.starts_with("The next failover may fail.") && message.is_only_service, "{message:?}");
 }

@@ -19,6 +19,7 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 
 pub(crate) use self::observers::Tally;
+use crate::cluster::app_health::AppCondition;
 use crate::cluster::dynamic_addresses::DynamicAddresses;
 use crate::cluster::presence::Presence;
 use crate::cluster::settings::Settings;
@@ -302,6 +303,14 @@ impl Known {
     pub(crate) fn failure_before_work(&self, app: &AppName, member: &NodeName) -> Option<&str> {
         self.turn(member).filter(|turn| turn.phase == TurnPhase::Draining && !turn.has_failed)?;
         self.check_failure(app, member).filter(|_| self.is_running(member))
+    }
+
+    /// Whether `app` is in maintenance on a running `member`, whose checks go on and do not fail.
+    pub(crate) fn works_in_maintenance(&self, app: &AppName, member: &NodeName) -> bool {
+        let claim = self.view.claims(app).get(member);
+        claim.is_some_and(|claim| claim.standing == AppCondition::TakenOut && claim.is_running)
+            && !self.is_stopping(member)
+            && self.check_failure(app, member).is_none()
     }
 
     /// Which files or actions fail on `member`, and why.

@@ -62,7 +62,13 @@ pub(super) struct Assessment<'a> {
     pub(super) names: &'a BTreeMap<ShortDigest, SubjectNames>,
     /// The open subjects for which a kind has had a finding so far.
     pub(super) found: BTreeSet<Subject>,
-    /// The removals of servers that were lately reported.
+    /// The applications with several servers, of which none is healthy.
+    pub(super) none_healthy: BTreeSet<&'a AppName>,
+    /// The applications whose failed checks share the incident `no-healthy-server`.
+    pub(super) all_failing: BTreeSet<&'a AppName>,
+    /// The servers whose failure is due to be reported.
+    pub(super) due: BTreeSet<NodeName>,
+    /// The removals of servers that were lately reported, and the alerts that could not be sent.
     pub(super) tombstones: BTreeSet<ShortDigest>,
     /// The servers that have lately stopped, or whose applications have lately gone down.
     pub(super) recent: BTreeSet<&'a NodeName>,
@@ -95,6 +101,10 @@ pub(super) enum Wait {
     Successor(Scope),
     /// A record from which a failed server cannot be removed.
     Removal(Scope),
+    /// The checks of the other servers, after those of this one have failed.
+    OtherFailures(NodeName),
+    /// The other servers of an application that one of them serves again.
+    Recovery(AppName),
     /// The last notice about a lost member.
     Lost(NodeName),
     /// The servers whose failures a shared one covers.
@@ -244,7 +254,8 @@ impl<'a> Assessment<'a> {
             }
 
             // The all-clear of a DNS failure says what the records have then.
-            let is_in_dns = matches!(condition.obstacle, Some(Obstacle::Gate(_) | Obstacle::Pending));
+            let is_in_dns =
+                matches!(condition.obstacle, Some(Obstacle::Gate(_) | Obstacle::Primary | Obstacle::Pending));
             let reported = Reported {
                 is_planned: cause.is_planned(),
                 is_server_wide: cause.is_server_wide(),
@@ -255,16 +266,22 @@ impl<'a> Assessment<'a> {
             kind = kind.or(self.failure_kind(condition, cause));
         }
 
-        // This wait runs beside that of `notify_after`, so that they do not add up.
+        // These waits run beside that of `notify_after`, so that they do not add up.
         let is_waiting = is_unsettled && self.may_wait(Some(server));
-        let kind = kind.filter(|_| !is_waiting)?;
+        let spread = new.iter().map(|it| self.wait_for_other_failures(it)).max().unwrap_or_default();
+        let awaits_others = !spread.is_zero() && self.waited(Wait::OtherFailures(server.clone())) < spread;
+        let kind = kind.filter(|_| !is_waiting && (is_deferred || !awaits_others))?;
         new.retain(|it| !(is_deferred && it.has_failed()));
 
         // A notifier may ignore planned work, so a failure among it decides the attributes.
         let failed = new.iter().find(|it| it.has_failed());
         let duration = failed.map(|it| self.duration_sentence(it)).unwrap_or_default();
         let advice = self.takeover_sentence(&new) + &refusal::sentence(self.cx.known, &new);
-        let text = wording::conditions(self.cx.known, &new) + &duration + &advice;
+        let text =
+            self.no_healthy_server_sentence(&new) + &wording::conditions(self.cx.known, &new) + &duration + &advice;
+        if failed.is_some() {
+            self.report_failure_of(server, &mut changes);
+        }
         Some(Self::notice(kind, "open", &text, failed.unwrap_or(&new[0]), changes))
     }
 

@@ -49,6 +49,10 @@ pub(super) enum Obstacle<'a> {
     Disabled,
     /// Its port is closed to the other servers, which has an incident of its own.
     ClosedPort,
+    /// No check has ever passed, so there is nothing to write.
+    Unwritten,
+    /// It is in maintenance, and goes on working as the primary.
+    Primary,
     /// The change is under way.
     Pending,
 }
@@ -102,16 +106,22 @@ impl<'a> Condition<'a> {
         let is_right = |it: &Records<'_>| has(it) == Some(is_wanted);
         let obstacle = app.filter(|_| !records.iter().all(|it| is_right(it))).map(|app| {
             records.retain(|it| !is_right(it));
+            let has_nothing_to_write = health != Health::Up && facts.governor.wanted(app).is_none();
             if let Some((_, gate)) = facts.governor.delays(app).find(|(name, _)| *name == server) {
-                Obstacle::Gate(gate)
+                let is_primary = is_role && gate == Gate::NeverEmpty && known.works_in_maintenance(app, server);
+                if is_primary { Obstacle::Primary } else { Obstacle::Gate(gate) }
             } else if is_wanted && member.and_then(|it| it.apps.get(app)).is_some_and(MemberApp::has_closed_port) {
                 Obstacle::ClosedPort
             } else if let Some(failure) = records.iter().find_map(|it| lasting_failure(known, it)) {
                 Obstacle::Failure(&failure.reason)
             } else if records.iter().all(|it| it.is_disabled(known, server)) {
                 Obstacle::Disabled
-            } else if is_role && known.view.claims(app).values().all(|it| it.standing.has_failed()) {
-                // No gate lists a primary that this node has not seen since its start, but no replica replaces it either.
+            } else if has_nothing_to_write && records.iter().all(|it| it.published().is_none()) {
+                Obstacle::Unwritten
+            } else if (is_role || has_nothing_to_write)
+                && known.view.claims(app).values().all(|it| it.standing.has_failed())
+            {
+                // No gate lists a server that this node has not seen healthy since its start, but no other replaces it either.
                 Obstacle::Gate(Gate::NeverEmpty)
             } else {
                 Obstacle::Pending

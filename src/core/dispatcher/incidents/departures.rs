@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::assess::{Assessment, Changes, Notice, Wait};
-use super::condition::Condition;
+use super::condition::{Condition, Obstacle};
 use super::subject::Subject;
 use super::{RECENT, wording};
 use crate::cluster::known::Known;
@@ -119,7 +119,7 @@ impl<'a> Assessment<'a> {
     /// Whether no publisher sends visitors to `server` any more.
     fn is_out(&self, server: &NodeName, conditions: &[Condition<'_>]) -> bool {
         let mut elsewhere = self.without_records.iter().filter(|it| self.handler.sees(&it.scope.1));
-        conditions.iter().all(|it| it.obstacle.is_none())
+        conditions.iter().all(|it| matches!(it.obstacle, None | Some(Obstacle::Unwritten)))
             && !elsewhere.any(|it| it.has(self.cx.known, server) == Some(true))
     }
 

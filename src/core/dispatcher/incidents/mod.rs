@@ -21,8 +21,10 @@ mod fallback;
 mod intermittent;
 mod local;
 mod majority;
+mod missed;
 mod names;
 mod next;
+mod no_healthy_server;
 mod outages;
 mod ports;
 mod primary;
@@ -46,6 +48,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use self::assess::{Changes, Notice, Wait};
+use self::subject::Subject;
 use crate::boundary::Output;
 use crate::boundary::effect::{AddressNews, Outbox, ProtectionNews, TurnNews};
 use crate::cluster::known::Known;
@@ -54,7 +57,7 @@ use crate::dispatcher::facts::Context;
 use crate::dispatcher::records::RecordStore;
 use crate::dispatcher::scheduler::Scheduler;
 use crate::protocol::node_state::ShortDigest;
-use crate::protocol::reports::{MAX_OPEN_INCIDENTS, Notified, StoredNotified, SubjectNames};
+use crate::protocol::reports::{MAX_OPEN_INCIDENTS, Notified, StillServed, StoredNotified, SubjectNames};
 use crate::types::delivery::{Delivery, ScopeKey};
 use crate::types::event::{Event, EventKind, INCIDENT_KINDS, Origin, Outcome};
 use crate::types::name::{AppName, HandlerName, NodeName};
@@ -105,6 +108,8 @@ pub(crate) struct Incidents {
     protection: Option<ProtectionNews>,
     /// What this node finds at the addresses of the other one of two servers, and since when.
     addresses: Option<(Wall, AddressNews)>,
+    /// What was last persisted of this node's lookups.
+    pub(super) still_served: Vec<StillServed>,
 }
 
 /// What counts as reported when a run succeeds.
@@ -121,6 +126,10 @@ struct Notifier {
     waiting: BTreeMap<Wait, Instant>,
     /// What the current run reports.
     draft: Option<Draft>,
+    /// Whether this node's last run has failed.
+    has_failed: bool,
+    /// The servers whose failure was due to be reported at the last assessment.
+    due: BTreeSet<NodeName>,
     has_majority_notice: bool,
     /// While that notice waits for `notify_after`, it is not sent before this time.
     majority_deferred_until: Instant,
@@ -139,10 +148,12 @@ struct Notifier {
 impl Incidents {
     pub(crate) fn new(stored: Vec<StoredNotified>) -> Self {
         let mut incidents = Self::default();
-        for StoredNotified { list, names } in stored {
+        for StoredNotified { list, names, still_served } in stored {
             incidents.notified.insert(list.handler, list);
             incidents.names.extend(names);
+            incidents.still_served.extend(still_served);
         }
+        incidents.notified.remove(&ShortDigest::of_still_served());
         incidents
     }
 
@@ -193,7 +204,14 @@ impl Incidents {
                 EventKind::AppUp | EventKind::Reconcile => {}
             }
         }
-        let is_open = |subject| self.notified.values().flat_map(|it| &it.open).any(|(open, _)| *open == subject);
+        let is_listed = |subject| self.notified.values().flat_map(|it| &it.open).any(|(open, _)| *open == subject);
+        let is_open = |server: &NodeName, app: &AppName| {
+            is_listed(assess::subject(server, Some(app)))
+                || known.handlers.notifiers.iter().any(|notifier| {
+                    is_listed(missed::mark(notifier, server))
+                        || is_listed(Subject::NoHealthyServer(app.clone()).digest(notifier))
+                })
+        };
         self.outages.record(known, now, events, is_open);
         // A switch that has waited until its split was over must not be reported in the next split.
         if known.absent.is_none() {
@@ -221,6 +239,11 @@ impl Incidents {
             self.update_replication(cx, scheduler, handler);
             // A delivery that waits already may start for this notice too.
             self.update_majority_notice(sources, scheduler, handler);
+            // A server may fail and recover between two retries.
+            if self.notifiers.get(&handler.name).is_some_and(|it| it.has_failed && it.draft.is_none()) {
+                self.assess(sources, scheduler, handler);
+                self.mark_missed_alerts(known, sources.records, handler, &mut scheduler.out);
+            }
             let is_paused = self.notifiers.get(&handler.name).is_some_and(|it| now.at < it.paused_until);
             self.is_timed |= is_paused;
             if !is_paused
@@ -288,13 +311,16 @@ impl Incidents {
                 );
                 continue;
             }
-            let epoch = self.notified.get(&ShortDigest::of_name(&handler.name)).map_or(0, |it| it.epoch);
+            let epoch = self.notified.get(&ShortDigest::of_name(&handler.name)).map_or(0, missed::sent_epoch);
             debug_assert!(INCIDENT_KINDS.iter().any(|kind| incident.split('/').next() == Some(kind)), "{incident}");
             let id = format!("incident/{incident}/{state}/{epoch}");
             let draft = match &app {
                 Some(app) if switches::is_switch(&attributes) => Draft::Switch(app.clone(), changes),
                 _ => Draft::Changes(changes),
             };
+            if self.is_only_service(sources.cx.known, handler, &incident) {
+                attributes.push(("only-service".into(), "true".into()));
+            }
             attributes.extend([("incident".into(), incident), ("incident-state".into(), state.into())]);
             return Some((
                 Event { attributes, origin: Origin::Notice, ..Event::new(id, kind, app, server, sources.cx.now.wall) },
@@ -316,6 +342,8 @@ impl Incidents {
         let (Some(handler), Some(notifier)) = (known.handler(key), self.notifiers.get_mut(&key.handler)) else {
             return;
         };
+        let has_failed = notifier.draft.is_some() && outcome != Outcome::Done;
+        notifier.has_failed = has_failed;
         match (notifier.draft.take(), outcome) {
             (Some(draft), Outcome::Done) => {
                 notifier.paused_until = now.at;
@@ -330,6 +358,9 @@ impl Incidents {
             }
             (Some(_), Outcome::Dead | Outcome::Permanent) => notifier.paused_until = now.at + PAUSE,
             _ => {}
+        }
+        if has_failed {
+            self.mark_missed_alerts(known, records, handler, out);
         }
     }
 
@@ -349,7 +380,10 @@ impl Incidents {
         let notified = self.notified.entry(tag).or_insert(Notified { handler: tag, epoch: 0, open: Vec::new() });
         notified.epoch = now.wall.0.max(notified.epoch + 1);
         notified.open.retain(|(subject, _)| changes.iter().all(|(changed, _)| changed != subject));
-        let tombstones = self.departures.tombstones(known, &handler.name, now.at);
+        let mut tombstones = self.departures.tombstones(known, &handler.name, now.at);
+        if notified.open.iter().any(|(_, reported)| *reported == missed::MARK) {
+            tombstones.extend(known.view.current().map(|(server, _)| missed::mark(&handler.name, server)));
+        }
         notified.open.retain(|(subject, reported)| !reported.is_tombstone || tombstones.contains(subject));
         // The newest come first, because a message may not have room for all.
         notified.open.splice(..0, changes.into_iter().filter_map(|(subject, reported)| Some((subject, reported?))));
@@ -377,7 +411,11 @@ impl Incidents {
         let mut stored = Vec::new();
         for list in self.notified.values() {
             let names = list.open.iter().filter_map(|(digest, _)| Some((*digest, self.names.get(digest)?.clone())));
-            stored.push(StoredNotified { list: list.clone(), names: names.collect() });
+            stored.push(StoredNotified { list: list.clone(), names: names.collect(), still_served: Vec::new() });
+        }
+        if !self.still_served.is_empty() {
+            let list = Notified { handler: ShortDigest::of_still_served(), epoch: 0, open: Vec::new() };
+            stored.push(StoredNotified { list, names: Vec::new(), still_served: self.still_served.clone() });
         }
         out.output(Output::KeepNotified(stored));
     }
@@ -386,6 +424,11 @@ impl Incidents {
     pub(crate) fn tick(&mut self, cx: Context<'_>, records: &RecordStore, scheduler: &mut Scheduler) {
         if self.next_naming <= cx.now.at {
             self.update_names(cx, records, &mut scheduler.out);
+        }
+        let still_served = records.served().stored();
+        if still_served != self.still_served {
+            self.still_served = still_served;
+            self.persist_notified(&mut scheduler.out);
         }
         self.is_changed |= self.is_timed;
         self.track_majority(cx);

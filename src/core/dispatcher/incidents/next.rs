@@ -25,6 +25,7 @@ impl Incidents {
         let Context { known, facts, .. } = cx;
         let key = ScopeKey { handler: handler.name.clone(), app: None };
         let waited = std::mem::take(&mut self.notifiers.entry(handler.name.clone()).or_default().waiting);
+        self.notifiers.entry(handler.name.clone()).or_default().due.clear();
         let answered = &mut self.notifiers.entry(handler.name.clone()).or_default().answered;
         match known.lost_peer() {
             Some(other) => answered.extend(known.answering.iter().map(|app| assess::subject(other, Some(app)))),
@@ -56,6 +57,9 @@ impl Incidents {
             subjects: self.subjects(&handler.name, &open),
             names: &self.names,
             found: BTreeSet::new(),
+            none_healthy: BTreeSet::new(),
+            all_failing: BTreeSet::new(),
+            due: BTreeSet::new(),
             open,
             tombstones: tombstones.into_keys().collect(),
             recent: self.recent.keys().collect(),
@@ -101,7 +105,10 @@ impl Incidents {
             Incident::Updates => assessment.updates(),
             Incident::Fallback => apps().map(|app| assessment.fallback(app)).fold(None, Option::or),
             Incident::Primary => apps().map(|app| assessment.primary(app)).fold(None, Option::or),
-            Incident::Shared => apps().map(|app| assessment.shared_failure(app)).fold(None, Option::or),
+            Incident::Shared => {
+                let none_healthy = apps().map(|app| assessment.no_healthy_server(app)).fold(None, Option::or);
+                apps().map(|app| assessment.shared_failure(app)).fold(none_healthy, Option::or)
+            }
             Incident::Server => {
                 let down = servers().map(|(name, it)| assessment.server(name, it)).fold(None, Option::or);
                 let down = down.or_else(|| assessment.earlier_departure());
@@ -117,6 +124,7 @@ impl Incidents {
             Incident::Protection => assessment.protection(self.protection.as_ref()),
         });
         let first = notices.fold(reminder, Option::or);
+        let first = first.or_else(|| assessment.missed_alerts());
         // A rollback is over when it is reported, so it is no problem.
         let first =
             first.or_else(|| assessment.rollback(&scheduler.versions.rollouts().failed).filter(|_| !is_subject));
@@ -124,11 +132,12 @@ impl Incidents {
         let first = first.or_else(|| switches.filter(|_| !is_subject).find_map(|app| assessment.switch(app)));
         let first = first.or_else(|| assessment.lasting_warnings(concerns));
         let first = first.or_else(|| assessment.vanished());
-        let waiting = assessment.waiting;
+        let Assessment { waiting, due, .. } = assessment;
         let has_failure = store.failing(known).next().is_some();
         self.is_timed |= has_failure || !waiting.is_empty();
         let notifier = self.notifiers.entry(key.handler).or_default();
         notifier.waiting = waiting;
+        notifier.due = due;
         first
     }
 }

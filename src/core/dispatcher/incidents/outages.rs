@@ -38,14 +38,14 @@ impl Outages {
         known: &Known,
         now: Instant,
         events: &[Event],
-        is_open: impl Fn(ShortDigest) -> bool,
+        is_open: impl Fn(&NodeName, &AppName) -> bool,
     ) {
         // A node that is cut off does not know who is down.
         if known.handlers.notifiers.is_empty() || !known.sees_majority() {
             return self.0.clear();
         }
         if !events.is_empty() {
-            self.0.retain(|key, outage| outage.since.is_some() || is_open(*key));
+            self.0.retain(|_, outage| outage.since.is_some() || is_open(&outage.server, &outage.app));
         }
         // Planned work that turns into a failure causes no event.
         for outage in self.0.values_mut().filter(|it| it.since.is_some() && it.downtime.cause.is_planned()) {

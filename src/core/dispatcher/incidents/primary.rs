@@ -71,7 +71,12 @@ impl Assessment<'_> {
     pub(super) fn primary(&mut self, app: &AppName) -> Option<Notice> {
         let (known, follows_primary) = (self.cx.known, self.cx.facts.governor.follows_primary(app));
         let claims = known.view.claims(app);
-        let passing = claims.iter().filter(|(_, claim)| follows_primary && claim.standing == AppCondition::Up);
+        // An operator who took over from a primary that is only in maintenance would have two of them.
+        let is_maintained =
+            |server| self.cx.facts.governor.is_published(app, server) && known.works_in_maintenance(app, server);
+        let passing = claims
+            .iter()
+            .filter(|(server, claim)| follows_primary && (claim.standing == AppCondition::Up || is_maintained(server)));
         let passing: Vec<_> = passing.map(|(server, _)| server).collect();
         let finding = match passing.len() {
             count if count == 1 || !follows_primary => Finding::WORKING,

@@ -54,6 +54,8 @@ impl Assessment<'_> {
             self.cx.known.view.all_apps().map(Some).chain([None]).any(|app| is_open(assess::subject(server, app)))
                 || is_open(ShortDigest::of_turn(server))
         };
-        gap.failed_servers.iter().any(has_incident) || gap.handler.iter().any(|it| is_open(ShortDigest::of_refusal(it)))
+        self.is_open(&Subject::NoHealthyServer(gap.app.clone()))
+            || gap.failed_servers.iter().any(has_incident)
+            || gap.handler.iter().any(|it| is_open(ShortDigest::of_refusal(it)))
     }
 }

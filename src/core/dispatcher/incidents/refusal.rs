@@ -23,6 +23,6 @@ pub(super) fn sentence(known: &Known, conditions: &[&Condition<'_>]) -> String {
 
 /// A refusal follows the cluster's decision, so it also begins while the provider fails.
 fn is_removed_for_its_check(condition: &Condition<'_>) -> bool {
-    let is_kept = matches!(condition.obstacle, Some(Obstacle::Gate(_)));
+    let is_kept = matches!(condition.obstacle, Some(Obstacle::Gate(_) | Obstacle::Unwritten));
     matches!(condition.health, Health::Down(Cause::Check(_))) && !condition.records.is_empty() && !is_kept
 }

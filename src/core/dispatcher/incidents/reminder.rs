@@ -63,6 +63,7 @@ impl Assessment<'_> {
             Subject::Updates((_, app)) => format!("updates fail for {app}"),
             Subject::Fallback(app) => format!("the fallback of {app} is in force"),
             Subject::Primary(app) => format!("{app} has no primary, or several"),
+            Subject::NoHealthyServer(app) => format!("{app} is healthy on no server"),
             Subject::Shared(app) => format!("the servers of {app} share a failure"),
             Subject::Takeover(handler) => format!("a server could not take over the handler {handler}"),
             Subject::Served => "a removed address is still served".into(),

@@ -163,6 +163,12 @@ impl Incidents {
         let oldest = if self.lone_incidents(known, theirs.handler).is_some() { epoch } else { epoch + 1 };
         if known.settings.handlers.iter().any(is_shared) && (oldest..LAST_EPOCH).contains(&theirs.epoch) {
             self.notified.insert(theirs.handler, self.with_lone_incidents(known, theirs));
+            // Another runner may have sent those alerts.
+            for (_, notifier) in
+                self.notifiers.iter_mut().filter(|(name, _)| ShortDigest::of_name(name) == theirs.handler)
+            {
+                notifier.due.clear();
+            }
             self.is_changed = true;
             self.next_naming = Instant::default();
             self.persist_notified(out);

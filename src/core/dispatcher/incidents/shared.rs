@@ -15,6 +15,10 @@ use crate::types::name::AppName;
 impl Assessment<'_> {
     /// Whether the incident of a shared failure covers `condition`, so that the server gets no notice of its own.
     pub(super) fn is_covered(&mut self, condition: &Condition<'_>, reported: Option<Reported>) -> bool {
+        if self.fails_with_all_others(condition) {
+            return true;
+        }
+
         let Some(app) = condition.app.filter(|&app| self.is_open(&Subject::Shared(app.clone()))) else { return false };
         // The answer changes with time alone.
         self.waited(Wait::Covered);
@@ -54,7 +58,12 @@ impl Assessment<'_> {
         let is_shared = governor.has_shared_failure(app);
         // One failure that follows a removal may be chance. If the retest moves it again, it comes with the visitors.
         let is_overload = is_shared && governor.episode(app).is_some_and(|episode| episode.is_overload());
+        // When a database returns, its servers recover one after the other. That must not alert again after the all-clear.
+        let mut claims = known.view.claims(app).values();
+        let has_symptom = claims.any(|claim| claim.standing.fails_check() || claim.symptom == Symptom::Intermittent);
+        let is_news = has_symptom && !self.all_failing.contains(app);
         let finding = match (is_shared, is_overload) {
+            (true, _) if !is_news && !self.is_open(&Subject::Shared(app.clone())) => Finding::Unknown,
             (true, true) => Finding::Failing(Grade::Severe, Duration::ZERO),
             (true, false) => Finding::FAILING,
             (false, _) => Finding::WORKING,

@@ -13,6 +13,7 @@ pub(super) enum Subject {
     Updates(Scope),
     Fallback(AppName),
     Primary(AppName),
+    NoHealthyServer(AppName),
     Shared(AppName),
     Takeover(HandlerName),
     Served,
@@ -33,7 +34,9 @@ impl Subject {
         match (names.server.clone(), names.app.clone(), names.handler_digest) {
             (_, Some(app), Some(handler)) => vec![Self::Updates((handler, app))],
             (_, None, Some(_)) => names.handler.iter().cloned().map(Self::Takeover).collect(),
-            (None, Some(app), None) => [Self::Fallback, Self::Primary, Self::Shared].map(|of| of(app.clone())).into(),
+            (None, Some(app), None) => {
+                [Self::Fallback, Self::Primary, Self::NoHealthyServer, Self::Shared].map(|of| of(app.clone())).into()
+            }
             (Some(server), Some(app), None) => {
                 vec![Self::Server(server.clone(), Some(app.clone())), Self::Certificate(server, app)]
             }
@@ -66,6 +69,7 @@ impl Subject {
             Self::Updates((handler, app)) => ShortDigest::of_records(*handler, app),
             Self::Fallback(app) => ShortDigest::of_choice(app),
             Self::Primary(app) => ShortDigest::of_primary(app),
+            Self::NoHealthyServer(app) => ShortDigest::of_scope(notifier, &format!("no healthy server {app}")),
             Self::Shared(app) => ShortDigest::of_shared_failure(app),
             Self::Takeover(handler) => ShortDigest::of_refusal(handler),
             Self::Served => ShortDigest::of_scope(notifier, "still served"),
@@ -86,6 +90,7 @@ impl Subject {
             Self::Updates(_) => "dns".into(),
             Self::Fallback(app) => format!("fallback/{app}"),
             Self::Primary(app) => format!("primary/{app}"),
+            Self::NoHealthyServer(app) => format!("no-healthy-server/{app}"),
             Self::Shared(app) => format!("shared/{app}"),
             Self::Takeover(handler) => format!("takeover/{handler}"),
             Self::Served => "served".into(),
@@ -106,6 +111,7 @@ impl Subject {
             Self::Updates(_) => "dns",
             Self::Fallback(_) => "fallback",
             Self::Primary(_) => "primary",
+            Self::NoHealthyServer(_) => "no-healthy-server",
             Self::Shared(_) => "shared",
             Self::Takeover(_) => "takeover",
             Self::Served => "served",
@@ -130,6 +136,7 @@ impl Subject {
             Self::Updates(_)
             | Self::Fallback(_)
             | Self::Primary(_)
+            | Self::NoHealthyServer(_)
             | Self::Shared(_)
             | Self::Takeover(_)
             | Self::Served
@@ -143,6 +150,7 @@ impl Subject {
             Self::Updates((_, app))
             | Self::Fallback(app)
             | Self::Primary(app)
+            | Self::NoHealthyServer(app)
             | Self::Shared(app)
             | Self::Server(_, Some(app))
             | Self::Certificate(_, app) => Some(app),

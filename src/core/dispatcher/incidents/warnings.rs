@@ -1,4 +1,4 @@
-//! Notices about warnings that last. All servers share one incident for each kind, and it pages nobody.
+//! Notices about warnings that last. All servers share one incident for each kind, and it is never critical.
 //!
 //! Each node gossips the kinds that it has now (`node/warnings.rs`). Every node with a notifier times them, so a new runner does
 //! not start the wait again.
@@ -100,6 +100,30 @@ impl Incidents {
     /// Whether `handler` gets warnings and reminders. It must ask for them, because it may open a ticket for each incident.
     pub(super) fn wants_warnings(&self, handler: &Handler) -> bool {
         matches!(&handler.source, Source::Builtin(name) if name == "notify") || self.subscribers.contains(&handler.name)
+    }
+
+    /// Whether `incident` is a risk that reaches no other service than that of `handler`. A pager shows a risk to nobody, unless
+    /// it is told this.
+    pub(super) fn is_only_service(&self, known: &Known, handler: &Handler, incident: &str) -> bool {
+        let is_warning = incident.starts_with("warning/");
+        if !is_warning && incident != Subject::Protection.incident() {
+            return false;
+        }
+
+        let hears = |other: &Handler| {
+            let mode = known.mode(other);
+            // A handler for some applications hears nothing about the others.
+            let sees_as_much = known.view.apps().all(|app| other.sees(app) || !handler.sees(app));
+            mode.is_notifier
+                && !mode.is_for_subject
+                && !other.dry_run
+                && sees_as_much
+                && (!is_warning || self.wants_warnings(other))
+        };
+        let is_same_service = |other: &Handler| {
+            other.source == handler.source && other.config.get("service") == handler.config.get("service")
+        };
+        known.settings.handlers.iter().all(|other| is_same_service(other) || !hears(other))
     }
 
     /// Whether this node has lately found a reason for the incident `address`.

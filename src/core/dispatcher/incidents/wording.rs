@@ -25,7 +25,7 @@ pub(super) fn message(text: &str) -> (String, String) {
     ("message".into(), shorten(text, MAX_MESSAGE))
 }
 
-/// The attribute `cause` of a notice that must page nobody. Released handlers page for any cause that they do not know.
+/// The attribute `cause` of a notice that is not urgent. Released handlers page for any cause that they do not know.
 pub(super) const RISK: &str = "unprotected";
 
 pub(super) fn risk() -> (String, String) {
@@ -132,6 +132,7 @@ fn dns_sentence(known: &Known, group: &[&Condition<'_>]) -> String {
     };
     match why {
         None => format!("{server} {place}: {}.", contents(known, &records)),
+        Some(Obstacle::Unwritten) => unwritten(&records),
         // No gate keeps a server that this node has not seen since its start, but no run removes it either.
         Some(Obstacle::Pending) if matches!(health, Health::Down(Cause::Link(_))) => {
             format!("{server} {place} ({}).", names(&records))
@@ -144,12 +145,23 @@ fn dns_sentence(known: &Known, group: &[&Condition<'_>]) -> String {
     }
 }
 
+/// Describes records that wait for the first check to pass. A new name may in turn need its record to get a certificate.
+pub(super) fn unwritten(records: &[&Records<'_>]) -> String {
+    format!(
+        "picored writes nothing to {} until the check passes on one server. If the check needs a certificate, and the \
+         certificate needs the record, first add one server's address to the record by hand.",
+        names(records)
+    )
+}
+
 fn obstacle(obstacle: Obstacle<'_>) -> String {
     match obstacle {
         Obstacle::Gate(gate) => gate.reason().into(),
         Obstacle::Failure(reason) => format!("the DNS update failed: {reason}"),
         Obstacle::Disabled => "its addresses are disabled in the zone".into(),
         Obstacle::ClosedPort => "the other servers cannot connect to it".into(),
+        Obstacle::Unwritten => "nothing is written until the check passes on one server".into(),
+        Obstacle::Primary => "it stays the primary until you switch over".into(),
         Obstacle::Pending => "the DNS update has not finished yet".into(),
     }
 }

@@ -22,6 +22,7 @@ use crate::config::Source;
 use crate::dispatcher::facts::Context;
 use crate::dispatcher::scope::handler_of;
 use crate::permissions::policy::domain;
+use crate::protocol::reports::StillServed;
 use crate::types::lookup::LookupResult;
 use crate::types::name::AppName;
 use crate::types::status::ProblemStatus;
@@ -37,6 +38,8 @@ const MIN_PAUSE: Duration = Duration::from_secs(3);
 const MAX_LAG: Duration = Duration::from_secs(300);
 /// The assumed `reconcile_every` of a handler that only other nodes have.
 const REMOTE_INTERVAL: Duration = Duration::from_secs(300);
+/// A stored problem ends if no handler has reported its name within this time after the start.
+const NAME_AWAITED: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Default)]
 pub(crate) struct Served {
@@ -45,9 +48,19 @@ pub(crate) struct Served {
     examined: (Instant, (u64, u64)),
     /// Since when this node, as one of two, is without the other.
     alone_since: Option<Wall>,
+    /// The problems from before this start whose names are not watched yet.
+    restored: Vec<StillServed>,
 }
 
 impl Served {
+    /// The problems that must outlast a restart. The next start could not tell which ones end with the other server's return.
+    pub(crate) fn stored(&self) -> Vec<StillServed> {
+        let mut stored: Vec<_> = self.names.iter().filter_map(Watched::stored).collect();
+        stored.retain(|problem| self.alone_since.is_none_or(|alone_since| problem.since < alone_since));
+        stored.extend(self.restored.iter().cloned());
+        stored
+    }
+
     pub(crate) fn problems(&self) -> impl Iterator<Item = ProblemStatus> {
         self.names.iter().filter_map(|watched| watched.problem().or_else(|| watched.note()))
     }
@@ -58,6 +71,10 @@ impl Served {
 }
 
 impl RecordStore {
+    pub(crate) fn new(restored: Vec<StillServed>) -> Self {
+        Self { served: Served { restored, ..Served::default() }, ..Self::default() }
+    }
+
     /// Follows the written records, and starts the lookups that are due. Called about once a second.
     pub(crate) fn compare_served(&mut self, cx: Context<'_>, out: &mut Outbox) {
         let Context { known, facts, .. } = cx;
@@ -84,12 +101,18 @@ impl RecordStore {
                 names.insert(index, Watched::new(name, &written, now));
             }
             let watched = &mut names[index];
+            if let Some(index) = self.served.restored.iter().position(|stored| stored.name == watched.name) {
+                watched.restore(self.served.restored.remove(index));
+            }
             watched.update(now, &written);
             watched.judge_answer(&written);
             if watched.is_due(now) {
                 watched.start_lookup(now);
                 out.output(Output::LookUpRecord(watched.name.clone()));
             }
+        }
+        if now.since(known.started) >= NAME_AWAITED {
+            self.served.restored.clear();
         }
         self.report_served(now, &before, out);
     }

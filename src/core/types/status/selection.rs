@@ -32,13 +32,18 @@ pub struct SelectionStatus {
     /// Whether no server accepts its writes, and the standby shows saved pages.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub only_saved_pages: bool,
+    /// In the primary mode: the published server, if it is in maintenance and its check passes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub primary_in_maintenance: Option<String>,
 }
 
 impl Status {
-    /// The running servers on which `app` is healthy. `None` unless it has the primary mode.
+    /// The running servers on which `app` is healthy, and a working primary in maintenance. `None` unless it has the primary mode.
     pub fn primaries(&self, app: &str) -> Option<Vec<&str>> {
-        self.selections.iter().find(|it| it.app == app && it.mode == state::Mode::Primary)?;
-        Some(self.healthy_servers(app))
+        let selection = self.selections.iter().find(|it| it.app == app && it.mode == state::Mode::Primary)?;
+        let mut primaries = self.healthy_servers(app);
+        primaries.extend(selection.primary_in_maintenance.as_deref());
+        Some(primaries)
     }
 
     /// The running servers on which `app` is healthy.

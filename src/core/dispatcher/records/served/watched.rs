@@ -16,6 +16,7 @@ use std::time::Duration;
 use super::RETRY;
 use crate::boundary::effect::Doubt;
 use crate::permissions::policy::closed_range;
+use crate::protocol::reports::StillServed;
 use crate::types::lookup::LookupResult;
 use crate::types::name::AppName;
 use crate::types::status::{ProblemKind, ProblemStatus};
@@ -152,6 +153,17 @@ impl Watched {
         }
     }
 
+    /// The problem, as the next start needs it. Only another removal could show it again.
+    pub(super) fn stored(&self) -> Option<StillServed> {
+        let since = self.failed_since.filter(|_| self.resolution != Resolution::Skipped)?;
+        Some(StillServed { name: self.name.clone(), since, seen: self.seen.clone() })
+    }
+
+    pub(super) fn restore(&mut self, stored: StillServed) {
+        self.failed_since = Some(stored.since);
+        self.seen = stored.seen;
+    }
+
     pub(super) fn update(&mut self, now: Instant, written: &Written) {
         let Written { wanted, claimed, ttl, is_confirmed, .. } = written;
         self.interval = written.interval;
@@ -202,10 +214,11 @@ impl Watched {
 
     /// Why the lookups do not show that visitors get the written addresses.
     pub(crate) fn doubt(&self) -> Option<Doubt> {
-        match self.resolution {
-            Resolution::Resolved => Some(Doubt::Stray(self.name.clone(), self.stray?)),
-            Resolution::Empty => Some(Doubt::Unresolved(self.name.clone())),
-            Resolution::Unknown | Resolution::Skipped => None,
+        match (self.resolution, self.stray) {
+            (Resolution::Resolved, Some(stray)) => Some(Doubt::Stray(self.name.clone(), stray)),
+            (Resolution::Empty, _) => Some(Doubt::Unresolved(self.name.clone())),
+            (Resolution::Skipped, _) => None,
+            _ => self.failed_since.map(|_| Doubt::StillServed(self.name.clone())),
         }
     }
 
