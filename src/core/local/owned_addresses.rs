@@ -85,7 +85,10 @@ impl Local {
             }
         }
         let room = MAX_CLAIMED.saturating_sub(count(kept));
-        for (app, (address, member)) in new.into_iter().take(room) {
+        // Without its own claim, this node would stay untested for good.
+        let (own, others): (Vec<_>, Vec<_>) =
+            new.into_iter().partition(|(_, (_, member))| member.as_ref() == Some(&known.settings.name));
+        for (app, (address, member)) in own.into_iter().chain(others.into_iter().take(room)) {
             let kept = kept.entry(app).or_default();
             kept.remove(&(address, None));
             kept.insert((address, member));

@@ -82,7 +82,7 @@ impl Known {
                         let chosen = observers(app, member, running.values().copied(), count);
                         let observers = chosen.into_iter().map(|name| running[name]).collect();
                         tallies.push(Tally { app, member, family, tag, observers, is_of_port: false });
-                    } else if reported.contains(&tag) && self.can_do_without(member, report, family) {
+                    } else if reported.contains(&tag) && self.can_do_without(&running, member, report, family) {
                         let observers = port_watchers(app, member, tag, running.values().copied());
                         let tally = Tally { app, member, family, tag, observers, is_of_port: true };
                         let is_decided = is_upheld || tally.majority().is_some();

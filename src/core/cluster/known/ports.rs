@@ -7,6 +7,7 @@
 //! only a CDN, or that bans the other servers, looks like a closed port. So their reports count only while the visitors lose
 //! nothing by a removal: see [`Known::can_do_without`].
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use super::Known;
@@ -143,13 +144,19 @@ impl Known {
 
     /// Whether the visitors of `server`, or those of one address `family`, have equal servers to go to. Otherwise a ban of the
     /// other servers could move them to a backup or to saved pages, or take the last working address out of DNS.
-    pub(super) fn can_do_without(&self, server: &NodeName, report: &AppReport, family: Option<Family>) -> bool {
+    pub(super) fn can_do_without(
+        &self,
+        running: &BTreeMap<&NodeName, &NodeState>,
+        server: &NodeName,
+        report: &AppReport,
+        family: Option<Family>,
+    ) -> bool {
         let priorities = self.priorities(&report.name);
         let Some(&own_priority) = priorities.get(server) else { return false };
 
         // A server whose uplink is broken reaches nobody, which says nothing about the others.
-        let is_watcher = |state: &&NodeState| state.node != *server && self.is_running(&state.node);
-        let watchers = Vec::from_iter(self.node_states.iter().filter(|it| it.reports_failed_port()).filter(is_watcher));
+        let is_watcher = |state: &&NodeState| state.node != *server && state.reports_failed_port();
+        let watchers = Vec::from_iter(running.values().copied().filter(is_watcher));
 
         let mut others = Vec::new();
         let mut min_up = 1;
@@ -164,7 +171,8 @@ impl Known {
             }
 
             let is_reached = reported_port(&watchers, &report.name, name, PortState::Unreached).is_none();
-            if name != server && priority <= own_priority && is_reached && self.is_healthy(state, other) {
+            let works = running.contains_key(name) && is_reached && self.is_healthy(state, other);
+            if works && name != server && priority <= own_priority {
                 others.push((other, priority));
             }
         }
@@ -178,16 +186,9 @@ impl Known {
 
     /// Whether an application takes visitors and has no trouble with them. The view may not have caught up with `report` yet.
     fn is_healthy(&self, state: &NodeState, report: &AppReport) -> bool {
-        let was_up =
-            || self.view.members().get(&state.node).and_then(|it| it.apps.get(&report.name)).is_some_and(|it| it.up);
-        let passes = report.state == AppState::Up || report.state == AppState::Unknown && was_up();
-        let is_running = state.node == self.settings.name || self.membership.active().any(|it| it.name == state.node);
-
-        passes
-            && is_running
-            && state.leaving.is_none()
-            && !report.is_untested
-            && report.symptom != Symptom::Intermittent
+        let seen = self.view.members().get(&state.node).and_then(|member| member.apps.get(&report.name));
+        let passes = report.state == AppState::Up || report.state == AppState::Unknown && seen.is_some_and(|it| it.up);
+        passes && !report.is_untested && report.symptom != Symptom::Intermittent
     }
 
     /// Whether the watchers' reports about `app` on `server` may be about to take it out of DNS.
