@@ -15,4 +15,5 @@ pub(super) mod refusal;
 pub(super) mod runtime;
 pub(super) mod signing_key;
 pub(super) mod ssh;
+pub(super) mod standby;
 pub(super) mod status;

@@ -3,7 +3,6 @@
 //!
 //! Each of these depends on the site's own software. So `init` names the page of the manual, and changes nothing itself.
 
-use super::Choice;
 use super::answers::{Answers, Check};
 use super::chat::ChatService;
 use super::plan::Plan;
@@ -13,29 +12,6 @@ use super::steps::Step;
 use crate::diagnostics::config_lint::pager;
 
 impl Questions<'_> {
-    /// Whether visitors change data that only this server has.
-    pub(super) fn has_local_data(&self, answers: &Answers) -> anyhow::Result<bool> {
-        if let Some(choice) = self.args.local_data {
-            return Ok(choice == Choice::Yes);
-        }
-        // A command whose flags answer all other questions may run unattended, also at a terminal.
-        if !self.ask.needs_confirmation() || answers.check.is_none() || !answers.seeds.is_empty() {
-            return Ok(false);
-        }
-
-        // A wrong yes costs a needless step, but a wrong no costs data.
-        self.ask.say("SQLite counts as a database, and so do other files that visitors change.")?;
-        let has_it =
-            self.ask.confirm("--local-data", "Does the site keep uploads or a database on this server?", true)?;
-        if has_it {
-            self.ask.say(
-                "picored copies no data, so a second copy of the site in DNS would lose writes.\n\
-                 The next steps will show a safe way.",
-            )?;
-        }
-        Ok(has_it)
-    }
-
     /// Warns of each name whose application the check may not see.
     pub(super) fn warn_of_other_sites(&self, plan: &Plan) -> anyhow::Result<()> {
         let Some(Check::Site(check)) = plan.answers.check.as_ref().filter(|_| self.tries()) else { return Ok(()) };

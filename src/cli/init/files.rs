@@ -39,6 +39,16 @@ impl NewFiles {
         self.write(path, text, if self.group.is_some() { 0o640 } else { 0o600 })
     }
 
+    /// Makes a drop-in, and its folder if there is none.
+    pub(super) fn drop_in(&mut self, path: &Path, text: &str) -> anyhow::Result<()> {
+        self.folder_of(path)?;
+        self.write(path, text, 0o640)?;
+
+        // With a strict umask, the daemon could not list its drop-ins.
+        let Some((group, folder)) = self.group.zip(path.parent()) else { return Ok(()) };
+        grant(folder, group, 0o050).with_context(|| format!("cannot open {} to the service", folder.display()))
+    }
+
     /// Makes a file with this mode.
     pub(super) fn write(&mut self, path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
         let mut write = || -> io::Result<()> {
@@ -93,11 +103,6 @@ pub(super) fn is_free(path: &Path) -> bool {
 /// Lets a group read an existing file, without changing the access of other users.
 pub(super) fn open_to_group(path: &Path, group: u32) -> io::Result<()> {
     grant(path, group, if fs::metadata(path)?.is_dir() { 0o010 } else { 0o040 })
-}
-
-/// The same for a directory whose entries the group must list too.
-pub(super) fn list_for_group(folder: &Path, group: u32) -> io::Result<()> {
-    grant(folder, group, 0o050)
 }
 
 fn grant(path: &Path, group: u32, right: u32) -> io::Result<()> {

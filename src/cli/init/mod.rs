@@ -14,6 +14,7 @@ mod dns;
 mod dns_questions;
 mod files;
 mod here;
+mod local_data;
 mod next;
 mod operator;
 mod other_servers;
@@ -129,8 +130,8 @@ pub(super) struct Args {
     /// also proposes a self-hosted API that is on neither server, or else asks. A script with --expect 2 stops instead]
     #[arg(long, value_name = "HOST:PORT")]
     witness: Option<String>,
-    /// Whether the site keeps uploads or a database, such as SQLite, on this server. The answer changes
-    /// the next steps, but not the config [default: asked on the first server at a terminal, otherwise no]
+    /// Whether the site keeps uploads or a database, such as SQLite, on the first server. With yes, a further server can be
+    /// added only after `standby set-up` has given it the data [default: asked at a terminal, otherwise no]
     #[arg(long, value_name = "WHETHER", num_args = 0..=1, default_missing_value = "yes")]
     local_data: Option<Choice>,
     /// Refuse new connections while the site fails here and works on another server, so that visitors need not wait for
@@ -232,6 +233,11 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     let Dialogue { plan, notes, has_asked_pipe } = interruptible_dialogue(args.clone())?;
     let Plan { answers, token, chat_secret, service, .. } = &plan;
 
+    let is_first = answers.seeds.is_empty();
+    if plan.has_local_data && !is_first {
+        local_data::require_standby(&args.out)?;
+    }
+
     let group = service.as_ref().map(Service::group).transpose()?;
     let mut files = NewFiles::of_group(group);
     let mut done = vec![format!("wrote {}", args.out.display()), key(&args, answers, has_key, &mut files)?];
@@ -250,7 +256,10 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     // A handler's section may get secrets.
     files.write(&args.out, &text::config(answers), 0o640)?;
     if let Some(ports) = plan.refused_ports() {
-        done.push(refusal::write(&args.out, ports, group, &mut files)?);
+        done.push(refusal::write(&args.out, ports, &mut files)?);
+    }
+    if plan.has_local_data && is_first {
+        done.push(local_data::write(&args.out, &mut files)?);
     }
     if let Some(group) = group {
         let secrets = answers.secret_files().into_iter().map(|(_, file)| file);

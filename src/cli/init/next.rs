@@ -51,10 +51,8 @@ impl Next<'_> {
         steps.push(self.preparation());
         steps.push(self.start());
 
-        if *has_local_data {
-            steps.push(advice::standby());
-        }
         if answers.seeds.is_empty() {
+            steps.extend(has_local_data.then(advice::standby));
             steps.push(other_servers::step(args, plan, program, here));
         }
         steps.push(Step::new("A minute later, this should say OK:").command(self.picored("status")));

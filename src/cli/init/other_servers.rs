@@ -19,7 +19,7 @@ pub(super) fn step(args: &Args, plan: &Plan, program: &Path, here: &Here) -> Ste
     if here.has_service && !answers.has_small_node && !answers.publish.is_empty() {
         by_join_script(args, plan, here)
     } else {
-        by_init(args, answers, program, here)
+        by_init(args, plan, program, here)
     }
 }
 
@@ -55,7 +55,8 @@ fn by_join_script(args: &Args, plan: &Plan, here: &Here) -> Step {
 }
 
 /// The lines that copy the cluster's key and the secrets to another server, and run `init` there.
-fn by_init(args: &Args, answers: &Answers, program: &Path, here: &Here) -> Step {
+fn by_init(args: &Args, plan: &Plan, program: &Path, here: &Here) -> Step {
+    let answers = &plan.answers;
     let own = answers.host();
     let host = if own.contains(':') { format!("root@[{own}]") } else { format!("root@{own}") };
     let from = |file: &Path| shell_word(Path::new(&format!("{host}:{}", absolute(file))));
@@ -68,6 +69,9 @@ fn by_init(args: &Args, answers: &Answers, program: &Path, here: &Here) -> Step 
     let start = here.has_service.then_some("systemctl enable --now picored");
     let command = |answers: &Answers| {
         let mut flags = flags(args, answers);
+        if answers.check.is_some() {
+            flags.push(if plan.has_local_data { "--local-data" } else { "--local-data=no" }.to_owned());
+        }
         flags.extend(here.has_service.then(|| "--service".to_owned()));
         flags.extend(answers.page.map(|page| if page { "--web" } else { "--web=no" }.to_owned()));
         flags.join(" ")

@@ -110,8 +110,8 @@ impl Questions<'_> {
         plan.answers = self.witness(plan.answers)?;
         plan.answers.page = self.page(false)?;
         self.set_chat(&mut plan)?;
-        plan.has_local_data = self.has_local_data(&plan.answers)?;
         self.set_visitors(&mut plan)?;
+        plan.has_local_data = self.has_local_data(&plan.answers)?;
         self.set_refusal(&mut plan)?;
         Ok(plan)
     }

@@ -5,11 +5,9 @@
 
 use std::path::Path;
 
-use anyhow::Context;
-
 use super::Choice;
 use super::answers::{Answers, Check, is_url};
-use super::files::{NewFiles, is_free, list_for_group};
+use super::files::{NewFiles, is_free};
 use super::plan::Plan;
 use super::questions::Questions;
 use super::steps::Step;
@@ -88,19 +86,14 @@ impl Questions<'_> {
     }
 }
 
-/// Writes the drop-in beside the config at `main`, and returns a line about it. `group` is that of the service.
-pub(super) fn write(main: &Path, ports: &[u16], group: Option<u32>, files: &mut NewFiles) -> anyhow::Result<String> {
+/// Writes the drop-in beside the config at `main`, and returns a line about it.
+pub(super) fn write(main: &Path, ports: &[u16], files: &mut NewFiles) -> anyhow::Result<String> {
     let path = refusal::path(main);
     if !is_free(&path) {
         return Ok(format!("{} is there already and stays as it is", path.display()));
     }
 
-    files.folder_of(&path)?;
-    files.write(&path, &refusal::text(ports), 0o640)?;
-    if let Some((group, folder)) = group.zip(path.parent()) {
-        // With a strict umask, the daemon could not list its drop-ins.
-        list_for_group(folder, group).with_context(|| format!("cannot open {} to the service", folder.display()))?;
-    }
+    files.drop_in(&path, &refusal::text(ports))?;
     Ok(format!("wrote {}: while the site fails, this server refuses {}", path.display(), spoken(ports)))
 }
 

@@ -23,6 +23,7 @@ pub(super) use self::files::has_service;
 use self::script::{Script, TERMINAL_GUARD};
 use super::common::output;
 use super::common::refusal::{WEB_PORTS, path as refusal_path, text as refusal_text};
+use super::common::standby;
 use crate::storage::config_file::{self, DropIns, Sources};
 
 /// Print the commands that set up one more server
@@ -34,7 +35,8 @@ use crate::storage::config_file::{self, DropIns, Sources};
 /// join. The script contains no secret, and can be run again. It keeps a working picored, and stops if the new server has
 /// a different version of any other file. `join-script` itself changes nothing.
 ///
-/// The new server publishes nothing until it has joined for the first time.
+/// The new server publishes nothing until it has joined for the first time. If you have told `init` that the site keeps its
+/// data on this server, you can add only its standby, after `standby set-up`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -77,8 +79,16 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let sources = Sources::read(&main)?;
     let here = sources.config()?;
     let with_publish = drop_in::apps_with_publish(&sources.files);
+    let standby_path = standby::path(&main);
     let (mut paths, mut shared) = (Vec::new(), Vec::new());
     for (path, file) in sources.paths.into_iter().zip(sources.files) {
+        ensure!(
+            path != standby_path || !standby::is_placeholder(&file),
+            "the site keeps its data on this server, so {} would get visitors without having it. Make that server a \
+             standby first: see `picored help standby`. If all servers share the data, or if there is none, delete {}",
+            args.address,
+            path.display()
+        );
         if path != main && drop_in::is_per_server(&file) {
             // Warn at once, because this may explain an error below.
             output::warn(drop_in::left_behind(&file, &here).as_slice());
@@ -124,8 +134,21 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let from = drop_in::gossip_address(&here);
     let to = args.address;
     let refuses = args.refuse_connections;
-    let script =
-        Script { user, from, to, main, service, copied: paths, own_path, own_text, new_refusal, refuses, state_dir };
+    let standby_path = (standby::is_set_up(&here) && paths.contains(&standby_path)).then_some(standby_path);
+    let script = Script {
+        user,
+        from,
+        to,
+        main,
+        service,
+        copied: paths,
+        standby_path,
+        own_path,
+        own_text,
+        new_refusal,
+        refuses,
+        state_dir,
+    };
     if std::io::stdout().is_terminal() {
         output::print(TERMINAL_GUARD)?;
     }

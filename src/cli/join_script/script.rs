@@ -40,6 +40,8 @@ pub(super) struct Script {
     pub(super) service: Option<Service>,
     /// The files that both servers have, except the program.
     pub(super) copied: Vec<PathBuf>,
+    /// The drop-in that `standby set-up` writes on both servers, if the site has a standby.
+    pub(super) standby_path: Option<PathBuf>,
     /// The path of the new server's own drop-in.
     pub(super) own_path: PathBuf,
     pub(super) own_text: String,
@@ -53,7 +55,8 @@ pub(super) struct Script {
 
 impl Script {
     pub(super) fn text(&self) -> String {
-        let mut steps = vec![self.refuse_different_files()];
+        let mut steps = Vec::from_iter(self.standby_path.as_deref().map(|path| self.require_standby(path)));
+        steps.push(self.refuse_different_files());
         match self.copied_program() {
             Some(program) => steps.extend([self.provide_program(program), self.add_user()]),
             None => steps.push(self.require_program()),
@@ -71,6 +74,21 @@ impl Script {
         };
         let (from, to) = (self.login(self.from.ip()), self.login(self.to));
         format!("# {heading}\nfrom={from} to={to}\n\n{}\n\n{}\n", steps.join("\n\n"), self.start())
+    }
+
+    /// Stops unless the new server is the standby. A replacement or a third server whose application runs without the data
+    /// would pass its check, and get the visitors at the active server's next failure.
+    fn require_standby(&self, drop_in: &Path) -> String {
+        let sudo = self.sudo();
+        let drop_in = word(drop_in);
+        let probe = word(format!(
+            r#"{sudo}test -e {drop_in} || {{
+    echo "nothing was copied, because the new server would get visitors without having the data of the site." \
+      "Make it the standby first, see: picored help standby" >&2
+    exit 1
+  }}"#
+        ));
+        format!("ssh -n \"$to\" {probe} &&")
     }
 
     /// Stops if the new server has one of the files with other content. Only their sums leave this server.

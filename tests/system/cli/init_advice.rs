@@ -19,7 +19,7 @@ fn said(flags: &str) -> String {
 }
 
 #[test]
-fn local_data_changes_the_next_steps_but_not_the_config() {
+fn local_data_changes_the_next_steps_but_not_the_main_config() {
     let flags = format!("{SERVER} {SITE}");
     let flags = Vec::from_iter(flags.split(' '));
     let scripted = tempfile::tempdir().unwrap();
@@ -43,18 +43,18 @@ fn local_data_changes_the_next_steps_but_not_the_config() {
 }
 
 #[test]
-fn neither_a_later_server_nor_a_complete_command_is_asked_about_data() {
+fn neither_a_backend_nor_a_complete_command_is_asked_about_data() {
     for (flags, has_plan) in [("--seed=203.0.113.6", true), ("--seed=none --web=no", false)] {
         let dir = tempfile::tempdir().unwrap();
         let flags = format!("--service=no {SERVER} {SITE} {flags}");
         let mut terminal = Terminal::start(&mut installed(dir.path(), &Vec::from_iter(flags.split(' '))));
         if has_plan {
-            terminal.answer(VISITORS, "yes");
+            terminal.answer(VISITORS, "no");
             terminal.answer(PLAN, "");
         }
 
         let ended = terminal.end();
-        assert!(ended.code == Some(0) && !ended.shown.contains(DATA), "{}", ended.shown);
+        assert!(ended.code == Some(0) && !ended.shown.contains("uploads or a database"), "{}", ended.shown);
     }
 }
 
@@ -73,7 +73,7 @@ fn retry_recipe_is_named_only_for_a_site_without_local_data() {
     for (flags, is_named) in [
         ("--check=127.0.0.1:8080 --local-data=no", true),
         ("--check=127.0.0.1:8080 --local-data=yes", false),
-        // A later server is not asked about data, so it may be a standby.
+        // A script may not say that a later server is a standby.
         ("--check=127.0.0.1:8080 --seed=203.0.113.6", false),
     ] {
         let said = said(&format!("--try=no --dns=hetzner --record=www.example.org {flags}"));

@@ -17,6 +17,7 @@ mod init_simulated;
 mod init_witness;
 mod join_script;
 mod keygen;
+mod local_data;
 mod project;
 mod publish;
 mod refusal;
