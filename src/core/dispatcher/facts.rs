@@ -36,6 +36,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) is_one_of_two: bool,
     /// Members that this node has only heard of since it started.
     pub(crate) unseen: &'a BTreeSet<Place>,
+    /// When this node last heard each member itself.
+    pub(crate) heard: &'a BTreeMap<NodeName, Instant>,
     /// Until when each silent member may answer this node's own question.
     pub(crate) answer_deadlines: &'a BTreeMap<NodeName, Instant>,
     /// The cluster-wide values.
@@ -53,8 +55,6 @@ pub(crate) struct Quorum<'a> {
     pub(crate) steady_since: Option<Instant>,
     /// When it last knew that the leader leads.
     pub(crate) leader_heard_at: Option<Instant>,
-    /// When it last heard each member itself.
-    pub(crate) heard: &'a BTreeMap<NodeName, Instant>,
     /// On the leader: the members that a majority has given up, and those about which it still asks.
     pub(crate) given_up: &'a BTreeSet<NodeName>,
     pub(crate) doubted: BTreeSet<&'a NodeName>,

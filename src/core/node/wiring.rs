@@ -58,6 +58,7 @@ pub(super) fn dispatcher_facts<'a>(
         may_start: known.is_ready() && !peers.is_reuniting() && election.may_start_run(known, now),
         is_one_of_two: election.is_one_of_two(known),
         unseen: peers.unseen(),
+        heard: peers.heard_at(),
         answer_deadlines: peers.answer_deadlines(),
         values: values.visible(),
         are_values_settled: values.is_settled(known),
@@ -123,7 +124,6 @@ impl Node {
             needed: election.votes_needed(),
             steady_since: led_since.map(|since| since.max(peers.awake_since())),
             leader_heard_at: election.leader_heard_at(now.at),
-            heard: peers.heard_at(),
             given_up: publisher.given_up(),
             doubted: publisher.unconfirmed().collect(),
         };

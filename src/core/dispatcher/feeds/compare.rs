@@ -8,7 +8,7 @@ use super::state::belief_after;
 use super::{Pass, Scope};
 use crate::cluster::known::Known;
 use crate::cluster::view;
-use crate::dispatcher::facts::Quorum;
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::ledger::MAX_ATTEMPTS;
 use crate::protocol::feed::{Belief, Death, Fate, Feed, Owed};
 use crate::protocol::node_state::{RENEWALS, ShortDigest};
@@ -39,9 +39,9 @@ fn add(pass: &Pass<'_>, feed: &mut Feed, mut event: Event, is_death: bool, tries
 
 impl Scope {
     /// A member that answers without having restarted was only out of reach.
-    pub(super) fn forget_false_deaths(&mut self, known: &Known, quorum: &Quorum<'_>) {
+    pub(super) fn forget_false_deaths(&mut self, Context { known, facts, .. }: Context<'_>) {
         let is_false = |(death, at): &mut (Death, Instant)| {
-            let is_heard = quorum.heard.get(&death.member).is_some_and(|heard| heard > at);
+            let is_heard = facts.heard.get(&death.member).is_some_and(|heard| heard > at);
             is_heard && known.is_running(&death.member) && !has_restarted(known, death)
                 || !known.awaits_returns && !known.view.members().contains_key(&death.member)
         };

@@ -263,7 +263,7 @@ impl Scope {
         if has_set {
             let is_settled = now.at.since(lead.since) >= known.failover_time();
             // The other one of two servers may have acted alone too, and have called this one down.
-            let is_alone = feed.handler.is_some() && quorum.heard.is_empty() && pass.cx.known.is_survivor;
+            let is_alone = feed.handler.is_some() && pass.cx.facts.heard.is_empty() && pass.cx.known.is_survivor;
 
             let may_skip = !self.has_changed && !is_alone && self.deaths.is_empty();
             let compared = compared.filter(|it| may_skip && it.holds(pass, feed));
@@ -444,7 +444,7 @@ impl Feeds {
         self.site.is_waiting = false;
         self.site.unconfirmed_since = None;
         scheduler.end_unused_queues(known, now.at);
-        self.scopes.values_mut().for_each(|scope| scope.forget_false_deaths(known, quorum));
+        self.scopes.values_mut().for_each(|scope| scope.forget_false_deaths(cx));
         let mut used = BTreeSet::new();
         for handler in handlers(known) {
             let mode = known.mode(handler);

@@ -187,7 +187,7 @@ impl Site {
     fn is_back(&mut self, pass: &Pass<'_>, name: &NodeName, out: &mut Outbox) -> bool {
         let (now, period) = (pass.cx.now.at, pass.cx.known.membership.probe_period());
         let (since, ask_at) = self.returns.entry(name.clone()).or_insert((now, now));
-        let is_heard = pass.quorum.heard.get(name).is_some_and(|heard| *heard + period >= *since);
+        let is_heard = pass.cx.facts.heard.get(name).is_some_and(|heard| *heard + period >= *since);
         if !is_heard && *ask_at <= now {
             *ask_at = now + period;
             out.push(Effect::Challenge(name.clone()));

@@ -226,6 +226,12 @@ impl Incidents {
             return None;
         }
 
+        // A node that is alone may probe its suspects again before it gets to the last members. It would report those as reached.
+        let hears_others = facts.heard.values().any(|heard| known.seen.at.since(*heard) < wait);
+        if sides.reached.len() > 1 && !hears_others {
+            return None;
+        }
+
         // One of two servers reboots in its turn. That fails if it takes too long.
         let reboots = |name: &&NodeName| {
             let Some(turn) = turns.holders.get(*name) else { return false };
