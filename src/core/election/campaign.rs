@@ -233,6 +233,9 @@ impl Election {
             if !known.can_answer(name) || !self.lead.is_voter(name) {
                 continue;
             }
+            if !self.lead.is_elected() && self.may_be_forgotten(known, name) {
+                continue;
+            }
             if is_renewal || !self.lead.has_answered(name, self.attempts.round) {
                 let is_hard_to_reach = member.presence != Presence::Running(Reach::Direct);
                 voters.push((is_hard_to_reach, self.lead.asked(name), name.clone()));
@@ -358,9 +361,12 @@ impl Election {
                 Phase::Lease(..) => false,
             };
 
+        let is_outsider = matches!(ask.phase, Phase::Promise(_)) && self.may_be_forgotten(known, sender);
+
         let before = self.lead.stamp();
         let is_new = self.lead.promised() != Some(&ask.ballot);
-        let mut answer = if is_unfit || is_early { self.lead.refuse(ask) } else { self.lead.on_ask(now.at, ask) };
+        let mut answer =
+            if is_unfit || is_early || is_outsider { self.lead.refuse(ask) } else { self.lead.on_ask(now.at, ask) };
 
         // A candidate that is not heard repeats its question. That must not keep others from trying.
         if answer.granted && (is_new || matches!(ask.phase, Phase::Lease(..))) {

@@ -92,6 +92,13 @@ impl Election {
         !self.size.was_led && known.is_fleet()
     }
 
+    /// Whether `member` may be such a forgotten one. When the cut ends, this node meets its own side a moment before it hears
+    /// that side's leader. A vote for or from the forgotten members in that moment would elect a second leader.
+    pub(super) fn may_be_forgotten(&self, known: &Known, member: &NodeName) -> bool {
+        let remembers_voters = (1..=MAX_VOTERS).contains(&known.remembered.len());
+        self.doubts_voters(known) && remembers_voters && known.remembered.iter().all(|(name, _)| name != member)
+    }
+
     fn record_left(&mut self, known: &Known, now: Instant) {
         let own = &known.settings.name;
 
