@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use picored_core::types::name::AppName;
 use tokio::time::Instant;
@@ -12,6 +13,10 @@ use tokio::time::Instant;
 use crate::storage::journal::{Journal, Values};
 
 const JOURNAL_KEY: &str = "answered";
+/// The end of the places of [`Target::page`].
+const PAGE: &str = "/page";
+/// A slow page misses the timeout now and then, but not for this long.
+const MAX_SLOW_PAUSE: Duration = Duration::from_secs(60);
 
 /// What a failure says if it rests on this memory.
 pub(super) const HAS_ANSWERED: &str = "it has answered before; `picored reload` forgets that";
@@ -28,6 +33,12 @@ impl Target {
     pub(super) fn new(app: &AppName, redirects: usize, address: String) -> Self {
         Self { place: format!("{app}/{redirects}"), address }
     }
+
+    /// The page behind this target's port, which a reload does not forget. An operator may close a port on purpose, but a web
+    /// server that accepts a request and never responds has a frozen application.
+    pub(super) fn page(&self) -> Self {
+        Self { place: format!("{}{PAGE}", self.place), address: self.address.clone() }
+    }
 }
 
 #[derive(Default)]
@@ -42,13 +53,15 @@ struct State {
     addresses: BTreeMap<String, String>,
     /// When it last did so, since this process started.
     times: BTreeMap<String, Instant>,
+    /// The places whose last answer was slow, and until when their silence is excused.
+    excused: BTreeMap<String, Instant>,
 }
 
 impl Answered {
     /// Continues with what `values`, the content of `journal`, have.
     pub(super) fn restore(journal: Journal, values: &Values) -> Self {
         let stored = values.get(JOURNAL_KEY).and_then(|value| serde_json::from_slice(value).ok());
-        let state = State { addresses: stored.unwrap_or_default(), times: BTreeMap::new() };
+        let state = State { addresses: stored.unwrap_or_default(), ..State::default() };
         Self { journal: Some(journal), state: Mutex::new(state) }
     }
 
@@ -70,10 +83,31 @@ impl Answered {
         }
     }
 
-    pub(super) fn clear(&self) {
+    /// Records a response of `page`.
+    pub(super) fn record_page(&self, page: &Target, is_slow: bool) {
+        self.record(page);
+
         let mut state = self.state();
-        if !state.addresses.is_empty() {
-            *state = State::default();
+        if is_slow {
+            state.excused.insert(page.place.clone(), Instant::now() + MAX_SLOW_PAUSE);
+        } else {
+            state.excused.remove(&page.place);
+        }
+    }
+
+    /// Whether `page` has responded before, and should do so now.
+    pub(super) fn is_due(&self, page: &Target) -> bool {
+        let is_excused = self.state().excused.get(&page.place).is_some_and(|until| Instant::now() < *until);
+        self.contains(page) && !is_excused
+    }
+
+    /// Forgets all but the pages.
+    pub(super) fn forget_ports(&self) {
+        let mut state = self.state();
+        let before = state.addresses.len();
+        state.addresses.retain(|place, _| place.ends_with(PAGE));
+        state.times.retain(|place, _| place.ends_with(PAGE));
+        if state.addresses.len() != before {
             self.persist(&state);
         }
     }
@@ -87,5 +121,26 @@ impl Answered {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slow_page_is_due_after_a_pause_and_a_quick_one_at_once() {
+        let answered = Answered::default();
+        let page = Target::new(&"www".parse().unwrap(), 1, "http://www.example.org".into()).page();
+        assert!(!answered.is_due(&page));
+
+        answered.record_page(&page, true);
+        assert!(!answered.is_due(&page));
+        answered.state().excused.values_mut().for_each(|until| *until -= MAX_SLOW_PAUSE);
+        assert!(answered.is_due(&page));
+
+        answered.record_page(&page, true);
+        answered.record_page(&page, false);
+        assert!(answered.is_due(&page));
     }
 }

@@ -200,10 +200,10 @@ impl Prober {
         self.answered = Arc::new(Answered::restore(journal, values));
     }
 
-    /// Becomes the prober of a reloaded config, and forgets what has answered. So an operator can end a failure after
+    /// Becomes the prober of a reloaded config, and forgets which ports have answered. So an operator can end a failure after
     /// closing a port or replacing a service on purpose.
     pub fn reload(&mut self, new: Self) {
-        self.answered.clear();
+        self.answered.forget_ports();
         *self = Self { answered: self.answered.clone(), ..new };
     }
 

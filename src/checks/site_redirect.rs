@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use picored_core::config::site_names::SiteNames;
 use picored_core::config::{App, CheckMethod, HttpCheck, Trust};
-use picored_core::types::failure::Failure;
+use picored_core::types::failure::{Failure, FailureKind};
 use tokio::time::Instant;
 
 use super::Prober;
@@ -48,9 +48,17 @@ impl Prober {
             let origin = next.visible_url().origin().ascii_serialization();
             let explain = |reason: String| format!("after a redirect to {origin}: {reason}");
             let target = Target::new(&app.name, redirects, origin.clone());
+            let page = target.page();
 
-            let answer = match self.visit_target(app, &next, started + app.timeout).await {
+            let mut is_connected = false;
+            let answer = match self.visit_target(app, &next, started + app.timeout, &mut is_connected).await {
                 Ok(answer) => answer,
+                Err(failure) if is_connected && failure.kind == FailureKind::Timeout => {
+                    if self.answered.is_due(&page) {
+                        return Err(failure.map_text(explain));
+                    }
+                    break;
+                }
                 Err(failure) if self.answered.contains(&target) => {
                     return Err(failure.map_text(|reason| explain(format!("{reason} ({HAS_ANSWERED})"))));
                 }
@@ -65,7 +73,9 @@ impl Prober {
             }
 
             // A page that needs nearly the whole timeout would miss it now and then, although the site works.
-            if started.elapsed() <= app.timeout / 2 {
+            let is_slow = started.elapsed() > app.timeout / 2;
+            self.answered.record_page(&page, is_slow);
+            if !is_slow {
                 self.answered.record(&target);
             }
             let Some(further) = answer.redirect else { return Ok(Arrival::Page) };
@@ -107,7 +117,13 @@ impl Prober {
     }
 
     /// Sends one request without secrets and without a client certificate.
-    async fn visit_target(&self, app: &App, check: &HttpCheck, deadline: Instant) -> Result<Answer, Failure> {
+    async fn visit_target(
+        &self,
+        app: &App,
+        check: &HttpCheck,
+        deadline: Instant,
+        is_connected: &mut bool,
+    ) -> Result<Answer, Failure> {
         let mut doing = "resolving the name";
         let work = async {
             let config = match &check.tls {
@@ -115,6 +131,7 @@ impl Prober {
                 None => None,
             };
             let transport = self.open(app, check, deadline, &mut doing).await?;
+            *is_connected = true;
             // Only the status counts, but many applications log an error if their client leaves before the body.
             let body_wait = Some(app.timeout / 4);
             let request = Request { check, secrets: &[], kept_bytes: MAX_BODY_BYTES, body_wait };

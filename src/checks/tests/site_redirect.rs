@@ -87,14 +87,17 @@ async fn target_that_has_never_answered_passes() {
 }
 
 #[tokio::test]
-async fn target_that_has_answered_must_go_on_until_a_reload() {
+async fn reload_forgets_a_closed_port_but_not_a_frozen_page() {
     let (app, listener) = redirected().await;
     let mut prober = stepping_prober(&[]);
     assert!(answer_once(&prober, &app, &listener, 200, Duration::ZERO).await);
 
+    prober.reload(stepping_prober(&[]));
     let reason = prober.probe(&App { timeout: SHORT, ..app.clone() }).await.unwrap_err();
-    assert!(reason.ends_with(&format!("timed out after 1s waiting for the response ({HAS_ANSWERED})")), "{reason}");
+    assert!(reason.ends_with("timed out after 1s waiting for the response"), "{reason}");
 
+    drop(listener.accept().await);
+    assert!(answer_once(&prober, &app, &listener, 200, Duration::ZERO).await);
     drop(listener);
     assert!(prober.probe(&app).await.unwrap_err().ends_with(&format!("connection refused ({HAS_ANSWERED})")));
 
