@@ -228,7 +228,7 @@ fn chat_that_was_broken_gets_the_current_state() {
         let runs: Vec<_> = runs.map(|(at, slot, run)| (at, slot, run.delivery.attempt)).collect();
         assert!(runs.len() < 16, "{runs:?}");
         net.handlers.chat_end = None;
-        let missed = "Missed alert: web2 failed and recovered while no message could be sent. It was down for TIME: the check \
+        let missed = "Missed alert: web2 failed while no message could be sent, and recovered. It was down for TIME: the check \
                       failed (timed out).";
         assert_eq!(net.messages(seconds), [&format!("{CHECK_FAILED} {OUT}"), missed]);
     }

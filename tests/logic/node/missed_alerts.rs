@@ -25,7 +25,7 @@ fn assert_one_closing_message(net: &mut Net, servers: &str) {
     net.run(90_000);
     assert!(net.handlers.chat.iter().all(|message| !message.pages()));
 
-    let start = format!("Missed alert: {servers} failed and recovered while no message could be sent.");
+    let start = format!("Missed alert: {servers} failed while no message could be sent, and recovered.");
     let messages = net.messages(0);
     assert!(matches!(&messages[..], [it] if it.starts_with(&start)), "{messages:?}");
     assert_eq!(net.messages(500), NONE);

@@ -89,6 +89,38 @@ fn one_healthy_server_or_planned_work_on_all_is_no_such_alert() {
     assert!(messages.iter().all(|it| !it.contains("healthy on no server")), "{messages:?}");
 }
 
+#[test]
+fn site_that_still_works_on_a_stopped_or_maintained_server_is_no_such_alert() {
+    for is_stop in [true, false] {
+        let mut net = Net::with_chat(1, UNCHANGED);
+        (1..3).for_each(|machine| net.set_apps(machine, false));
+        net.messages(200);
+        if is_stop {
+            net.end_daemon_only(0, false);
+        } else {
+            net.maintain(0, true, None).unwrap();
+        }
+
+        let messages = net.messages(200);
+        assert!(messages.iter().any(|it| it.contains("web1 is still in DNS")), "{messages:?}");
+        assert!(messages.iter().all(|it| !it.contains("healthy on no server")), "{messages:?}");
+    }
+}
+
+#[test]
+fn working_server_in_maintenance_is_named_as_the_way_out() {
+    let mut net = Net::with_chat(1, UNCHANGED);
+    net.maintain(0, true, None).unwrap();
+    net.messages(60);
+    (1..3).for_each(|machine| net.set_apps(machine, false));
+
+    let messages = net.messages(60);
+    assert!(
+        matches!(&messages[..], [it] if it.contains("web1 is in maintenance, and its check passes")),
+        "{messages:?}"
+    );
+}
+
 /// Adds a second site to running servers by a reload. Its check fails on the `failing` ones.
 fn with_shop(count: usize, failing: Range<usize>) -> Net {
     let mut net = if count == 1 { Net::for_one_server() } else { Net::new(1) };

@@ -106,7 +106,7 @@ impl Assessment<'_> {
         let outage =
             Some(self.outages.sentence(subjects.into_iter())).filter(|it| recovered.len() == 1 && !it.is_empty());
         let details = outage.unwrap_or_else(|| " `picored uptime` has the details.".into());
-        let text = format!("Missed alert: {names} failed and recovered while no message could be sent.{details}");
+        let text = format!("Missed alert: {names} failed while no message could be sent, and recovered.{details}");
         Some(Notice {
             kind: EventKind::Reconcile,
             app: None,

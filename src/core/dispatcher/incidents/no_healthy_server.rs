@@ -13,6 +13,7 @@ use super::subject::Subject;
 use super::turns::is_part_of_turn;
 use super::wording::{self, MAX_NAMES};
 use crate::cluster::app_health::AppCondition;
+use crate::cluster::known::Known;
 use crate::dispatcher::records::Records;
 use crate::governor::Gate;
 use crate::types::event::EventKind;
@@ -30,9 +31,16 @@ const fn fails_check(condition: &Condition<'_>) -> bool {
     matches!(condition.health, Health::Down(Cause::Check(_) | Cause::Observers(_)))
 }
 
-/// Whether visitors may get an answer there.
-const fn may_serve(condition: &Condition<'_>) -> bool {
-    matches!(condition.health, Health::Up | Health::Unknown | Health::Down(Cause::Link(_)))
+/// Whether visitors may get an answer there. The last working server stays in DNS if only its daemon is stopped, or if it is put
+/// into maintenance, and the site is not down then.
+fn may_serve(known: &Known, app: &AppName, condition: &Condition<'_>) -> bool {
+    match condition.health {
+        Health::Up | Health::Unknown | Health::Down(Cause::Link(_)) => true,
+        Health::Down(Cause::Maintenance) => {
+            condition.is_in_dns == Some(true) && known.works_in_maintenance(app, condition.server)
+        }
+        _ => condition.obstacle == Some(Obstacle::Gate(Gate::SiteAnswers)),
+    }
 }
 
 impl<'a> Assessment<'a> {
@@ -58,7 +66,7 @@ impl<'a> Assessment<'a> {
 
         // After a power cut, a healthy server may be the last one to return.
         let is_awaiting = known.awaits_returns && !self.cx.facts.unseen.is_empty();
-        let is_down = !is_awaiting && !conditions.iter().any(may_serve);
+        let is_down = !is_awaiting && !conditions.iter().any(|it| may_serve(known, app, it));
         if is_down && conditions.len() > 1 {
             self.none_healthy.insert(app);
         }
@@ -154,7 +162,15 @@ impl<'a> Assessment<'a> {
         if failing.iter().all(|it| it.obstacle == Some(Obstacle::Unwritten)) {
             return format!("{text} {}", wording::unwritten(records));
         }
-        format!("{text}{} Look at what these servers have in common, such as a database.", self.contents(records))
+
+        let contents = self.contents(records);
+        if let Some(server) = known.view.claims(app).keys().find(|it| known.works_in_maintenance(app, it)) {
+            return format!(
+                "{text}{contents} {server} is in maintenance, and its check passes. If it is ready, run `picored maintenance \
+                 off` there."
+            );
+        }
+        format!("{text}{contents} Look at what these servers have in common, such as a database.")
     }
 
     fn recovery_text(
