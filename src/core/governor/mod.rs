@@ -206,6 +206,8 @@ struct Governed {
     published_in_outage: BTreeSet<NodeName>,
     /// Since when the first published set has waited for untested members.
     awaits_tests_since: Option<Instant>,
+    /// The untested members that this leader has published because no other one was healthy.
+    stopgaps: BTreeSet<NodeName>,
     /// See [`Governor::set_abandoned`].
     is_abandoned: bool,
 }
@@ -360,6 +362,9 @@ impl Governed {
                 _ => {}
             }
         }
+        if leads {
+            untested.extend(self.retire_stopgaps(claims, &mut published, &available));
+        }
         let others = || Vec::from_iter(published.keys().chain(available.iter().copied()));
         if leads
             && !flapping.is_empty()
@@ -368,6 +373,7 @@ impl Governed {
             available.append(&mut flapping);
         }
         if leads && published.is_empty() && available.is_empty() && self.needs_untested(claims, &untested) {
+            self.stopgaps.extend(untested.iter().copied().cloned());
             available.append(&mut untested);
         }
         self.await_first_tests(now, &mut available, &untested);
@@ -482,7 +488,8 @@ impl Governed {
         let delayed = delayed.map(|(member, gate)| (member.clone(), *gate, standing(member))).collect();
         let released = self.delays.iter().filter(|(member, _)| !delays.contains_key(*member));
         let released = released.map(|(member, gate)| (member.clone(), *gate)).collect();
-        let has_changed = published != self.published || self.standby.policy.is_some();
+        // A surplus member and a stopgap have already left `self.published`.
+        let has_changed = published != self.published || self.standby.policy.is_some() || delays != self.delays;
         (self.published, self.delays) = (published, delays);
         if !self.published.is_empty() {
             self.standby.fallback.clear();

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::Governed;
+use super::{Governed, Published};
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::types::name::NodeName;
 use crate::types::time::Instant;
@@ -25,6 +25,31 @@ impl Governed {
 
         // Servers that start together are all new, and are about to test each other. Until then the record stays as it is.
         untested.len() == 1 && claims.values().all(|claim| claim.standing != AppCondition::Unknown)
+    }
+
+    /// Once a tested member is `published` or `available` again, removes the members that have stood in for it and are still
+    /// untested. Returns them.
+    pub(super) fn retire_stopgaps<'a>(
+        &mut self,
+        claims: &'a BTreeMap<NodeName, AppHealth>,
+        published: &mut Published,
+        available: &[&NodeName],
+    ) -> Vec<&'a NodeName> {
+        self.stopgaps.retain(|member| claims.get(member).is_some_and(|claim| claim.is_untested));
+        let mut healthy = published.keys().chain(available.iter().copied());
+        if self.stopgaps.is_empty() || healthy.all(|member| claims[member].is_untested) {
+            return Vec::new();
+        }
+
+        let mut retired = Vec::new();
+        for (member, claim) in claims {
+            if self.stopgaps.contains(member) && !claim.is_held && published.remove(member).is_some() {
+                self.stopgaps.remove(member);
+                self.published.remove(member);
+                retired.push(member);
+            }
+        }
+        retired
     }
 
     /// Delays `available` members while nothing is published yet, and others are still `untested`. Otherwise a backup that passes

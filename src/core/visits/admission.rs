@@ -5,13 +5,14 @@
 //! responds. web2 itself ends that state, so neither a restart nor a change of leader does.
 //!
 //! Silence alone proves nothing, because all firewalls may admit only a CDN. So it keeps web2 out only if web2 reaches another
-//! member's site. The governor publishes an untested member anyway if no other one is healthy.
+//! member's site. The governor publishes an untested member anyway for as long as no other one is healthy.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{Visited, Visits};
 use crate::cluster::known::Known;
+use crate::cluster::presence::Presence;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::visit_reports::VisitReport;
 use crate::types::name::{AppName, NodeName};
@@ -51,7 +52,10 @@ impl Visited {
             return None;
         }
 
-        let results = Vec::from_iter(self.addresses.as_ref()?.members().into_iter().map(|it| self.reaches(it)));
+        // A member that has just died says nothing about firewalls.
+        let mut visited = self.addresses.as_ref()?.members();
+        visited.retain(|it| known.view.presence(it).is_some_and(Presence::answers));
+        let results = Vec::from_iter(visited.into_iter().map(|it| self.reaches(it)));
         if !results.is_empty() && results.iter().all(|result| *result == Some(false)) {
             return None;
         }
@@ -62,6 +66,12 @@ impl Visited {
             test => Some(test),
         }
     }
+}
+
+/// Whether this node's `app` is in DNS only because no other member was healthy. If that admitted it, one short failure of the
+/// working server would send half of the visitors to a closed port for good.
+fn is_last_resort(known: &Known, app: &AppName, test: Test) -> bool {
+    test == Test::Failed && known.view.claims(app).len() > 1 && known.is_in_receipt(app, &known.settings.name)
 }
 
 impl Visits {
@@ -80,7 +90,7 @@ impl Visits {
             let visited = self.apps.iter().find(|it| it.app == app.name && it.addresses.is_some());
 
             let next = match visited {
-                _ if is_accepted || is_in_dns(&app.name) => None,
+                _ if is_accepted || is_in_dns(&app.name) && !is_last_resort(known, &app.name, test) => None,
                 // Only a published name makes it a website.
                 None => None,
                 // Nobody visits an application whose check fails, so its test has not begun.

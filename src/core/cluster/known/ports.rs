@@ -154,9 +154,14 @@ impl Known {
         let priorities = self.priorities(&report.name);
         let Some(&own_priority) = priorities.get(server) else { return false };
 
-        // A server whose uplink is broken reaches nobody, which says nothing about the others.
-        let is_watcher = |state: &&NodeState| state.node != *server && state.reports_failed_port();
-        let watchers = Vec::from_iter(running.values().copied().filter(is_watcher));
+        // A server whose uplink is broken reaches nobody, which says nothing about the others. But if only one other runs, nobody
+        // else can notice that its port closes too. And a watcher's death does not open the ports that it has found closed.
+        let others_running = running.values().filter(|it| it.node != *server && it.app(&report.name).is_some());
+        let has_other_watcher = others_running.count() > 1;
+        let is_watcher = |state: &&NodeState| {
+            state.reports_failed_port() && !state.has_no_vote() && (state.node != *server || !has_other_watcher)
+        };
+        let watchers = Vec::from_iter(self.node_states.iter().filter(is_watcher));
 
         let mut others = Vec::new();
         let mut min_up = 1;

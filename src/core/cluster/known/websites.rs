@@ -48,9 +48,15 @@ impl Known {
         !addresses.is_empty() && !self.addresses_of(&self.settings.name, &app.name).any(|it| addresses.contains(&it))
     }
 
-    /// The untested addresses of `app` whose checks do not fail.
+    /// Whether a handler's last run has published `app` on `member`.
+    pub(crate) fn is_in_receipt(&self, app: &AppName, member: &NodeName) -> bool {
+        self.published_last().any(|(receipt, _)| receipt.app == *app && receipt.published.names(member))
+    }
+
+    /// The untested addresses of `app` whose checks do not fail, unless a handler has published them.
     pub(super) fn untested_addresses(&self, app: &AppName) -> impl Iterator<Item = &IpAddr> {
-        let seen = self.view.running().filter_map(move |(_, member)| member.apps.get(app));
+        let unpublished = self.view.running().filter(move |(name, _)| !self.is_in_receipt(app, name));
+        let seen = unpublished.filter_map(move |(_, member)| member.apps.get(app));
         let untested = seen.filter(|it| it.is_untested && matches!(it.state, AppState::Up | AppState::Unknown));
         untested.flat_map(|it| &it.publish)
     }

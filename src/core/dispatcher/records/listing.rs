@@ -21,7 +21,7 @@ impl RecordStore {
     /// Whether a record of `app` has an address of this node, whether a handler or the operator has put it there.
     pub(crate) fn has_own_address(&self, known: &Known, app: &AppName) -> bool {
         let own = &known.settings.name;
-        if known.published_last().any(|(receipt, _)| receipt.app == *app && receipt.published.names(own)) {
+        if known.is_in_receipt(app, own) {
             return true;
         }
 

@@ -128,12 +128,24 @@ fn servers_that_cannot_reach_each_other_all_enter_without_an_alert() {
 }
 
 #[test]
-fn last_healthy_server_is_never_kept_out() {
-    let failures: [fn(&mut Net); 2] = [|net| net.set_apps(0, false), |net| net.kill(0)];
-    for fail in failures {
+fn last_healthy_server_is_never_kept_out_but_leaves_when_the_other_recovers() {
+    type Step = fn(&mut Net);
+    let failures: [(Step, Step); 2] =
+        [(|net| net.set_apps(0, false), |net| net.set_apps(0, true)), (|net| net.kill(0), |net| net.start(0))];
+    for (fail, recover) in failures {
         let mut net = with_closed_newcomer(prepared(1, 2, |_| {}), 2, 60_000);
         fail(&mut net);
         net.run_until("web2 serves", 40_000, |net| net.record() == names([1]));
+        net.run(120_000);
+        assert_eq!(net.record(), names([1]));
+
+        recover(&mut net);
+        net.run_until("web1 serves alone", 60_000, |net| net.record() == names([0]));
+        net.run(600_000);
+        assert_eq!(net.record(), names([0]));
+
+        net.checks.broken.clear();
+        net.run_until("web2 is in", 60_000, |net| net.record() == names(0..2));
     }
 }
 

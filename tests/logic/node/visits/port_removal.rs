@@ -111,6 +111,22 @@ fn banned_peers_never_cost_the_last_working_server() {
 }
 
 #[test]
+fn server_returns_if_the_only_other_one_that_runs_has_a_closed_port() {
+    for dies_first in [false, true] {
+        let mut net = without_third(Firewall::BansPeers);
+        if dies_first {
+            net.kill(0);
+        }
+        net.set_firewall(1, Firewall::Closed);
+        if !dies_first {
+            net.run(150_000);
+            net.kill(0);
+        }
+        net.run_until("web3 serves", 150_000, |net| net.record().contains(&"web3".to_owned()));
+    }
+}
+
+#[test]
 fn server_returns_before_the_death_of_its_last_watcher_could_strand_the_record() {
     let mut net = without_third(Firewall::BansPeers);
     net.kill(0);
