@@ -43,8 +43,13 @@ class Answer:
     def kind(self) -> str:
         return self.headers.get("Content-Type", "").partition(";")[0].strip().lower()
 
-    def text(self) -> str:
-        return self.body.decode("utf-8-sig", errors="replace")
+    def decode(self) -> tuple[str, str]:
+        """The text and its charset. A browser ignores an unknown name such as utf8mb4, so that site must be saved too."""
+        try:
+            charset = self.headers.get_content_charset("utf-8")
+            return self.body.decode(charset, errors="replace"), charset
+        except (LookupError, ValueError):
+            return self.body.decode(errors="replace"), "utf-8"
 
     def saved_headers(self) -> str:
         kept = [(name, value) for name, value in self.headers.items() if SAVED_HEADERS.fullmatch(name.lower())]

@@ -80,8 +80,8 @@ class Crawler:
         self.request("/", {})
         return None
 
-    def local_urls(self, base: str, links: list[str]) -> list[str]:
-        urls = dict.fromkeys(local_url(self.site.name, base, link) for link in links if link)
+    def local_urls(self, base: str, links: list[str], charset: str = "utf-8") -> list[str]:
+        urls = dict.fromkeys(local_url(self.site.name, base, link, charset) for link in links if link)
         return [url for url in urls if url][: self.site.max_urls]
 
     def redirect_of(self, url: str, answer: Answer) -> list[str]:
@@ -95,7 +95,8 @@ class Crawler:
             if not redirect:
                 break
             [url] = redirect
-        return Robots(answer.text() if answer.status == 200 else "")
+        # This file is always UTF-8. A byte order mark would hide its first group of rules.
+        return Robots(answer.body.decode("utf-8-sig", errors="replace") if answer.status == 200 else "")
 
     def read_sitemaps(self) -> list[str]:
         sitemaps = self.local_urls("/", self.robots.sitemaps) or list(USUAL_SITEMAPS)
@@ -108,12 +109,9 @@ class Crawler:
             if not answer:
                 continue
 
-            text = gunzip(answer.body).decode(errors="replace") if answer.status == 200 else ""
-            further = self.redirect_of(url, answer)
-            if "<sitemapindex" in text:
-                further = self.local_urls(url, sitemap_links(text))
-            elif "<urlset" in text:
-                pages += self.local_urls(url, sitemap_links(text))
+            listed, indexed = sitemap_links(gunzip(answer.body) if answer.status == 200 else b"")
+            pages += self.local_urls(url, listed)
+            further = self.redirect_of(url, answer) + self.local_urls(url, indexed)
             sitemaps += [it for it in further[:MAX_SITEMAPS] if it not in sitemaps]
         return pages
 
@@ -122,16 +120,17 @@ class Crawler:
         if answer.status in REDIRECTS:
             redirect = self.redirect_of(url, answer)
             return None if any(map(SKIPPED_URLS.search, redirect)) else Links(redirect=redirect)
-        if answer.kind() == "text/css":
-            return Links(assets=self.local_urls(url, style_links(answer.text())))
-        if "html" not in answer.kind():
+        if answer.kind() != "text/css" and "html" not in answer.kind():
             return Links()
 
-        document = Document(answer.text())
+        text, charset = answer.decode()
+        if answer.kind() == "text/css":
+            return Links(assets=self.local_urls(url, style_links(text)))
+        document = Document(text)
         if "noarchive" in document.robots:
             return None
         base = local_url(self.site.name, url, document.base) or url
-        return Links(self.local_urls(base, document.pages), self.local_urls(base, document.assets))
+        return Links(self.local_urls(base, document.pages, charset), self.local_urls(base, document.assets, charset))
 
     def may_request(self, url: str) -> bool:
         return not SKIPPED_URLS.search(url) and self.robots.allows(url)

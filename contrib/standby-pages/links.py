@@ -1,11 +1,12 @@
 """Finds URLs in pages, styles and sitemaps, and decides which of them the crawler may request."""
 
 import fnmatch
-import html
 import re
 from contextlib import suppress
 from html.parser import HTMLParser
+from io import BytesIO
 from urllib.parse import quote, unquote, urljoin, urlsplit
+from xml.etree import ElementTree
 
 from common import NAME
 
@@ -25,21 +26,20 @@ TRACKER = r"(?:(?:utm|gad|mtm)_\w+|(?:g|d|y|fb|tt)clid|msclkid|srsltid|[gw]braid
 TRACKED_URL = re.compile(rf"^(.*?)[?&]{TRACKER}(?:&{TRACKER})*$")
 STYLE_URLS = re.compile(r"""(?:url\(\s{0,9}|@import\s{0,9}(?=["']))(?:"([^"]{1,999})"|'([^']{1,999})'|([^\s"')]{1,999}))""")
 SRCSET_URLS = re.compile(r"([^\s,](?:\S*[^\s,])?)(?:,|[^,]*)")
-SITEMAP_URLS = re.compile(r"<loc>\s*(?:<!\[CDATA\[)?([^<\]\s]+)")
 
 
-def local_url(site: str, base: str, link: str) -> str | None:
+def local_url(site: str, base: str, link: str, charset: str = "utf-8") -> str | None:
     """The path and query that a browser would request for a link on the page `base`, unless it leaves the site."""
     try:
         parts = urlsplit(urljoin(urljoin(f"https://{site}/", base), link.strip()))
+        # A browser sends the path in UTF-8, but the query in the page's charset.
+        url = quote(parts.path or "/", safe="%/:@!$&'()*+,;=[]|")
+        if parts.query:
+            url += "?" + quote(parts.query, safe="%/:@!$&()*+,;=[]|?{}^`", encoding=charset)
     except ValueError:
         return None
     if parts.scheme not in ("http", "https") or parts.netloc.lower() not in (site, f"{site}:443"):
         return None
-
-    url = quote(parts.path or "/", safe="%/:@!$&'()*+,;=[]|")
-    if parts.query:
-        url += "?" + quote(parts.query, safe="%/:@!$&()*+,;=[]|?{}^`")
     if len(url) > MAX_URL_LENGTH or url.startswith("//"):
         return None
     # nginx looks a page up without these parameters, so it must be saved without them.
@@ -50,8 +50,20 @@ def style_links(text: str) -> list[str]:
     return ["".join(groups) for groups in STYLE_URLS.findall(text)]
 
 
-def sitemap_links(text: str) -> list[str]:
-    return [html.unescape(link) for link in SITEMAP_URLS.findall(text)]
+def sitemap_links(data: bytes) -> tuple[list[str], list[str]]:
+    """The pages and the further sitemaps that a sitemap lists. A broken one counts up to its mistake."""
+    # The parser lets entities grow a file a hundredfold, which can exceed the crawler's memory. UTF-16 has zeros between.
+    if re.search(rb"<!(ENTITY|ATTLIST)", data.replace(b"\0", b"")):
+        return [], []
+
+    links: dict[str, list[str]] = {"url": [], "sitemap": []}
+    with suppress(ElementTree.ParseError, LookupError, ValueError):
+        # A PHP plugin often prints an empty line before the XML declaration, which would be the first mistake.
+        for _, element in ElementTree.iterparse(BytesIO(data.lstrip())):
+            name = element.tag.rpartition("}")[2]
+            if name in links:
+                links[name].append(element.findtext("{*}loc", ""))
+    return links["url"], links["sitemap"]
 
 
 class Document(HTMLParser):

@@ -11,7 +11,6 @@ import argparse
 import fcntl
 import fnmatch
 import hashlib
-import html
 import http.client
 import ipaddress
 import json
@@ -35,9 +34,11 @@ from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, field
 from email.message import Message
 from html.parser import HTMLParser
+from io import BytesIO
 from pathlib import Path, PurePosixPath
 from typing import Any
 from urllib.parse import quote, unquote, urljoin, urlsplit
+from xml.etree import ElementTree
 
 # --- Paths, and the records that root and the crawler exchange.
 
@@ -144,21 +145,20 @@ TRACKER = r"(?:(?:utm|gad|mtm)_\w+|(?:g|d|y|fb|tt)clid|msclkid|srsltid|[gw]braid
 TRACKED_URL = re.compile(rf"^(.*?)[?&]{TRACKER}(?:&{TRACKER})*$")
 STYLE_URLS = re.compile(r"""(?:url\(\s{0,9}|@import\s{0,9}(?=["']))(?:"([^"]{1,999})"|'([^']{1,999})'|([^\s"')]{1,999}))""")
 SRCSET_URLS = re.compile(r"([^\s,](?:\S*[^\s,])?)(?:,|[^,]*)")
-SITEMAP_URLS = re.compile(r"<loc>\s*(?:<!\[CDATA\[)?([^<\]\s]+)")
 
 
-def local_url(site: str, base: str, link: str) -> str | None:
+def local_url(site: str, base: str, link: str, charset: str = "utf-8") -> str | None:
     """The path and query that a browser would request for a link on the page `base`, unless it leaves the site."""
     try:
         parts = urlsplit(urljoin(urljoin(f"https://{site}/", base), link.strip()))
+        # A browser sends the path in UTF-8, but the query in the page's charset.
+        url = quote(parts.path or "/", safe="%/:@!$&'()*+,;=[]|")
+        if parts.query:
+            url += "?" + quote(parts.query, safe="%/:@!$&()*+,;=[]|?{}^`", encoding=charset)
     except ValueError:
         return None
     if parts.scheme not in ("http", "https") or parts.netloc.lower() not in (site, f"{site}:443"):
         return None
-
-    url = quote(parts.path or "/", safe="%/:@!$&'()*+,;=[]|")
-    if parts.query:
-        url += "?" + quote(parts.query, safe="%/:@!$&()*+,;=[]|?{}^`")
     if len(url) > MAX_URL_LENGTH or url.startswith("//"):
         return None
     # nginx looks a page up without these parameters, so it must be saved without them.
@@ -169,8 +169,20 @@ def style_links(text: str) -> list[str]:
     return ["".join(groups) for groups in STYLE_URLS.findall(text)]
 
 
-def sitemap_links(text: str) -> list[str]:
-    return [html.unescape(link) for link in SITEMAP_URLS.findall(text)]
+def sitemap_links(data: bytes) -> tuple[list[str], list[str]]:
+    """The pages and the further sitemaps that a sitemap lists. A broken one counts up to its mistake."""
+    # The parser lets entities grow a file a hundredfold, which can exceed the crawler's memory. UTF-16 has zeros between.
+    if re.search(rb"<!(ENTITY|ATTLIST)", data.replace(b"\0", b"")):
+        return [], []
+
+    links: dict[str, list[str]] = {"url": [], "sitemap": []}
+    with suppress(ElementTree.ParseError, LookupError, ValueError):
+        # A PHP plugin often prints an empty line before the XML declaration, which would be the first mistake.
+        for _, element in ElementTree.iterparse(BytesIO(data.lstrip())):
+            name = element.tag.rpartition("}")[2]
+            if name in links:
+                links[name].append(element.findtext("{*}loc", ""))
+    return links["url"], links["sitemap"]
 
 
 class Document(HTMLParser):
@@ -377,8 +389,13 @@ class Answer:
     def kind(self) -> str:
         return self.headers.get("Content-Type", "").partition(";")[0].strip().lower()
 
-    def text(self) -> str:
-        return self.body.decode("utf-8-sig", errors="replace")
+    def decode(self) -> tuple[str, str]:
+        """The text and its charset. A browser ignores an unknown name such as utf8mb4, so that site must be saved too."""
+        try:
+            charset = self.headers.get_content_charset("utf-8")
+            return self.body.decode(charset, errors="replace"), charset
+        except (LookupError, ValueError):
+            return self.body.decode(errors="replace"), "utf-8"
 
     def saved_headers(self) -> str:
         kept = [(name, value) for name, value in self.headers.items() if SAVED_HEADERS.fullmatch(name.lower())]
@@ -534,8 +551,8 @@ class Crawler:
         self.request("/", {})
         return None
 
-    def local_urls(self, base: str, links: list[str]) -> list[str]:
-        urls = dict.fromkeys(local_url(self.site.name, base, link) for link in links if link)
+    def local_urls(self, base: str, links: list[str], charset: str = "utf-8") -> list[str]:
+        urls = dict.fromkeys(local_url(self.site.name, base, link, charset) for link in links if link)
         return [url for url in urls if url][: self.site.max_urls]
 
     def redirect_of(self, url: str, answer: Answer) -> list[str]:
@@ -549,7 +566,8 @@ class Crawler:
             if not redirect:
                 break
             [url] = redirect
-        return Robots(answer.text() if answer.status == 200 else "")
+        # This file is always UTF-8. A byte order mark would hide its first group of rules.
+        return Robots(answer.body.decode("utf-8-sig", errors="replace") if answer.status == 200 else "")
 
     def read_sitemaps(self) -> list[str]:
         sitemaps = self.local_urls("/", self.robots.sitemaps) or list(USUAL_SITEMAPS)
@@ -562,12 +580,9 @@ class Crawler:
             if not answer:
                 continue
 
-            text = gunzip(answer.body).decode(errors="replace") if answer.status == 200 else ""
-            further = self.redirect_of(url, answer)
-            if "<sitemapindex" in text:
-                further = self.local_urls(url, sitemap_links(text))
-            elif "<urlset" in text:
-                pages += self.local_urls(url, sitemap_links(text))
+            listed, indexed = sitemap_links(gunzip(answer.body) if answer.status == 200 else b"")
+            pages += self.local_urls(url, listed)
+            further = self.redirect_of(url, answer) + self.local_urls(url, indexed)
             sitemaps += [it for it in further[:MAX_SITEMAPS] if it not in sitemaps]
         return pages
 
@@ -576,16 +591,17 @@ class Crawler:
         if answer.status in REDIRECTS:
             redirect = self.redirect_of(url, answer)
             return None if any(map(SKIPPED_URLS.search, redirect)) else Links(redirect=redirect)
-        if answer.kind() == "text/css":
-            return Links(assets=self.local_urls(url, style_links(answer.text())))
-        if "html" not in answer.kind():
+        if answer.kind() != "text/css" and "html" not in answer.kind():
             return Links()
 
-        document = Document(answer.text())
+        text, charset = answer.decode()
+        if answer.kind() == "text/css":
+            return Links(assets=self.local_urls(url, style_links(text)))
+        document = Document(text)
         if "noarchive" in document.robots:
             return None
         base = local_url(self.site.name, url, document.base) or url
-        return Links(self.local_urls(base, document.pages), self.local_urls(base, document.assets))
+        return Links(self.local_urls(base, document.pages, charset), self.local_urls(base, document.assets, charset))
 
     def may_request(self, url: str) -> bool:
         return not SKIPPED_URLS.search(url) and self.robots.allows(url)

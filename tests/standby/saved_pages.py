@@ -17,6 +17,7 @@ import sys
 import threading
 import time
 import tomllib
+import tracemalloc
 import types
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -30,6 +31,7 @@ from hosts import empty, enter_namespaces
 
 SITE = "www.example.org"
 EXPECTED_BODY = 'costs $5; "ok" \\ }'
+SITEMAP_NAMESPACE = "http://www.sitemaps.org/schemas/sitemap/0.9"
 script: Any = types.ModuleType("standby_pages")
 TESTS: dict[str, Callable[[], None]] = {}
 
@@ -117,6 +119,25 @@ def publish(linked: dict[str, Page]) -> None:
     pages["/"] = Page("<head></head><body>" + "".join(f'<a href="{url}">' for url in linked))
 
 
+def encoded(text: str, charset: str, content_type: str) -> Page:
+    return Page(text.encode(charset).decode("latin-1"), headers={"Content-Type": content_type})
+
+
+def urlset(*locations: str) -> str:
+    entries = "".join(f"<url><loc>{it}</loc></url>" for it in locations)
+    return f'<urlset xmlns="{SITEMAP_NAMESPACE}">{entries}</urlset>'
+
+
+def publish_sitemaps(*sitemaps: Page) -> None:
+    urls = {f"/{number}.xml": sitemap for number, sitemap in enumerate(sitemaps)}
+    pages.update(urls)
+    pages["/robots.txt"] = Page("".join(f"Sitemap: {url}\n" for url in urls))
+
+
+def requested_pages() -> set[str]:
+    return {line.removeprefix("GET ") for line in requested() if not line.endswith((".xml", ".txt"))}
+
+
 def test(function: Callable[[], None]) -> None:
     TESTS[function.__name__] = function
 
@@ -193,8 +214,8 @@ def answers_to_visitors_are_never_saved() -> None:
 def crawl_follows_sitemaps_and_assets() -> None:
     picture = Page("x" * 300_000, headers={"Content-Type": "image/png"})
     pages["/robots.txt"] = Page(f"Sitemap: https://{SITE}/index.xml")
-    pages["/index.xml"] = Page("<sitemapindex><loc>/posts.gz</loc>")
-    pages["/posts.gz"] = Page(gzip.compress("<urlset><loc>/café?a&amp;b</loc>".encode()).decode("latin-1"))
+    pages["/index.xml"] = Page("<sitemapindex><sitemap><loc>/posts.gz</loc></sitemap></sitemapindex>")
+    pages["/posts.gz"] = Page(gzip.compress(urlset("/café?a&amp;b").encode()).decode("latin-1"))
     expected = {
         "/caf%C3%A9?a&b": Page('<link rel=stylesheet href="s/a.css"><img srcset="/1.png 2x"><style>p{x:url(2.png)}</style>'),
         "/s/a.css": Page("p { background: url('3.png#x') }", headers={"Content-Type": "text/css"}),
@@ -204,6 +225,95 @@ def crawl_follows_sitemaps_and_assets() -> None:
     crawl()
     assert saved_urls() == {"/", *expected}
     assert saved("/1.png").body == picture.body
+
+
+@test
+def links_are_read_in_the_charset_of_their_page() -> None:
+    for charset, word, path, query in [
+        ("ISO-8859-1", "müller", "/m%C3%BCller", "m%FCller"),
+        ("windows-1251", "мир", "/%D0%BC%D0%B8%D1%80", "%EC%E8%F0"),
+    ]:
+        text = f'<a href="/{word}.html"><a href="/?q={word}"><img src="/{word}.png"><link rel=stylesheet href=/a.css>'
+        pages["/"] = encoded(text, charset, f"text/html; charset={charset}")
+        pages["/a.css"] = encoded(f"p {{ background: url(/{word}.gif) }}", charset, f'text/css; charset="{charset}"')
+        linked = [f"{path}.html", f"/?q={query}", f"{path}.png", f"{path}.gif"]
+        pages.update(dict.fromkeys(linked, Page("text")))
+        crawl()
+        assert saved_urls() == {"/", "/a.css", *linked}, requested()
+        assert saved("/").body.startswith(pages["/"].body) and charset in saved("/").headers["Content-Type"]
+
+
+@test
+def page_with_an_unusable_charset_is_read_as_utf_8() -> None:
+    pages["/%C3%BC?%C3%BC"] = Page("text")
+    for parameter in ["", "; charset=", "; charset=utf8mb4", "; charset=hex", "; charset=idna"]:
+        publish({"/private": encoded("<meta name=robots content=noarchive>", "utf-8", f"text/html{parameter}")})
+        pages["/"] = encoded('<a href="/private"><a href="/ü?ü">', "utf-8", f"text/html{parameter}")
+        assert not crawl().failure and saved_urls() == {"/", "/%C3%BC?%C3%BC"}, parameter
+
+
+@test
+def link_that_cannot_be_encoded_is_skipped() -> None:
+    pages["/last"] = Page("text")
+    for charset, link in [("iso-8859-1", "/?q=&#1084;"), ("utf-7", "/+2AA-")]:
+        pages["/"] = encoded(f'<a href="{link}"><a href="/last">', "ascii", f"text/html; charset={charset}")
+        assert not crawl().failure and requested_pages() - {"/?sitemap=index", "/sitemap.xml.gz"} == {"/", "/last"}
+
+
+@test
+def byte_order_mark_hides_no_rule_of_robots_txt() -> None:
+    pages["/robots.txt"] = encoded("User-agent: *\nDisallow: /private", "utf-8-sig", "text/plain; charset=utf-8")
+    publish({"/private": Page("text")})
+    crawl()
+    assert saved_urls() == {"/"}
+
+
+@test
+def sitemaps_are_read_as_xml() -> None:
+    prefixed = f"""<sm:urlset xmlns:sm="{SITEMAP_NAMESPACE}" xmlns:image="urn:image">
+        <sm:url><image:image><image:loc>/picture</image:loc></image:image><sm:loc> /prefixed </sm:loc></sm:url>
+    </sm:urlset>"""
+    commented = "<!-- <sitemapindex><loc>/withdrawn</loc> -->"
+    publish_sitemaps(
+        Page(urlset("/list?tag[]=a", "<![CDATA[/print?id=1&copy=2]]>")),
+        Page(commented + urlset("/beside-a-comment")),
+        Page(prefixed),
+        Page('\n<?xml version="1.0"?><!DOCTYPE urlset>' + urlset("/after-an-empty-line")),
+        Page('<?xml version="1.0" encoding="ISO-8859-1"?>' + urlset("/ü")),
+    )
+    crawl()
+    expected = {"/list?tag[]=a", "/print?id=1&copy=2", "/beside-a-comment", "/prefixed", "/after-an-empty-line", "/%C3%BC"}
+    assert requested_pages() == {"/", *expected}, requested()
+
+
+@test
+def broken_sitemap_counts_up_to_its_mistake() -> None:
+    publish_sitemaps(
+        Page(urlset("/before", "/?a=1&b=2", "/after")),
+        Page(urlset("/complete", "/cut-off").partition("-off")[0]),
+        Page("<!doctype html><p>Not found"),
+        *(Page(f'<?xml version="1.0" encoding="{name}"?>' + urlset("/unreadable")) for name in ["utf8mb4", "shift_jis"]),
+        Page(urlset("/last")),
+    )
+    assert not crawl().failure and requested_pages() == {"/", "/before", "/complete", "/last"}, requested()
+
+
+@test
+def sitemap_cannot_fill_the_memory_or_read_a_file() -> None:
+    entities = "".join(f'<!ENTITY e{number + 1} "{f"&e{number};" * 10}">' for number in range(9))
+    # The larger a file is, the more the parser lets it grow.
+    bomb = f'<!DOCTYPE urlset [<!ENTITY e0 "{"x" * 1000}">{entities}]>{" " * 1_000_000}{urlset("/&e9;")}'
+    defaults = f'<!DOCTYPE urlset [<!ATTLIST url a CDATA "{"x" * 100_000}">]>{urlset(*[""] * 1000)}'
+    Path("secret").write_text("secret")
+    external = f'<!DOCTYPE urlset [<!ENTITY file SYSTEM "{Path("secret").resolve().as_uri()}">]>{urlset("/&file;")}'
+    publish_sitemaps(Page(bomb), encoded(bomb, "utf-16", "text/xml"), Page(defaults), Page(external), Page(urlset("/last")))
+
+    tracemalloc.start()
+    report = crawl()
+    _, peak = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    assert peak < 50_000_000, peak
+    assert not report.failure and requested_pages() == {"/", "/last"}, requested()
 
 
 @test
@@ -233,7 +343,7 @@ def articles_are_saved_before_their_forms() -> None:
 def crawl_reads_large_sitemaps_but_no_file_that_it_would_discard() -> None:
     # A crawl that read this body would find it cut off, and ask again.
     publish({"/a.zip": Page("zip", headers={"Content-Type": "application/zip", "Content-Length": "99"})})
-    sitemap = gzip.compress(b"<urlset>" + b" " * 2_000_000 + b"<loc>/post</loc>", compresslevel=0)
+    sitemap = gzip.compress(urlset(" " * 2_000_000 + "/post").encode(), compresslevel=0)
     pages["/sitemap.xml.gz"] = Page(sitemap.decode("latin-1"), headers={"Content-Type": "application/gzip"})
     pages["/post"] = Page("text")
     crawl()
