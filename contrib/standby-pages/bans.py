@@ -11,10 +11,8 @@ from host import is_running
 
 WHITELISTS = Path("/etc/crowdsec/parsers/s02-enrich")
 LISTED_ADDRESSES = re.compile(r"""^ *- +["']?([0-9a-fA-F:./]+)["']? *(?:#.*)?$""", re.MULTILINE)
-# A server with CrowdSec tells the other one so with this tag in picored, which has one of the two values.
-CROWDSEC_TAG = "crowdsec"
-EXEMPT = "exempt"
-NOT_EXEMPT = "not-exempt"
+# With this tag in picored, a server tells the other one not to crawl.
+BAN_TAG = {"crowdsec": "not-exempt"}
 
 
 def is_whitelisted(text: str, address: str) -> bool:
@@ -29,12 +27,11 @@ def is_whitelisted(text: str, address: str) -> bool:
     return False
 
 
-def find_exemption(address: str) -> str:
-    """The value of this server's tag. It is empty if CrowdSec does not run."""
+def would_ban(address: str) -> bool:
     if not is_running("crowdsec"):
-        return ""
+        return False
     texts = [file.read_text(errors="replace") for file in WHITELISTS.glob("*.yaml") if file.is_file()]
-    return EXEMPT if any(is_whitelisted(text, address) for text in texts) else NOT_EXEMPT
+    return not any(is_whitelisted(text, address) for text in texts)
 
 
 def describe_ban(server: str) -> str:

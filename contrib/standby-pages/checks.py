@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from bans import CROWDSEC_TAG
+from bans import BAN_TAG
 from common import HEADER, NAME, Failure, write_file
 from host import MAX_COMMAND_SECONDS, Config, is_active, run, was_copied_since_takeover
 from proxy import Check
@@ -92,15 +92,15 @@ def own_priority() -> int:
     return 2 if was_copied_since_takeover() else 1
 
 
-def drop_in_text(app: Table, priority: int, exemption: str = "") -> str:
+def drop_in_text(app: Table, priority: int, announces_ban: bool = False) -> str:
     timing: Table = {key: app[key] for key in ("interval", "timeout", "retry_interval", "rise", "fall") if key in app}
     sections: list[Table] = [
         {"name": app["name"], "priority": priority, "check": {"headers": {HEADER: "check"}}},
         {"name": f"{app['name']}-primary", "check": merged(app["check"], {"headers": {HEADER: "primary"}}), **timing},
         {"name": NAME, "check": {"ttl": "5m"}},
     ]
-    if exemption:
-        sections[-1]["tags"] = {CROWDSEC_TAG: exemption}
+    if announces_ban:
+        sections[-1]["tags"] = BAN_TAG
     lines = [f"# Written by `{NAME}`, which keeps it up to date."]
     for section in sections:
         lines += ["[[app]]", *(f"{key} = {toml_value(value)}" for key, value in section.items())]

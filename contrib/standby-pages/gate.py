@@ -1,11 +1,11 @@
-"""Closes the standby to visitors while it is not needed, because a banned one could use its exemption from CrowdSec."""
+"""Closes the standby to visitors while it is not needed, because it is a way around the active server's bans."""
 
 import select
 import subprocess
 import time
 from contextlib import suppress
 
-from bans import CROWDSEC_TAG
+from bans import BAN_TAG
 from checks import Table, read_status
 from common import GATE_CLOSED, NAME, PROXY_UNIT, STATE, Failure
 from host import PROGRAM, is_running, run
@@ -23,17 +23,15 @@ def app_of(member: Table, name: str) -> Table:
     return next((app for app in member["apps"] if app["name"] == name), {})
 
 
-def crowdsec_tag(member: Table) -> str:
-    return str(app_of(member, NAME).get("tags", {}).get(CROWDSEC_TAG, ""))
-
-
 def other_members(status: Table) -> list[Table]:
     return [it for it in status["members"] if it["name"] != status["node"] and it["state"] == "alive"]
 
 
 def is_published(status: Table, app: str) -> bool:
+    # The check of a second name for the same application passes through this nginx, and so can bring its visitors here.
+    receipts = [receipt for receipt in status["receipts"] if receipt["app"] == app or receipt.get("records")]
     # While DNS updates fail, the record keeps a server that picored no longer wants there.
-    if any(receipt["app"] == app and status["node"] in receipt["published"] for receipt in status["receipts"]):
+    if any(status["node"] in receipt["published"] for receipt in receipts):
         return True
     # Right after a start, picored has not heard of the active server yet, but decides nothing either.
     own = next(member for member in status["members"] if member["name"] == status["node"])
@@ -51,7 +49,7 @@ def may_close(status: Table, app: str) -> bool:
     # The active server can write the record before this one hears of that decision, so the first doubt opens the gate.
     for member in other_members(status):
         served = app_of(member, app)
-        if crowdsec_tag(member) and served.get("state") == "up" and served.get("wanted") and not member["stopping"]:
+        if served.get("state") == "up" and served.get("wanted") and not member["stopping"]:
             return bool(status["quorum"])
     return False
 
@@ -77,19 +75,18 @@ def keep_gate(app: str) -> None:
         time.sleep(GATE_INTERVAL_SECONDS)
 
 
-def follow_crowdsec(app: str) -> list[str]:
-    """Starts the gate if the active server has CrowdSec. Returns the tags of the servers that have it."""
-    try:
-        status = read_status(MAX_STATUS_SECONDS)
-    except Failure:
-        return []
-    # After a reboot during an outage, the gate starts only when the active server is back. It must know of that outage.
-    if is_published(status, app):
-        record_publication()
+def start_gate() -> None:
+    if is_running(GATE_UNIT):
+        return
+    # systemd removes the directory, and so opens the gate, however the process ends.
+    properties = [f"RuntimeDirectory={GATE_CLOSED.parent.name}", f"BindsTo={PROXY_UNIT}", f"After={PROXY_UNIT}"]
+    run("systemd-run", "--collect", f"--unit={GATE_UNIT}", *(f"-p{it}" for it in properties), PROGRAM, "keep-gate")
 
-    tags = [tag for tag in map(crowdsec_tag, other_members(status)) if tag]
-    if tags and not is_running(GATE_UNIT):
-        # systemd removes the directory, and so opens the gate, however the process ends.
-        properties = [f"RuntimeDirectory={GATE_CLOSED.parent.name}", f"BindsTo={PROXY_UNIT}", f"After={PROXY_UNIT}"]
-        run("systemd-run", "--collect", f"--unit={GATE_UNIT}", *(f"-p{it}" for it in properties), PROGRAM, "keep-gate")
-    return tags
+
+def is_ban_announced() -> bool:
+    """Whether the other server says that its CrowdSec would ban this one."""
+    try:
+        members = other_members(read_status(MAX_STATUS_SECONDS))
+    except Failure:
+        return False
+    return any(BAN_TAG.items() <= app_of(member, NAME).get("tags", {}).items() for member in members)

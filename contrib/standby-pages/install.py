@@ -6,7 +6,7 @@ import time
 from dataclasses import asdict
 from pathlib import Path
 
-from bans import NOT_EXEMPT, describe_exemption, find_exemption
+from bans import describe_exemption, would_ban
 from checks import DROP_IN, PICORED_CONFIG, check_states, drop_in_text, move_primary_mode, read_app
 from common import CRAWL, HOME_LINK, NAME, PAGES, PROXY_UNIT, RUN, STATE, SUSPENDED, Failure, read_report, write_file
 from crawl import MAX_CRAWL_SECONDS
@@ -97,7 +97,7 @@ def check_server(config: Config, settings: Settings) -> None:
     rights = find_special_rights(config.other)
     if rights:
         raise Failure(rights)
-    if find_exemption(config.other) == NOT_EXEMPT:
+    if would_ban(config.other):
         raise Failure(describe_exemption(config.other))
     if settings.port == 443:
         find_certificate(config)

@@ -10,10 +10,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import asdict
 
-from bans import NOT_EXEMPT, describe_ban
+from bans import describe_ban
 from common import NAME, SITE_FILE, SUSPENDED, Failure, Site, read_report
 from crawl import MAX_CRAWL_SECONDS, crawl_site
-from gate import follow_crowdsec, keep_gate
+from gate import is_ban_announced, keep_gate
 from host import PROGRAM, STANDBY_RUN, Config, find_port, is_active, read_config, run
 from install import MAX_CRAWL_UNIT_SECONDS, check_server, install, prove_standby, uninstall
 from role import CRAWL_UNIT, SETTINGS, Settings, describe_server, follow_role, read_settings, review, suspend
@@ -120,7 +120,7 @@ def crawl_here(config: Config) -> None:
     if SUSPENDED.exists():
         raise Failure(SUSPENDED.read_text())
     follow_role(config)
-    if NOT_EXEMPT in follow_crowdsec(config.app):
+    if is_ban_announced():
         raise Failure(describe_ban("the standby"))
     # A running crawl may already be past the page that the operator has just withdrawn.
     run("systemctl", "restart", CRAWL_UNIT, seconds=MAX_CRAWL_UNIT_SECONDS)

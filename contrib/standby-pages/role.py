@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from bans import NOT_EXEMPT, describe_ban, find_exemption
+from bans import describe_ban, would_ban
 from checks import (
     DROP_IN,
     PICORED_CONFIG,
@@ -34,7 +34,7 @@ from common import (
     read_report,
     write_file,
 )
-from gate import follow_crowdsec, record_publication
+from gate import is_ban_announced, record_publication, start_gate
 from host import (
     PROGRAM,
     STANDBY_RUN,
@@ -100,7 +100,7 @@ def reload_picored() -> None:
 
 def update_picored(config: Config, app: Table) -> None:
     # The operator's check may have a token in its URL.
-    has_changed = write_file(DROP_IN, drop_in_text(app, own_priority(), find_exemption(config.other)), like=PICORED_CONFIG)
+    has_changed = write_file(DROP_IN, drop_in_text(app, own_priority(), would_ban(config.other)), like=PICORED_CONFIG)
     has_changed |= move_primary_mode(config.app, f"{config.app}-primary")
     if has_changed or RELOAD_PENDING.exists():
         reload_picored()
@@ -159,8 +159,9 @@ def follow_role(config: Config) -> None:
         app = read_app(config, settings.port)
         update_picored(config, app)
         update_proxy(config, settings, app)
+        start_gate()
         # If CrowdSec has come to the active server since `on`, the next crawl would get this server banned.
-        if NOT_EXEMPT not in follow_crowdsec(config.app) and is_crawl_due():
+        if is_crawl_due() and not is_ban_announced():
             run("systemctl", "start", "--no-block", CRAWL_UNIT)
 
 
@@ -201,7 +202,7 @@ def find_problem(config: Config) -> str:
         follow_role(config)
     except (Failure, OSError) as failure:
         return rights or str(failure)
-    if not rights and find_exemption(config.other) == NOT_EXEMPT:
+    if not rights and would_ban(config.other):
         return describe_ban(config.other)
     if rights or not STANDBY_SINCE.exists():
         return rights

@@ -1247,10 +1247,8 @@ def find_ca_file() -> str:
 
 WHITELISTS = Path("/etc/crowdsec/parsers/s02-enrich")
 LISTED_ADDRESSES = re.compile(r"""^ *- +["']?([0-9a-fA-F:./]+)["']? *(?:#.*)?$""", re.MULTILINE)
-# A server with CrowdSec tells the other one so with this tag in picored, which has one of the two values.
-CROWDSEC_TAG = "crowdsec"
-EXEMPT = "exempt"
-NOT_EXEMPT = "not-exempt"
+# With this tag in picored, a server tells the other one not to crawl.
+BAN_TAG = {"crowdsec": "not-exempt"}
 
 
 def is_whitelisted(text: str, address: str) -> bool:
@@ -1265,12 +1263,11 @@ def is_whitelisted(text: str, address: str) -> bool:
     return False
 
 
-def find_exemption(address: str) -> str:
-    """The value of this server's tag. It is empty if CrowdSec does not run."""
+def would_ban(address: str) -> bool:
     if not is_running("crowdsec"):
-        return ""
+        return False
     texts = [file.read_text(errors="replace") for file in WHITELISTS.glob("*.yaml") if file.is_file()]
-    return EXEMPT if any(is_whitelisted(text, address) for text in texts) else NOT_EXEMPT
+    return not any(is_whitelisted(text, address) for text in texts)
 
 
 def describe_ban(server: str) -> str:
@@ -1370,15 +1367,15 @@ def own_priority() -> int:
     return 2 if was_copied_since_takeover() else 1
 
 
-def drop_in_text(app: Table, priority: int, exemption: str = "") -> str:
+def drop_in_text(app: Table, priority: int, announces_ban: bool = False) -> str:
     timing: Table = {key: app[key] for key in ("interval", "timeout", "retry_interval", "rise", "fall") if key in app}
     sections: list[Table] = [
         {"name": app["name"], "priority": priority, "check": {"headers": {HEADER: "check"}}},
         {"name": f"{app['name']}-primary", "check": merged(app["check"], {"headers": {HEADER: "primary"}}), **timing},
         {"name": NAME, "check": {"ttl": "5m"}},
     ]
-    if exemption:
-        sections[-1]["tags"] = {CROWDSEC_TAG: exemption}
+    if announces_ban:
+        sections[-1]["tags"] = BAN_TAG
     lines = [f"# Written by `{NAME}`, which keeps it up to date."]
     for section in sections:
         lines += ["[[app]]", *(f"{key} = {toml_value(value)}" for key, value in section.items())]
@@ -1402,7 +1399,7 @@ def check_states() -> dict[str, str]:
     return {app["name"]: app["state"] for app in own["apps"]}
 
 
-# --- Closes the standby to visitors while it is not needed, because a banned one could use its exemption from CrowdSec.
+# --- Closes the standby to visitors while it is not needed, because it is a way around the active server's bans.
 
 GATE_UNIT = f"{NAME}-gate.service"
 # Its modification time is when this server was last published.
@@ -1417,17 +1414,15 @@ def app_of(member: Table, name: str) -> Table:
     return next((app for app in member["apps"] if app["name"] == name), {})
 
 
-def crowdsec_tag(member: Table) -> str:
-    return str(app_of(member, NAME).get("tags", {}).get(CROWDSEC_TAG, ""))
-
-
 def other_members(status: Table) -> list[Table]:
     return [it for it in status["members"] if it["name"] != status["node"] and it["state"] == "alive"]
 
 
 def is_published(status: Table, app: str) -> bool:
+    # The check of a second name for the same application passes through this nginx, and so can bring its visitors here.
+    receipts = [receipt for receipt in status["receipts"] if receipt["app"] == app or receipt.get("records")]
     # While DNS updates fail, the record keeps a server that picored no longer wants there.
-    if any(receipt["app"] == app and status["node"] in receipt["published"] for receipt in status["receipts"]):
+    if any(status["node"] in receipt["published"] for receipt in receipts):
         return True
     # Right after a start, picored has not heard of the active server yet, but decides nothing either.
     own = next(member for member in status["members"] if member["name"] == status["node"])
@@ -1445,7 +1440,7 @@ def may_close(status: Table, app: str) -> bool:
     # The active server can write the record before this one hears of that decision, so the first doubt opens the gate.
     for member in other_members(status):
         served = app_of(member, app)
-        if crowdsec_tag(member) and served.get("state") == "up" and served.get("wanted") and not member["stopping"]:
+        if served.get("state") == "up" and served.get("wanted") and not member["stopping"]:
             return bool(status["quorum"])
     return False
 
@@ -1471,22 +1466,21 @@ def keep_gate(app: str) -> None:
         time.sleep(GATE_INTERVAL_SECONDS)
 
 
-def follow_crowdsec(app: str) -> list[str]:
-    """Starts the gate if the active server has CrowdSec. Returns the tags of the servers that have it."""
-    try:
-        status = read_status(MAX_STATUS_SECONDS)
-    except Failure:
-        return []
-    # After a reboot during an outage, the gate starts only when the active server is back. It must know of that outage.
-    if is_published(status, app):
-        record_publication()
+def start_gate() -> None:
+    if is_running(GATE_UNIT):
+        return
+    # systemd removes the directory, and so opens the gate, however the process ends.
+    properties = [f"RuntimeDirectory={GATE_CLOSED.parent.name}", f"BindsTo={PROXY_UNIT}", f"After={PROXY_UNIT}"]
+    run("systemd-run", "--collect", f"--unit={GATE_UNIT}", *(f"-p{it}" for it in properties), PROGRAM, "keep-gate")
 
-    tags = [tag for tag in map(crowdsec_tag, other_members(status)) if tag]
-    if tags and not is_running(GATE_UNIT):
-        # systemd removes the directory, and so opens the gate, however the process ends.
-        properties = [f"RuntimeDirectory={GATE_CLOSED.parent.name}", f"BindsTo={PROXY_UNIT}", f"After={PROXY_UNIT}"]
-        run("systemd-run", "--collect", f"--unit={GATE_UNIT}", *(f"-p{it}" for it in properties), PROGRAM, "keep-gate")
-    return tags
+
+def is_ban_announced() -> bool:
+    """Whether the other server says that its CrowdSec would ban this one."""
+    try:
+        members = other_members(read_status(MAX_STATUS_SECONDS))
+    except Failure:
+        return False
+    return any(BAN_TAG.items() <= app_of(member, NAME).get("tags", {}).items() for member in members)
 
 
 # --- Keeps this server in line with its role, and reports on the saved pages. A timer and each takeover run this.
@@ -1542,7 +1536,7 @@ def reload_picored() -> None:
 
 def update_picored(config: Config, app: Table) -> None:
     # The operator's check may have a token in its URL.
-    has_changed = write_file(DROP_IN, drop_in_text(app, own_priority(), find_exemption(config.other)), like=PICORED_CONFIG)
+    has_changed = write_file(DROP_IN, drop_in_text(app, own_priority(), would_ban(config.other)), like=PICORED_CONFIG)
     has_changed |= move_primary_mode(config.app, f"{config.app}-primary")
     if has_changed or RELOAD_PENDING.exists():
         reload_picored()
@@ -1601,8 +1595,9 @@ def follow_role(config: Config) -> None:
         app = read_app(config, settings.port)
         update_picored(config, app)
         update_proxy(config, settings, app)
+        start_gate()
         # If CrowdSec has come to the active server since `on`, the next crawl would get this server banned.
-        if NOT_EXEMPT not in follow_crowdsec(config.app) and is_crawl_due():
+        if is_crawl_due() and not is_ban_announced():
             run("systemctl", "start", "--no-block", CRAWL_UNIT)
 
 
@@ -1643,7 +1638,7 @@ def find_problem(config: Config) -> str:
         follow_role(config)
     except (Failure, OSError) as failure:
         return rights or str(failure)
-    if not rights and find_exemption(config.other) == NOT_EXEMPT:
+    if not rights and would_ban(config.other):
         return describe_ban(config.other)
     if rights or not STANDBY_SINCE.exists():
         return rights
@@ -1760,7 +1755,7 @@ def check_server(config: Config, settings: Settings) -> None:
     rights = find_special_rights(config.other)
     if rights:
         raise Failure(rights)
-    if find_exemption(config.other) == NOT_EXEMPT:
+    if would_ban(config.other):
         raise Failure(describe_exemption(config.other))
     if settings.port == 443:
         find_certificate(config)
@@ -1933,7 +1928,7 @@ def crawl_here(config: Config) -> None:
     if SUSPENDED.exists():
         raise Failure(SUSPENDED.read_text())
     follow_role(config)
-    if NOT_EXEMPT in follow_crowdsec(config.app):
+    if is_ban_announced():
         raise Failure(describe_ban("the standby"))
     # A running crawl may already be past the page that the operator has just withdrawn.
     run("systemctl", "restart", CRAWL_UNIT, seconds=MAX_CRAWL_UNIT_SECONDS)

@@ -28,6 +28,7 @@ INSTALL, ON = PAGE["Turn it on"].blocks("sh")[0].replace("picored help ", PRINT)
 [OFF] = PAGE["Turn it off"].blocks("sh")
 CONFIRMED_ON = f"{ON} --no-special-rights"
 REVIEW = "systemctl start standby-pages-review"
+LAST_PUBLISHED = "/var/lib/standby-pages/last-published"
 PROVIDER_LAG = 120
 TRACES = """
     find /etc /run /var/lib /usr/local/bin -name '*standby-pages*' 2> /dev/null || true
@@ -68,6 +69,22 @@ def wait_for_crawl(site: ReadableSite) -> None:
     raise AssertionError(status)
 
 
+def wait_for_way(site: ReadableSite, way: str, seconds: int = 30) -> None:
+    wait_for(f"the standby's answer is `{way}`", lambda: ask(site.standby, "GET /").way() == way, seconds)
+
+
+def let_a_day_pass(site: ReadableSite) -> None:
+    wait_until_well(site)
+    site.standby.run(f"touch --no-create --date '25 hours ago' {LAST_PUBLISHED}; {REVIEW}")
+    wait_for_way(site, "unavailable")
+
+
+def open_gate(site: ReadableSite) -> None:
+    """The standby then behaves as if it had just left DNS."""
+    site.standby.run(f"touch {LAST_PUBLISHED}")
+    wait_for_way(site, "passed")
+
+
 def set_up_standby(site: ReadableSite) -> None:
     # The visitor of these trials writes instead.
     site.writer.pause = 3600
@@ -85,6 +102,10 @@ def turn_on(site: ReadableSite) -> None:
     wait_until_well(site)
     for url, words in site.public.items():
         assert words in ask(site.standby, f"GET {url}", {"Standby-Pages": "passed"}).text, f"{url} is not saved"
+
+
+def verify_private_pages(site: ReadableSite) -> None:
+    open_gate(site)
     for url in site.private:
         assert SECRET in ask(site.standby, f"GET {url}", site.login).text, f"the owner cannot read {url} at the standby"
     assert not site.standby.succeeds(f"grep -r {SECRET} /var/lib/standby-pages")
@@ -92,7 +113,8 @@ def turn_on(site: ReadableSite) -> None:
 
 @contextmanager
 def measured(site: ReadableSite, event: str, extra_seconds: int = 15) -> Iterator[None]:
-    """Watches an event until no resolver has the standby's address any more."""
+    """Watches an event that finds the standby closed, until no resolver has the standby's address any more."""
+    let_a_day_pass(site)
     visitor = Visitor(site)
     time.sleep(4)
     yield
@@ -148,6 +170,7 @@ def split(site: ReadableSite) -> None:
 
 
 def hang(site: ReadableSite) -> None:
+    let_a_day_pass(site)
     site.active.run(f"systemctl kill --signal STOP {site.service}")
     site.internet.wait_for_record(site.standby)
     assert ask(site.standby, "GET /").way() == "saved"
@@ -163,6 +186,7 @@ def browse(site: ReadableSite) -> None:
 
 
 def death(site: ReadableSite) -> None:
+    let_a_day_pass(site)
     site.power_off(site.active)
     visitor = Visitor(site)
     end = time.monotonic() + 600
@@ -234,7 +258,8 @@ def replacement(site: ReadableSite) -> None:
     join = f"ssh {site.active.ipv4} sudo picored join-script {site.standby.ipv4} --name {site.standby.name}"
     site.reader.computer.run(f"{join} > join.sh; sh join.sh", USER)
     wait_until_well(site)
-    assert ask(site.standby, "GET /").way() == "passed"
+    wait_for_way(site, "unavailable")
+    open_gate(site)
     report("`standby set-up` turned saved pages on for a replaced server")
 
 
@@ -250,6 +275,7 @@ def standby_reboot(site: ReadableSite) -> None:
 
 def verify_passing_and_saved_pages(site: ReadableSite, setup: str) -> None:
     wait_until_well(site)
+    open_gate(site)
     reply = site.comment(site.standby, setup)
     assert (reply.status, reply.way()) == (201, "passed")
     site.active.run(f"systemctl stop {site.service}")
@@ -285,6 +311,8 @@ def wait_for_reason(server: Machine, reason: str) -> None:
 
 
 def alerts(site: ReadableSite) -> None:
+    # A closed standby would answer 503 even if it were not suspended.
+    open_gate(site)
     site.active.run(CRAWL, USER)
     site.standby.run(f"""
         cd /var/lib/standby-pages
@@ -343,6 +371,7 @@ def main() -> None:
             assert [server.run(TRACES) for server in site.reader.servers] == before
 
         turn_on(site)
+        verify_private_pages(site)
         for name in arguments.trials:
             if name in TRIALS:
                 TRIALS[name](site)

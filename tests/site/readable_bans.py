@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Turns saved pages on beside Debian's CrowdSec or fail2ban, which must never ban the standby. The site is Gitea.
 
+A visitor whom the active server bans must not get in through the standby, with or without CrowdSec.
+
 Usage: PICORED=target/debug/picored tests/site/readable_bans.py crowdsec|fail2ban
 """
 
@@ -17,20 +19,22 @@ from readable import (
     CONFIRMED_ON,
     CRAWL,
     INSTALL,
+    LAST_PUBLISHED,
     OFF,
     REVIEW,
     TRACES,
+    let_a_day_pass,
     set_up_standby,
     turn_on,
     wait_for_crawl,
     wait_for_reason,
+    wait_for_way,
     wait_until_well,
 )
 from readable_sites import Forge, ReadableSite, ask
-from standby import refuses
+from standby import UNBLOCK, block, refuses
 
 WHITELIST = "/etc/crowdsec/parsers/s02-enrich/standby-pages.yaml"
-LAST_PUBLISHED = "/var/lib/standby-pages/last-published"
 MISSING_PAGES = 30
 QUERY = b"\0\1\0\0\0\1\0\0\0\0\0\0\3www\7example\3org\0\0\1\0\1"
 
@@ -50,16 +54,6 @@ def exempt_as_printed(site: ReadableSite, server: Machine) -> None:
     report(refusal.stdout)
     assert refusal.returncode != 0 and f"on {server.name}: CrowdSec would ban" in refusal.stdout
     server.run("\n".join(line for line in refusal.stdout.splitlines() if line.startswith("  ")), USER)
-
-
-def wait_for_way(site: ReadableSite, way: str, seconds: int = 30) -> None:
-    wait_for(f"the standby's answer is `{way}`", lambda: ask(site.standby, "GET /").way() == way, seconds)
-
-
-def let_a_day_pass(site: ReadableSite) -> None:
-    wait_until_well(site)
-    site.standby.run(f"touch --no-create --date '25 hours ago' {LAST_PUBLISHED}; {REVIEW}")
-    wait_for_way(site, "unavailable")
 
 
 def ask_for_missing_pages(site: ReadableSite, status: int) -> None:
@@ -114,6 +108,22 @@ def no_way_around_a_ban(site: ReadableSite) -> None:
     assert site.comment(site.standby, "refused").status == 503
     assert not site.active.succeeds("grep /missing- /var/log/nginx/access.log")
     report("a banned visitor gets 503 at the idle standby")
+
+
+def no_way_around_the_firewall(site: Forge) -> None:
+    visitor = site.reader.computer
+    headers = f"-H 'Host: www.example.org' -H 'Authorization: {site.login['Authorization']}'"
+
+    def post(server: Machine, text: str) -> str:
+        curl = f"curl -sk -m 6 -o /dev/null -w '%{{http_code}}' {headers} -d body={text}"
+        return visitor.attempt(f"{curl} https://{server.ipv4}{site.issue}/comments").stdout
+
+    assert post(site.active, "comment-1") == "201"
+    site.active.run(block(f"ip saddr {visitor.ipv4}"))
+    statuses = [post(site.active, "comment-2"), post(site.standby, "comment-3")]
+    assert statuses == ["000", "503"] and list(site.comments()) == ["comment-1"], statuses
+    site.active.run(UNBLOCK)
+    report("a visitor whom the firewall bans cannot post through the idle standby")
 
 
 def open_for_a_day(site: ReadableSite) -> None:
@@ -178,7 +188,7 @@ def switchover(site: ReadableSite) -> None:
     report("the former active server passed writes on for a day")
 
 
-def crowdsec(site: ReadableSite) -> None:
+def crowdsec(site: Forge) -> None:
     share(site.active, "crowdsec")
     on_each(site.reader.servers, install_crowdsec)
     # A bouncer on the standby would lock this test out for the missing pages that it requests there.
@@ -199,21 +209,23 @@ def crowdsec(site: ReadableSite) -> None:
     report("neither server was ever banned")
 
     site.active.run(f"systemctl stop crowdsec; rm {WHITELIST}; {REVIEW}")
-    wait_for_way(site, "passed")
     wait_until_well(site)
-    report("a stopped CrowdSec needs no exemption, and leaves the standby open")
+    site.active.run(CRAWL, USER)
+    assert ask(site.standby, "GET /").way() == "unavailable"
+    report("a stopped CrowdSec needs no exemption, and the standby stays closed")
 
     site.standby.run(f"{OFF}sudo rm {WHITELIST}", USER)
     assert [server.run(TRACES) for server in site.reader.servers] == before
 
 
-def fail2ban(site: ReadableSite) -> None:
+def fail2ban(site: Forge) -> None:
     share(site.active, "fail2ban")
     # These machines have no syslog daemon, and so no auth.log. The jails stay as shipped.
     site.active.write("/etc/fail2ban/jail.d/journal.local", "[sshd]\nbackend = systemd\n")
     site.active.run("dpkg --install /mnt/fail2ban/*.deb; systemctl restart fail2ban")
     turn_on(site)
-    ask_for_missing_pages(site, 404)
+    no_way_around_the_firewall(site)
+    write_at_once(site, "picored maintenance on www", "picored maintenance off www")
 
     # A user who mistypes their name shows that fail2ban is at work.
     visitor = site.reader.computer

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Upgrades both scripts of 0.10.0 with the documented commands, while saved pages are on and Gitea has a visitor.
+"""Upgrades both scripts of 0.11.0 with the documented commands, while saved pages are on and Gitea has a visitor.
 
 Usage: PICORED=target/debug/picored tests/site/readable_upgrade.py
 """
@@ -15,6 +15,7 @@ from readable import (
     CRAWL,
     INSTALL,
     REVIEW,
+    let_a_day_pass,
     set_up_standby,
     verify_writes,
     wait_for_crawl,
@@ -23,7 +24,7 @@ from readable import (
 from readable_sites import Forge, ReadableSite, Visitor, ask
 from standby import UPGRADE
 
-RELEASE = "351349d4dd5551e06cc475f707d883bc67f76217"
+RELEASE = "add369b335f318b6835dbcf33eefe4ad6beb20a6"
 PROGRAMS = {"standby.sh": "/usr/local/bin/standby", "standby-pages.py": "/usr/local/bin/standby-pages"}
 CHAT = f"""[[handler]]
 name = "people"
@@ -43,6 +44,12 @@ def set_up_release(site: ReadableSite) -> None:
     set_up_standby(site)
     site.active.run(f"{CONFIRMED_ON} {site.flags}", USER)
     wait_for_crawl(site)
+
+    # After this failover, some visitors still have the standby's address. The upgrade must not lock them out.
+    site.active.run("picored maintenance on www")
+    site.internet.wait_for_record(site.standby)
+    site.standby.run(REVIEW)
+    site.active.run("picored maintenance off www")
     wait_until_well(site)
     # The all-clears of the setup are still on their way.
     time.sleep(40)
@@ -78,6 +85,7 @@ def main() -> None:
         assert all(len(it.reads) == len(it.writes) == 2 for it in visitor.samples), "a server has refused the visitor"
         verify_writes(site, visitor)
 
+        let_a_day_pass(site)
         site.active.run(f"systemctl stop {site.service}")
         site.internet.wait_for_record(site.standby)
         assert "This is a saved copy" in (site.internet.visit(site.standby) or "")

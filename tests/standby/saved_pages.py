@@ -569,14 +569,17 @@ def closed_standby_answers_picoreds_visits_itself() -> None:
 
 
 def idle_status() -> Any:
-    """What picored says on the standby web2, while all is well and web1 has CrowdSec."""
+    """What picored says on the standby web2, while all is well."""
     served = {"name": "www", "state": "up", "wanted": True}
-    tagged = {"name": "standby-pages", "tags": {"crowdsec": "exempt"}}
     members = [
-        {"name": "web1", "state": "alive", "stopping": False, "apps": [served, tagged]},
+        {"name": "web1", "state": "alive", "stopping": False, "apps": [served]},
         {"name": "web2", "state": "alive", "stopping": False, "apps": [served | {"wanted": False}]},
     ]
-    receipts = [{"app": "www", "published": ["web1"]}, {"app": "blog", "published": ["web2"]}]
+    receipts = [
+        {"app": "www", "published": ["web1"]},
+        {"app": "api", "published": ["web1"], "records": ["api.example.org"]},
+        {"app": "vpn", "published": ["web1", "web2"]},
+    ]
     return {"node": "web2", "quorum": True, "members": members, "receipts": receipts}
 
 
@@ -588,9 +591,9 @@ def is_open(status: Any) -> bool:
 
 
 @test
-def gate_is_open_without_crowdsec_and_in_any_doubt() -> None:
+def gate_is_closed_while_all_is_well_and_open_in_any_doubt() -> None:
     changes: list[Callable[[Any], object]] = [
-        lambda status: status["members"][0]["apps"][1].pop("tags"),
+        lambda status: status["members"][0]["apps"].clear(),
         lambda status: status["members"][0]["apps"][0].update(state="maintenance"),
         lambda status: status["members"][0]["apps"][0].update(wanted=False),
         lambda status: status["members"][0].update(state="suspect"),
@@ -608,10 +611,11 @@ def gate_is_open_without_crowdsec_and_in_any_doubt() -> None:
 
 @test
 def gate_is_open_from_the_decision_to_publish_until_a_day_after() -> None:
-    decided, written = idle_status(), idle_status()
+    decided, written, second_name = idle_status(), idle_status(), idle_status()
     decided["members"][1]["apps"][0]["wanted"] = True
     written["receipts"][0]["published"] = ["web2"]
-    for status in [decided, written]:
+    second_name["receipts"][1]["published"] = ["web1", "web2"]
+    for status in [decided, written, second_name]:
         assert is_open(status) and is_open(idle_status())
         for hours in [23, 25]:
             os.utime(script.LAST_PUBLISHED, (0, time.time() - hours * 3600))
