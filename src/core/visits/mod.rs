@@ -389,6 +389,9 @@ impl Visits {
             visited.redirect.as_ref().and_then(OwnCheck::other_site).map(|host| Doubt::Redirect(host.into()));
         let lost = closed.or_else(|| visited.watch.as_ref()?.unanswered());
         let unanswered = lost.or_else(|| visited.addresses.as_ref()?.unanswered());
+        // A new server reaches the other one, and would call the site protected although visitors cannot reach it.
+        let is_barred = self.tests.get(&app.name) == Some(&Test::Failed);
+        let unanswered = unanswered.or(is_barred.then_some(&known.settings.name));
         check.or(redirect).or(unanswered.cloned().map(Doubt::Address))
     }
 

@@ -46,6 +46,7 @@ fn server_behind_a_closed_port_stays_out_with_one_alert_until_it_answers() {
             assert_eq!(said(&net, "is new, and stays out of DNS until it answers"), 1, "{:#?}", net.chat());
             assert_eq!(said(&net, "Closed ports then keep no server out of DNS"), 1);
             assert_eq!(net.node(new).status().holds[0].reason, "untested");
+            assert!(!net.node(new).status().protection[0].text.starts_with("protected"));
 
             net.run(3_600_000);
             assert!(!was_ever_wanted(&net, new));
