@@ -386,7 +386,7 @@ fn an_api_in_a_private_network_gets_its_grant() {
     let output = init(dir.path(), "", &[&flags[..], &["--dns-api=http://10.0.0.53:8081"]].concat());
     let said = String::from_utf8(output.stdout).unwrap();
     assert!(said.contains("note: http://10.0.0.53:8081 has a private address and no encryption"), "{said}");
-    assert!(said.contains(" --dns-api http://10.0.0.53:8081\n"), "{said}");
+    assert!(said.contains(" --dns-api http://10.0.0.53:8081 "), "{said}");
     let config = written(dir.path());
     assert_eq!(config.handlers[0].http[0].allow_private[0].to_string(), "10.0.0.53/32");
     assert_eq!(config.web, None, "there is no status page unless it is wanted");
