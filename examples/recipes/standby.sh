@@ -2697,29 +2697,42 @@ listening_addresses() {
         done
 }
 
-# The config of the web server $1, without comments and with one statement in a line. Each file begins with the line `#`.
+# The config of the web server $1, without comments and with one statement in a line. Each file begins with `#` and its path.
 web_statements() {
     find -L "/etc/$1" -name '*-available' -prune -o -type f \
-        -exec sed --separate -e '1i #' -e 's/#.*//; s/[;}{]/&\n /g' {} + 2>/dev/null || true
+        -exec sed --separate -E -e '1i #' -e '1F; s/#.*|\r//g; s/\{([^ }{]+)\}/\1/g; s/[;}{]/&\n/g' {} + 2>/dev/null || true
 }
 
-# Prints the names of each site in the statements on the input that may use an address with the pattern $1, apart from $SITE.
-# A site can get the address from an upstream at the top of its file, or from any file that has no site.
+# Prints the names, or else the file, of each site of the web server $1 that may use an address with the pattern $2, apart from
+# the application's own. That one has the name $SITE. If none has, it is the only site without a name that uses the address.
+# A site can get the address from elsewhere in its file, from a file without sites, or from an upstream or snippet that it names.
 sites_using() {
-    awk -v pattern="($1)([^0-9]|\$)" -v own="${SITE,,}" '
-        $0 == "#" { file++; site = "top of " file }
-        { is_caddy_site = /^[^ \t(]*\.[a-z].*\{$/ }
-        is_caddy_site || /^[ \t]*(server[ \t]*\{?$|<VirtualHost)/ { site = NR; file_of[site] = file; has_site[file] = 1 }
-        is_caddy_site || tolower($1) ~ /^server_?(name|alias)$/ { names[site] = names[site] " " tolower($0) " " }
-        $0 ~ pattern { uses[site] = 1 }
+    web_statements "$1" | awk -v server="$1" -v pattern="($2)([^0-9]|\$)" -v own="${SITE,,}" '
+        $0 == "#" { getline file; depth = site = is_naming = 0; heading = upstream = ""; next }
+        { words = " " tolower($0) " "; gsub(/[^a-z0-9._*-]+/, " ", words) }
+        !site && !depth && NF { heading = heading words }
+        { is_caddy_site = server == "caddy" && !depth && /\{$/ && heading ~ /[^ ]/ && $1 !~ /^\(/ }
+        is_caddy_site || tolower($0) ~ /^[ \t]*(server[ \t]*\{?$|<virtualhost)/ {
+            site = NR; outer = depth; file_of[site] = file; has_site[file] = 1; names[site] = is_caddy_site ? heading : ""
+        }
+        tolower($1) ~ /^server_?(name|alias)$/ { is_naming = 1; sub(/^ [^ ]+/, "", words) }
+        is_naming { names[site] = names[site] words; is_naming = server == "nginx" && !/;$/ }
+        $1 ~ /^(upstream$|\()/ { upstream = words; sub(/^ upstream/, "", upstream) }
+        $0 ~ pattern { uses[site ? site : file] = 1; if (!site && upstream) upstreams[upstream] = 1 }
+        site { text[site] = text[site] words }
+        /[{}]$/ { depth += /\{$/ ? 1 : -1; heading = "" }
+        /\}$/ && depth <= outer || tolower($1) ~ /^<\/virtualhost/ { site = 0 }
         END {
-            for (it = 1; it <= file; it++) if (uses["top of " it] && !has_site[it]) is_shared = 1
+            for (it in uses) if (!(it in file_of) && !(it in has_site)) is_shared = 1
             for (site in file_of) {
-                gsub(/[^a-z0-9.*-]+/, " ", names[site])
-                if (index(names[site], " " own " ")) continue
-                if (is_shared || uses[site] || uses["top of " file_of[site]]) print names[site]
+                if (index(names[site], " " own " ")) { has_own = 1; continue }
+                for (it in upstreams) if (index(text[site], it)) uses[site] = 1
+                if (!is_shared && !(site in uses) && !(file_of[site] in uses)) continue
+                gsub(/ (_|https?|[0-9]+) /, " ", names[site])
+                if (names[site] ~ /[a-z.]/) print names[site]; else unnamed[++count] = file_of[site]
             }
-        }' | { grep -oE '[^ ]+\.[a-z][^ ]*' || true; }
+            if (has_own || count > 1) for (it in unnamed) print unnamed[it]
+        }' | tr -s ' ' '\n' | sed -E '/^[0-9]*$/d'
 }
 
 # Runs on both servers, before the other one has a config. So it gets SITE as $1, and then the services.
@@ -2735,7 +2748,7 @@ list_other_sites() {
             systemctl --quiet is-active "$server" || continue
             # A web server takes all its own sites down with it, but of another one only those that it answers for.
             if [[ $service == "$server.service" ]]; then pattern=.; else pattern=$addresses; fi
-            web_statements "$server" | sites_using "$pattern"
+            sites_using "$server" "$pattern"
         done | sort -u | paste -s -d ' ')
         [[ -z $names ]] || echo "  $service on $HOSTNAME: $names"
     done

@@ -58,23 +58,48 @@ BACKUP_SUFFIXES = ["~", ".dpkg-old", ".bak", ".bak2", ".backup-2026-05-04", ".ol
 BACKUPS = [f"php.ini{it}" for it in BACKUP_SUFFIXES] + ["#nginx.conf#", "sites-available/shop.bak"]
 SETTINGS = ["php.ini", "www.bakery.org", "203.0.113.1", "sites-enabled/shop.bak", "a.old/b.conf"]
 
-# The files of a web server's config, and the other sites that may use port 9000.
+# The files of a web server's config, and the other sites that may use port 9000. A site without a name is shown as its file.
 OWN = "server {\n  server_name example.org www.example.org;\n  location / { proxy_pass http://%s; }\n}\n"
+OWN_SITE = OWN % "127.0.0.1:9000"
 NOTES = "server\n{\n  %s\n  server_name notes.example.org;\n}\n"
+USER = "server {\n  %s\n  fastcgi_pass 127.0.0.1:9000;\n}\n"
+CATCH_ALL = USER % "server_name _;"
 UPSTREAM = "upstream app { server 127.0.0.1:9000; }\n"
+NGINX_CONFIGS = [
+    ({"sites": OWN_SITE + NOTES % "fastcgi_pass 127.0.0.1:9000;"}, "notes.example.org"),
+    ({"sites": OWN_SITE + NOTES % "fastcgi_pass 127.0.0.1:90001; # 127.0.0.1:9000"}, ""),
+    ({"own": UPSTREAM + OWN % "app", "notes": NOTES % "root /srv;"}, ""),
+    ({"own": OWN % "app" + UPSTREAM, "notes": NOTES % "proxy_pass http://app;"}, "notes.example.org"),
+    ({"notes": UPSTREAM + NOTES % "proxy_pass http://app;"}, "notes.example.org"),
+    ({"upstreams": UPSTREAM, "own": OWN % "app", "notes": NOTES % "proxy_pass http://app;"}, "notes.example.org"),
+    ({"sites-available/notes": NOTES % "fastcgi_pass 127.0.0.1:9000;"}, ""),
+    ({"sites": OWN_SITE + USER % "server_name\n    a.example.org\n    b.example.org;"}, "a.example.org b.example.org"),
+    ({"sites": OWN_SITE + USER % "server_name intranet;"}, "intranet"),
+    ({"sites": (OWN_SITE + NOTES % "fastcgi_pass 127.0.0.1:9000;").replace("\n", "\r\n")}, "notes.example.org"),
+    ({"own": OWN_SITE, "other": CATCH_ALL}, "/etc/nginx/other"),
+    ({"own": OWN_SITE, "other": USER % "listen 8080;"}, "/etc/nginx/other"),
+    ({"own": USER % "server_name example.org\n    www.example.org;"}, ""),
+    ({"own": CATCH_ALL, "default": "server {\n  server_name _;\n}\n"}, ""),
+    ({"own": CATCH_ALL, "other": USER % "server_name intranet;"}, "intranet"),
+    ({"one": CATCH_ALL, "two": USER % "listen 8080;"}, "/etc/nginx/one /etc/nginx/two"),
+]
 HOST = "<VirtualHost *:80>\n  ServerName %s.example.org\n  %s\n</VirtualHost>\n"
 HANDLER = 'SetHandler "proxy:fcgi://127.0.0.1:9000"\n'
-CADDY_SITE = "https://%s.example.org:443 {\n\tphp_fastcgi localhost:%d\n}\n"
-WEB_CONFIGS = [
-    ({"sites": OWN % "127.0.0.1:9000" + NOTES % "fastcgi_pass 127.0.0.1:9000;"}, ["notes"]),
-    ({"sites": OWN % "127.0.0.1:9000" + NOTES % "fastcgi_pass 127.0.0.1:90001; # 127.0.0.1:9000"}, []),
-    ({"own": UPSTREAM + OWN % "app", "notes": NOTES % "root /srv;"}, []),
-    ({"notes": UPSTREAM + NOTES % "proxy_pass http://app;"}, ["notes"]),
-    ({"upstreams": UPSTREAM, "own": OWN % "app", "notes": NOTES % "proxy_pass http://app;"}, ["notes"]),
-    ({"sites-available/notes": NOTES % "fastcgi_pass 127.0.0.1:9000;"}, []),
-    ({"php": HANDLER, "sites": HOST % ("www", "") + HOST % ("notes", "ServerAlias old.example.org")}, ["notes", "old"]),
-    ({"sites": HOST % ("www", HANDLER) + HOST % ("notes", "")}, []),
-    ({"Caddyfile": CADDY_SITE % ("www", 9000) + CADDY_SITE % ("notes", 9000) + CADDY_SITE % ("git", 3000)}, ["notes"]),
+APACHE_CONFIGS = [
+    ({"php": HANDLER, "sites": HOST % ("www", "") + HOST % ("notes", "ServerAlias old")}, "notes.example.org old"),
+    ({"sites": HOST % ("www", HANDLER) + HOST % ("notes", "")}, ""),
+    ({"sites": HOST % ("notes", "") + HOST % ("www", "") + HANDLER}, "notes.example.org"),
+    ({"own": HOST % ("www", HANDLER), "other": f"<virtualhost *:80>\n{HANDLER}</virtualhost>\n"}, "/etc/apache2/other"),
+]
+CADDY_SITE = "%s {\n\theader X-Host {host}\n\thandle {\n\t\tphp_fastcgi localhost:%d\n\t}\n}\n"
+CADDY_OWN = "{\n\temail ops@example.org\n}\n" + CADDY_SITE % ("example.org,\nhttps://www.example.org:443", 9000)
+CADDY_CONFIGS = [
+    ({"Caddyfile": CADDY_OWN + CADDY_SITE % ("git.example.org", 3000)}, ""),
+    ({"Caddyfile": CADDY_OWN + CADDY_SITE % ("https://notes.example.org:443", 9000)}, "notes.example.org"),
+    ({"Caddyfile": CADDY_OWN + CADDY_SITE % ("http://intranet", 9000)}, "intranet"),
+    ({"Caddyfile": CADDY_OWN + CADDY_SITE % (":8080", 9000)}, "/etc/caddy/Caddyfile"),
+    ({"Caddyfile": CADDY_SITE % ("(php)", 9000) + CADDY_OWN, "notes": "notes {\n\timport php\n}\n"}, "notes"),
+    ({"Caddyfile": CADDY_SITE % (":80", 9000)}, ""),
 ]
 
 
@@ -173,14 +198,16 @@ def a_takeover_loads_the_settings_of_the_web_server(pair: Pair) -> None:
     pair.b.run("rm -f /run/nginx-reloaded; standby take-over; test -e /run/nginx-reloaded")
 
 
-def only_sites_that_may_use_an_address_are_named(pair: Pair) -> None:
-    script = f"{FUNCTIONS}; SITE=www.example.org; web_statements web | sites_using :9000"
-    for files, expected in WEB_CONFIGS:
-        pair.a.run("rm -rf /etc/web")
-        for name, text in files.items():
-            write(pair.a, f"/etc/web/{name}", text)
-        names = expect(pair.a, f"bash -c {shlex.quote(script)}", True).split()
-        assert sorted(names) == [f"{it}.example.org" for it in expected], f"{names} in {files}"
+def each_other_site_that_may_use_an_address_is_named(pair: Pair) -> None:
+    for server, configs in {"nginx": NGINX_CONFIGS, "apache2": APACHE_CONFIGS, "caddy": CADDY_CONFIGS}.items():
+        script = f"{FUNCTIONS}; listening_addresses() {{ echo :9000; }}; list_other_sites www.example.org php.service"
+        for files, expected in configs:
+            pair.a.run("rm -rf /etc/nginx /etc/apache2 /etc/caddy")
+            for name, text in files.items():
+                write(pair.a, f"/etc/{server}/{name}", text)
+            output = expect(pair.a, f"bash -c {shlex.quote(script)}", True)
+            assert output.removeprefix("  php.service on a: ").strip() == expected, f"{output} in {files}"
+    pair.a.run("rm -r /etc/caddy")
 
 
 def a_web_server_in_front_keeps_its_own_sites(pair: Pair) -> None:
@@ -214,7 +241,7 @@ TESTS: list[Callable[[Pair], None]] = [
     without_dpkg_the_setup_says_what_is_not_compared,
     backups_of_settings_are_not_compared,
     a_takeover_loads_the_settings_of_the_web_server,
-    only_sites_that_may_use_an_address_are_named,
+    each_other_site_that_may_use_an_address_is_named,
     a_web_server_in_front_keeps_its_own_sites,
     many_new_files_cost_less_than_a_second,
 ]
