@@ -46,8 +46,8 @@ usage() {
 Usage: standby COMMAND
 
   set-up             set up both servers; run it on the server that has the data
-  set-up --stop-other-sites
-                     the same, although other sites use a service of the application
+    --stop-other-sites   go on although other sites use a service of the application
+    --leave-behind PATH  agree that takeovers lose this data; you can repeat the flag
   status             show which server is active, the time of the last copy, and its problems
   take-over          move the application to this server, and lose no write
   take-over --force  if the other server is dead or broken, continue from the last copy

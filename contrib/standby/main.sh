@@ -1,5 +1,5 @@
 case $* in
-set-up | 'set-up --stop-other-sites' | status | take-over | 'take-over --force' | 'take-over --force --last-good' | copy) ;;
+set-up | 'set-up '* | status | take-over | 'take-over --force' | 'take-over --force --last-good' | copy) ;;
 is-active) if ((EUID == 0)); then set -- may-run-jobs; else exec test -e "$ACTIVE_FLAG"; fi ;;
 # For systemd and the other server.
 may-start | become-standby | require-data | snapshot-databases | check-server | install-files) ;;

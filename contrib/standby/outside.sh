@@ -1,6 +1,6 @@
 # --- Data that the application has begun to keep outside the copy
 #
-# The keys of these notices begin with `outside`, which makes a switchover refuse to leave the data behind.
+# The keys of these notices match DATA_KEY, which makes a switchover refuse to leave the data behind.
 
 readonly SETTINGS_FILES='.*(/[.]env[^/]*|[.](env|conf|cfg|ini|toml|ya?ml)|(config|settings)[^/]*(/[^/]*)?[.](py|php|rb|json))'
 
@@ -71,7 +71,7 @@ find_named_data() {
     done < <(application_settings 2>/dev/null | named_paths)
 }
 
-# Redis often holds a queue of jobs. It may also be only a cache or another site's, so a switchover merely warns of it.
+# Redis often holds a queue of jobs. Only the operator knows whether it is just a cache, or another site's.
 find_redis() {
     local service followers pid directory
     followers=$(for service in $(all_services); do unit_processes "$service"; done)

@@ -8,7 +8,10 @@
 #   setting KIND NAME VALUE  the same, but from a list that both servers make
 #   use     UNIT DIRECTORY   a directory of DATA that a service or cron uses on the active server
 #
-# The findings are the texts of all faults, and of the notices whose keys are not accepted.
+# The findings are the texts of all faults, and of the notices that are not accepted. Every upgrade runs `set-up`, so a
+# notice about data is accepted only if the operator has named that data.
+
+readonly DATA_KEY='^(outside|redis|sqlite) (.+)'
 
 # A visitor can choose the name of an upload, and must not be able to forge a record with it.
 record() {
@@ -92,7 +95,7 @@ $((free)) MiB are free. Make room there, perhaps by deleting what earlier takeov
     done
 }
 
-# Prints the faults and notices of both servers.
+# Prints the faults and notices of both servers, and the line `inspected` if the active one has looked for data outside the copy.
 inspect_both() {
     local records fields
     as_fault check_server
@@ -104,38 +107,57 @@ inspect_both() {
 
     if has_other_old_script; then
         warn "$OTHER has an older script, so its code is not compared. See \`picored help standby\` for the upgrade."
-        return
+        echo inspected && return
     fi
-    records=$(on_other nice "$PROGRAM" inspect) ||
+    records=$(on_other nice "$PROGRAM" inspect && echo inspected) ||
         fault "the checks on $OTHER have failed. Run \`standby set-up\` there to see why."
     while IFS=$'\t' read -r -a fields; do
         case ${fields[0]:-} in
         fact) compare_fact "${fields[1]}" "${fields[2]}" "${fields[3]:-}" </dev/null ;;
         use) compare_use "${fields[1]}" "${fields[2]}" </dev/null ;;
-        fault | notice) record "${fields[@]}" ;;
+        fault | notice | inspected) record "${fields[@]}" ;;
         esac
     done <<<"$records"
     compare_settings "$records"
 }
 
-# Warns of the records $1, and accepts their notices. The other server needs the list when it becomes the standby.
+# Warns of the records $1, and lists their notices for is_accepted. The other server needs that when it becomes the standby.
 accept_notices() {
     local keys
-    awk -F '\t' 'NF && !seen[$3]++ { print "Warning: " $3 }' <<<"$1" >&2
+    awk -F '\t' 'NF > 1 && !seen[$3]++ { print "Warning: " $3 }' <<<"$1" >&2
     keys=$(awk -F '\t' '$1 == "notice" { print $2 }' <<<"$1")
     echo "$keys" >"$STATE/accepted"
     send_file "$STATE/accepted" 600 <<<"$keys"
 }
 
 without_repeats() { awk '!seen[$0]++'; }
-is_accepted() { grep -qsxF -e "$1" "$STATE/accepted"; }
+
+is_accepted() {
+    if [[ $1 =~ $DATA_KEY ]]; then set -- "${BASH_REMATCH[2]}" left-behind; fi
+    grep -qsxF -e "$1" "$STATE/${2:-accepted}"
+}
+
+# Runs on the active server, and adds the paths in the arguments to the list of data that takeovers may lose.
+choose_data_to_leave() {
+    local type key text answer records='' list=$STATE/left-behind
+    printf '%s\n' "${@%/}" >>"$list" && sort -u -o "$list" "$list"
+    [[ ! -t 0 || ! -t 2 ]] || records=$(inspect </dev/null)
+    while IFS=$'\t' read -r -u 3 type key text; do
+        if [[ $type != notice ]] || is_accepted "$key" || [[ ! $key =~ $DATA_KEY ]]; then continue; fi
+        read -r -p "Warning: $text"$'\n'"Or may every takeover lose the data in ${BASH_REMATCH[2]}? [y/N]: " answer || break
+        [[ ${answer,,} != y?(es) ]] || echo "${BASH_REMATCH[2]}" >>"$list"
+    done 3<<<"$records"
+    send_file "$list" 600 <<<"$(<"$list")"
+}
 
 findings_in() {
     local type key text
     while IFS=$'\t' read -r type key text; do
-        if [[ $type == fault ]]; then
-            echo "$text"
-        elif [[ $type == notice ]] && ! is_accepted "$key"; then
+        [[ $type != fault ]] || echo "$text"
+        if [[ $type != notice ]] || is_accepted "$key"; then continue; fi
+        if [[ $key =~ $DATA_KEY ]]; then
+            echo "$text If it may be lost, run \`standby set-up --leave-behind $(printf %q "${BASH_REMATCH[2]}")\`."
+        else
             echo "$text If this is intended, \`standby set-up\` accepts it."
         fi
     done <<<"$1" | without_repeats
@@ -153,11 +175,12 @@ record_accepted() {
 # and a dead web server, which would keep a working site down until the way back.
 review_switchover() {
     local records findings
-    [[ -e $STATE/accepted ]] || return 0
     start_web_server
     records=$(attempt inspect_both)
+    has_line "$records" inspected ||
+        fail "could not look for data that the copy lacks. To take over anyway, add --force"$'\n'"$(findings_in "$records")"
 
-    findings=$(findings_in "$(sed -nE '/^(fault|notice)\toutside /p' <<<"$records")")
+    findings=$(findings_in "$(awk -F '\t' -v key="$DATA_KEY" '$2 ~ key' <<<"$records")")
     [[ -z $findings ]] || fail "$findings To take over without that data, add --force"
 
     findings=$(findings_in "$(sed -n '/^fault\tweb_server\t/p' <<<"$records")")
@@ -188,11 +211,9 @@ fail_with_findings() {
 review_copy() {
     local records findings schema
     records=$(inspect_both)
-    # An upgrade without `set-up` must not raise an alarm about what the operator has always known.
-    if [[ ! -e $STATE/accepted ]]; then
-        has_other_old_script || accept_notices "$records"
-        records=$(sed '/^notice/d' <<<"$records")
-    fi
+    # An upgrade without `set-up` must not raise an alarm about differences that the operator has always known.
+    [[ -e $STATE/accepted ]] || has_other_old_script || accept_notices "$records"
+    [[ -e $STATE/accepted ]] || records=$(sed '/^notice/d' <<<"$records")
     record_accepted "$records"
     findings=$(findings_in "$records")
     [[ -z $findings ]] || fail_with_findings "$findings"

@@ -143,6 +143,15 @@ list_contents() {
 }
 
 set_up() {
+    local may_stop_sites='' left_behind=()
+    while (($# > 0)); do
+        case $1:${2:-} in
+        --stop-other-sites:*) may_stop_sites=yes && shift ;;
+        --leave-behind:[!-]*) left_behind+=("$2") && shift 2 ;;
+        *) usage >&2 && exit 2 ;;
+        esac
+    done
+
     lock takeover --nonblock || fail "a takeover or a setup is already running"
     check_server
     require_idle_other
@@ -162,10 +171,11 @@ set_up() {
     # shellcheck disable=SC2094 # The file is written on the other server.
     send_file "$PROGRAM" 755 <"$PROGRAM"
     # As soon as a standby has the new config, its timer stops each unit in SERVICE.
-    [[ ${1:-} == --stop-other-sites ]] || require_no_other_sites
+    [[ -n $may_stop_sites ]] || require_no_other_sites
     sed -e "s/^HERE=.*/HERE=$OTHER/" -e "s/^OTHER=.*/OTHER=$HERE/" "$CONFIG" | send_file "$CONFIG" "$(stat -L -c %a "$CONFIG")"
     on_other "$PROGRAM" check-server
     [[ ! -e $PAGES_SETTINGS ]] || "$PAGES_PROGRAM" install-other
+    choose_data_to_leave "${left_behind[@]}"
 
     if ! is_active; then
         try_check

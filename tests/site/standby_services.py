@@ -22,6 +22,7 @@ from writers import PORT, Application, request, writes_in
 COPY = "sudo standby copy"
 POOL, POOL_UNIT = PAGE["Other sites on the same servers"].blocks("ini")
 WITH_SOCKET, WITH_REDIS = PAGE["Sockets and Redis"].blocks("bash")
+[ONLY_A_CACHE] = PAGE["Sockets and Redis"].blocks("sh")
 
 PHP = "location ~ [.]php$ { root %s; include snippets/fastcgi-php.conf; fastcgi_pass unix:/run/php/php8.2-fpm.sock; }"
 WIKI = """<?php
@@ -207,6 +208,8 @@ def socket_and_redis(site: Site) -> None:
         site.configure(**dict(line.split("=") for line in block.splitlines()))
 
     configure(WITH_SOCKET)
+    assert "--leave-behind /var/lib/redis" in site.active.run(SET_UP, USER)
+    site.active.run(ONLY_A_CACHE, USER)
     assert "/var/lib/redis to DATA" in join(site)
     site.configure(SERVICE="(shop shop.socket redis-server)")
     assert "/var/lib/redis to DATA" in site.active.run(SET_UP, USER)

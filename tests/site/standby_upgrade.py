@@ -96,7 +96,7 @@ def upgrade_as_documented(site: DatabaseSite) -> None:
     before = [it.run(failures) for it in site.reader.servers]
     assert "app-down" in before[0], "the first setup stops the application, which these events must show"
 
-    upgrade(site, UPGRADE)
+    upgrade(site, f"{UPGRADE.strip()} --leave-behind /var/lib/redis")
     status = site.active.run("standby status")
     assert "accepted: /etc/nginx/conf.d/uploads.conf" in status and "Redis" in status and "problem" not in status, status
     after = [it.run(failures) for it in site.reader.servers]

@@ -166,14 +166,74 @@ def only_an_unused_sqlite_file_may_stay_unlisted(pair: Pair) -> None:
     pair.a.run(f"touch -d '2 minutes' {DATABASE}")
     expect(pair.b, "standby copy", False, f"{DATABASE} is in use")
 
+    pair.a.run("echo SQLITE=other.db >> /etc/standby.conf; sqlite3 /srv/shop/other.db 'CREATE TABLE t(x)'")
+    pair.a.run(SET_UP)
+    expect_objection(pair, f"{DATABASE} is in use")
 
-def a_new_redis_is_reported_until_it_is_accepted(pair: Pair) -> None:
+
+def link_out(pair: Pair, *directories: str) -> None:
+    for directory in map(shlex.quote, directories):
+        pair.a.run(f"mkdir {directory}; ln -s {directory} /srv/shop")
+
+
+def expect_objection(pair: Pair, *texts: str) -> str:
+    expect(pair.b, "standby take-over", False, "without that data", *texts)
+    assert pair.served() == "1/-"
+    return expect(pair.b, "standby copy", False, *texts)
+
+
+def redis_is_data(pair: Pair) -> None:
     assert "Redis" not in expect(pair.a, SET_UP, True)
-    pair.a.run("cd /srv; cp /bin/sleep redis-server; ./redis-server 60 >/dev/null 2>&1 & echo $! >/run/redis.pid")
-    expect(pair.b, "standby copy", False, "Redis", "/srv to DATA")
-    expect(pair.a, SET_UP, True, "Warning: a takeover would leave the data of Redis behind")
+    pair.a.run("cd /srv; cp /bin/sleep redis-server; ./redis-server 600 >/dev/null 2>&1 & echo $! >/run/redis.pid")
+    expect(pair.a, SET_UP, True, "picored will report")
+    expect_objection(pair, "Redis", "/srv to DATA")
+    pair.a.run(f"{SET_UP} --leave-behind /srv/")
     expect(pair.b, "standby copy", True)
     pair.a.run("kill $(cat /run/redis.pid)")
+
+
+def only_named_data_may_stay_behind(pair: Pair) -> None:
+    link_out(pair, "/srv/anna's cache", "/srv/photos")
+    pair.a.run(f"yes | {SET_UP}")
+    commands = re.findall(r"run `(.*)`", expect_objection(pair, "anna's cache", "/srv/photos"))
+    pair.a.run(f"{commands[0]} --stop-other-sites; {SET_UP}")
+    assert "cache" not in expect_objection(pair, "/srv/photos")
+    expect(pair.a, f"{SET_UP} --leave-behind", False, "Usage")
+
+    # A replaced standby learns of the earlier answer too.
+    pair.b.run("rm /var/lib/standby/left-behind")
+    pair.a.run(commands[1])
+    pair.b.run("standby copy; standby take-over")
+
+
+def a_terminal_is_asked_about_each_path(pair: Pair) -> None:
+    link_out(pair, "/srv/cache", "/srv/photos")
+    at_terminal = f"script --quiet --return --command '{SET_UP}' /dev/null"
+    expect(pair.a, rf"printf 'y\n\n' | {at_terminal}", True, "data in /srv/cache?", "data in /srv/photos?")
+    assert "cache" not in expect_objection(pair, "/srv/photos")
+    assert "data in /srv/cache?" not in expect(pair.a, f"echo yes | {at_terminal}", True, "data in /srv/photos?")
+    expect(pair.b, "standby copy; standby status", True, "accepted: a link leads out of DATA to /srv/photos")
+
+
+def an_upgrade_accepts_differences_but_no_loss(pair: Pair) -> None:
+    """The script of 0.11.0 has put every notice on its list, and that of 0.9.0 had no list."""
+    pair.a.run(SET_UP)
+    link_out(pair, "/srv/photos")
+    pair.a.run("useradd clerk; chown clerk /srv/shop/orders")
+    pair.b.run("rm /var/lib/standby/accepted")
+    expect_objection(pair, "/srv/photos")
+
+    pair.b.run("grep -x 'outside /srv/photos' /var/lib/standby/accepted")
+    assert "clerk" not in expect_objection(pair, "/srv/photos")
+    expect(pair.b, "standby status", True, "accepted: the user clerk")
+
+
+def a_switchover_stops_if_it_cannot_look_for_data(pair: Pair) -> None:
+    pair.a.run(SET_UP)
+    write(pair.a, "/usr/local/bin/nice", "#!/bin/sh\nexit 1\n")
+    expect(pair.b, "standby take-over", False, "could not look for data", "the checks on 203.0.113.1 have failed")
+    assert pair.served() == "1/-"
+    pair.a.run("rm /usr/local/bin/nice")
 
 
 def without_dpkg_the_setup_says_what_is_not_compared(pair: Pair) -> None:
@@ -237,7 +297,11 @@ TESTS: list[Callable[[Pair], None]] = [
     the_printed_command_repairs_a_config_from_windows,
     unusual_configs_keep_working,
     only_an_unused_sqlite_file_may_stay_unlisted,
-    a_new_redis_is_reported_until_it_is_accepted,
+    redis_is_data,
+    only_named_data_may_stay_behind,
+    a_terminal_is_asked_about_each_path,
+    an_upgrade_accepts_differences_but_no_loss,
+    a_switchover_stops_if_it_cannot_look_for_data,
     without_dpkg_the_setup_says_what_is_not_compared,
     backups_of_settings_are_not_compared,
     a_takeover_loads_the_settings_of_the_web_server,
