@@ -112,6 +112,7 @@ may_start() {
     local unit=${1:-$SERVICE} pending=$RUN/start-pending${1:+.$1}
     is_active || fail "$unit does not start on the standby"
     touch "$pending"
+    require_newest_data
 
     # A frequent job must not log in to the other server each time.
     if [[ $unit == "$SERVICE" || ! -e $ACTIVE_FLAG ]]; then

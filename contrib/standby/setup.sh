@@ -95,7 +95,9 @@ install_files() {
         rm "$APACHE_GUARD"
     fi
 
-    dirname --zero "${directories[@]}" | xargs -0 mkdir -p
+    # The standby's own directories get a marker too, so that they count as old after its first takeover.
+    mkdir -p "${directories[@]}"
+    mark_data "$(data_stamp)"
     systemctl daemon-reload
     control_units --quiet enable
     systemctl --quiet enable --now standby-copy.timer
@@ -182,7 +184,6 @@ set_up() {
         become_active
     fi
     touch "$ACTIVE_FLAG"
-    mark_data
     install_files
     on_other "$PROGRAM" install-files
     on_other "$PROGRAM" become-standby

@@ -3,12 +3,29 @@
 free_bytes() { df --block-size=1 --output=avail "$STATE" | tail -n 1; }
 directory_identities() { stat -c '%i:%W:%n' "$@"; }
 
+# Each marker has a stamp, which rises whenever a takeover replaces this server's data.
+data_stamp() { grep -soP '^stamp \K\d+$' "$STATE/marked" || echo 1; }
+
+# The application's user could have put a link there, which root must not follow.
+write_marker() { rm -f "$1/$MARKER" && dd of="$1/$MARKER" conv=excl,fsync status=none <<<"$2"; }
+
 mark_data() {
-    touch "${directories[@]/%//$MARKER}"
+    local directory
+    for directory in "${directories[@]}"; do write_marker "$directory" "$1"; done
     sync "${directories[@]}"
-    printf '%s\n' "${directories[@]}" >"$STATE/marked.new"
-    directory_identities "${directories[@]}" >>"$STATE/marked.new"
+    printf '%s\n' "stamp $1" "${directories[@]}" "$(directory_identities "${directories[@]}")" >"$STATE/marked.new"
     mv "$STATE/marked.new" "$STATE/marked"
+}
+
+# If a volume was not mounted during a takeover, its next mount hides the site's data behind what this server had before.
+require_newest_data() {
+    local directory stamp
+    for directory in "${directories[@]}"; do
+        grep -qsxF "$directory" "$STATE/marked" || continue
+        stamp=$(find "$directory/$MARKER" -type f -exec grep -xE -m 1 '[1-9][0-9]{0,17}' {} + 2>/dev/null) || continue
+        ((stamp >= $(data_stamp))) || fail "$directory has data from before the last takeover." \
+            "If a volume hides the newer data, unmount it. To use the old data, empty the file $MARKER there"
+    done
 }
 
 # A deploy from a fresh checkout renews the time of every file, but keeps the subdirectories.
@@ -28,9 +45,7 @@ has_contents_from_before_marker() {
 # with some of its old contents.
 restore_marker() {
     [[ -d $1 ]] && grep -qsxF "$(directory_identities "$1")" "$STATE/marked" || return 1
-    has_contents_from_before_marker "$1" || return 1
-    # The application's user could have put a link there, which root must not follow.
-    dd if=/dev/null of="$1/$MARKER" conv=excl status=none
+    has_contents_from_before_marker "$1" && write_marker "$1" "$(data_stamp)"
 }
 
 # A volume that is not mounted must not replace a good copy, even if the application has filled its directory anew.
@@ -39,7 +54,10 @@ require_data() {
     [[ ${STANDBY_CONFIG:-$(config_checksum)} == "$(config_checksum)" ]] ||
         fail "$CONFIG names different data on the two servers: run \`standby set-up\` on the active one"
 
+    require_newest_data
     for directory in "${directories[@]}"; do
+        # An empty marker is the operator's word for this data. Without a stamp, it would still pass after later takeovers.
+        if [[ -f $directory/$MARKER && ! -s $directory/$MARKER ]]; then write_marker "$directory" "$(data_stamp)" || continue; fi
         if [[ -e $directory/$MARKER ]] || restore_marker "$directory"; then continue; fi
         ! grep -qsxF "$directory" "$STATE/marked" ||
             fail "$directory has lost its marker: is a volume missing? Only if the data is complete, create $directory/$MARKER"

@@ -452,6 +452,23 @@ def lost_volume(site: Site) -> None:
     force_from_copy(site, "a forced takeover from a server without its volume")
 
 
+def old_volume(site: Site) -> None:
+    """The standby's volume is not mounted during a switchover, and comes back later."""
+    data = site.application.data
+    site.standby.run(f"mv {data} /srv/unmounted")
+    site.take_over()
+    site.verify("a switchover without the volume")
+    site.standby.run("standby copy")
+    good = site.copied()
+
+    site.active.run(f"systemctl stop {site.service}; mount --bind /srv/unmounted {data}; systemctl start {site.service}")
+    assert not site.active.succeeds(f"systemctl is-active {site.service}"), "it has started on the old data"
+    refuses(site.standby, "sudo standby copy", "from before the last takeover")
+    assert site.copied() >= good
+    site.active.run(f"umount {data}")
+    site.verify("a mount of the old volume, and its end")
+
+
 def broken_server(site: Site) -> None:
     old = site.active
     site.standby.run("standby copy")
@@ -495,7 +512,7 @@ def stray_process(site: Site) -> None:
 
 CHANGES = [upgrade, more_data, live_database, renewal]
 FAULTS = [restarts, split, failed_copies, interruptions, death, outage, revoked_token, replacement]
-DAMAGE = [lost_volume, broken_server, stray_process]
+DAMAGE = [lost_volume, old_volume, broken_server, stray_process]
 TRIALS = {it.__name__: it for it in CHANGES + FAULTS + DAMAGE}
 
 

@@ -120,6 +120,29 @@ def no_volume(pair: Pair) -> None:
 
 
 @after(ordinary)
+def old_volume(pair: Pair) -> None:
+    pair.b.run(f"mv /srv/shop /srv/volume; {TAKE_OVER}")
+    pair.b.write("4")
+    pair.a.run(COPY)
+    pair.b.lose_power()
+    pair.b.run("mv /srv/shop /srv/hidden; mv /srv/volume /srv/shop")
+    pair.b.orders.write_text("9")
+
+
+@after(old_volume)
+def emptied(pair: Pair) -> None:
+    pair.b.run(f": > /srv/shop/.standby-marker; {START}")
+
+
+@after(switched)
+def old_again(pair: Pair) -> None:
+    pair.a.run(f"mv /srv/shop /srv/volume; {TAKE_OVER}")
+    pair.a.write("5")
+    pair.b.run(COPY)
+    pair.a.run("mv /srv/shop /srv/hidden; mv /srv/volume /srv/shop")
+
+
+@after(ordinary)
 def reinstalled(pair: Pair) -> None:
     empty(*pair.a.mounts)
     pair.a.lose_power()
