@@ -167,9 +167,7 @@ copy() {
     lock data
     ask_other
     if is_active && ((other_term < $(own_term))); then
-        [[ $other_role == unreachable ]] || raise_active_flag
-        start_pending_units
-        report_success
+        guard_application
         return
     fi
 

@@ -195,11 +195,11 @@ report_success() {
     beat
 }
 
-# A deploy reaches one server before the other, so picored hears only of findings that last.
+# A deploy reaches one server before the other, so picored hears of the findings $1 only after a grace, or after $2 s.
 fail_with_findings() {
     echo "$1" >"$RUN/findings"
     [[ -s $RUN/failing-since ]] || uptime_seconds >"$RUN/failing-since"
-    if (($(uptime_seconds) - $(<"$RUN/failing-since") >= GRACE_SECONDS)); then
+    if (($(uptime_seconds) - $(<"$RUN/failing-since") >= ${2:-$GRACE_SECONDS})); then
         beat --fail --reason "${1%%$'\n'*}"
     elif [[ $(APP=standby-copy check_state 2>/dev/null) == up ]]; then
         # With slow copies the last beat would expire first, and the alert would lack the reason.
@@ -261,12 +261,10 @@ prove_copy() {
     report_success
 }
 
-read_on_standby() {
-    if ! is_active; then
-        cat "$1"
-    elif [[ $other_role == standby ]]; then
-        on_other cat "$1"
-    fi 2>/dev/null || true
+# The file $1 of this server, and on the active one also that of the standby.
+read_report() {
+    cat "$1" 2>/dev/null || true
+    if is_active && [[ $other_role == standby ]]; then on_other cat "$1" 2>/dev/null || true; fi
 }
 
 status() {
@@ -278,6 +276,6 @@ status() {
     if has_newer_copy; then echo "last copy: $(copy_time)"; fi
     if [[ -e $RUN/findings ]] && has_older_good_copy; then echo "last good copy: $(copy_time good), in $STATE/good"; fi
 
-    read_on_standby "$RUN/findings" | sed 's/^/problem: /'
-    read_on_standby "$RUN/warnings" | sed 's/^/accepted: /'
+    read_report "$RUN/findings" | sed 's/^/problem: /'
+    read_report "$RUN/warnings" | sed 's/^/accepted: /'
 }

@@ -57,31 +57,6 @@ start_application() {
     done
 }
 
-# Starts the units that may_start has turned away.
-start_pending_units() {
-    local service
-    [[ ! -e $RUN/start-pending ]] || systemctl start "$SERVICE"
-    for service in $(all_services); do
-        [[ ! -e $RUN/start-pending.$service ]] || systemctl start --no-block "$service"
-    done
-}
-
-# The command `is-active` for root. A returning server's state still says active, although it may have been replaced.
-may_run_jobs() {
-    is_active || return 1
-    [[ ! -e $ACTIVE_FLAG ]] || return 0
-    [[ ! -e $RUN/start-pending ]] || return 1
-
-    ask_other 2>/dev/null
-    ((other_term < $(own_term)))
-}
-
-# The state is read afterwards, because a takeover may have begun while this server waited for the other's answer.
-raise_active_flag() {
-    touch "$ACTIVE_FLAG"
-    is_active || rm -f "$ACTIVE_FLAG"
-}
-
 check_state() {
     picored status --json |
         jq -er --arg app "$APP" '.node as $node | .members[] | select(.name == $node).apps[] | select(.name == $app).state'
@@ -105,42 +80,6 @@ wait_for_check() {
 require_stopped_application() {
     [[ $(check_state 2>/dev/null) != up ]] || wait_for_check down || is_active ||
         fail "the check of $APP passes on the standby. End the application that runs here outside $SERVICE"
-}
-
-# The ExecCondition of the first service, or of the worker or job $1.
-may_start() {
-    local unit=${1:-$SERVICE} pending=$RUN/start-pending${1:+.$1}
-    is_active || fail "$unit does not start on the standby"
-    touch "$pending"
-    require_newest_data
-
-    # A frequent job must not log in to the other server each time.
-    if [[ $unit == "$SERVICE" || ! -e $ACTIVE_FLAG ]]; then
-        attempt require_not_replaced "$unit"
-        ((has_succeeded)) || { rm -f "$ACTIVE_FLAG" && exit 1; }
-        raise_active_flag
-    fi
-
-    is_active || fail "$unit does not start on the standby"
-    rm -f "$pending" "$STATE/is-standby"
-}
-
-# A server that was off must find out whether it has been replaced, before it starts the unit $1.
-require_not_replaced() {
-    local addresses
-    ask_other
-    if [[ $other_role != unreachable ]]; then
-        ((other_term < $(own_term))) || fail "$1 does not start, because $OTHER has taken over"
-        rm -f "$STATE/replaced-in-dns"
-        # After a forced takeover in a split, the old server would take writes until its timer finds out.
-        [[ $other_role != active ]] || remote_timeout=$MAX_ANSWER_SECONDS on_other "$PROGRAM" become-standby || true
-    elif [[ ! -e $RUN/took-over ]]; then
-        addresses=$(dns_addresses) || fail "$1 waits until $OTHER or DNS answers"
-        # This is persisted, so that a later change of the record cannot bring old data back.
-        if grep -qxF "$OTHER" <<<"$addresses"; then touch "$STATE/replaced-in-dns"; fi
-        [[ ! -e $STATE/replaced-in-dns ]] ||
-            fail "$1 waits for $OTHER, which was in DNS. If it is dead, run \`standby take-over --force\`"
-    fi
 }
 
 # A web server that is not in SERVICE runs on both servers.

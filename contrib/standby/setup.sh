@@ -161,7 +161,7 @@ set_up() {
         ((other_term < $(own_term))) || fail "$OTHER has taken over: run this there"
     elif [[ -L $STATE/state ]] || on_other test -L "$STATE/state"; then
         fail "this server is not active: run this on the active one, after \`standby take-over\` if there is none"
-    elif [[ $(dns_addresses | grep -xF -e "$HERE" -e "$OTHER" | sort -u) == "$OTHER" ]]; then
+    elif [[ $(dns_addresses | only_server) == "$OTHER" ]]; then
         fail "$SITE leads to $OTHER: run this there, because that server has the data"
     fi
     refuse_live_database_files

@@ -12,7 +12,7 @@ copy_serial() { cat "$STATE/copy/serial" 2>/dev/null || echo 0; }
 copy_time() { date --reference "$STATE/${1:-copy}/term" '+%F %T %Z'; }
 highest() { printf '%s\n' "$@" | sort -n | tail -n 1; }
 on_other() { timeout --foreground "$remote_timeout" "${SSH[@]}" -n "$OTHER" "$@"; }
-dns_addresses() { getent --service dns ahosts "$SITE" | cut -d ' ' -f 1; }
+dns_addresses() { timeout --foreground "$MAX_ANSWER_SECONDS" getent --service dns ahosts "$SITE" | cut -d ' ' -f 1; }
 
 require_setup() { [[ -L $STATE/state ]] || fail "run \`standby set-up\` on the server that has the data first"; }
 
@@ -64,7 +64,8 @@ become_active() {
     latest=$(highest "$(own_term)" "$(copy_term)" "$other_term" "$(date +%s)")
     persist_state active $((latest + 1))
     rm -f "$STATE"/{replaced-in-dns,is-standby,restoring-*} "$RUN"/{pause-until,findings,warnings,failing-since}
-    touch "$RUN/took-over" "$ACTIVE_FLAG"
+    date +%s >"$RUN/took-over"
+    touch "$RUN/unconfirmed" "$ACTIVE_FLAG"
     update_saved_pages
 }
 

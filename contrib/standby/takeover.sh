@@ -271,6 +271,6 @@ take_over() {
     is_active || stop_stray_web_server
     become_active
     start_or_go_back
-    [[ $other_role == unreachable ]] || on_other systemctl start --no-block standby-copy || true
+    if [[ $other_role == unreachable ]]; then ask_again_soon; else on_other systemctl start --no-block standby-copy || true; fi
     report_takeover
 }

@@ -241,7 +241,7 @@ copy_serial() { cat "$STATE/copy/serial" 2>/dev/null || echo 0; }
 copy_time() { date --reference "$STATE/${1:-copy}/term" '+%F %T %Z'; }
 highest() { printf '%s\n' "$@" | sort -n | tail -n 1; }
 on_other() { timeout --foreground "$remote_timeout" "${SSH[@]}" -n "$OTHER" "$@"; }
-dns_addresses() { getent --service dns ahosts "$SITE" | cut -d ' ' -f 1; }
+dns_addresses() { timeout --foreground "$MAX_ANSWER_SECONDS" getent --service dns ahosts "$SITE" | cut -d ' ' -f 1; }
 
 require_setup() { [[ -L $STATE/state ]] || fail "run \`standby set-up\` on the server that has the data first"; }
 
@@ -293,7 +293,8 @@ become_active() {
     latest=$(highest "$(own_term)" "$(copy_term)" "$other_term" "$(date +%s)")
     persist_state active $((latest + 1))
     rm -f "$STATE"/{replaced-in-dns,is-standby,restoring-*} "$RUN"/{pause-until,findings,warnings,failing-since}
-    touch "$RUN/took-over" "$ACTIVE_FLAG"
+    date +%s >"$RUN/took-over"
+    touch "$RUN/unconfirmed" "$ACTIVE_FLAG"
     update_saved_pages
 }
 
@@ -387,31 +388,6 @@ start_application() {
     done
 }
 
-# Starts the units that may_start has turned away.
-start_pending_units() {
-    local service
-    [[ ! -e $RUN/start-pending ]] || systemctl start "$SERVICE"
-    for service in $(all_services); do
-        [[ ! -e $RUN/start-pending.$service ]] || systemctl start --no-block "$service"
-    done
-}
-
-# The command `is-active` for root. A returning server's state still says active, although it may have been replaced.
-may_run_jobs() {
-    is_active || return 1
-    [[ ! -e $ACTIVE_FLAG ]] || return 0
-    [[ ! -e $RUN/start-pending ]] || return 1
-
-    ask_other 2>/dev/null
-    ((other_term < $(own_term)))
-}
-
-# The state is read afterwards, because a takeover may have begun while this server waited for the other's answer.
-raise_active_flag() {
-    touch "$ACTIVE_FLAG"
-    is_active || rm -f "$ACTIVE_FLAG"
-}
-
 check_state() {
     picored status --json |
         jq -er --arg app "$APP" '.node as $node | .members[] | select(.name == $node).apps[] | select(.name == $app).state'
@@ -435,42 +411,6 @@ wait_for_check() {
 require_stopped_application() {
     [[ $(check_state 2>/dev/null) != up ]] || wait_for_check down || is_active ||
         fail "the check of $APP passes on the standby. End the application that runs here outside $SERVICE"
-}
-
-# The ExecCondition of the first service, or of the worker or job $1.
-may_start() {
-    local unit=${1:-$SERVICE} pending=$RUN/start-pending${1:+.$1}
-    is_active || fail "$unit does not start on the standby"
-    touch "$pending"
-    require_newest_data
-
-    # A frequent job must not log in to the other server each time.
-    if [[ $unit == "$SERVICE" || ! -e $ACTIVE_FLAG ]]; then
-        attempt require_not_replaced "$unit"
-        ((has_succeeded)) || { rm -f "$ACTIVE_FLAG" && exit 1; }
-        raise_active_flag
-    fi
-
-    is_active || fail "$unit does not start on the standby"
-    rm -f "$pending" "$STATE/is-standby"
-}
-
-# A server that was off must find out whether it has been replaced, before it starts the unit $1.
-require_not_replaced() {
-    local addresses
-    ask_other
-    if [[ $other_role != unreachable ]]; then
-        ((other_term < $(own_term))) || fail "$1 does not start, because $OTHER has taken over"
-        rm -f "$STATE/replaced-in-dns"
-        # After a forced takeover in a split, the old server would take writes until its timer finds out.
-        [[ $other_role != active ]] || remote_timeout=$MAX_ANSWER_SECONDS on_other "$PROGRAM" become-standby || true
-    elif [[ ! -e $RUN/took-over ]]; then
-        addresses=$(dns_addresses) || fail "$1 waits until $OTHER or DNS answers"
-        # This is persisted, so that a later change of the record cannot bring old data back.
-        if grep -qxF "$OTHER" <<<"$addresses"; then touch "$STATE/replaced-in-dns"; fi
-        [[ ! -e $STATE/replaced-in-dns ]] ||
-            fail "$1 waits for $OTHER, which was in DNS. If it is dead, run \`standby take-over --force\`"
-    fi
 }
 
 # A web server that is not in SERVICE runs on both servers.
@@ -501,6 +441,119 @@ stop_stray_web_server() {
         ((SECONDS < deadline)) || fail "$name does not stop: end the process $pid"
         sleep 1
     done
+}
+
+# --- Whether the active server may take writes. Its state still says active after it has been replaced in its absence.
+
+# Prints HERE or OTHER, if the addresses on the input have exactly one of them.
+only_server() { grep -xF -e "$HERE" -e "$OTHER" | sort -u | paste -s | grep -xF -e "$HERE" -e "$OTHER"; }
+
+# A dry run of picored's handler reads the record at the provider, and changes nothing only if this server is there.
+server_at_provider() {
+    local handler
+    handler=$(picored status --json | jq -er --arg app "$PUBLISHED_APP" '
+        select([.members[] | select(any(.apps[]; .name == $app and .wanted)).name] == [.node])
+        | first(.dns[]? | select(.app == $app).handler)') || return 1
+    timeout --foreground "$MAX_ANSWER_SECONDS" picored handler run "$handler" --app "$PUBLISHED_APP" --dry-run --json |
+        jq -er --arg here "$HERE" --arg other "$OTHER" 'select(.ended_as == "done") | if .changed then $other else $here end'
+}
+
+# Prints HERE or OTHER. Prints `unclear` if only a resolver answers, with a CDN's addresses, and nothing if nobody does.
+server_in_dns() {
+    local addresses
+    addresses=$(dns_addresses) || true
+    only_server <<<"$addresses" || server_at_provider 2>/dev/null || echo "${addresses:+unclear}"
+}
+
+# Runs after ask_other. Callers may use it in a condition, so each refusal is explicit.
+require_right_to_serve() {
+    local named=$HERE remedy="If $OTHER has not taken over, run \`standby take-over --force\` on $HOSTNAME"
+    require_newest_data
+    if [[ $other_role == unreachable && ! -e $STATE/replaced-in-dns ]]; then
+        named=$(server_in_dns)
+        # The network may have returned only now, and a resolver's cache can be older than a takeover.
+        [[ -e $ACTIVE_FLAG ]] || ask_other
+    fi
+    # Until somebody answers, the operator's takeover counts, or the remedy would last only until the timer's next run.
+    [[ -z $named ]] || rm -f "$RUN/unconfirmed"
+
+    if [[ $other_role != unreachable ]]; then
+        ((other_term < $(own_term))) || fail "the application does not start, because $OTHER has taken over"
+        rm -f "$STATE/replaced-in-dns"
+        # After a forced takeover in a split, the old server would take writes until its timer finds out.
+        [[ $other_role != active ]] || remote_timeout=$MAX_ANSWER_SECONDS on_other "$PROGRAM" become-standby || true
+        return
+    fi
+
+    # DNS lags behind a takeover. In a split, a standby with saved pages enters DNS without one.
+    if [[ $named == "$OTHER" && ! -e $RUN/took-over && ! (-e $ACTIVE_FLAG && -e $PAGES_SETTINGS) ]]; then
+        # This is persisted, so that a later change of the record cannot bring old data back.
+        touch "$STATE/replaced-in-dns" || fail "the application waits, because DNS leads elsewhere. $remedy"
+    fi
+    [[ ! -e $STATE/replaced-in-dns ]] || fail "the application waits, because DNS has led elsewhere. $remedy"
+    # A running site goes on while anybody answers. One that was off or cut off needs an answer that names it.
+    [[ $named == "$HERE" || -e $RUN/unconfirmed || (-n $named && -e $ACTIVE_FLAG) ]] ||
+        fail "the application waits, because neither $OTHER nor DNS says who is active. $remedy"
+}
+
+# The state is read afterwards, because a takeover may have begun while this server waited for the other's answer.
+raise_active_flag() { touch "$ACTIVE_FLAG" && { is_active || rm -f "$ACTIVE_FLAG"; }; }
+
+# The command `is-active` for root.
+may_run_jobs() { is_active && { [[ -e $ACTIVE_FLAG ]] || (ask_other && require_right_to_serve) &>/dev/null; }; }
+
+# The ExecCondition of the first service, or of the worker or job $1.
+may_start() {
+    local unit=${1:-$SERVICE}
+    is_active || fail "$unit does not start on the standby"
+    touch "$RUN/start-pending.$unit"
+    require_newest_data
+
+    # A frequent job must not log in to the other server each time.
+    if [[ $unit == "$SERVICE" || ! -e $ACTIVE_FLAG ]]; then
+        (ask_other && require_right_to_serve) || { rm -f "$ACTIVE_FLAG" && exit 1; }
+        raise_active_flag
+    fi
+
+    is_active || fail "$unit does not start on the standby"
+    rm -f "$RUN/start-pending.$unit" "$STATE/is-standby"
+}
+
+# The timer's first run comes 10 s after its start.
+ask_again_soon() { systemctl try-restart --no-block standby-copy.timer || true; }
+
+# A resolver may name the previous server until the record has followed the takeover, and its TTL is over.
+expire_takeover() {
+    local ttl
+    is_in_record || date +%s >"$RUN/took-over"
+    ttl=$(picored status --json | jq '[.dns[]?.ttl, 0] | max') || return 0
+    (($(date +%s) < $(<"$RUN/took-over") + ttl + GRACE_SECONDS)) || rm "$RUN/took-over"
+}
+
+# The timer's run on the active server. One that is cut off stops its application, because nobody could tell it of a
+# takeover before the first visitor returns.
+guard_application() {
+    local reason service running=()
+    [[ ! -e $RUN/took-over ]] || expire_takeover
+    if reason=$(is_reviewing=yes require_right_to_serve); then
+        raise_active_flag
+        for service in $(all_services); do
+            [[ ! -e $RUN/start-pending.$service ]] || systemctl start --no-block "$service"
+        done
+        # The replaced server may return before it has noticed that it was cut off.
+        if [[ $other_role == unreachable && -e $RUN/took-over ]]; then ask_again_soon; fi
+        report_success
+        return
+    fi
+
+    rm -f "$ACTIVE_FLAG" "$RUN/took-over"
+    for service in $(all_services); do
+        if systemctl --quiet is-active "$service"; then running+=("$service") && touch "$RUN/start-pending.$service"; fi
+    done
+    # A request to a socket must not cancel the stop.
+    ((${#running[@]} == 0)) || systemctl stop --job-mode=replace-irreversibly "${running[@]}"
+    ask_again_soon
+    fail_with_findings "$reason" 0
 }
 
 # --- Workers, timers and cron jobs
@@ -1378,9 +1431,7 @@ copy() {
     lock data
     ask_other
     if is_active && ((other_term < $(own_term))); then
-        [[ $other_role == unreachable ]] || raise_active_flag
-        start_pending_units
-        report_success
+        guard_application
         return
     fi
 
@@ -1702,7 +1753,7 @@ take_over() {
     is_active || stop_stray_web_server
     become_active
     start_or_go_back
-    [[ $other_role == unreachable ]] || on_other systemctl start --no-block standby-copy || true
+    if [[ $other_role == unreachable ]]; then ask_again_soon; else on_other systemctl start --no-block standby-copy || true; fi
     report_takeover
 }
 
@@ -2632,11 +2683,11 @@ report_success() {
     beat
 }
 
-# A deploy reaches one server before the other, so picored hears only of findings that last.
+# A deploy reaches one server before the other, so picored hears of the findings $1 only after a grace, or after $2 s.
 fail_with_findings() {
     echo "$1" >"$RUN/findings"
     [[ -s $RUN/failing-since ]] || uptime_seconds >"$RUN/failing-since"
-    if (($(uptime_seconds) - $(<"$RUN/failing-since") >= GRACE_SECONDS)); then
+    if (($(uptime_seconds) - $(<"$RUN/failing-since") >= ${2:-$GRACE_SECONDS})); then
         beat --fail --reason "${1%%$'\n'*}"
     elif [[ $(APP=standby-copy check_state 2>/dev/null) == up ]]; then
         # With slow copies the last beat would expire first, and the alert would lack the reason.
@@ -2698,12 +2749,10 @@ prove_copy() {
     report_success
 }
 
-read_on_standby() {
-    if ! is_active; then
-        cat "$1"
-    elif [[ $other_role == standby ]]; then
-        on_other cat "$1"
-    fi 2>/dev/null || true
+# The file $1 of this server, and on the active one also that of the standby.
+read_report() {
+    cat "$1" 2>/dev/null || true
+    if is_active && [[ $other_role == standby ]]; then on_other cat "$1" 2>/dev/null || true; fi
 }
 
 status() {
@@ -2715,8 +2764,8 @@ status() {
     if has_newer_copy; then echo "last copy: $(copy_time)"; fi
     if [[ -e $RUN/findings ]] && has_older_good_copy; then echo "last good copy: $(copy_time good), in $STATE/good"; fi
 
-    read_on_standby "$RUN/findings" | sed 's/^/problem: /'
-    read_on_standby "$RUN/warnings" | sed 's/^/accepted: /'
+    read_report "$RUN/findings" | sed 's/^/problem: /'
+    read_report "$RUN/warnings" | sed 's/^/accepted: /'
 }
 
 # --- Other sites that use a service of the application
@@ -2970,7 +3019,7 @@ set_up() {
         ((other_term < $(own_term))) || fail "$OTHER has taken over: run this there"
     elif [[ -L $STATE/state ]] || on_other test -L "$STATE/state"; then
         fail "this server is not active: run this on the active one, after \`standby take-over\` if there is none"
-    elif [[ $(dns_addresses | grep -xF -e "$HERE" -e "$OTHER" | sort -u) == "$OTHER" ]]; then
+    elif [[ $(dns_addresses | only_server) == "$OTHER" ]]; then
         fail "$SITE leads to $OTHER: run this there, because that server has the data"
     fi
     refuse_live_database_files

@@ -374,7 +374,7 @@ def death(site: Site) -> None:
 
     site.power_on(old, block(f"ip saddr {site.active.ipv4}"))
     wait_for("its DNS handler runs twice", lambda: old.run("journalctl -u picored").count("ended handler=dns") >= 2)
-    old.run("standby copy")
+    refuses(old, "sudo standby copy", "DNS has led elsewhere")
     assert site.internet.record() == [site.active.ipv4], "the old server took DNS back"
     site.verify("the old server's return, cut off from the new one")
 

@@ -32,6 +32,7 @@ class Column:
     command: str
     is_cut: bool = False
     dns: Literal["this server", "the other", "nothing"] = "this server"
+    has_cdn: bool = False
 
 
 COLUMNS = [
@@ -46,6 +47,16 @@ COLUMNS = [
     Column(TAKE_OVER, is_cut=True),
     Column(FORCE, is_cut=True, dns="the other"),
 ]
+# The second table, in which the other server never answers.
+DNS_COLUMNS = [
+    Column(START, is_cut=True, has_cdn=True),
+    Column(START, is_cut=True, has_cdn=True, dns="the other"),
+    Column(START, is_cut=True, has_cdn=True, dns="nothing"),
+    Column(COPY, is_cut=True, has_cdn=True, dns="the other"),
+    Column(COPY, is_cut=True, has_cdn=True, dns="nothing"),
+    Column(COPY, is_cut=True, dns="the other"),
+    Column(COPY, is_cut=True, dns="nothing"),
+]
 
 
 @dataclass
@@ -57,7 +68,8 @@ class Cell:
 
     def __str__(self) -> str:
         link = f", cut off, with {self.column.dns} in DNS" if self.column.is_cut else ""
-        return f"{self.situation}: `{self.column.command}` on {self.server}{link}"
+        cdn = ", behind a CDN" if self.column.has_cdn else ""
+        return f"{self.situation}: `{self.column.command}` on {self.server}{link}{cdn}"
 
 
 def read_table() -> Iterator[Cell]:
@@ -66,7 +78,8 @@ def read_table() -> Iterator[Cell]:
             continue
 
         situation, server, *results = line.replace("|", "").split()
-        for column, expected in zip(COLUMNS, results, strict=True):
+        columns = DNS_COLUMNS if len(results) == len(DNS_COLUMNS) else COLUMNS
+        for column, expected in zip(columns, results, strict=True):
             yield Cell(situation, server, column, expected)
 
 
@@ -100,7 +113,8 @@ def run_timers(pair: Pair, hosts: list[Host]) -> None:
 def check(pair: Pair, cell: Cell) -> None:
     column = cell.column
     host = pair.a if cell.server == "a" else pair.b
-    pair.point_dns_to({"this server": host, "the other": pair.other(host), "nothing": None}[column.dns])
+    publish = pair.hide_behind_cdn if column.has_cdn else pair.point_dns_to
+    publish({"this server": host, "the other": pair.other(host), "nothing": None}[column.dns])
     if column.is_cut:
         pair.cut_link()
 

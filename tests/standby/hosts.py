@@ -152,7 +152,14 @@ class Pair:
         return (self.shared / "cut").exists()
 
     def point_dns_to(self, host: Host | None) -> None:
+        """Without a host, neither the resolver nor the provider answers."""
         (self.shared / "dns").write_text(f"{host.address} STREAM\n" if host else "")
+        (self.shared / "provider").write_text(host.name if host else "")
+
+    def hide_behind_cdn(self, host: Host | None) -> None:
+        """The resolver names neither host. The provider's record has this one, or the provider is down."""
+        self.point_dns_to(host)
+        (self.shared / "dns").write_text("198.51.100.1 STREAM\n")
 
     def had_overlap(self) -> bool:
         """Whether the application has started while it ran on the other host, and the link worked."""

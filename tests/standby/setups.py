@@ -236,6 +236,20 @@ def a_switchover_stops_if_it_cannot_look_for_data(pair: Pair) -> None:
     pair.a.run("rm /usr/local/bin/nice")
 
 
+def saved_pages_in_dns_stop_no_running_application(pair: Pair) -> None:
+    pair.a.run(f"{SET_UP}; standby copy")
+    pair.a.move_clock(300)
+    pair.a.run("standby copy; touch /etc/standby-pages.json")
+    pair.cut_link()
+    pair.point_dns_to(pair.b)
+    pair.a.run("standby copy; rm /etc/standby-pages.json")
+    assert pair.served() == "1/-"
+
+    expect(pair.a, "standby copy", False, "`standby take-over --force` on a")
+    expect(pair.a, "standby status", True, "problem: the application waits")
+    assert pair.served() == "-/-"
+
+
 def without_dpkg_the_setup_says_what_is_not_compared(pair: Pair) -> None:
     assert "dpkg" not in expect(pair.a, SET_UP, True)
     pair.a.run("for it in /usr/local/bin /usr/bin; do mv $it/dpkg-query $it/hidden; done")
@@ -302,6 +316,7 @@ TESTS: list[Callable[[Pair], None]] = [
     a_terminal_is_asked_about_each_path,
     an_upgrade_accepts_differences_but_no_loss,
     a_switchover_stops_if_it_cannot_look_for_data,
+    saved_pages_in_dns_stop_no_running_application,
     without_dpkg_the_setup_says_what_is_not_compared,
     backups_of_settings_are_not_compared,
     a_takeover_loads_the_settings_of_the_web_server,

@@ -69,6 +69,37 @@ def waiting(pair: Pair) -> None:
     pair.a.run(START)
 
 
+@after(waiting)
+def insisted(pair: Pair) -> None:
+    pair.cut_link()
+    pair.a.run(FORCE)
+
+
+@after(insisted)
+def confirmed(pair: Pair) -> None:
+    pair.a.run(COPY)
+
+
+@after(ordinary)
+def cut_off(pair: Pair) -> None:
+    pair.cut_link()
+    pair.point_dns_to(None)
+    pair.a.attempt(COPY)
+
+
+@after(cut_off)
+def replaced(pair: Pair) -> None:
+    pair.cut_link()
+    pair.b.run(FORCE)
+    pair.b.write("4")
+
+
+@after(ordinary)
+def stopped(pair: Pair) -> None:
+    pair.a.run("systemctl stop shop.service")
+    cut_off(pair)
+
+
 @after(ordinary)
 def no_copy(pair: Pair) -> None:
     empty(*pair.b.mounts)
@@ -90,6 +121,12 @@ def switched(pair: Pair) -> None:
     pair.b.move_clock(-YEAR)
     pair.b.run(TAKE_OVER)
     pair.b.write("4")
+
+
+@after(switched)
+def settled(pair: Pair) -> None:
+    pair.b.move_clock(300)
+    pair.b.run(COPY)
 
 
 @after(ordinary)
