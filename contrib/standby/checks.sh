@@ -147,10 +147,8 @@ is_already_copied() {
     is_active || return 1
     # picored 0.8 kept no list.
     [[ -e $STATE/marked ]] || return 0
-    while IFS= read -r marked; do
-        [[ $1/ != "$marked"/* ]] || return 0
-    done <"$STATE/marked"
-    return 1
+    mapfile -t marked <"$STATE/marked"
+    is_within "$1" "${marked[@]}"
 }
 
 # Each database of those servers, in the form that DATABASE takes, or only the kind if root cannot list them.

@@ -77,14 +77,7 @@ read_units() {
     [[ $SERVICE == *.service ]] || fail "$(place_of SERVICE) must begin with the service that answers visitors, not $SERVICE"
 }
 
-is_in_data() {
-    local directory
-    for directory in "${directories[@]}"; do
-        [[ $1/ != "$directory"/* ]] || return 0
-    done
-    return 1
-}
-
+is_in_data() { is_within "$1" "${directories[@]}"; }
 is_copied() { is_in_data "$1" || [[ -n $CERTIFICATES && $1/ == "${CERTIFICATES%/}"/* ]]; }
 
 read_directories() {

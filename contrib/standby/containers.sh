@@ -67,12 +67,9 @@ update_volumes() {
 known_volumes() { grep -s . "$STATE/volumes" || true; }
 
 is_in_volume() {
-    local volume
-    [[ $1/ != @(*/docker/volumes/*|*/containers/storage/volumes/*|*/volumes/*/_data/*) ]] || return 0
-    while IFS= read -r volume; do
-        [[ $1/ != "$volume"/* ]] || return 0
-    done < <(known_volumes)
-    return 1
+    local volumes
+    mapfile -t volumes < <(known_volumes)
+    [[ $1/ == @(*/docker/volumes/*|*/containers/storage/volumes/*|*/volumes/*/_data/*) ]] || is_within "$1" "${volumes[@]}"
 }
 
 is_database_container() {

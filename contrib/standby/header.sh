@@ -67,6 +67,22 @@ warn() { echo "Warning: $*" >&2; }
 checksum() { cksum | tr ' ' -; }
 has_line() { [[ -n $2 && $'\n'$1$'\n' == *$'\n'"$2"$'\n'* ]]; }
 
+# Whether the path $1 is one of the further arguments, or lies within one.
+is_within() {
+    local parent
+    for parent in "${@:2}"; do [[ $1/ != "$parent"/* ]] || return 0; done
+    return 1
+}
+
+# Repeats the command in the further arguments until it succeeds, or fails after $1 seconds.
+wait_until() {
+    local deadline=$((SECONDS + $1))
+    until "${@:2}"; do
+        ((SECONDS < deadline)) || return 1
+        sleep 1
+    done
+}
+
 # Runs a function until its first failure, and sets has_succeeded. Within `if` or `||`, bash would ignore such failures.
 attempt() {
     set +e

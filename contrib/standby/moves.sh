@@ -28,9 +28,7 @@ used_directories() {
         # The links within DATA are old on the standby.
         is_in_data "$path" || path=$(realpath --canonicalize-missing "$path")
 
-        for directory in "${directories[@]}"; do
-            [[ $path/ != "$directory"/* ]] || echo "$directory"
-        done
+        for directory in "${directories[@]}"; do ! is_within "$path" "$directory" || echo "$directory"; done
     done | sort -u
 }
 

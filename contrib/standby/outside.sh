@@ -37,13 +37,7 @@ application_settings() {
 # The absolute paths in the settings on the input, apart from comments.
 named_paths() { { grep -avE '^\s*(#|;|//)' | grep -aoE '/[[:alnum:]_.@+/-]+' || true; } | sort -u; }
 
-has_data_within() {
-    local directory
-    for directory in "${directories[@]}"; do
-        [[ $directory != "$1"/* ]] || return 0
-    done
-    return 1
-}
+has_data_within() { [[ $(printf '\n%s' "${directories[@]}") == *$'\n'"$1"/* ]]; }
 
 # A setting can move the uploads or a SQLite database, without a link. The owner alone would not tell the new place from
 # an old release or a backup, and the setting alone would not tell it from the system's directories.
@@ -84,10 +78,4 @@ find_redis() {
         notice "redis $directory" "a takeover would leave the data of Redis behind, such as queued jobs. \
 If the application needs it, add the service of Redis to SERVICE, and $directory to DATA."
     done
-}
-
-find_data_outside() {
-    find_redis
-    find_unlisted_databases
-    find_named_data "$(application_users)"
 }

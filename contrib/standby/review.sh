@@ -43,7 +43,9 @@ inspect() {
     as_fault check_databases
     find_live_database_files
     find_sqlite_problems
-    find_data_outside
+    find_redis
+    find_unlisted_databases
+    find_named_data "$(application_users)"
     find_stray_jobs
 
     fact services SERVICE

@@ -42,7 +42,7 @@ start_application() {
     systemctl reset-failed "${units[@]}" 2>/dev/null || true
     control_units start || fail "could not start ${units[*]}"
 
-    until [[ $(check_state) == up ]]; do
+    until has_check_state up; do
         ! has_failed "$SERVICE" || fail "$SERVICE has failed: see \`journalctl -u $SERVICE\`"
         ((SECONDS - began < MAX_START_SECONDS)) || fail "$SERVICE has started, but its check fails: see \`picored why $APP\`"
         if ((SECONDS - began >= MAX_ANSWER_SECONDS)) && [[ -z $has_explained ]]; then
@@ -68,13 +68,8 @@ is_in_record() {
         [.receipts[]? | select(.app == $app)] | length == 0 or any(.published | index($node))' >/dev/null
 }
 
-wait_for_check() {
-    local deadline=$((SECONDS + MAX_CHECK_SECONDS))
-    until [[ $(check_state) == "$1" ]]; do
-        ((SECONDS < deadline)) || return 1
-        sleep 1
-    done
-}
+has_check_state() { [[ $(check_state) == "$1" ]]; }
+wait_for_check() { wait_until "$MAX_CHECK_SECONDS" has_check_state "$1"; }
 
 # A process that systemd did not start, as after `apache2ctl graceful`, takes writes that no takeover would stop or copy.
 require_stopped_application() {
@@ -95,7 +90,7 @@ start_web_server() {
 
 # Even `certbot renew --dry-run` starts a stopped web server, which systemd then can neither stop nor start.
 stop_stray_web_server() {
-    local pid name=${SERVICE%.service} deadline=$((SECONDS + MAX_ANSWER_SECONDS))
+    local pid name=${SERVICE%.service}
     case $name in
     apache2) pid=$(cat /run/apache2/apache2.pid 2>/dev/null) || return 0 ;;
     nginx) pid=$(cat /run/nginx.pid 2>/dev/null) || return 0 ;;
@@ -106,8 +101,5 @@ stop_stray_web_server() {
 
     warn "$name runs on the standby outside $SERVICE, perhaps because of certbot. Stopping it."
     kill "$pid"
-    while [[ -e /proc/$pid/exe ]]; do
-        ((SECONDS < deadline)) || fail "$name does not stop: end the process $pid"
-        sleep 1
-    done
+    wait_until "$MAX_ANSWER_SECONDS" test ! -e "/proc/$pid/exe" || fail "$name does not stop: end the process $pid"
 }

@@ -77,9 +77,7 @@ stop_other() {
 # Somebody who forces a takeover has given up on the other server, and a way back must not turn round again.
 is_planned() { [[ -z $force && -z ${STANDBY_WAY_BACK:-} ]]; }
 
-wait_for_other_jobs() {
-    if is_planned && ! has_other_old_script; then on_other "$PROGRAM" wait-for-jobs; fi
-}
+wait_for_other_jobs() { if is_planned && ! has_other_old_script; then on_other "$PROGRAM" wait-for-jobs; fi; }
 
 # The way back is a whole takeover, so it brings along what the application or its workers have written here.
 go_back() {
@@ -218,17 +216,12 @@ start_or_go_back() {
 
 # With a revoked token or without a majority, picored cannot change the record, and the site stays down.
 report_takeover() {
-    local deadline=$((SECONDS + MAX_ANSWER_SECONDS))
-    until is_in_record; do
-        if ((SECONDS >= deadline)); then
-            warn "$HOSTNAME is active, but $SITE does not lead here yet. picored says:"
-            picored status --check >&2 || true
-            return
-        fi
-        sleep 1
-    done
-
-    echo "$HOSTNAME is active. Visitors follow within the TTL of $SITE."
+    if wait_until "$MAX_ANSWER_SECONDS" is_in_record; then
+        echo "$HOSTNAME is active. Visitors follow within the TTL of $SITE."
+        return
+    fi
+    warn "$HOSTNAME is active, but $SITE does not lead here yet. picored says:"
+    picored status --check >&2 || true
 }
 
 take_over() {

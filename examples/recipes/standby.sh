@@ -67,6 +67,22 @@ warn() { echo "Warning: $*" >&2; }
 checksum() { cksum | tr ' ' -; }
 has_line() { [[ -n $2 && $'\n'$1$'\n' == *$'\n'"$2"$'\n'* ]]; }
 
+# Whether the path $1 is one of the further arguments, or lies within one.
+is_within() {
+    local parent
+    for parent in "${@:2}"; do [[ $1/ != "$parent"/* ]] || return 0; done
+    return 1
+}
+
+# Repeats the command in the further arguments until it succeeds, or fails after $1 seconds.
+wait_until() {
+    local deadline=$((SECONDS + $1))
+    until "${@:2}"; do
+        ((SECONDS < deadline)) || return 1
+        sleep 1
+    done
+}
+
 # Runs a function until its first failure, and sets has_succeeded. Within `if` or `||`, bash would ignore such failures.
 attempt() {
     set +e
@@ -157,14 +173,7 @@ read_units() {
     [[ $SERVICE == *.service ]] || fail "$(place_of SERVICE) must begin with the service that answers visitors, not $SERVICE"
 }
 
-is_in_data() {
-    local directory
-    for directory in "${directories[@]}"; do
-        [[ $1/ != "$directory"/* ]] || return 0
-    done
-    return 1
-}
-
+is_in_data() { is_within "$1" "${directories[@]}"; }
 is_copied() { is_in_data "$1" || [[ -n $CERTIFICATES && $1/ == "${CERTIFICATES%/}"/* ]]; }
 
 read_directories() {
@@ -373,7 +382,7 @@ start_application() {
     systemctl reset-failed "${units[@]}" 2>/dev/null || true
     control_units start || fail "could not start ${units[*]}"
 
-    until [[ $(check_state) == up ]]; do
+    until has_check_state up; do
         ! has_failed "$SERVICE" || fail "$SERVICE has failed: see \`journalctl -u $SERVICE\`"
         ((SECONDS - began < MAX_START_SECONDS)) || fail "$SERVICE has started, but its check fails: see \`picored why $APP\`"
         if ((SECONDS - began >= MAX_ANSWER_SECONDS)) && [[ -z $has_explained ]]; then
@@ -399,13 +408,8 @@ is_in_record() {
         [.receipts[]? | select(.app == $app)] | length == 0 or any(.published | index($node))' >/dev/null
 }
 
-wait_for_check() {
-    local deadline=$((SECONDS + MAX_CHECK_SECONDS))
-    until [[ $(check_state) == "$1" ]]; do
-        ((SECONDS < deadline)) || return 1
-        sleep 1
-    done
-}
+has_check_state() { [[ $(check_state) == "$1" ]]; }
+wait_for_check() { wait_until "$MAX_CHECK_SECONDS" has_check_state "$1"; }
 
 # A process that systemd did not start, as after `apache2ctl graceful`, takes writes that no takeover would stop or copy.
 require_stopped_application() {
@@ -426,7 +430,7 @@ start_web_server() {
 
 # Even `certbot renew --dry-run` starts a stopped web server, which systemd then can neither stop nor start.
 stop_stray_web_server() {
-    local pid name=${SERVICE%.service} deadline=$((SECONDS + MAX_ANSWER_SECONDS))
+    local pid name=${SERVICE%.service}
     case $name in
     apache2) pid=$(cat /run/apache2/apache2.pid 2>/dev/null) || return 0 ;;
     nginx) pid=$(cat /run/nginx.pid 2>/dev/null) || return 0 ;;
@@ -437,10 +441,7 @@ stop_stray_web_server() {
 
     warn "$name runs on the standby outside $SERVICE, perhaps because of certbot. Stopping it."
     kill "$pid"
-    while [[ -e /proc/$pid/exe ]]; do
-        ((SECONDS < deadline)) || fail "$name does not stop: end the process $pid"
-        sleep 1
-    done
+    wait_until "$MAX_ANSWER_SECONDS" test ! -e "/proc/$pid/exe" || fail "$name does not stop: end the process $pid"
 }
 
 # --- Whether the active server may take writes. Its state still says active after it has been replaced in its absence.
@@ -772,12 +773,9 @@ update_volumes() {
 known_volumes() { grep -s . "$STATE/volumes" || true; }
 
 is_in_volume() {
-    local volume
-    [[ $1/ != @(*/docker/volumes/*|*/containers/storage/volumes/*|*/volumes/*/_data/*) ]] || return 0
-    while IFS= read -r volume; do
-        [[ $1/ != "$volume"/* ]] || return 0
-    done < <(known_volumes)
-    return 1
+    local volumes
+    mapfile -t volumes < <(known_volumes)
+    [[ $1/ == @(*/docker/volumes/*|*/containers/storage/volumes/*|*/volumes/*/_data/*) ]] || is_within "$1" "${volumes[@]}"
 }
 
 is_database_container() {
@@ -1559,9 +1557,7 @@ stop_other() {
 # Somebody who forces a takeover has given up on the other server, and a way back must not turn round again.
 is_planned() { [[ -z $force && -z ${STANDBY_WAY_BACK:-} ]]; }
 
-wait_for_other_jobs() {
-    if is_planned && ! has_other_old_script; then on_other "$PROGRAM" wait-for-jobs; fi
-}
+wait_for_other_jobs() { if is_planned && ! has_other_old_script; then on_other "$PROGRAM" wait-for-jobs; fi; }
 
 # The way back is a whole takeover, so it brings along what the application or its workers have written here.
 go_back() {
@@ -1700,17 +1696,12 @@ start_or_go_back() {
 
 # With a revoked token or without a majority, picored cannot change the record, and the site stays down.
 report_takeover() {
-    local deadline=$((SECONDS + MAX_ANSWER_SECONDS))
-    until is_in_record; do
-        if ((SECONDS >= deadline)); then
-            warn "$HOSTNAME is active, but $SITE does not lead here yet. picored says:"
-            picored status --check >&2 || true
-            return
-        fi
-        sleep 1
-    done
-
-    echo "$HOSTNAME is active. Visitors follow within the TTL of $SITE."
+    if wait_until "$MAX_ANSWER_SECONDS" is_in_record; then
+        echo "$HOSTNAME is active. Visitors follow within the TTL of $SITE."
+        return
+    fi
+    warn "$HOSTNAME is active, but $SITE does not lead here yet. picored says:"
+    picored status --check >&2 || true
 }
 
 take_over() {
@@ -1906,10 +1897,8 @@ is_already_copied() {
     is_active || return 1
     # picored 0.8 kept no list.
     [[ -e $STATE/marked ]] || return 0
-    while IFS= read -r marked; do
-        [[ $1/ != "$marked"/* ]] || return 0
-    done <"$STATE/marked"
-    return 1
+    mapfile -t marked <"$STATE/marked"
+    is_within "$1" "${marked[@]}"
 }
 
 # Each database of those servers, in the form that DATABASE takes, or only the kind if root cannot list them.
@@ -2307,13 +2296,7 @@ application_settings() {
 # The absolute paths in the settings on the input, apart from comments.
 named_paths() { { grep -avE '^\s*(#|;|//)' | grep -aoE '/[[:alnum:]_.@+/-]+' || true; } | sort -u; }
 
-has_data_within() {
-    local directory
-    for directory in "${directories[@]}"; do
-        [[ $directory != "$1"/* ]] || return 0
-    done
-    return 1
-}
+has_data_within() { [[ $(printf '\n%s' "${directories[@]}") == *$'\n'"$1"/* ]]; }
 
 # A setting can move the uploads or a SQLite database, without a link. The owner alone would not tell the new place from
 # an old release or a backup, and the setting alone would not tell it from the system's directories.
@@ -2356,12 +2339,6 @@ If the application needs it, add the service of Redis to SERVICE, and $directory
     done
 }
 
-find_data_outside() {
-    find_redis
-    find_unlisted_databases
-    find_named_data "$(application_users)"
-}
-
 # --- Directories of DATA that only one server's application uses
 #
 # Units, their settings and cron jobs are not copied. If a directory moves and they follow it only on the active server, a
@@ -2392,9 +2369,7 @@ used_directories() {
         # The links within DATA are old on the standby.
         is_in_data "$path" || path=$(realpath --canonicalize-missing "$path")
 
-        for directory in "${directories[@]}"; do
-            [[ $path/ != "$directory"/* ]] || echo "$directory"
-        done
+        for directory in "${directories[@]}"; do ! is_within "$path" "$directory" || echo "$directory"; done
     done | sort -u
 }
 
@@ -2531,7 +2506,9 @@ inspect() {
     as_fault check_databases
     find_live_database_files
     find_sqlite_problems
-    find_data_outside
+    find_redis
+    find_unlisted_databases
+    find_named_data "$(application_users)"
     find_stray_jobs
 
     fact services SERVICE
