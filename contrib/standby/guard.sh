@@ -3,14 +3,15 @@
 # Prints HERE or OTHER, if the addresses on the input have exactly one of them.
 only_server() { grep -xF -e "$HERE" -e "$OTHER" | sort -u | paste -s | grep -xF -e "$HERE" -e "$OTHER"; }
 
-# A dry run of picored's handler reads the record at the provider, and changes nothing only if this server is there.
+# If picored keeps only this server in the record, a dry run of its handler finds a change only if the provider has another.
 server_at_provider() {
     local handler
     handler=$(picored status --json | jq -er --arg app "$PUBLISHED_APP" '
         select([.members[] | select(any(.apps[]; .name == $app and .wanted)).name] == [.node])
-        | first(.dns[]? | select(.app == $app).handler)') || return 1
+        | [.dns[]? | select(.app == $app).handler] - [.handlers[]? | select(.dry_run).name] | first') || return 1
     timeout --foreground "$MAX_ANSWER_SECONDS" picored handler run "$handler" --app "$PUBLISHED_APP" --dry-run --json |
-        jq -er --arg here "$HERE" --arg other "$OTHER" 'select(.ended_as == "done") | if .changed then $other else $here end'
+        jq -er --arg here "$HERE" --arg other "$OTHER" '
+            select(.ended_as == "done" and any(.requests[]; .sent)) | if .changed then $other else $here end'
 }
 
 # Prints HERE or OTHER. Prints `unclear` if only a resolver answers, with a CDN's addresses, and nothing if nobody does.

@@ -36,8 +36,7 @@ readonly PAUSE_FACTOR=4
 
 # How many seconds a command on the other server may take, or 0 for no limit.
 remote_timeout=0
-is_reviewing=
-is_config_sourced=
+is_reviewing='' is_config_sourced=''
 database_command=()
 declare -A locks properties
 

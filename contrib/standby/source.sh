@@ -22,7 +22,7 @@ require_newest_data() {
     local directory stamp
     for directory in "${directories[@]}"; do
         grep -qsxF "$directory" "$STATE/marked" || continue
-        stamp=$(find "$directory/$MARKER" -type f -exec grep -xE -m 1 '[1-9][0-9]{0,17}' {} + 2>/dev/null) || continue
+        stamp=$(grep -saxE -m 1 --devices=skip '[1-9][0-9]{0,17}' "$directory/$MARKER") || continue
         ((stamp >= $(data_stamp))) || fail "$directory has data from before the last takeover." \
             "If a volume hides the newer data, unmount it. To use the old data, empty the file $MARKER there"
     done

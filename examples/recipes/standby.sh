@@ -36,8 +36,7 @@ readonly PAUSE_FACTOR=4
 
 # How many seconds a command on the other server may take, or 0 for no limit.
 remote_timeout=0
-is_reviewing=
-is_config_sourced=
+is_reviewing='' is_config_sourced=''
 database_command=()
 declare -A locks properties
 
@@ -449,14 +448,15 @@ stop_stray_web_server() {
 # Prints HERE or OTHER, if the addresses on the input have exactly one of them.
 only_server() { grep -xF -e "$HERE" -e "$OTHER" | sort -u | paste -s | grep -xF -e "$HERE" -e "$OTHER"; }
 
-# A dry run of picored's handler reads the record at the provider, and changes nothing only if this server is there.
+# If picored keeps only this server in the record, a dry run of its handler finds a change only if the provider has another.
 server_at_provider() {
     local handler
     handler=$(picored status --json | jq -er --arg app "$PUBLISHED_APP" '
         select([.members[] | select(any(.apps[]; .name == $app and .wanted)).name] == [.node])
-        | first(.dns[]? | select(.app == $app).handler)') || return 1
+        | [.dns[]? | select(.app == $app).handler] - [.handlers[]? | select(.dry_run).name] | first') || return 1
     timeout --foreground "$MAX_ANSWER_SECONDS" picored handler run "$handler" --app "$PUBLISHED_APP" --dry-run --json |
-        jq -er --arg here "$HERE" --arg other "$OTHER" 'select(.ended_as == "done") | if .changed then $other else $here end'
+        jq -er --arg here "$HERE" --arg other "$OTHER" '
+            select(.ended_as == "done" and any(.requests[]; .sent)) | if .changed then $other else $here end'
 }
 
 # Prints HERE or OTHER. Prints `unclear` if only a resolver answers, with a CDN's addresses, and nothing if nobody does.
@@ -1164,7 +1164,7 @@ require_newest_data() {
     local directory stamp
     for directory in "${directories[@]}"; do
         grep -qsxF "$directory" "$STATE/marked" || continue
-        stamp=$(find "$directory/$MARKER" -type f -exec grep -xE -m 1 '[1-9][0-9]{0,17}' {} + 2>/dev/null) || continue
+        stamp=$(grep -saxE -m 1 --devices=skip '[1-9][0-9]{0,17}' "$directory/$MARKER") || continue
         ((stamp >= $(data_stamp))) || fail "$directory has data from before the last takeover." \
             "If a volume hides the newer data, unmount it. To use the old data, empty the file $MARKER there"
     done
