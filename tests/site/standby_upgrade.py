@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Upgrades a running standby from a released script, while a visitor counts the writes.
 
-Usage: PICORED=target/debug/picored tests/site/standby_upgrade.py active|standby|both
+Usage: PICORED=target/debug/picored tests/site/standby_upgrade.py active|standby|both VERSION
 
-`active` and `standby` begin with 0.9.0, and name the server that gets the new script first. `both` begins with 0.10.0, and
-types the page's commands. The site is Gitea with PostgreSQL, and keeps its old config.
+The site begins with the script of that release. `active` and `standby` name the server that gets the new script first, and
+`both` types the page's commands. The site is Gitea with PostgreSQL, and keeps its old config.
 """
 
 import argparse
@@ -14,7 +14,7 @@ from database_applications import Gitea
 from internet import Internet
 from machines import USER, Machine, network, wait_for
 from pages import ROOT
-from standby import FORCE, SET_UP, STATUS, UPGRADE, join
+from standby import FORCE, SET_UP, STATUS, TAKE_OVER, UPGRADE, join, refuses
 from standby_databases import DatabaseSite
 
 PROGRAM, CONFIG = "/usr/local/bin/standby", "/etc/standby.conf"
@@ -103,17 +103,37 @@ def upgrade_as_documented(site: DatabaseSite) -> None:
     assert after == before, f"the upgrade has raised an alert: {after}"
 
 
+def upgrade_with_accepted_data(site: DatabaseSite) -> None:
+    """The script of 0.11.0 accepts a difference and the data of Redis without asking."""
+    site.active.write("/etc/nginx/conf.d/uploads.conf", "client_max_body_size 50m;\n")
+    site.active.run("systemd-run --working-directory /var/lib/redis redis-server")
+    wait_for("Redis runs", lambda: site.active.succeeds("redis-cli ping"))
+    site.active.run(SET_UP, USER)
+    copy_twice(site)
+
+    site.active.run(UPGRADE, USER)
+    refuses(site.standby, TAKE_OVER, "--leave-behind /var/lib/redis")
+    wait_for("the alert", lambda: "Redis" in site.standby.attempt("picored why standby-copy").stdout, 300)
+    status = site.active.run("standby status")
+    assert "accepted: /etc/nginx/conf.d/uploads.conf" in status and status.count("problem:") == 1, status
+    upgrade(site, f"{SET_UP.strip()} --leave-behind /var/lib/redis")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("first", choices=["active", "standby", "both"])
-    first = parser.parse_args().first
+    parser.add_argument("version", choices=["0.9.0", "0.10.0", "0.11.0"])
+    arguments = parser.parse_args()
+    first, version = arguments.first, arguments.version
 
     with network() as lan:
         site = DatabaseSite(Internet(lan), Gitea())
-        set_up_release(site, "0.10.0" if first == "both" else "0.9.0")
+        set_up_release(site, version)
         configs = [it.run(f"cat {CONFIG}") for it in site.reader.servers]
 
-        if first == "both":
+        if (first, version) == ("both", "0.11.0"):
+            upgrade_with_accepted_data(site)
+        elif first == "both":
             upgrade_as_documented(site)
         elif first == "active":
             install_new_script(site.active)
