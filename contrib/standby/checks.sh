@@ -104,9 +104,8 @@ database_processes() {
 
 running_database_servers() {
     local process
-    for process in $(database_processes); do
-        cat "$process/comm" 2>/dev/null || true
-    done | sed -E 's/^(mariadb|mysql)d$/\1/; s/^post(gres|master)$/postgresql/; s/^mongod$/mongodb/' | sort -u
+    for process in $(database_processes); do cat "$process/comm" 2>/dev/null || true; done |
+        sed -E 's/^(mariadb|mysql)d$/\1/; s/^post(gres|master)$/postgresql/; s/^mongod$/mongodb/' | sort -u
 }
 
 # The directories in DATA in which a database server runs. A container knows them under another path, so inodes are compared.

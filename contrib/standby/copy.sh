@@ -53,9 +53,7 @@ require_other_data() {
     ((status != 0)) || return 0
 
     # Without a finding, `status` and the alert would say only that the copy is late.
-    if ((status == refused)) && [[ ! -v locks[takeover] ]]; then
-        fail_with_findings "no copy was made: ${reason##*$'\n'}"
-    fi
+    if ((status == refused)) && [[ ! -v locks[takeover] ]]; then fail_with_findings "no copy was made: ${reason##*$'\n'}"; fi
     fail "$OTHER cannot send its data${reason:+: $reason}"
 }
 

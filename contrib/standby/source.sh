@@ -2,6 +2,7 @@
 
 free_bytes() { df --block-size=1 --output=avail "$STATE" | tail -n 1; }
 directory_identities() { stat -c '%i:%W:%n' "$@"; }
+directory_mount() { echo "mount of $1: $(findmnt --noheadings --output TARGET --target "$1" | tail -n 1)"; }
 
 # Each marker has a stamp, which rises whenever a takeover replaces this server's data.
 data_stamp() { grep -soP '^stamp \K\d+$' "$STATE/marked" || echo 1; }
@@ -13,7 +14,8 @@ mark_data() {
     local directory
     for directory in "${directories[@]}"; do write_marker "$directory" "$1"; done
     sync "${directories[@]}"
-    printf '%s\n' "stamp $1" "${directories[@]}" "$(directory_identities "${directories[@]}")" >"$STATE/marked.new"
+    for directory in "${directories[@]}"; do directory_mount "$directory"; done >"$STATE/marked.new"
+    printf '%s\n' "stamp $1" "${directories[@]}" "$(directory_identities "${directories[@]}")" >>"$STATE/marked.new"
     mv "$STATE/marked.new" "$STATE/marked"
 }
 
@@ -21,7 +23,10 @@ mark_data() {
 require_newest_data() {
     local directory stamp
     for directory in "${directories[@]}"; do
-        grep -qsxF "$directory" "$STATE/marked" || continue
+        grep -qsF "mount of $directory: " "$STATE/marked" || continue
+        # A deploy may remove the marker too, but changes no mount, and must not cost the site.
+        [[ -e $directory/$MARKER ]] || grep -qxF "$(directory_mount "$directory")" "$STATE/marked" ||
+            fail "$directory has lost its marker: is a volume missing, or a wrong one mounted? If not, create $MARKER there"
         stamp=$(grep -saxE -m 1 --devices=skip '[1-9][0-9]{0,17}' "$directory/$MARKER") || continue
         ((stamp >= $(data_stamp))) || fail "$directory has data from before the last takeover." \
             "If a volume hides the newer data, unmount it. To use the old data, empty the file $MARKER there"

@@ -189,10 +189,7 @@ force_way_back() {
 # The web server also runs on the standby, so it may not have loaded the settings that are on the disk now, or have died.
 reload_web_server() {
     [[ -n ${WEB_SERVER:-} ]] || return 0
-    if [[ -z $(measure_web_server "$WEB_SERVER") ]]; then
-        start_web_server
-        return
-    fi
+    if [[ -z $(measure_web_server "$WEB_SERVER") ]]; then start_web_server && return; fi
     systemctl reload-or-restart "$WEB_SERVER" || warn "$WEB_SERVER has not loaded its settings: see \`journalctl -u $WEB_SERVER\`"
 }
 

@@ -1144,6 +1144,7 @@ restore_databases() {
 
 free_bytes() { df --block-size=1 --output=avail "$STATE" | tail -n 1; }
 directory_identities() { stat -c '%i:%W:%n' "$@"; }
+directory_mount() { echo "mount of $1: $(findmnt --noheadings --output TARGET --target "$1" | tail -n 1)"; }
 
 # Each marker has a stamp, which rises whenever a takeover replaces this server's data.
 data_stamp() { grep -soP '^stamp \K\d+$' "$STATE/marked" || echo 1; }
@@ -1155,7 +1156,8 @@ mark_data() {
     local directory
     for directory in "${directories[@]}"; do write_marker "$directory" "$1"; done
     sync "${directories[@]}"
-    printf '%s\n' "stamp $1" "${directories[@]}" "$(directory_identities "${directories[@]}")" >"$STATE/marked.new"
+    for directory in "${directories[@]}"; do directory_mount "$directory"; done >"$STATE/marked.new"
+    printf '%s\n' "stamp $1" "${directories[@]}" "$(directory_identities "${directories[@]}")" >>"$STATE/marked.new"
     mv "$STATE/marked.new" "$STATE/marked"
 }
 
@@ -1163,7 +1165,10 @@ mark_data() {
 require_newest_data() {
     local directory stamp
     for directory in "${directories[@]}"; do
-        grep -qsxF "$directory" "$STATE/marked" || continue
+        grep -qsF "mount of $directory: " "$STATE/marked" || continue
+        # A deploy may remove the marker too, but changes no mount, and must not cost the site.
+        [[ -e $directory/$MARKER ]] || grep -qxF "$(directory_mount "$directory")" "$STATE/marked" ||
+            fail "$directory has lost its marker: is a volume missing, or a wrong one mounted? If not, create $MARKER there"
         stamp=$(grep -saxE -m 1 --devices=skip '[1-9][0-9]{0,17}' "$directory/$MARKER") || continue
         ((stamp >= $(data_stamp))) || fail "$directory has data from before the last takeover." \
             "If a volume hides the newer data, unmount it. To use the old data, empty the file $MARKER there"
@@ -1315,9 +1320,7 @@ require_other_data() {
     ((status != 0)) || return 0
 
     # Without a finding, `status` and the alert would say only that the copy is late.
-    if ((status == refused)) && [[ ! -v locks[takeover] ]]; then
-        fail_with_findings "no copy was made: ${reason##*$'\n'}"
-    fi
+    if ((status == refused)) && [[ ! -v locks[takeover] ]]; then fail_with_findings "no copy was made: ${reason##*$'\n'}"; fi
     fail "$OTHER cannot send its data${reason:+: $reason}"
 }
 
@@ -1669,10 +1672,7 @@ force_way_back() {
 # The web server also runs on the standby, so it may not have loaded the settings that are on the disk now, or have died.
 reload_web_server() {
     [[ -n ${WEB_SERVER:-} ]] || return 0
-    if [[ -z $(measure_web_server "$WEB_SERVER") ]]; then
-        start_web_server
-        return
-    fi
+    if [[ -z $(measure_web_server "$WEB_SERVER") ]]; then start_web_server && return; fi
     systemctl reload-or-restart "$WEB_SERVER" || warn "$WEB_SERVER has not loaded its settings: see \`journalctl -u $WEB_SERVER\`"
 }
 
@@ -1854,9 +1854,8 @@ database_processes() {
 
 running_database_servers() {
     local process
-    for process in $(database_processes); do
-        cat "$process/comm" 2>/dev/null || true
-    done | sed -E 's/^(mariadb|mysql)d$/\1/; s/^post(gres|master)$/postgresql/; s/^mongod$/mongodb/' | sort -u
+    for process in $(database_processes); do cat "$process/comm" 2>/dev/null || true; done |
+        sed -E 's/^(mariadb|mysql)d$/\1/; s/^post(gres|master)$/postgresql/; s/^mongod$/mongodb/' | sort -u
 }
 
 # The directories in DATA in which a database server runs. A container knows them under another path, so inodes are compared.

@@ -455,18 +455,20 @@ def lost_volume(site: Site) -> None:
 def old_volume(site: Site) -> None:
     """The standby's volume is not mounted during a switchover, and comes back later."""
     data = site.application.data
-    site.standby.run(f"mv {data} /srv/unmounted")
+    site.active.run(SET_UP, USER)
+    site.standby.run(f"mv {data} /srv/unmounted; cp -a /srv/unmounted /srv/unmarked; rm /srv/unmarked/.standby-marker")
     site.take_over()
     site.verify("a switchover without the volume")
     site.standby.run("standby copy")
     good = site.copied()
 
-    site.active.run(f"systemctl stop {site.service}; mount --bind /srv/unmounted {data}; systemctl start {site.service}")
-    assert not site.active.succeeds(f"systemctl is-active {site.service}"), "it has started on the old data"
-    refuses(site.standby, "sudo standby copy", "from before the last takeover")
-    assert site.copied() >= good
-    site.active.run(f"umount {data}")
-    site.verify("a mount of the old volume, and its end")
+    for volume, reason in [("/srv/unmounted", "from before the last takeover"), ("/srv/unmarked", "a wrong one mounted")]:
+        site.active.run(f"systemctl stop {site.service}; mount --bind {volume} {data}; systemctl start {site.service}")
+        assert not site.active.succeeds(f"systemctl is-active {site.service}"), f"it has started on {volume}"
+        refuses(site.standby, "sudo standby copy", reason)
+        assert site.copied() >= good
+        site.active.run(f"umount {data}")
+        site.verify(f"a mount of {volume}, and its end")
 
 
 def broken_server(site: Site) -> None:
