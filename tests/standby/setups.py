@@ -306,6 +306,8 @@ def many_new_files_cost_less_than_a_second(pair: Pair) -> None:
 
 
 TESTS: list[Callable[[Pair], None]] = [
+    # This comes first, so that nothing that another test leaves on the hosts adds to its time.
+    many_new_files_cost_less_than_a_second,
     a_mistake_in_the_config_gets_its_line_and_remedy,
     saved_pages_do_not_run_a_second_word_in_the_config,
     the_printed_command_repairs_a_config_from_windows,
@@ -322,7 +324,6 @@ TESTS: list[Callable[[Pair], None]] = [
     a_takeover_loads_the_settings_of_the_web_server,
     each_other_site_that_may_use_an_address_is_named,
     a_web_server_in_front_keeps_its_own_sites,
-    many_new_files_cost_less_than_a_second,
 ]
 
 
