@@ -233,9 +233,6 @@ impl Election {
             if !known.can_answer(name) || !self.lead.is_voter(name) {
                 continue;
             }
-            if !self.lead.is_elected() && self.may_be_forgotten(known, name) {
-                continue;
-            }
             if is_renewal || !self.lead.has_answered(name, self.attempts.round) {
                 let is_hard_to_reach = member.presence != Presence::Running(Reach::Direct);
                 voters.push((is_hard_to_reach, self.lead.asked(name), name.clone()));

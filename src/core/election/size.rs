@@ -93,7 +93,7 @@ impl Election {
     }
 
     /// Whether `member` may be such a forgotten one. When the cut ends, this node meets its own side a moment before it hears
-    /// that side's leader. A vote for or from the forgotten members in that moment would elect a second leader.
+    /// that side's leader. A vote for a forgotten member in that moment would elect a second leader.
     pub(super) fn may_be_forgotten(&self, known: &Known, member: &NodeName) -> bool {
         let remembers_voters = (1..=MAX_VOTERS).contains(&known.remembered.len());
         self.doubts_voters(known) && remembers_voters && known.remembered.iter().all(|(name, _)| name != member)
