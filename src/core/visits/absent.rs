@@ -269,7 +269,7 @@ impl Absent {
             }
             (_, Finding::Connection(connection)) if self.own_ipv4.awaits(number) => self.own_ipv4.finish(*connection),
             (_, Finding::Connection(connection)) if self.gossip_port.awaits(number) => {
-                self.gossip_port.finish(*connection)
+                self.gossip_port.finish(*connection);
             }
             _ => {}
         }
