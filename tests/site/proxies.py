@@ -89,6 +89,7 @@ ANSWERS = {
     "Paste it here": "a-token-for-this-test",
     "should alerts go": "ntfy",
     "The topic's URL": f"http://{SERVICES}:8081/servers",
+    "uploads or a database": "no",
     "the only one on port": "no",
 }
 
