@@ -378,7 +378,10 @@ def death(site: Site) -> None:
     assert site.internet.record() == [site.active.ipv4], "the old server took DNS back"
     site.verify("the old server's return, cut off from the new one")
 
-    old.run(f"{UNBLOCK}; systemctl restart {site.service}; standby copy")
+    # The timer may find out about the takeover at the same time, and then cancels this restart.
+    old.attempt(f"{UNBLOCK}; systemctl restart {site.service}")
+    assert not old.succeeds(f"systemctl is-active {site.service}"), "the replaced server has started"
+    old.run("standby copy")
     assert missing <= site.application.stored(old, data)
     site.take_over()
     assert missing <= site.application.stored(old, old.run(f"ls -d {data}.until-*").split()[-1])
