@@ -293,21 +293,30 @@ def a_web_server_in_front_keeps_its_own_sites(pair: Pair) -> None:
     pair.a.run("rm /etc/apache2/sites-enabled/blog.conf /etc/nginx/sites-enabled/notes")
 
 
-def many_new_files_cost_less_than_a_second(pair: Pair) -> None:
+def count_inspection(pair: Pair, *expected: str) -> tuple[int, int]:
+    """The commands that bash runs in `standby inspect`, and the processes that start meanwhile."""
+    last_pid = Path("/proc/sys/kernel/ns_last_pid")
+    before = int(last_pid.read_text())
+    expect(pair.a, "BASH_XTRACEFD=9 bash -x /usr/local/bin/standby inspect 9>/run/trace", True, *expected)
+    processes = int(last_pid.read_text()) - before
+    return (pair.a.files / "run/trace").read_bytes().count(b"\n"), processes
+
+
+def new_files_cost_no_command_each(pair: Pair) -> None:
     """Half of the files have a size that a database could have, and a database in use is among them."""
+    usual_commands, usual_processes = count_inspection(pair)
     for number in range(18_000):
         (pair.a.orders.parent / f"upload-{number}.jpg").write_bytes(b"x" * (4096 if number % 2 else 1000))
     pair.a.run(f"sqlite3 {DATABASE} 'CREATE TABLE t(x)'; touch -d '2 minutes' {DATABASE}")
 
-    output = expect(pair.a, "bash -c \"TIMEFORMAT='%U %S'; time standby inspect\"", True, f"{DATABASE} is in use")
-    seconds = sum(map(float, output.splitlines()[-1].split()))
-    print(f"the checks of 18,000 new files take {seconds:.2f} s of processor time")
-    assert seconds < 1
+    commands, processes = count_inspection(pair, f"{DATABASE} is in use")
+    print(f"18,000 new files cost {commands - usual_commands} commands and {processes - usual_processes} processes")
+    assert commands - usual_commands < 3000
+    assert processes - usual_processes < 300
 
 
 TESTS: list[Callable[[Pair], None]] = [
-    # This comes first, so that nothing that another test leaves on the hosts adds to its time.
-    many_new_files_cost_less_than_a_second,
+    new_files_cost_no_command_each,
     a_mistake_in_the_config_gets_its_line_and_remedy,
     saved_pages_do_not_run_a_second_word_in_the_config,
     the_printed_command_repairs_a_config_from_windows,
