@@ -2,14 +2,18 @@
 //!
 //! The text quotes checks and providers, so no service may read markup or mentions in it.
 
+use std::ops::Range;
+
 use picored_handler::http::Request;
 use picored_handler::{Event, Failure, config};
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// Discord refuses a message with more characters.
 const MAX_DISCORD_LENGTH: usize = 2000;
 /// Discord asks for a user agent in this form.
 const DISCORD_AGENT: &str = concat!("DiscordBot (picored, ", env!("CARGO_PKG_VERSION"), ")");
+/// The ids of Telegram's groups that are not supergroups yet.
+const BASIC_GROUPS: Range<i64> = -999_999_999_999..0;
 /// An invisible character that keeps a client from recognising the word that it is in.
 const WORD_JOINER: char = '\u{2060}';
 
@@ -28,11 +32,28 @@ pub(crate) fn ntfy(text: &str) -> Result<Request, Failure> {
     Ok(Request::new("POST", &config::required("url")?).body("text/plain; charset=utf-8", text.into()))
 }
 
-pub(crate) fn telegram(text: &str) -> Result<Request, Failure> {
+/// A group gets a new id when it becomes a supergroup, as after a change of its settings. Telegram's refusal has that id.
+pub(crate) fn send_to_telegram(text: &str) -> Result<(), Failure> {
+    let chat = config::required("chat_id")?;
+    let request = telegram(&chat, text)?;
+    let Err(failed) = request.clone().send() else { return Ok(()) };
+
+    let is_basic_group = chat.parse().is_ok_and(|id: i64| BASIC_GROUPS.contains(&id));
+    if !is_basic_group || !failed.is_refusal() {
+        return Err(failed.into());
+    }
+
+    let refusal: Value = serde_json::from_slice(&request.exchange()?.body).unwrap_or_default();
+    let supergroup = refusal["parameters"]["migrate_to_chat_id"].as_i64().ok_or(failed)?;
+    telegram(&supergroup.to_string(), text)?.send()?;
+    Ok(())
+}
+
+fn telegram(chat: &str, text: &str) -> Result<Request, Failure> {
     let api = config::optional("api")?.unwrap_or_else(|| "https://api.telegram.org".into());
     // Without `parse_mode` there is no markup, but Telegram still finds mentions.
     let mut body = json!({
-        "chat_id": config::required("chat_id")?,
+        "chat_id": chat,
         "text": text.replace('@', &format!("@{WORD_JOINER}")),
         "link_preview_options": { "is_disabled": true },
     });

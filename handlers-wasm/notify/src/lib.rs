@@ -166,7 +166,7 @@ fn sender(service: &str) -> Result<Sender, Failure> {
         "slack" => |_, text| post(chat::slack(text)?),
         "discord" => |_, text| post(chat::discord(text)?),
         "ntfy" => |_, text| post(chat::ntfy(text)?).map_err(give_up_at_mail_limit),
-        "telegram" => |_, text| post(chat::telegram(text)?),
+        "telegram" => |_, text| chat::send_to_telegram(text),
         "matrix" => |event, text| post(chat::matrix(event, text)?),
         "teams" => |_, text| post(chat::teams(text)?),
         "pagerduty" => pagerduty::send,
