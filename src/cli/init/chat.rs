@@ -15,6 +15,9 @@ use super::answers::has_credentials;
 use super::text::setting;
 use crate::handler::{MAX_SECRET_BYTES, MIN_SECRET_BYTES};
 
+/// The handler refuses a longer `group` for PagerDuty.
+const MAX_GROUP_BYTES: usize = 100;
+
 /// A chat service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ChatService {
@@ -206,11 +209,14 @@ impl Chat {
         Some(self.url.as_str()).filter(|url| Some(*url) != self.service.usual_url())
     }
 
-    /// `[[handler]]` in its short form.
-    pub(super) fn section(&self) -> String {
+    /// `[[handler]]` in its short form. `site` is the first name that the cluster publishes.
+    pub(super) fn section(&self, site: Option<&str>) -> String {
         let Self { service, id, secret_file, .. } = self;
         // A page wakes somebody, but a message in a chat does not.
-        let off = if matches!(service, ChatService::PagerDuty) { "" } else { "# " };
+        let is_pager = matches!(service, ChatService::PagerDuty);
+        let off = if is_pager { "" } else { "# " };
+        // Two clusters may share a key, and the all-clear for web2 of one would resolve the page for web2 of the other.
+        let group = site.filter(|_| is_pager).map(|site| &site[..site.floor_char_boundary(MAX_GROUP_BYTES)]);
 
         [
             "# Sends alerts to the chat. Every server needs the same section. `picored notify test` sends a test message.\n"
@@ -218,6 +224,7 @@ impl Chat {
             format!("[[handler]]\nname = \"people\"\nprovider = \"{}\"\non = [\"app-*\"]\n", service.name()),
             setting(if service.usual_url().is_some() { "api" } else { "url" }, self.own_url()),
             service.id().map(|(key, _)| setting(key, id.as_deref())).unwrap_or_default(),
+            setting("group", group),
             setting("token_file", secret_file.as_ref().map(|file| file.to_string_lossy()).as_deref()),
             "# While a published server works, report a failure only after it has lasted this long.\n".to_owned(),
             format!("{off}notify_after = \"5m\"\n"),
@@ -261,7 +268,7 @@ mod tests {
             let (mut chat, _) = Chat::parse(service, service.usual_url().unwrap_or_else(|| &settings["url"])).unwrap();
             chat.id = service.id().map(|(key, _)| service.read_id(&settings[key]).unwrap());
             chat.secret_file = Some(service.secret_file(Path::new("/etc/picored/key")));
-            let written = config(&chat.section());
+            let written = config(&chat.section(Some("www.example.org")));
             assert_eq!((written.handlers, written.secrets), (documented.handlers, documented.secrets), "{service:?}");
         }
     }
@@ -299,7 +306,7 @@ mod tests {
             let (mut chat, found) = Chat::parse(service, given).unwrap();
             assert_eq!((chat.url.as_str(), found.as_deref().map(String::as_str)), (url, secret));
             chat.secret_file = (service != Ntfy).then(|| "/etc/picored/webhook".into());
-            assert_eq!(config(&chat.section()).handlers[0].config["url"], url);
+            assert_eq!(config(&chat.section(None)).handlers[0].config["url"], url);
         }
     }
 

@@ -14,7 +14,8 @@ pub(super) fn config(answers: &Answers) -> String {
     let name = &answers.name;
     let head =
         format!("# picored on {name}. After a change: `picored check` finds mistakes, `picored reload` applies it.\n");
-    let chat = answers.chat.as_ref().map(|chat| format!("\n{}", chat.section())).unwrap_or_default();
+    let site = answers.dns.as_ref().and_then(|dns| dns.records.first()).map(String::as_str);
+    let chat = answers.chat.as_ref().map(|chat| format!("\n{}", chat.section(site))).unwrap_or_default();
     let operator = answers.operator.as_ref().map(|operator| operator.section()).unwrap_or_default();
     [head, node(answers), cluster(answers), app, page(answers), dns + &chat + &operator].join("\n")
 }
