@@ -5,6 +5,7 @@
 //! that has just restarted and does not know the state yet leaves it as it was.
 
 mod claims;
+mod events;
 mod health;
 mod tags;
 
@@ -12,12 +13,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use self::claims::{Claims, UnreachedFamilies};
+pub(crate) use self::events::{app_event_id, member_event_id};
+use self::events::{app_events, member_event};
 use self::tags::Tags;
 use crate::cluster::app_health::AppHealth;
 use crate::cluster::presence::Presence;
 use crate::protocol::node_state::{AppState, HandlerTag, NodeState, ShortDigest, Symptom, Version};
 use crate::types::dirty::Dirty;
-use crate::types::event::{Event, EventKind};
+use crate::types::event::Event;
 use crate::types::instance::Health;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Wall;
@@ -322,31 +325,6 @@ impl View {
     }
 }
 
-pub(crate) fn member_event_id(kind: EventKind, member: &NodeName, generation: u64) -> String {
-    format!("{kind}/{member}/{generation}")
-}
-
-/// The id of the latest change that a node has reported about `app`.
-pub(crate) fn app_event_id(kind: EventKind, app: &AppName, node_state: &NodeState) -> String {
-    let changed = node_state.app(app).map_or(node_state.sequence, |app| app.changed);
-    format!("{kind}/{app}/{}/{}/{changed}", node_state.node, node_state.boot)
-}
-
-fn member_event(wall: Wall, own: &NodeName, before: Option<&Member>, fact: &Fact<'_>) -> Option<Event> {
-    let was_running = before.is_some_and(|member| member.presence.is_running());
-    if fact.name == own || was_running == fact.presence.is_running() {
-        return None;
-    }
-
-    let kind = match fact.presence {
-        Presence::Running(_) => EventKind::MemberUp,
-        Presence::Dead | Presence::Lost => EventKind::MemberDown,
-        Presence::Stopped { .. } | Presence::Gone(_) => EventKind::MemberLeft,
-    };
-    let id = member_event_id(kind, fact.name, fact.generation);
-    Some(Event::new(id, kind, None, Some(fact.name.clone()), wall))
-}
-
 fn apps_after(wall: Wall, before: Option<&Member>, fact: &Fact<'_>) -> BTreeMap<AppName, MemberApp> {
     let mut apps = BTreeMap::new();
     let Some(node_state) = fact.node_state else { return apps };
@@ -395,42 +373,6 @@ fn apps_after(wall: Wall, before: Option<&Member>, fact: &Fact<'_>) -> BTreeMap<
         apps.insert(app.name.clone(), after);
     }
     apps
-}
-
-fn app_events(
-    wall: Wall,
-    before: Option<&Member>,
-    after: &BTreeMap<AppName, MemberApp>,
-    fact: &Fact<'_>,
-    cause: Option<&Event>,
-) -> Vec<Event> {
-    let was_up = |name| before.and_then(|member| member.apps.get(name)).is_some_and(|app| app.up);
-    let is_up = |name| after.get(name).is_some_and(|app| app.up);
-    let before_names = before.into_iter().flat_map(|member| member.apps.keys());
-    let names: BTreeSet<&AppName> = before_names.chain(after.keys()).collect();
-    let changed = names.into_iter().filter(|name| was_up(*name) != is_up(*name));
-    let observed = |apps: Option<&BTreeMap<AppName, MemberApp>>, name| apps?.get(name)?.observed;
-    changed
-        .map(|name| {
-            let kind = if is_up(name) { EventKind::AppUp } else { EventKind::AppDown };
-            let id = match (cause, fact.node_state) {
-                // The application came or went with its member, so the id is the same on every node, as with the
-                // member's event.
-                (Some(cause), _) => format!("{}/{name}", cause.id),
-                (None, Some(node_state)) => {
-                    let id = app_event_id(kind, name, node_state);
-                    // The owner has reported nothing new. Nodes that heard the same observers use the same id.
-                    let word = observed(Some(after), name).or(observed(before.map(|it| &it.apps), name));
-                    match word {
-                        Some((boot, sequence)) => format!("{id}/observed/{boot}/{sequence}"),
-                        None => id,
-                    }
-                }
-                (None, None) => format!("{kind}/{name}/{}/{}", fact.name, fact.generation),
-            };
-            Event::new(id, kind, Some(name.clone()), Some(fact.name.clone()), wall)
-        })
-        .collect()
 }
 
 #[cfg(test)]
