@@ -32,10 +32,10 @@ const LATE_WRITE: &str = "waits longer, because an older write may still reach t
 /// ended, you can stop the website too. If picored starts again, the server joins the cluster in maintenance, and stays out of
 /// DNS until `picored maintenance off`.
 ///
-/// If only failing servers would be left, the command fails at once and changes nothing. It also fails if DNS or a managed
-/// file may still have the addresses after the server has left. With --now, it does not fail, but warns if DNS cannot
-/// follow or if only failing servers are left. If no other server runs, the addresses stay in DNS, and the command says so
-/// and succeeds.
+/// If only failing servers would be left, the command fails at once and changes nothing. If the other servers fail during the
+/// wait, this one returns to DNS, and the command fails. It also fails if DNS or a managed file may still have the addresses
+/// after the server has left. With --now, it does not fail, but warns if DNS cannot follow or if only failing servers are
+/// left. If no other server runs, the addresses stay in DNS, and the command says so and succeeds.
 ///
 /// After this, the server no longer counts for the majority. A server that you only stop, as for a reboot, keeps its vote,
 /// except that one of two servers hands its vote to the other.
@@ -75,8 +75,13 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         Ok((answer, end))
     })?;
     let node = &answer.node;
-    let Some((last, unconfirmed)) = end else {
-        bail!("{node} was restarted before it had left, and is still in the cluster. Try again")
+    let (last, unconfirmed) = match end {
+        End::Gone(last, unconfirmed) => (last, unconfirmed),
+        End::Running(status) if generation(&status) == generation(&before) => bail!(
+            "{node} has not left, and returns to DNS, because the other servers have failed meanwhile: see `picored status`. \
+             To leave anyway, run `picored leave --now`"
+        ),
+        End::Running(_) => bail!("{node} was restarted before it had left, and is still in the cluster. Try again"),
     };
     // With --now, the daemon can end before it has answered once more.
     let last = if args.now && last.node.is_empty() { before.clone() } else { last };
@@ -134,15 +139,27 @@ fn fails_elsewhere(status: &Status, app: &str) -> bool {
     !states.is_empty() && !states.contains(&&state::Health::Up)
 }
 
-/// Waits until the daemon has stopped. Returns its last status and the applications whose DNS updates failed all the
-/// time; `None` if another daemon has taken its place.
-async fn wait_until_gone(socket: &Path, leaving: &Leaving) -> Option<(Status, Vec<String>)> {
+/// It changes with each start of the daemon.
+fn generation(status: &Status) -> Option<u64> {
+    status.members.iter().find(|it| it.name == status.node).map(|it| it.generation)
+}
+
+enum End {
+    /// The daemon has stopped, with this last status. The DNS updates of these applications failed all the time.
+    Gone(Status, Vec<String>),
+    /// A daemon runs, and is not leaving.
+    Running(Status),
+}
+
+async fn wait_until_gone(socket: &Path, leaving: &Leaving) -> End {
     let (mut last, mut unconfirmed) = (Status::default(), None::<Vec<String>>);
     let (mut countdown, mut is_explained) = (None::<Countdown>, false);
     loop {
         let is_overdue = countdown.as_ref().is_some_and(|it| it.overrun() > MAX_OVERRUN);
         match client::status(socket).await {
-            Ok(answer) if !matches!(answer.status.state, state::Node::Draining | state::Node::Leaving) => return None,
+            Ok(answer) if !matches!(answer.status.state, state::Node::Draining | state::Node::Leaving) => {
+                return End::Running(answer.status);
+            }
             Ok(answer) => {
                 last = answer.status;
                 let is_out = last.state == state::Node::Draining && last.may_be_published_here(|_| true).is_none();
@@ -165,7 +182,7 @@ async fn wait_until_gone(socket: &Path, leaving: &Leaving) -> Option<(Status, Ve
                 | ClientError::NobodyListens(_)
                 | ClientError::Ended(_)
                 | ClientError::Refused { status: 503, .. },
-            ) => return Some((last, unconfirmed.unwrap_or_default())),
+            ) => return End::Gone(last, unconfirmed.unwrap_or_default()),
             // The daemon is alive, but busy.
             Err(_) => {}
         }

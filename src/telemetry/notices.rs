@@ -163,6 +163,10 @@ pub(crate) fn log(notice: &Notice) {
             let text = "its addresses may still be in DNS, because no other server is healthy or a handler fails; it leaves anyway";
             tracing::warn!(target: "picored::node", wait_ms = wait.as_millis() as u64, text, "drained");
         }
+        Notice::LeaveCancelled { app } => {
+            let text = "it returns to service, because no other server is healthy any more";
+            tracing::warn!(target: "picored::node", app = %app, text, "leave-cancelled");
+        }
         Notice::Held { app, member, reason, standing } => {
             let (text, cause) = (reason.explanation(), standing.explanation());
             tracing::warn!(target: "picored::governor", app = %app, member = %member, reason = %reason, cause, text, "held");

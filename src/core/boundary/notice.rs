@@ -72,6 +72,11 @@ pub enum Notice {
         /// How long it stays for clients with old answers.
         wait: Duration,
     },
+    /// This node was about to leave, but stays, because its visitors have no other server.
+    LeaveCancelled {
+        /// The application that is healthy only here.
+        app: AppName,
+    },
     /// This node's turn has entered another phase.
     Turn {
         /// The phase; `None` if the node no longer has a turn or waits for one.

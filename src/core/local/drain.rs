@@ -4,6 +4,8 @@
 //! The applications count as in maintenance, so only the gate `never-empty` can delay their removal. Meanwhile the node
 //! is a normal member and goes on running its scopes. When no DNS name can have it any more, it waits
 //! while resolvers may still remember the old DNS record, and then leaves.
+//!
+//! A leave that an operator has typed is cancelled if the other servers fail meanwhile, because the operator stops the site next.
 
 use std::time::Duration;
 
@@ -12,6 +14,7 @@ use crate::boundary::Notice;
 use crate::boundary::effect::{Effect, Listing};
 use crate::cluster::known::Known;
 use crate::config::{App, Drain};
+use crate::protocol::node_state::AppState;
 use crate::types::name::AppName;
 use crate::types::time::{Instant, Now};
 
@@ -38,6 +41,7 @@ impl Local {
     }
 
     pub(crate) fn drain(&mut self, known: &Known, now: Now, rules: Drain) {
+        self.relieved.clear();
         if !known.is_leaving && self.draining.is_none() {
             let deadline = now.at + rules.timeout;
             self.draining = Some(Draining { rules, deadline, leaves_at: None, is_brief: false });
@@ -45,9 +49,37 @@ impl Local {
         }
     }
 
+    /// Like [`Self::drain`], but the node stays if its visitors lose the other servers meanwhile.
+    pub(crate) fn drain_unless_needed(&mut self, known: &Known, now: Now, rules: Drain) {
+        if known.is_leaving || self.draining.is_some() {
+            return;
+        }
+
+        self.drain(known, now, rules);
+        let apps = known.settings.apps.iter().map(|app| &app.name);
+        self.relieved = apps.filter(|app| is_up_elsewhere(known, app)).cloned().collect();
+    }
+
+    /// An application that works here, and no longer on the servers that were to take its visitors.
+    fn needed_app(&self, known: &Known) -> Option<AppName> {
+        let checks = known.settings.apps.iter().zip(&self.health);
+        let working = checks.filter(|(_, health)| health.state() == AppState::Up).map(|(app, _)| &app.name);
+        let mut relieved = working.filter(|app| self.relieved.contains(app) && !known.maintained.contains_key(*app));
+        relieved.find(|app| !is_up_elsewhere(known, app)).cloned()
+    }
+
+    fn cancel_leave(&mut self, known: &Known, app: AppName) {
+        self.draining = None;
+        self.gives_up_vote = false;
+        self.is_retired = false;
+        self.maintenance_changed(known);
+        self.out.notice(Notice::LeaveCancelled { app });
+    }
+
     /// Stops. The node has its addresses taken out first, while it still votes: others may be stopping too, and leave no
     /// majority behind. It does not wait for a name that the provider refuses.
     pub(crate) fn stop(&mut self, known: &Known, now: Instant, listing: &Listing) {
+        self.relieved.clear();
         if known.is_leaving || !Self::is_removable(known, listing) {
             self.out.push(Effect::Leave);
         } else if self.draining.as_ref().is_none_or(|draining| !draining.is_brief) {
@@ -67,6 +99,10 @@ impl Local {
     /// Advances the drain.
     pub(crate) fn drain_due(&mut self, known: &Known, now: Instant, listing: &Listing) {
         let Some(draining) = self.draining.as_ref().filter(|_| !known.is_leaving) else { return };
+        if let Some(app) = self.needed_app(known) {
+            return self.cancel_leave(known, app);
+        }
+
         let is_published = if draining.is_brief { !listing.writable.is_empty() } else { listing.is_listed };
         let safe_at = draining.rules.wait.map_or(listing.cached_until, |wait| listing.final_at.map(|at| at + wait));
         let safe_at = safe_at.filter(|_| now < draining.deadline && !draining.is_brief && listing.is_handled);
@@ -119,11 +155,11 @@ impl Local {
 
     /// Whether waiting can get this node out of a DNS record: there is a leader, and the application is up elsewhere.
     fn is_removable(known: &Known, listing: &Listing) -> bool {
-        let own = &known.settings.name;
-        let is_up_elsewhere = |app: &AppName| {
-            let mut others = known.view.members().iter().filter(|(name, _)| *name != own);
-            others.any(|(name, it)| it.apps.get(app).is_some_and(|app| app.up) || known.site_answers(app, name))
-        };
-        known.sees_majority() && listing.writable.iter().any(is_up_elsewhere)
+        known.sees_majority() && listing.writable.iter().any(|app| is_up_elsewhere(known, app))
     }
+}
+
+fn is_up_elsewhere(known: &Known, app: &AppName) -> bool {
+    let mut others = known.view.members().iter().filter(|(name, _)| **name != known.settings.name);
+    others.any(|(name, it)| it.apps.get(app).is_some_and(|app| app.up) || known.site_answers(app, name))
 }

@@ -57,6 +57,8 @@ pub(crate) struct Local {
     looked_joined: bool,
     remote_handlers: remote_handlers::State,
     draining: Option<drain::Draining>,
+    /// The applications that other servers must keep serving, or the drain is cancelled.
+    relieved: Vec<AppName>,
     leaving: Option<leave::Leaving>,
     /// Whether this node was told to leave for good, and not only to stop.
     gives_up_vote: bool,
@@ -81,6 +83,7 @@ impl Local {
             looked_joined: false,
             remote_handlers: remote_handlers::State::default(),
             draining: None,
+            relieved: Vec::new(),
             leaving: None,
             gives_up_vote: false,
             is_retired: false,

@@ -107,6 +107,14 @@ impl Node {
         self.drain_and_stop(now, rules)
     }
 
+    /// Like [`Self::drain`], but the node returns to service if it becomes the last healthy server of an application.
+    pub fn drain_unless_needed(&mut self, now: Now, rules: Drain) -> Vec<AppName> {
+        self.local.give_up_vote();
+        self.local(now, |it, known| it.drain_unless_needed(known, now, rules));
+        self.settle(now);
+        self.kept(self.known.settings.apps.iter().map(|app| &app.name))
+    }
+
     /// Like [`Self::drain`], but the node only stops afterwards, and keeps its vote.
     pub fn drain_and_stop(&mut self, now: Now, rules: Drain) -> Vec<AppName> {
         self.local(now, |it, known| it.drain(known, now, rules));

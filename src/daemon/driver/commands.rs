@@ -185,7 +185,8 @@ impl Driver {
             self.leave_now();
             Vec::new()
         } else {
-            self.drain()
+            tracing::info!(target: "picored::node", "draining");
+            self.node.drain_unless_needed(self.clock.now(), self.reload.config().node.drain)
         };
         let wait = self.node.drain_wait(self.reload.config().node.drain).as_millis();
         let leaving = admin::Leaving {
@@ -207,7 +208,10 @@ impl Driver {
     pub(super) fn stop(&mut self) {
         let (node, now) = (&self.reload.config().node, self.clock.now());
         match (node.drain_on_term, node.leave_on_stop) {
-            (true, true) => drop(self.drain()),
+            (true, true) => {
+                tracing::info!(target: "picored::node", "draining");
+                self.node.drain(now, node.drain);
+            }
             (true, false) => {
                 tracing::info!(target: "picored::node", "draining");
                 self.node.drain_and_stop(now, node.drain);
@@ -219,12 +223,6 @@ impl Driver {
                 self.node.handle(now, Input::Stop);
             }
         }
-    }
-
-    /// Starts a drain, after which the node leaves for good. Returns the applications that stay published.
-    fn drain(&mut self) -> Vec<AppName> {
-        tracing::info!(target: "picored::node", "draining");
-        self.node.drain(self.clock.now(), self.reload.config().node.drain)
     }
 
     /// Holds an application or a member, so that it stays published.

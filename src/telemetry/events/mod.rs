@@ -36,7 +36,7 @@ const TEXT: usize = 1024;
 pub(crate) const WROTE: &str = "wrote";
 
 /// The kinds that no handler gets, in the order of [`Happening::kind`]'s documentation.
-const OTHER_KINDS: [&str; 40] = [
+const OTHER_KINDS: [&str; 41] = [
     "verdict",
     "refuted",
     "joined",
@@ -65,6 +65,7 @@ const OTHER_KINDS: [&str; 40] = [
     "name-claimed",
     "name-taken",
     "drained",
+    "leave-cancelled",
     "witness-up",
     "witness-down",
     "observed-up",
@@ -103,7 +104,8 @@ pub struct Happening {
     /// `reunited` (they are back), `address` (an interface or `auto` has another one),
     /// `rejoined`, `renewed` (peers refused this node as outdated, and it has
     /// joined again), `name-claimed` (another live node has this node's name and is refused), `name-taken` (this node is
-    /// refused), `drained` (it leaves when resolvers have forgotten it), `witness-up`, `witness-down` (the one that
+    /// refused), `drained` (it leaves when resolvers have forgotten it), `leave-cancelled` (it stays,
+    /// because no other node is healthy), `witness-up`, `witness-down` (the one that
     /// vouches for one of two answers, or does not), `observed-up`, `observed-down` (this node, an observer of the
     /// member's application, reaches it, or does not any more), `problem` (something keeps this node from its cluster or
     /// puts the cluster at risk; `reason` is its kind), `problem-over`, `value-set`, `value-unset`, `rollout` (a signed
@@ -274,6 +276,9 @@ impl Happening {
             Notice::Drained { is_out, .. } => {
                 let text = if *is_out { "its addresses are out of DNS" } else { "its addresses may still be in DNS" };
                 Self { text: some(&text), ..kind("drained") }
+            }
+            Notice::LeaveCancelled { app } => {
+                Self { app: some(app), text: some(&"no other server is healthy"), ..kind("leave-cancelled") }
             }
             Notice::Held { app, member, reason, standing } => Self {
                 app: some(app),

@@ -41,6 +41,7 @@ impl Happening {
             "reunited" => "This server reaches the others again".to_owned(),
             "drained" => format!("This server has drained{details}"),
             "refused" => format!("This server refused {text}"),
+            "leave-cancelled" => format!("This server stays in the cluster{details}"),
             "turn" if state == "failed" => format!("The turn of this server failed{details}"),
             "turn" => return None,
             "cut-off" | "address" => text.to_owned(),

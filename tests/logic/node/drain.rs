@@ -112,6 +112,46 @@ fn a_receipt_from_before_failed_runs_does_not_end_a_drain() {
     }
 }
 
+/// Types `picored leave` on the second server, and waits until it is out of DNS.
+fn typed_leave(seed: u64, size: usize) -> Net {
+    let mut net = Net::settled(seed, size);
+    net.with_node(1, |node, now| {
+        node.retire(now);
+        node.drain_unless_needed(now, Drain { wait: Some(Duration::from_secs(60)), ..RULES });
+    });
+    net.run_until("it is out", 5000, |net| !net.record().contains(&node_name(1).to_string()));
+    net
+}
+
+#[test]
+fn typed_leave_is_cancelled_when_the_other_servers_fail() {
+    for seed in seeds(3) {
+        let mut net = typed_leave(seed, 2);
+        net.set_apps(0, false);
+        net.run(120_000);
+        assert!(!net.has_left(1));
+        assert_eq!(Vec::from_iter(net.record()), [node_name(1).to_string()]);
+
+        net.set_apps(0, true);
+        net.leave(1);
+        net.run(20_000);
+        net.start(1);
+        net.run_until("its next start is not in maintenance", 180_000, |net| net.record().len() == 2);
+    }
+}
+
+#[test]
+fn leave_goes_on_while_another_server_works_or_the_machine_shuts_down() {
+    let mut net = typed_leave(1, 3);
+    net.set_apps(0, false);
+    net.run_until("it leaves", 120_000, |net| net.has_left(1));
+
+    let mut net = typed_leave(1, 2);
+    net.with_node(1, |node, now| node.drain_and_stop(now, RULES));
+    net.set_apps(0, false);
+    net.run_until("it leaves", 120_000, |net| net.has_left(1));
+}
+
 #[test]
 fn draining_the_last_node_reports_that_it_stays_published() {
     let mut net = Net::settled(1, 2);
