@@ -4,6 +4,7 @@
 //! is in the journal, because a restart of picored would otherwise put a frozen service back into DNS. Used by the prober.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -29,9 +30,14 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// The `address` that the check of `app` asks after this number of redirects.
-    pub(super) fn new(app: &AppName, redirects: usize, address: String) -> Self {
-        Self { place: format!("{app}/{redirects}"), address }
+    /// The `address` that the check of `app` asks in this `step`, such as after a number of redirects.
+    pub(super) fn new(app: &AppName, step: impl Display, address: String) -> Self {
+        Self { place: format!("{app}/{step}"), address }
+    }
+
+    /// This target's certificate, which counts as having answered once it has been verified.
+    pub(super) fn certificate(&self) -> Self {
+        Self { place: format!("{}/certificate", self.place), address: self.address.clone() }
     }
 
     /// The page behind this target's port, which a reload does not forget. An operator may close a port on purpose, but a web
@@ -53,7 +59,7 @@ struct State {
     addresses: BTreeMap<String, String>,
     /// When it last did so, since this process started.
     times: BTreeMap<String, Instant>,
-    /// The places whose last answer was slow, and until when their silence is excused.
+    /// Until when nothing is demanded of a place: a slow page, an untrusted certificate, or a name that the check covers.
     excused: BTreeMap<String, Instant>,
 }
 
@@ -86,19 +92,20 @@ impl Answered {
     /// Records a response of `page`.
     pub(super) fn record_page(&self, page: &Target, is_slow: bool) {
         self.record(page);
+        self.excuse(page, if is_slow { MAX_SLOW_PAUSE } else { Duration::ZERO });
+    }
 
-        let mut state = self.state();
-        if is_slow {
-            state.excused.insert(page.place.clone(), Instant::now() + MAX_SLOW_PAUSE);
-        } else {
-            state.excused.remove(&page.place);
-        }
+    pub(super) fn excuse(&self, target: &Target, time: Duration) {
+        self.state().excused.insert(target.place.clone(), Instant::now() + time);
+    }
+
+    pub(super) fn is_excused(&self, target: &Target) -> bool {
+        self.state().excused.get(&target.place).is_some_and(|until| Instant::now() < *until)
     }
 
     /// Whether `page` has responded before, and should do so now.
     pub(super) fn is_due(&self, page: &Target) -> bool {
-        let is_excused = self.state().excused.get(&page.place).is_some_and(|until| Instant::now() < *until);
-        self.contains(page) && !is_excused
+        self.contains(page) && !self.is_excused(page)
     }
 
     /// Forgets all but the pages.
@@ -107,6 +114,7 @@ impl Answered {
         let before = state.addresses.len();
         state.addresses.retain(|place, _| place.ends_with(PAGE));
         state.times.retain(|place, _| place.ends_with(PAGE));
+        state.excused.retain(|place, _| place.ends_with(PAGE));
         if state.addresses.len() != before {
             self.persist(&state);
         }

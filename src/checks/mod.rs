@@ -19,6 +19,7 @@ mod tcp;
 mod timer;
 mod visit;
 mod walk;
+mod web_server;
 pub(crate) mod welcome;
 mod witness;
 
@@ -45,6 +46,7 @@ use self::credentials::Credentials;
 use self::exec::Runs;
 use self::http::{Redirect, Request, Transport};
 pub use self::request::Mistake;
+use self::site_redirect::Route;
 use self::timer::Timer;
 use crate::net::host;
 use crate::net::tls::{self, Tls};
@@ -131,6 +133,8 @@ pub struct Prober {
     answered: Arc<Answered>,
     /// The names, beside a check's own, to which it follows a redirect by default.
     published_names: Vec<String>,
+    /// The ports at which visitors ask for those names.
+    visitor_ports: Vec<u16>,
     timer: Timer,
 }
 
@@ -189,6 +193,7 @@ impl Prober {
                 lookups: Arc::default(),
                 answered: Arc::default(),
                 published_names: Vec::new(),
+                visitor_ports: Vec::new(),
                 timer: Timer::REAL,
             }),
             false => Err(errors),
@@ -207,15 +212,15 @@ impl Prober {
         *self = Self { answered: self.answered.clone(), ..new };
     }
 
-    /// A prober for an application that is published under these `names`.
+    /// A prober for an application that is published under these `names`, and that visitors ask for at these `ports`.
     #[must_use]
-    pub fn for_names(&self, names: Vec<String>) -> Self {
-        Self { published_names: names, ..self.clone() }
+    pub fn for_site(&self, names: Vec<String>, ports: Vec<u16>) -> Self {
+        Self { published_names: names, visitor_ports: ports, ..self.clone() }
     }
 
     /// Probes `app` once; it must be one of the applications passed to `new`. `Err` is a short reason for the operator.
-    /// The probe finishes within the application's `timeout`, or within twice that if it follows a redirect by default.
-    /// Dropping the future cancels it.
+    /// The configured check finishes within the application's `timeout`. So does each of the two steps that may follow it:
+    /// the redirects, and the visitors' way through the web server. Dropping the future cancels the probe.
     pub async fn probe(&self, app: &App) -> Result<(), String> {
         self.probe_with_certificate(app, &mut Certificate::Unchecked).await.map_err(|failure| failure.text)
     }
@@ -223,14 +228,29 @@ impl Prober {
     /// Like [`Self::probe`], but also tells the failure's kind, and sets `certificate` if an HTTP or gRPC server responds.
     pub async fn probe_with_certificate(&self, app: &App, certificate: &mut Certificate) -> Result<(), Failure> {
         let redirect = self.probe_as_configured(app, certificate).await?;
-        if let (Check::Http(check), Some(redirect)) = (&app.check, redirect)
-            && check.options.follows_within_site
-        {
-            // Boxed, so that a check without a redirect does not pay for this large future.
-            let arrival = Box::pin(self.follow_within_site(app, check, redirect)).await;
-            arrival.map_err(|failure| failure.map_text(|text| self.redact(app, text)))?;
+
+        // Boxed, so that each task of a check does not reserve room for this large future.
+        let verdict = Box::pin(self.probe_further(app, redirect, certificate)).await;
+        if verdict.is_err() && !app.check.verifies_certificate() && *certificate == Certificate::Fine {
+            // An expired certificate behind a redirect would otherwise get an all-clear.
+            *certificate = Certificate::Unchecked;
         }
-        Ok(())
+        verdict.map_err(|failure| failure.map_text(|text| self.redact(app, text)))
+    }
+
+    /// Tests what visitors need beyond the configured check, which has passed, perhaps with a `redirect`.
+    async fn probe_further(
+        &self,
+        app: &App,
+        redirect: Option<Redirect>,
+        certificate: &mut Certificate,
+    ) -> Result<(), Failure> {
+        if let Check::Http(check) = &app.check
+            && let Some(redirect) = redirect.filter(|_| check.options.follows_within_site)
+        {
+            self.follow_within_site(app, check, Route::Redirect, redirect, certificate).await?;
+        }
+        self.probe_web_server(app, certificate).await
     }
 
     /// Returns the redirect with which the check has passed, if there is one.

@@ -11,7 +11,7 @@ use rustls::sign::SingleCertAndKey;
 use tokio::time::{Instant, timeout_at};
 
 use super::http::{self, Answer, Hop, Redirect, Request, Transport};
-use super::site_redirect::Arrival;
+use super::site_redirect::{Arrival, Route};
 use super::{Prober, connect};
 use crate::net::tls;
 
@@ -97,7 +97,9 @@ impl Prober {
         let reason = match ask(check.clone()).await? {
             Ok(Answer { redirect: Some(_), .. }) if check.options.redirects.is_some() => return None,
             Ok(Answer { redirect: Some(redirect), verdict: Ok(()), .. }) if check.options.follows_within_site => {
-                return match self.follow_within_site(app, check, redirect).await.ok()? {
+                let arrival =
+                    self.follow_within_site(app, check, Route::Redirect, redirect, &mut Certificate::Unchecked).await;
+                return match arrival.ok()? {
                     Arrival::Page => None,
                     Arrival::Redirect(location) => Some(Mistake::DeadEnd(self.redact(app, location))),
                 };

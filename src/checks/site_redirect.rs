@@ -1,15 +1,16 @@
 //! Looks behind the redirect with which a check has passed, because a web server redirects without its application.
 //!
-//! The operator has not asked for these requests, so only clear evidence fails the check: a server error, or the silence of
-//! a target that has answered before. They stay on this server and among the site's names. They carry no secret, because
-//! the target may have a certificate that only a CDN trusts, so none is verified. Called by the prober.
+//! The operator has not asked for these requests, so only clear evidence fails the check: a server error, the silence of a
+//! target that has answered before, or the expiry of a certificate that was valid. They stay on this server and among the
+//! site's names. They carry no secret, because they accept a certificate that only a CDN trusts. Called by the prober.
 
 use std::pin::pin;
 use std::time::Duration;
 
 use picored_core::config::site_names::SiteNames;
-use picored_core::config::{App, CheckMethod, HttpCheck, Trust};
-use picored_core::types::failure::{Failure, FailureKind};
+use picored_core::config::{App, CheckMethod, CheckTls, HttpCheck, Trust};
+use picored_core::types::certificate::Certificate;
+use picored_core::types::failure::{CertificateFault, Failure, FailureKind};
 use tokio::time::Instant;
 
 use super::Prober;
@@ -19,6 +20,33 @@ use super::request::MAX_REDIRECTS;
 
 /// nginx's strictest rate limit admits one request in a minute.
 const MAX_RATE_LIMIT_PAUSE: Duration = Duration::from_secs(65);
+/// Some web servers log each failed handshake, so a certificate that is not trusted is tried only this often.
+const VERIFICATION_PAUSE: Duration = Duration::from_secs(3600);
+
+/// Why the requests are made.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Route {
+    /// The check has got a redirect.
+    Redirect,
+    /// The check lacks the site's name, and is treated as if it had been redirected there.
+    Name,
+}
+
+impl Route {
+    fn target(self, app: &App, step: usize, origin: String) -> Target {
+        match self {
+            Self::Redirect => Target::new(&app.name, step, origin),
+            Self::Name => Target::new(&app.name, format_args!("name/{step}"), origin),
+        }
+    }
+
+    fn explain(self, origin: &str, reason: &str) -> String {
+        match self {
+            Self::Redirect => format!("after a redirect to {origin}: {reason}"),
+            Self::Name => format!("for visitors of {origin}: {reason}"),
+        }
+    }
+}
 
 /// Where the redirects of a check that passes end.
 pub(super) enum Arrival {
@@ -30,12 +58,14 @@ pub(super) enum Arrival {
 
 impl Prober {
     /// Follows `redirect`, the response to `check`. The redirects share a `timeout` of their own, so that two pages which
-    /// each fit into it do not fail together.
+    /// each fit into it do not fail together. Sets `certificate` if a verified one expires soon.
     pub(super) async fn follow_within_site(
         &self,
         app: &App,
         check: &HttpCheck,
+        route: Route,
         mut redirect: Redirect,
+        certificate: &mut Certificate,
     ) -> Result<Arrival, Failure> {
         let started = Instant::now();
         let mut visited = vec![check.clone()];
@@ -46,13 +76,15 @@ impl Prober {
                 break;
             };
             let origin = next.visible_url().origin().ascii_serialization();
-            let explain = |reason: String| format!("after a redirect to {origin}: {reason}");
-            let target = Target::new(&app.name, redirects, origin.clone());
+            let explain = |reason: String| route.explain(&origin, &reason);
+            let target = route.target(app, redirects, origin.clone());
             let page = target.page();
 
             let mut is_connected = false;
-            let answer = match self.visit_target(app, &next, started + app.timeout, &mut is_connected).await {
+            let deadline = started + app.timeout;
+            let answer = match self.visit_with_any_certificate(app, &next, &target, deadline, &mut is_connected).await {
                 Ok(answer) => answer,
+                Err(failure) if has_expired(&failure) => return Err(failure.map_text(explain)),
                 Err(failure) if is_connected && failure.kind == FailureKind::Timeout => {
                     if self.answered.is_due(&page) {
                         return Err(failure.map_text(explain));
@@ -64,8 +96,15 @@ impl Prober {
                 }
                 Err(_) => break,
             };
+            if let Some((tls, until)) = next.tls.as_ref().zip(answer.end)
+                && *certificate == Certificate::Fine
+            {
+                *certificate = Certificate::Expiring { host: tls.server_name.to_string(), until };
+            }
+
             let pause = self.answered.last_time(&target).map(|time| time.elapsed());
-            if next.url.path() != check.url.path() && may_be_rate_limit(&answer, pause) {
+            let is_other_page = route == Route::Name || next.url.path() != check.url.path();
+            if is_other_page && may_be_rate_limit(&answer, pause) {
                 return Ok(Arrival::Page);
             }
             if (500..600).contains(&answer.status) {
@@ -100,9 +139,6 @@ impl Prober {
         }
 
         let mut next = hop.check;
-        if let Some(tls) = next.tls.as_mut().filter(|_| hop.other_origin.is_some()) {
-            tls.trust = Trust::Anyone;
-        }
         if next.method != CheckMethod::Head {
             next.method = CheckMethod::Get;
         }
@@ -114,6 +150,40 @@ impl Prober {
         let own_hosts = own.host_str().into_iter().chain(check.url.host_str()).chain(["localhost"]);
         let names = SiteNames::from_iter(own_hosts.chain(self.published_names.iter().map(String::as_str)));
         next.url.host() == check.url.host() && next.visible_url().host_str().is_some_and(|host| names.contains(host))
+    }
+
+    /// Like [`Self::visit_target`], but a certificate fails only by expiring after it has been valid. certbot often renews it on
+    /// only one of the servers. Any other fault may be an origin certificate that the operator has installed for a CDN.
+    async fn visit_with_any_certificate(
+        &self,
+        app: &App,
+        check: &HttpCheck,
+        target: &Target,
+        deadline: Instant,
+        is_connected: &mut bool,
+    ) -> Result<Answer, Failure> {
+        let Some(tls) = check.tls.as_ref().filter(|tls| tls.trust != Trust::Anyone) else {
+            return self.visit_target(app, check, deadline, is_connected).await;
+        };
+
+        let certificate = target.certificate();
+        if !self.answered.is_excused(&certificate) && self.config(&tls.trust).await.is_ok() {
+            match self.visit_target(app, check, deadline, is_connected).await {
+                Ok(answer) => {
+                    self.answered.record(&certificate);
+                    return Ok(answer);
+                }
+                Err(failure) if has_expired(&failure) && self.answered.contains(&certificate) => return Err(failure),
+                Err(Failure { kind: FailureKind::Certificate { .. }, .. }) => {
+                    self.answered.excuse(&certificate, VERIFICATION_PAUSE);
+                }
+                Err(failure) => return Err(failure),
+            }
+        }
+
+        *is_connected = false;
+        let unverified = HttpCheck { tls: Some(CheckTls { trust: Trust::Anyone, ..tls.clone() }), ..check.clone() };
+        self.visit_target(app, &unverified, deadline, is_connected).await
     }
 
     /// Sends one request without secrets and without a client certificate.
@@ -140,6 +210,10 @@ impl Prober {
         let answer = self.timer.timeout(deadline.saturating_duration_since(Instant::now()), pin!(work)).await;
         answer.unwrap_or_else(|| Err(Failure::timeout(format!("timed out after {:?} {doing}", app.timeout))))
     }
+}
+
+const fn has_expired(failure: &Failure) -> bool {
+    matches!(failure.kind, FailureKind::Certificate { fault: CertificateFault::Expired, .. })
 }
 
 /// A login page often has a rate limit that the checks exceed, and nginx then answers with 503. It reports a dead application

@@ -69,7 +69,11 @@ impl Prober {
                 }
                 Finding::Addresses(results)
             }
-            Question::SamePage { check, names } => self.compare(app, check, names).await.unwrap_or(Finding::Unclear),
+            Question::SamePage { check, names } => {
+                let finding = self.compare(app, check, names).await.unwrap_or(Finding::Unclear);
+                self.record_comparison(app, &finding);
+                finding
+            }
             Question::Redirect(names) => self.find_redirect(app, names).await.unwrap_or(Finding::Unclear),
             Question::Port(address) => Finding::Connection(witness::try_port(*address).await),
             Question::Witness(check, family) => Finding::Connection(witness::try_family(check, *family).await),

@@ -8,6 +8,7 @@ mod site_redirect;
 mod tcp;
 mod tls;
 mod visit;
+mod web_server;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;

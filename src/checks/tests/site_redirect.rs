@@ -27,7 +27,7 @@ fn checking(server: &Recorder, keys: &str) -> App {
 async fn verdict(host: &str, status: u16, keys: &str) -> Result<(), String> {
     let target = Recorder::start(move |_| response(status, "", ""));
     let front = redirecting(format!("http://{host}:{}/", target.address().port()));
-    stepping_prober(&[]).for_names(vec!["shop.example".into()]).probe(&checking(&front, keys)).await
+    stepping_prober(&[]).for_site(vec!["shop.example".into()], Vec::new()).probe(&checking(&front, keys)).await
 }
 
 /// Lets `listener` answer the redirected request of one probe after `delay`.

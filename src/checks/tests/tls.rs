@@ -140,6 +140,42 @@ async fn certificates_are_refused_for_a_reason() {
 }
 
 #[tokio::test]
+async fn certificate_behind_a_redirect_fails_only_by_expiring_after_it_was_valid() {
+    async fn serve(listener: &TcpListener, certificate: &str, answer: &str) {
+        loop {
+            let (stream, _) = listener.accept().await.unwrap();
+            let Ok(mut stream) = acceptor(certificate).accept(stream).await else { continue };
+            read_head(&mut stream).await;
+            stream.write_all(answer.as_bytes()).await.unwrap();
+        }
+    }
+
+    let front = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let target = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let location = format!("https://localhost:{}/", target.local_addr().unwrap().port());
+    let redirect = format!("HTTP/1.1 301 Moved\r\nLocation: {location}\r\nContent-Length: 0\r\n\r\n");
+    let keys = format!("http = 'https://{}/', headers = {{ Host = 'localhost' }}", front.local_addr().unwrap());
+    let mut check = super::configured(&keys, "");
+    check.tls.as_mut().unwrap().trust = trusting("ca2.pem");
+    let app = app(&check, PATIENT);
+
+    for (certificates, passes) in
+        [(["address.pem", "expired.pem"], false), (["address.pem", "self.pem"], true), (["expired.pem"; 2], true)]
+    {
+        let prober = stepping_prober(std::slice::from_ref(&app));
+        let mut verdicts = Vec::new();
+        for certificate in certificates {
+            tokio::select! {
+                verdict = prober.probe(&app) => verdicts.push(verdict),
+                () = serve(&front, "address.pem", &redirect) => {}
+                () = serve(&target, certificate, GOOD) => {}
+            }
+        }
+        assert_eq!([verdicts[0].is_ok(), verdicts[1].is_ok()], [true, passes], "{certificates:?}: {verdicts:?}");
+    }
+}
+
+#[tokio::test]
 async fn platform_roots_are_used_without_a_ca_file() {
     let refusal = verdict("cert.pem", "localhost", Trust::Platform).await.unwrap_err();
     let reasons = ["the server's certificate is of an unknown issuer", "the platform has no root certificates"];

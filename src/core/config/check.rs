@@ -30,6 +30,11 @@ impl Check {
         matches!(self, Self::Http(check) if check.trust().is_some_and(|trust| *trust != Trust::Anyone))
     }
 
+    /// Whether the check may learn when a certificate expires, which includes one behind a redirect.
+    pub fn watches_certificate(&self) -> bool {
+        self.verifies_certificate() || matches!(self, Self::Http(check) if check.options.follows_within_site)
+    }
+
     /// Whether the next check may start while an earlier one still waits for its response.
     pub fn may_overlap(&self) -> bool {
         matches!(self, Self::Http(check) if check.options.overlap)

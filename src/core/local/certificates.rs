@@ -10,7 +10,7 @@ use crate::types::name::AppName;
 impl Local {
     /// Records what a check of `app` has seen. A check without a response leaves the last state in place.
     pub(crate) fn on_certificate(&mut self, known: &Known, app: &AppName, seen: Certificate) {
-        let Some(app) = known.settings.apps.iter().find(|it| it.name == *app && it.check.verifies_certificate()) else {
+        let Some(app) = known.settings.apps.iter().find(|it| it.name == *app && it.check.watches_certificate()) else {
             return;
         };
         if seen != Certificate::Unchecked && seen != self.certificate(app) {

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
+use crate::cluster::known::websites::origins;
 use crate::cluster::view::{Member, MemberApp};
+use crate::config::App;
 use crate::local::Local;
 use crate::protocol::envelope::VERSION;
 use crate::protocol::keys::Fingerprints;
@@ -24,6 +26,13 @@ impl Node {
     pub fn published_names(&self, app: &AppName) -> Vec<String> {
         let all = self.dispatcher.records.published_names(&self.known);
         all.into_iter().filter(|(of, _)| of == app).map(|(_, name)| name).collect()
+    }
+
+    /// The ports at which visitors ask this node for `app`, if it is a website that gets test visits.
+    pub fn visitor_ports(&self, app: &App) -> Vec<u16> {
+        let is_trial = self.known.membership.identity().address.ip().is_loopback();
+        let origins = origins(app, is_trial).filter(|_| self.known.settings.test_visits);
+        origins.into_iter().flatten().map(|(_, port)| port).collect()
     }
 
     /// A snapshot of what this node knows and does.

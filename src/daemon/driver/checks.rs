@@ -13,8 +13,9 @@ use super::{Driver, Report, wall};
 impl Driver {
     /// Checks one of this node's applications.
     pub(super) fn check(&mut self, number: u64, app: App) {
-        let prober = self.prober.for_names(self.node.published_names(&app.name));
-        let (metrics, history) = (self.metrics.clone(), self.check_history.clone());
+        let prober = self.prober.for_site(self.node.published_names(&app.name), self.node.visitor_ports(&app));
+        let metrics = self.metrics.clone();
+        let history = self.check_history.clone();
         let reports = self.reports.0.clone();
         self.start_check(number, async move {
             let (begun, mut certificate) = (Instant::now(), Certificate::Unchecked);
@@ -24,7 +25,7 @@ impl Driver {
             if let Some(history) = history {
                 history.note(wall(), app.name.as_str(), result.is_ok(), took);
             }
-            if certificate != Certificate::Unchecked && app.check.verifies_certificate() {
+            if certificate != Certificate::Unchecked && app.check.watches_certificate() {
                 // This fails only after the driver has ended.
                 let _ = reports.send(Report::Node(Input::Certificate(app.name, certificate))).await;
             }

@@ -30,7 +30,8 @@ pub(super) async fn warnings(config: &Config) -> Vec<String> {
     let mut asking = JoinSet::new();
     for (place, app) in asked.enumerate() {
         let names = config.published_names(app);
-        let (prober, app) = (prober.for_names(names.clone()), app.clone());
+        let prober = prober.for_site(names.clone(), Vec::new());
+        let app = app.clone();
         asking.spawn(async move {
             let Check::Http(check) = &app.check else { return None };
             let warning = match prober.diagnose(&app).await? {

@@ -7,6 +7,7 @@ use super::assess::{Assessment, Notice};
 use super::compare::{Finding, Grade};
 use super::subject::Subject;
 use super::wording::MAX_NAMES;
+use crate::protocol::node_state::AppState;
 use crate::types::certificate::Certificate;
 use crate::types::name::{AppName, NodeName};
 use crate::types::text::list;
@@ -29,7 +30,10 @@ impl Assessment<'_> {
             for report in state.apps.iter().filter(|report| self.handler.sees(&report.name)) {
                 let subject = Subject::Certificate(server.clone(), report.name.clone());
                 let finding = match &report.certificate {
-                    Certificate::Fine => Finding::Working(GATHER),
+                    // After a restart, a failing check has not got as far as the certificate behind its redirect.
+                    Certificate::Fine if !matches!(report.state, AppState::Unknown | AppState::Down) => {
+                        Finding::Working(GATHER)
+                    }
                     Certificate::Expiring { host, until }
                         if member.presence.is_running() && *until > known.seen.wall =>
                     {

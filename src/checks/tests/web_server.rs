@@ -1,0 +1,70 @@
+//! Tests how a check that bypasses the web server, or the site's name, notices that visitors fail.
+
+use picored_core::config::{App, Check};
+use picored_core::types::visit::Finding;
+use picored_testkit::http::{Recorder, response};
+
+use super::{PATIENT, app, closed_port, configured, stepping_prober};
+use crate::checks::Prober;
+
+const NAME: &str = "www.example.org";
+
+fn checking(server: &Recorder, keys: &str) -> App {
+    app(Check::Http(configured(&format!("http = '{}', {keys}", server.origin()), "")), PATIENT)
+}
+
+fn site_prober(ports: &[u16]) -> Prober {
+    stepping_prober(&[]).for_site(vec![NAME.into()], ports.to_vec())
+}
+
+/// A web server whose default site works, and whose published site has this `status`.
+fn web_server(status: u16) -> Recorder {
+    Recorder::start(move |request| response(if request.contains(NAME) { status } else { 200 }, "", ""))
+}
+
+#[tokio::test]
+async fn check_of_another_port_fails_once_the_visitors_ports_have_closed() {
+    let application = web_server(200);
+    let app = checking(&application, "expect_status = '200'");
+    let (closed, _reserved) = closed_port();
+    let front = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let ports = [closed.port(), front.local_addr().unwrap().port()];
+    let mut prober = site_prober(&ports);
+    assert_eq!(prober.probe(&app).await, Ok(()));
+
+    drop(front);
+    let reason = prober.probe(&app).await.unwrap_err();
+    assert!(reason.starts_with("the web server refuses connections at port"), "{reason}");
+    assert_eq!(prober.for_site(Vec::new(), ports.into()).probe(&app).await, Ok(()), "a backend has no visitors");
+
+    prober.reload(site_prober(&ports));
+    assert_eq!(prober.probe(&app).await, Ok(()), "the ports may be closed on purpose");
+}
+
+#[tokio::test]
+async fn check_without_host_fails_with_a_server_error_under_the_published_name() {
+    for (status, keys, passes) in [
+        (502, "method = 'GET'", false),
+        (404, "method = 'GET'", true),
+        (401, "method = 'GET'", true),
+        (502, "headers = { Host = 'status.example.org' }", true),
+        (502, "follow_redirects = false", true),
+    ] {
+        let server = web_server(status);
+        let verdict = site_prober(&[server.address().port()]).probe(&checking(&server, keys)).await;
+        assert_eq!(verdict.is_ok(), passes, "{status} {keys}: {verdict:?}");
+    }
+}
+
+#[tokio::test]
+async fn name_is_not_requested_if_the_check_gets_the_same_page() {
+    for (finding, requests) in [(Finding::Right, 1), (Finding::Unclear, 2)] {
+        let server = web_server(200);
+        let app = checking(&server, "method = 'GET'");
+        let prober = site_prober(&[server.address().port()]);
+        prober.record_comparison(&app, &finding);
+
+        assert_eq!(prober.probe(&app).await, Ok(()));
+        assert_eq!(server.seen().len(), requests);
+    }
+}

@@ -1,0 +1,92 @@
+//! Tests the visitors' way through this server's web server, where the check of a published site takes another way.
+//!
+//! A check of the application's own port passes while nginx is dead. A check without `Host` passes at nginx's default site
+//! while the application is dead. As behind a redirect, only clear evidence fails the check. Called by the prober.
+
+use std::io::ErrorKind;
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use picored_core::config::{App, Check, HttpCheck};
+use picored_core::types::certificate::Certificate;
+use picored_core::types::failure::Failure;
+use picored_core::types::visit::Finding;
+use tokio::net::TcpStream;
+
+use super::Prober;
+use super::answered::{HAS_ANSWERED, Target};
+use super::http::Redirect;
+use super::site_redirect::Route;
+
+/// How long a comparison counts. It is repeated every six hours.
+const COMPARISON_LIFETIME: Duration = Duration::from_secs(7 * 3600);
+
+fn comparison(app: &App) -> Target {
+    Target::new(&app.name, "name", String::new())
+}
+
+impl Prober {
+    pub(super) async fn probe_web_server(&self, app: &App, certificate: &mut Certificate) -> Result<(), Failure> {
+        if self.published_names.is_empty() || self.visitor_ports.is_empty() {
+            return Ok(());
+        }
+
+        let has_socket = matches!(&app.check, Check::Http(check) if check.options.socket.is_some());
+        if has_socket || !self.visitor_ports.contains(&app.check.port()) {
+            return self.probe_ports(app).await;
+        }
+
+        if let Check::Http(check) = &app.check
+            && let Some(redirect) = self.redirect_to_name(app, check)
+        {
+            self.follow_within_site(app, check, Route::Name, redirect, certificate).await?;
+        }
+        Ok(())
+    }
+
+    /// Records whether the check gets the same page as visitors, so that the site need not serve it twice.
+    pub(super) fn record_comparison(&self, app: &App, finding: &Finding) {
+        let lifetime = if *finding == Finding::Right { COMPARISON_LIFETIME } else { Duration::ZERO };
+        self.answered.excuse(&comparison(app), lifetime);
+    }
+
+    /// The way to the check's path under the site's name, if the check names no site.
+    fn redirect_to_name(&self, app: &App, check: &HttpCheck) -> Option<Redirect> {
+        let mut url = check.visible_url();
+        let is_named = url.domain().is_some_and(|host| host != "localhost");
+        if is_named || !check.options.follows_within_site || self.answered.is_excused(&comparison(app)) {
+            return None;
+        }
+
+        let name = self.published_names.iter().find(|name| !name.starts_with('*'))?;
+        url.set_host(Some(name)).ok()?;
+        url.set_query(None);
+        Some(Redirect { status: 302, location: url.into() })
+    }
+
+    /// Fails if all the visitors' ports refuse, although one has been open. This sends no request, because the web server may
+    /// get its backends from this check, and its errors would then keep them all out for good.
+    async fn probe_ports(&self, app: &App) -> Result<(), Failure> {
+        let ports = Vec::from_iter(self.visitor_ports.iter().map(u16::to_string)).join(" and ");
+        let target = Target::new(&app.name, "ports", ports.clone());
+
+        let connect = async {
+            for &port in &self.visitor_ports {
+                match TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await {
+                    Err(error) if error.kind() == ErrorKind::ConnectionRefused => {}
+                    result => return result.map(drop),
+                }
+            }
+            Err(ErrorKind::ConnectionRefused.into())
+        };
+        match self.timer.timeout(app.timeout, std::pin::pin!(connect)).await {
+            Some(Ok(())) => self.answered.record(&target),
+            Some(Err(error)) if error.kind() == ErrorKind::ConnectionRefused && self.answered.contains(&target) => {
+                return Err(format!("the web server refuses connections at port {ports} ({HAS_ANSWERED})").into());
+            }
+            // An overloaded web server still serves some visitors.
+            _ => {}
+        }
+        Ok(())
+    }
+}
