@@ -184,7 +184,8 @@ def mistakes(site: Site) -> None:
     refuses(server, SET_UP, "SERVICE=(relay.service relay.socket)")
 
     server.write("/etc/standby.conf", config)
-    server.run("test ! -e /etc/picored.d/standby.toml; rm /etc/picored.d/shallow.toml; picored reload")
+    server.run("rm /etc/picored.d/shallow.toml; picored reload")
+    assert not server.succeeds("grep -rq standby-copy /etc/picored.d"), "a refused setup has changed picored's config"
     site.verify("the refused setups")
 
 
