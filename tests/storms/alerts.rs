@@ -184,7 +184,8 @@ fn each_outage_is_told_once_also_if_it_is_shared_or_the_pager_is_down() {
         let mut site = Site::new(seed, count, Duration::ZERO, Vec::new());
         for _ in 0..3 {
             let rng = site.simulation.rng();
-            let (machine, seconds) = (rng.random_range(0..count), rng.random_range(60..200));
+            let machine = rng.random_range(0..count);
+            let seconds = rng.random_range(60..200);
             match rng.random_range(0..3) {
                 0 => site.database_outage(seconds),
                 kind => site.unheard_outage(machine, kind == 1, seconds),

@@ -12,7 +12,7 @@ fn v4(machine: usize) -> IpAddr {
     published(machine, 0)[0]
 }
 
-/// Three servers with IPv6, of which the first `with_ipv4` have IPv4 too.
+/// Three servers with IPv6. The first `with_ipv4` have IPv4 too.
 fn servers(with_ipv4: usize) -> Net {
     let mut net = site(1, |_| {});
     net.settle_with(3, |machine, settings| {

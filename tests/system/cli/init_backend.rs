@@ -32,7 +32,8 @@ fn terminal_asks_whether_a_server_without_a_name_gets_visitors() {
 #[test]
 fn script_that_names_the_addresses_gets_visitors() {
     for (more, answers) in [("--yes --publish=203.0.113.3", ""), ("--web=no", "203.0.113.3\n")] {
-        let (dir, flags) = (tempfile::tempdir().unwrap(), format!("{JOINING} --check={CHECK} {more}"));
+        let dir = tempfile::tempdir().unwrap();
+        let flags = format!("{JOINING} --check={CHECK} {more}");
         let output = init(dir.path(), answers, &Vec::from_iter(flags.split(' ')));
         assert!(output.status.success(), "{output:?}");
         assert_eq!(app(dir.path()), "www", "{more}");

@@ -78,7 +78,8 @@ fn script_gets_a_hosted_api_as_the_witness_unless_it_declines_or_has_more_server
         (&without_size, "--dns=hetzner --expect=3", None),
         (&without_size, "--dns=rfc2136 --dns-api=203.0.113.53", None),
     ] {
-        let (dir, flags) = (tempfile::tempdir().unwrap(), format!("--yes {flags} {more}"));
+        let dir = tempfile::tempdir().unwrap();
+        let flags = format!("--yes {flags} {more}");
         let output = init(dir.path(), "", &Vec::from_iter(flags.split(' ')));
         assert!(output.status.success(), "{flags}: {output:?}");
         assert_eq!(witness(dir.path()).as_deref(), expected, "{flags}");

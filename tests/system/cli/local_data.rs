@@ -41,7 +41,8 @@ fn join_script_refuses_until_the_operator_corrects_the_answer() {
 
 #[test]
 fn join_script_adds_only_the_server_that_set_up_has_prepared() {
-    let (site, new) = (Site::new(), tempfile::tempdir().unwrap());
+    let site = Site::new();
+    let new = tempfile::tempdir().unwrap();
     let config = site.config(&site.good());
     fs::create_dir(site.at("picored.d")).unwrap();
     fs::write(site.at("picored.d/standby.toml"), SET_UP).unwrap();

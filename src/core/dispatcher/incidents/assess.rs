@@ -62,7 +62,7 @@ pub(super) struct Assessment<'a> {
     pub(super) names: &'a BTreeMap<ShortDigest, SubjectNames>,
     /// The open subjects for which a kind has had a finding so far.
     pub(super) found: BTreeSet<Subject>,
-    /// The applications with several servers, of which none is healthy.
+    /// The applications that have several servers, but no healthy one.
     pub(super) none_healthy: BTreeSet<&'a AppName>,
     /// The applications whose failed checks share the incident `no-healthy-server`.
     pub(super) all_failing: BTreeSet<&'a AppName>,

@@ -180,7 +180,8 @@ impl<'a> Assessment<'a> {
         healthy: &[&Condition<'_>],
         failing: &[&Condition<'_>],
     ) -> String {
-        let (up, contents) = (servers(healthy), self.contents(records));
+        let up = servers(healthy);
+        let contents = self.contents(records);
         if !failing.is_empty() {
             return format!("Update: {app} is up on {up}, but still down on {}.{contents}", servers(failing));
         }

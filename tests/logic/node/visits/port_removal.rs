@@ -17,7 +17,7 @@ fn servers(seed: u64, count: usize, change: impl FnOnce(&mut Template)) -> Net {
     net
 }
 
-/// Three servers, of which web3 has left DNS for its firewall.
+/// Three servers, after web3 has left DNS for its firewall.
 fn without_third(firewall: Firewall) -> Net {
     let mut net = servers(1, 3, |_| {});
     net.set_firewall(2, firewall);
