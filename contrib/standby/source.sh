@@ -2,9 +2,10 @@
 
 free_bytes() { df --block-size=1 --output=avail "$STATE" | tail -n 1; }
 directory_identities() { stat -c '%i:%W:%n' "$@"; }
-directory_mount() { echo "mount of $1: $(findmnt --noheadings --output TARGET --target "$1" | tail -n 1)"; }
+# Another volume at the same place has another root directory. A device's name may change at each boot.
+directory_mount() { echo "mount of $1: $(directory_identities "$(findmnt -n -o TARGET --target "$1" | tail -n 1)")"; }
 
-# Each marker has a stamp, which rises whenever a takeover replaces this server's data.
+# Each marker has a stamp, which rises whenever a takeover replaces this server's data, or the data moves.
 data_stamp() { grep -soP '^stamp \K\d+$' "$STATE/marked" || echo 1; }
 
 # The application's user could have put a link there, which root must not follow.
@@ -12,25 +13,30 @@ write_marker() { rm -f "$1/$MARKER" && dd of="$1/$MARKER" conv=excl,fsync status
 
 mark_data() {
     local directory
-    for directory in "${directories[@]}"; do write_marker "$directory" "$1"; done
+    for directory in "${directories[@]}"; do write_marker "$directory" "$1" || return; done
     sync "${directories[@]}"
     for directory in "${directories[@]}"; do directory_mount "$directory"; done >"$STATE/marked.new"
-    printf '%s\n' "stamp $1" "${directories[@]}" "$(directory_identities "${directories[@]}")" >>"$STATE/marked.new"
-    mv "$STATE/marked.new" "$STATE/marked"
+    printf '%s\n' "stamp $1" "${directories[@]}" "$(directory_identities "${directories[@]}")" >>"$STATE/marked.new" &&
+        mv "$STATE/marked.new" "$STATE/marked"
 }
 
+mark_newer_data() { mark_data "$(highest $(($(data_stamp) + 1)) "$(date +%s)")"; }
+
 # If a volume was not mounted during a takeover, its next mount hides the site's data behind what this server had before.
+# Data that has moved to a volume gets a new stamp, or a boot without that volume would serve what the move has left behind.
 require_newest_data() {
-    local directory stamp
+    local directory stamp has_moved='' is_marked=yes
     for directory in "${directories[@]}"; do
-        grep -qsF "mount of $directory: " "$STATE/marked" || continue
+        grep -qsF "mount of $directory: " "$STATE/marked" || { is_marked='' && continue; }
+        [[ -e $directory/$MARKER ]] || is_marked=''
         # A deploy may remove the marker too, but changes no mount, and must not cost the site.
-        [[ -e $directory/$MARKER ]] || grep -qxF "$(directory_mount "$directory")" "$STATE/marked" ||
+        grep -qxF "$(directory_mount "$directory")" "$STATE/marked" || { [[ -e $directory/$MARKER ]] && has_moved=yes; } ||
             fail "$directory has lost its marker: is a volume missing, or a wrong one mounted? If not, create $MARKER there"
         stamp=$(grep -saxE -m 1 --devices=skip '[1-9][0-9]{0,17}' "$directory/$MARKER") || continue
-        ((stamp >= $(data_stamp))) || fail "$directory has data from before the last takeover." \
-            "If a volume hides the newer data, unmount it. To use the old data, empty the file $MARKER there"
+        ((stamp >= $(data_stamp))) || fail "$directory has data from before the last takeover or move." \
+            "Is a volume missing, or does one hide the newer data? To use the old data, empty the file $MARKER there"
     done
+    [[ -z $has_moved || -z $is_marked ]] || mark_newer_data || true
 }
 
 # A deploy from a fresh checkout renews the time of every file, but keeps the subdirectories.

@@ -60,7 +60,7 @@ install_staged_data() {
         mv --no-target-directory "$directory.incoming" "$directory"
     done
     renew_bind_mounts
-    mark_data "$(highest $(($(data_stamp) + 1)) "$(date +%s)")"
+    mark_newer_data
     sync --file-system "${directories[@]}"
 }
 

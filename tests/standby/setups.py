@@ -293,6 +293,25 @@ def a_web_server_in_front_keeps_its_own_sites(pair: Pair) -> None:
     pair.a.run("rm /etc/apache2/sites-enabled/blog.conf /etc/nginx/sites-enabled/notes")
 
 
+def data_that_has_moved_needs_its_volume(pair: Pair) -> None:
+    """The move leaves the old data with its marker under the mount point."""
+    write(pair.a, "/etc/standby.conf", f"{CONFIG}DATA=(/srv/shop /srv/disk/uploads)\n")
+    write(pair.a, "/srv/disk/uploads/old", "text")
+    pair.a.run(f"{SET_UP}; cp -a /srv/disk /run/volume; mount --bind /run/volume /srv/disk")
+    pair.a.run("standby may-start; touch /srv/disk/uploads/new")
+    pair.b.run("standby copy")
+
+    pair.a.run("umount /srv/disk")
+    expect(pair.a, "standby may-start", False, "Is a volume missing")
+    expect(pair.b, "standby copy", False, "Is a volume missing")
+    pair.b.run("test -e /var/lib/standby/copy/data1/new")
+
+    pair.a.run("mount -t tmpfs blank /srv/disk; mkdir /srv/disk/uploads")
+    expect(pair.a, "standby may-start", False, "has lost its marker")
+
+    pair.a.run("umount /srv/disk; mount --bind /run/volume /srv/disk; standby may-start; umount /srv/disk")
+
+
 def count_inspection(pair: Pair, *expected: str) -> tuple[int, int]:
     """The commands that bash runs in `standby inspect`, and the processes that start meanwhile."""
     last_pid = Path("/proc/sys/kernel/ns_last_pid")
@@ -328,6 +347,7 @@ TESTS: list[Callable[[Pair], None]] = [
     an_upgrade_accepts_differences_but_no_loss,
     a_switchover_stops_if_it_cannot_look_for_data,
     saved_pages_in_dns_stop_no_running_application,
+    data_that_has_moved_needs_its_volume,
     without_dpkg_the_setup_says_what_is_not_compared,
     backups_of_settings_are_not_compared,
     a_takeover_loads_the_settings_of_the_web_server,
