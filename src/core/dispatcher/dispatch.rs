@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::guards::{self, Read};
 use super::incidents::{self, Sources};
-use super::scope::backoff_of;
+use super::scope::{backoff_of, needs_first_read};
 use super::{Context, Dispatcher, snapshot};
 use crate::boundary::effect::Effect;
 use crate::boundary::{Invocation, Output};
@@ -26,6 +26,18 @@ fn is_unwanted_reconcile(known: &Known, Delivery { key, event, .. }: &Delivery) 
     let is_automatic = event.kind == EventKind::Reconcile && event.origin != Origin::Manual;
 
     is_automatic && handler.derived.events_from == EventsFrom::Description && !handler.on.contains(&event.kind)
+}
+
+/// Whether this is a publisher's delivery from before a restart, for an application that has not been up since. The handler
+/// would find no addresses, and blame its config. The first published set brings a `reconcile`.
+fn has_nothing_to_publish(cx: Context<'_>, Delivery { key, event, .. }: &Delivery) -> bool {
+    let (Some(handler), Some(app)) = (cx.known.handler(key), &key.app) else { return false };
+    let only_publishes = cx.known.mode(handler).publishes && handler.files.is_empty();
+
+    only_publishes
+        && event.origin != Origin::Manual
+        && cx.facts.governor.wanted(app).is_none()
+        && !needs_first_read(cx, key)
 }
 
 impl Dispatcher {
@@ -106,6 +118,9 @@ impl Dispatcher {
         }
         if is_unwanted_reconcile(cx.known, delivery) {
             return Err(Outcome::Cancelled);
+        }
+        if has_nothing_to_publish(cx, delivery) {
+            return Err(Outcome::Superseded);
         }
         if incidents::is_notice(cx.known, delivery) {
             delivery.event =

@@ -123,3 +123,24 @@ fn record_stays_if_the_leader_cannot_read_that_of_another_handler() {
     net.run(60_000);
     assert_eq!(net.record(), names(0..3));
 }
+
+#[test]
+fn stored_update_does_not_run_while_nothing_has_been_up_since_the_restart() {
+    let mut net = Net::for_one_server();
+    net.handlers.is_provider_down = true;
+    net.start(0);
+    net.run(30_000);
+    assert!(!net.runs().is_empty());
+
+    net.kill(0);
+    net.trace.lines.clear();
+    net.handlers.is_provider_down = false;
+    net.start(0);
+    net.set_apps(0, false);
+    net.run(120_000);
+    assert!(net.runs().is_empty(), "the handler would see no application");
+    assert!(!net.outcomes().is_empty(), "the stored update has ended");
+
+    net.set_apps(0, true);
+    net.run_until("it is published", 30_000, |net| net.record() == names([0]));
+}
