@@ -175,11 +175,18 @@ impl Known {
                 min_up = min_up.max(selection.min_up);
             }
 
-            let is_reached = reported_port(&watchers, &report.name, name, PortState::Unreached).is_none();
-            let works = running.contains_key(name) && is_reached && self.is_healthy(state, other);
-            if works && name != server && priority <= own_priority {
-                others.push((other, priority));
+            let takes_visitors =
+                priority <= own_priority && running.contains_key(name) && self.is_healthy(state, other);
+            if name == server || !takes_visitors {
+                continue;
             }
+
+            // web3 has only banned the other servers, and then web1's port closes. Without web3, half of the visitors would go to
+            // web1 instead of a third. Nobody can tell which of the two is the ban.
+            if reported_port(&watchers, &report.name, name, PortState::Unreached).is_some() {
+                return false;
+            }
+            others.push((other, priority));
         }
 
         let has_equal = others.iter().any(|(_, priority)| *priority == own_priority);

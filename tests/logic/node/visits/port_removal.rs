@@ -230,15 +230,22 @@ fn port_that_only_an_earlier_release_has_seen_open_removes_nobody() {
 }
 
 #[test]
-fn second_closed_port_waits_for_the_budget() {
-    let mut net = servers(1, 5, |_| {});
-    net.set_firewall(0, Firewall::Closed);
-    net.set_firewall(2, Firewall::Closed);
-    net.run(200_000);
-    assert_eq!(net.record().len(), 4);
+fn second_closed_port_brings_the_first_server_back() {
+    for count in [3, 5] {
+        let mut net = servers(1, count, |_| {});
+        net.set_firewall(2, Firewall::BansPeers);
+        net.run(400_000);
+        assert_eq!(net.record().len(), count - 1);
 
-    net.run(300_000);
-    assert_eq!(net.record(), names([1, 3, 4]));
+        net.set_firewall(0, Firewall::Closed);
+        net.run(180_000);
+        net.trace.lines.clear();
+        net.run(600_000);
+        assert_record_was_always(&net, 0..count);
+
+        net.set_firewall(2, Firewall::Open);
+        net.run_until("only web1 is out", 600_000, |net| net.record() == names(1..count));
+    }
 }
 
 #[test]
