@@ -158,32 +158,3 @@ fn two_servers_that_act_alone_end_with_true_events() {
         ends_true(&mut simulation);
     });
 }
-
-/// Without its shared feeds, a node says that it is of 0.5.0, and sends what it sees whenever it is the runner.
-#[test]
-fn last_events_are_true_once_all_servers_are_upgraded() {
-    storms(6, |seed| {
-        let count = 3 + (seed % 3) as usize;
-        let (mut simulation, mut troubles) =
-            (Simulation::new(seed, System::Picored, site(seed), count), Troubles::default());
-        let earlier = Safeguards::without(Safeguard::SharedFeed);
-        simulation.safeguards = earlier;
-        let mut simulation = settle(simulation, count);
-        for _ in 0..12 {
-            // A server that starts gets either release.
-            simulation.safeguards = if simulation.rng().random() { earlier } else { Safeguards::default() };
-            stir(&mut simulation, &mut troubles);
-        }
-        simulation.safeguards = Safeguards::default();
-        troubles.mend(&mut simulation);
-        simulation.run(secs(30));
-        for machine in 0..count {
-            let is_healthy = simulation.rng().random();
-            simulation.set_apps(machine, is_healthy);
-            simulation.stop_for_restart(machine);
-            simulation.start(machine);
-            simulation.run(secs(10));
-        }
-        ends_true(&mut simulation);
-    });
-}

@@ -10,13 +10,12 @@ use crate::cluster::settings::SettingsError;
 use crate::config::App;
 use crate::local::health::Health;
 use crate::protocol::node_state::{
-    AppReport, AppState, LocalHealth, MAX_NODE_STATE, NodeState, ROOM_FOR_APPS, Release, ShortDigest,
+    AppReport, AppState, LocalHealth, MAX_NODE_STATE, NodeState, ROOM_FOR_APPS, ShortDigest,
 };
 use crate::protocol::reasons::Reasons;
 use crate::protocol::restart::Checked;
 use crate::protocol::visit_reports::{VisitReport, VisitReports};
 use crate::protocol::wire::{self, Report};
-use crate::types::ablation::Safeguard;
 use crate::types::certificate::Certificate;
 use crate::types::failure::Failure;
 use crate::types::maintenance::Term;
@@ -125,10 +124,7 @@ impl Local {
             holding: Self::holding_tags(known),
             sees_down: self.sees_down_tags(known),
             observes: known.settings.observed.iter().map(|app| ShortDigest::of_app(&app.name)).collect(),
-            release: match known.safeguards.has(Safeguard::SharedFeed) {
-                true => Release::OWN,
-                false => Release { major: 0, minor: 5, patch: 0 },
-            },
+            release: known.release,
             tags: known.settings.tags.clone(),
             is_stopping: self.draining.is_some(),
             reasons: self.reasons(known, faults, &visits),

@@ -170,6 +170,13 @@ impl Node {
         self.peers(Now { at, ..self.known.seen }, Peers::fake_future_release);
     }
 
+    /// Makes this node report another release.
+    #[cfg(debug_assertions)]
+    pub fn fake_release(&mut self, at: Instant, release: crate::protocol::node_state::Release) {
+        self.known.release = release;
+        self.announce(at);
+    }
+
     /// Whether this node has found its cluster. Before that it decides nothing.
     pub const fn is_joined(&self) -> bool {
         self.known.is_joined()

@@ -9,7 +9,7 @@ use crate::config::App;
 use crate::local::Local;
 use crate::protocol::envelope::VERSION;
 use crate::protocol::keys::Fingerprints;
-use crate::protocol::node_state::{AppState, LocalHealth, ShortDigest, Symptom};
+use crate::protocol::node_state::{AppState, LocalHealth, NodeState, ShortDigest, Symptom};
 use crate::protocol::receipt::MAX_AGE;
 use crate::types::address::Family;
 use crate::types::certificate::Certificate;
@@ -151,6 +151,22 @@ impl Node {
             .chain(self.dispatcher.records.served().problems())
             .chain(self.visits.problems(known))
             .chain(self.dispatcher.incidents.overflows(known))
+            .chain(self.old_servers())
+    }
+
+    /// Reports the members whose release is not supported. One that is down or stopped counts too, since it would come
+    /// back with that release.
+    fn old_servers(&self) -> Vec<ProblemStatus> {
+        let mut problems = Vec::new();
+        for NodeState { node, release, .. } in self.known.node_states.iter() {
+            if release.is_supported() || self.known.is_former_member(node) {
+                continue;
+            }
+
+            let text = format!("{node} runs picored {release}, which is too old to run beside this release");
+            problems.push(ProblemKind::OldServer.about(node, text, "Upgrade it now. See `picored help upgrade`."));
+        }
+        problems
     }
 
     /// The members that count for the majority although this node has not seen them since it started.

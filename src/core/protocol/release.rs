@@ -21,6 +21,12 @@ impl Release {
         patch: number(env!("CARGO_PKG_VERSION_PATCH")),
     };
 
+    /// Whether nodes of this release can run beside this one. Older ones are still accepted, because the others would take a
+    /// refused node for dead, and remove it from DNS.
+    pub fn is_supported(self) -> bool {
+        (self.major, self.minor) >= (0, 11)
+    }
+
     /// Whether nodes of this release elect a leader. Earlier ones each decide by themselves.
     pub fn has_leader(self) -> bool {
         (self.major, self.minor) >= (0, 2)

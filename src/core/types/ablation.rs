@@ -45,7 +45,7 @@ pub enum Safeguard {
     SilentCandidate,
     /// Servers stay published when removals do not help.
     Stay,
-    /// Members keep copies of feeds. Without it, a node stands in for one of 0.5.0.
+    /// Members keep copies of feeds.
     SharedFeed,
     /// A handler that reads the health runs when it changes, even without an event.
     HealthRuns,

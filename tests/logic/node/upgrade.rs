@@ -1,11 +1,11 @@
 //! Another version of a handler takes over while its node runs. If it fails, the previous one comes back.
 
 use picored_core::node::{Input, Notice};
-use picored_core::types::ablation::{Safeguard, Safeguards};
+use picored_core::protocol::node_state::Release;
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{EventKind, Outcome, RunEnd, StopReason};
 use picored_core::types::name::HandlerName;
-use picored_core::types::status::HeldStatus;
+use picored_core::types::status::{HeldStatus, ProblemKind};
 use picored_sim::{DiskState, Line, What};
 
 use crate::net::{Net, chat, names, node_name, seeds};
@@ -282,18 +282,30 @@ fn a_node_on_which_both_versions_fail_does_not_keep_others_from_running() {
 }
 
 #[test]
-fn stopped_server_of_an_old_release_counts_until_it_is_forgotten() {
-    let mut net = Net::new(1);
-    net.start(0);
-    // Without this safeguard, a node says that it is 0.5.0.
-    net.safeguards = Safeguards::without(Safeguard::SharedFeed);
-    net.start(1);
-    net.run_until("both are up", 30_000, |net| net.all_see_up(2));
+fn unsupported_release_stays_in_dns_with_a_warning_until_it_is_forgotten() {
+    let warnings = |net: &Net| {
+        let problems = net.node(0).status().problems.into_iter().filter(|it| it.kind == ProblemKind::OldServer);
+        Vec::from_iter(problems.map(|it| it.text))
+    };
+    let report_release = |net: &mut Net, minor| {
+        let now = net.now().at;
+        net.node_mut(2).fake_release(now, Release { major: 0, minor, patch: 0 });
+        net.run(60_000);
+    };
+    let mut net = Net::settled(1, 3);
 
-    net.stop(1);
-    net.run_until("web2 has ended", 300_000, |net| !net.is_running(1));
-    assert_eq!(net.node(0).members_without_instances(), [node_name(1)]);
+    report_release(&mut net, 11);
+    assert_eq!(warnings(&net), [""; 0]);
 
-    net.forget(0, 1).unwrap();
-    assert_eq!(net.node(0).members_without_instances(), []);
+    report_release(&mut net, 10);
+    let expected = ["web3 runs picored 0.10.0, which is too old to run beside this release"];
+    assert_eq!(warnings(&net), expected);
+    assert_eq!(net.record().len(), 3);
+
+    net.stop(2);
+    net.run_until("web3 has ended", 300_000, |net| !net.is_running(2));
+    assert_eq!(warnings(&net), expected);
+
+    net.forget(0, 2).unwrap();
+    assert_eq!(warnings(&net), [""; 0]);
 }

@@ -28,7 +28,7 @@ use crate::config::Handler;
 use crate::membership::Membership;
 use crate::protocol::envelope::{self, MAX_DATAGRAM, MAX_FRAME};
 use crate::protocol::identity::{Identity, Place};
-use crate::protocol::node_state::{NodeState, NodeStates, ShortDigest};
+use crate::protocol::node_state::{NodeState, NodeStates, Release, ShortDigest};
 use crate::protocol::receipt::{Receipt, Receipts};
 use crate::protocol::restart::RestartNote;
 use crate::protocol::route::{Connection, Route};
@@ -57,6 +57,8 @@ pub(crate) struct Known {
     /// The current addresses of the interfaces and of `auto` in the settings.
     pub(crate) addresses: DynamicAddresses,
     pub(crate) safeguards: Safeguards,
+    /// The release that this node reports.
+    pub(crate) release: Release,
     /// What this node says besides all that this release can read.
     pub(crate) later: Later,
     /// The members, their node states, and the view that follows from both.
@@ -145,6 +147,7 @@ impl Known {
         Self {
             addresses,
             safeguards: Safeguards::default(),
+            release: Release::OWN,
             later: Later::default(),
             membership: Membership::new(identity, settings.profile, max_packet, rng),
             node_states: NodeStates::default(),

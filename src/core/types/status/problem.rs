@@ -145,6 +145,8 @@ open_enum! {
         TurnStuck = "turn-stuck",
         /// The servers of an application have different releases, and no deploy is under way.
         Release = "release",
+        /// A member runs a release of picored that is too old to run beside this one.
+        OldServer = "old-server",
         /// A file or action fails, or has a warning.
         Local = "local",
         /// All nodes with handlers are down.
@@ -276,6 +278,7 @@ impl ProblemKind {
             | Self::Turn
             | Self::TurnStuck
             | Self::Release
+            | Self::OldServer
             | Self::Local
             | Self::NoHandler
             | Self::OneHandler
@@ -341,6 +344,7 @@ impl ProblemKind {
             | Self::Selection
             | Self::Hold
             | Self::Release
+            | Self::OldServer
             | Self::HandlerNotReady
             | Self::HandlerMemory
             | Self::HandlerMismatch

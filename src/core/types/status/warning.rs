@@ -1,7 +1,7 @@
 //! The kinds of warnings that reach the chat when they last. A node gossips only a bit for each, so each has a fixed sentence.
 
 /// The name and the sentence of each kind. Its position is its bit in a node state, so new kinds go to the end.
-const KINDS: [(&str, &str); 31] = [
+const KINDS: [(&str, &str); 32] = [
     ("seed", "a seed does not answer, so new servers may be unable to join"),
     ("foreign", "a published name has an address that picored does not control, and would not remove in a failure"),
     ("unreachable-address", "a test visit fails at a published address, or observers cannot reach one"),
@@ -33,6 +33,7 @@ const KINDS: [(&str, &str); 31] = [
     ("component", "a handler does not run the component that the config names"),
     ("version", "a handler's new version fails, and there is none to go back to"),
     ("order", "a signed order does not apply on some servers"),
+    ("old-server", "a server runs a release of picored that is too old to run beside the others"),
 ];
 
 /// A kind of warning: a kind of problem, or `foreign`.

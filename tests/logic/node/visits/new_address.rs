@@ -1,7 +1,7 @@
 //! A new address enters DNS once it has answered, and two servers compare their directions.
 
 use picored_core::config::Mode;
-use picored_core::types::ablation::{Safeguard, Safeguards};
+use picored_core::protocol::node_state::Release;
 use picored_core::types::status::ProblemKind::UnreachableAddress;
 use picored_core::types::visit::Reply;
 use picored_sim::Template;
@@ -214,12 +214,12 @@ fn address_that_the_operator_has_put_into_the_record_never_leaves_it() {
 
 #[test]
 fn new_server_enters_if_nobody_can_test_it() {
-    // The other server has an earlier release.
+    // The other server runs 0.11.0, which tests no new addresses.
     let mut net = prepared(1, 2, |_| {});
-    net.safeguards = Safeguards::without(Safeguard::SharedFeed);
     net.start(0);
+    let now = net.now().at;
+    net.node_mut(0).fake_release(now, Release { minor: 11, ..Release::OWN });
     net.run(60_000);
-    net.safeguards = Safeguards::default();
     net.visits.paths.insert((0, v4(1)), Reply::NoRoute);
     net.start(1);
     net.run_until("it is in", 15_000, |net| net.record() == names(0..2));
