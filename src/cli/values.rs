@@ -289,9 +289,7 @@ fn warnings(write: &ValueStatus, results: &ValueResults) -> Vec<String> {
     let unreachable = servers(results, ResultState::Unreachable).map(|names| {
         format!("cannot reach {names}: the change arrives there later, unless a newer one has replaced it by then")
     });
-    let too_old = servers(results, ResultState::TooOld)
-        .map(|names| format!("picored on {names} is too old for values: the change arrives there after an upgrade"));
-    [replaced(write, results), unreachable, too_old].into_iter().flatten().collect()
+    [replaced(write, results), unreachable].into_iter().flatten().collect()
 }
 
 /// Says that no handler has read the key, if that is so.
@@ -336,9 +334,9 @@ mod tests {
 
     #[test]
     fn wait_fails_unless_every_server_that_can_has_finished() {
-        use ResultState::{Done, Failed, NoHandler, Pending, TooOld, Unreachable};
+        use ResultState::{Done, Failed, NoHandler, Pending, Unreachable};
         let failure = |states| failure(&results(states), Duration::from_secs(30));
-        assert_eq!(failure(&[Done, NoHandler, TooOld]), None);
+        assert_eq!(failure(&[Done, NoHandler]), None);
         assert_eq!(
             failure(&[Failed, Failed, Unreachable, Pending, Done]).unwrap(),
             "failed on web1 and web2; cannot reach web3; not finished within 30s on web4. The change stays in effect: \

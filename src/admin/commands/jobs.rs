@@ -52,7 +52,6 @@ impl Choice {
             JobVerdict::Changing => none("no server is chosen for up to 20 s after a failover or a change of leader"),
             JobVerdict::NoCandidate => none("no server is both healthy and published; see `picored status`"),
             JobVerdict::NoLeader => none("no leader has answered; see `picored status`"),
-            JobVerdict::OldLeader(leader) => none(&format!("upgrade picored on the leader, {leader}")),
         };
         Self { chosen: *verdict == JobVerdict::Chosen, server: server.map(ToString::to_string), text }
     }

@@ -345,8 +345,6 @@ pub enum JobVerdict {
     NoCandidate,
     /// No leader has answered in time.
     NoLeader,
-    /// The release of this leader chooses no node.
-    OldLeader(NodeName),
 }
 
 /// A run to start.

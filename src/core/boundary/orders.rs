@@ -38,9 +38,6 @@ pub enum RemoteMaintenanceError {
     #[error("{MAX_PENDING} orders for other servers are waiting for an answer: try again in a few seconds")]
     Busy,
     /// The order may or may not have been applied.
-    #[error(
-        "{0} has not confirmed the order: see `picored status` for whether it took effect. Release 0.2.0 takes no orders \
-         from other servers: run `picored maintenance` on {0} itself"
-    )]
+    #[error("{0} has not confirmed the order: see `picored status` for whether it took effect")]
     Unconfirmed(NodeName),
 }

@@ -93,7 +93,7 @@ impl Downtime {
 
         let check = ShortDigest::of_sight(app, server);
         let reason = reporter.reasons.of(check).unwrap_or_default();
-        Self { is_timeout: reporter.reasons.is_timeout(check, reporter.release), ..Self::new(cause, reason) }
+        Self { is_timeout: reporter.reasons.is_timeout(check), ..Self::new(cause, reason) }
     }
 
     /// A standby that has visitors, but can accept no write.

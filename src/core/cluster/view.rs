@@ -332,7 +332,6 @@ fn apps_after(wall: Wall, before: Option<&Member>, fact: &Fact<'_>) -> BTreeMap<
     let is_running = fact.presence.is_running();
     // A report from an earlier generation says nothing about this one.
     let is_outdated = is_running && !node_state.is_of_life(fact.generation);
-    let has_symptoms = node_state.release.reports_symptoms();
 
     for app in &node_state.apps {
         let state = if is_outdated { AppState::Unknown } else { app.state };
@@ -341,7 +340,7 @@ fn apps_after(wall: Wall, before: Option<&Member>, fact: &Fact<'_>) -> BTreeMap<
         let mut after = MemberApp {
             digest: ShortDigest::of_sight(&app.name, fact.name),
             state,
-            symptom: if has_symptoms { app.symptom } else { Symptom::Unreported },
+            symptom: app.symptom,
             is_untested: app.is_untested,
             up: reports_up && observed.is_none(),
             since: None,

@@ -196,12 +196,12 @@ impl Election {
         if is_over {
             return 0;
         }
-        known.view.running().filter(|(name, _)| known.can_answer(name)).count()
+        known.view.running().count()
     }
 
-    /// Whether a member has a vote and can use it.
-    pub(crate) fn can_vote(&self, known: &Known, name: &NodeName) -> bool {
-        self.lead.is_voter(name) && known.can_answer(name)
+    /// Whether a member has a vote.
+    pub(crate) fn is_voter(&self, name: &NodeName) -> bool {
+        self.lead.is_voter(name)
     }
 
     /// How long a node waits until its next attempt, so that others can have theirs.
@@ -230,7 +230,7 @@ impl Election {
 
         let mut voters = Vec::new();
         for (name, member) in known.running_others() {
-            if !known.can_answer(name) || !self.lead.is_voter(name) {
+            if !self.lead.is_voter(name) {
                 continue;
             }
             if is_renewal || !self.lead.has_answered(name, self.attempts.round) {

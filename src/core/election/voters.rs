@@ -79,7 +79,6 @@ impl Election {
         for (name, member) in known.view.members() {
             let is_new = !self.lead.is_voter(name);
             let may_vote = if is_new {
-                // Nodes of an earlier release cannot answer yet. They will when they are upgraded.
                 known.node_states.get(name).is_some() && member.presence.answers()
             } else {
                 // A voter keeps its vote while it is dead or stopped, and while its node state is still on the way.
@@ -209,7 +208,7 @@ impl Election {
 
     /// Whether the `running` members could give up another one, by the counts of [`Self::given_up`].
     pub(crate) fn is_majority(&self, known: &Known, running: &BTreeSet<&NodeName>) -> bool {
-        let voters = running.iter().filter(|name| self.lead.counts(name) && self.can_vote(known, name));
+        let voters = running.iter().filter(|name| self.lead.counts(name) && self.is_voter(name));
         self.are_most_voters(voters.count())
             && (self.known_size(known) <= MAX_VOTERS || self.are_most_members(known, running.len()))
     }
@@ -261,7 +260,7 @@ impl Election {
         let mut has_other_voter = false;
         let mut answering = 0;
         for (name, member) in known.running_others() {
-            if self.can_vote(known, name) {
+            if self.is_voter(name) {
                 has_other_voter = true;
                 answering += usize::from(member.presence.answers());
             }

@@ -155,7 +155,7 @@ impl Jobs {
         let own = &known.settings.name;
         for (id, mut question) in std::mem::take(&mut self.questions) {
             if now >= question.deadline {
-                self.finish(id, unanswered(known, facts));
+                self.finish(id, JobVerdict::NoLeader);
             } else if facts.leads {
                 let choice = self.choose(known, facts, now, &question.app, own);
                 self.finish(id, verdict(known, &question.app, choice));
@@ -298,9 +298,4 @@ fn verdict(known: &Known, app: &AppName, choice: JobChoice) -> JobVerdict {
         JobChoice::Node(_) | JobChoice::Changing => JobVerdict::Changing,
         JobChoice::NoCandidate => JobVerdict::NoCandidate,
     }
-}
-
-fn unanswered(known: &Known, facts: &Facts<'_>) -> JobVerdict {
-    let is_old = |leader: &&NodeName| known.node_states.get(leader).is_some_and(|it| !it.release.chooses_for_jobs());
-    facts.leader.filter(is_old).map_or(JobVerdict::NoLeader, |leader| JobVerdict::OldLeader(leader.clone()))
 }

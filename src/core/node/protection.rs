@@ -21,7 +21,7 @@ impl Node {
             unseen: self.unseen(),
             governor: self.publisher.governor(),
             is_majority: &|running| election.is_majority(known, running),
-            is_voter: &|name| election.can_vote(known, name),
+            is_voter: &|name| election.is_voter(name),
             publishers: &|app| dispatcher.records.publishers(known, app),
             provider_location: &|handler| dispatcher.verifiers.provider_location(handler),
             is_verifiable: &|handler| dispatcher.verifiers.is_verifiable(known, handler),

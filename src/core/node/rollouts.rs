@@ -57,17 +57,6 @@ impl Node {
         self.dispatcher(now, |_, cx| crate::dispatcher::Dispatcher::trial(cx, handler, is_notifier))
     }
 
-    /// The members whose release has neither `instances` nor `only-failures`, even if they are down or stopped.
-    pub fn members_without_instances(&self) -> Vec<NodeName> {
-        let mut outdated = Vec::new();
-        for state in self.known.node_states.iter() {
-            if !state.release.has_instances() && !self.known.is_former_member(&state.node) {
-                outdated.push(state.node.clone());
-            }
-        }
-        outdated
-    }
-
     pub(super) fn advance_rollouts(&mut self, now: Now) {
         self.rollouts(now, |it, known, facts| it.advance(known, facts, now));
     }

@@ -147,10 +147,6 @@ impl Node {
         let dirty = std::mem::take(&mut self.known.dirty);
         let events = self.local.look(&mut self.known, now, &dirty, |member| self.peers.is_degraded(member));
         self.local.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
-        let has_had_leader = self.election.has_had_leader();
-        self.dispatcher(now, |it, cx| {
-            it.scheduler.runners.record_releases(cx.known, has_had_leader, &mut it.scheduler.out);
-        });
         events
     }
 

@@ -72,7 +72,7 @@ impl Node {
             leader: self.election.leader_status(&self.known),
             witness: self.local.witness_status(),
             holds: self.hold_status(),
-            selections: self.publisher.selection_status(&self.known, self.election.leader(&self.known)),
+            selections: self.publisher.selection_status(&self.known),
             operator_holds: Local::operator_holds(&self.known),
             receipts: self
                 .known

@@ -345,9 +345,6 @@ impl Node {
                     it.verifiers.on_written_with(cx.known, handler, token, &mut it.scheduler.out);
                 });
             }
-            Message::QueueReport(report) => {
-                self.dispatcher(now, |it, cx| it.feeds.on_queue_report(cx.known, &mut it.scheduler, &report));
-            }
             Message::Feed(message) => {
                 self.dispatcher(now, |it, cx| {
                     it.feeds.on_message(cx.known, &mut it.scheduler, (from, sender), *message);
@@ -407,7 +404,7 @@ impl Node {
         }
     }
 
-    /// Whether others may leave handlers to this node. Until there is a leader, nodes of an earlier release must not.
+    /// Whether others may leave handlers to this node. They may not until it has had a leader.
     pub(super) fn says_ready(&self) -> bool {
         self.known.is_ready() && self.election.has_had_leader() && !self.election.misses_leader(&self.known)
     }

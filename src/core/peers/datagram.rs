@@ -196,7 +196,6 @@ impl Peers {
             | Message::ChunkRequest { .. }
             | Message::Chunk(_)
             | Message::RunReport(_)
-            | Message::QueueReport(_)
             | Message::Feed(_)
             | Message::WrittenWith { .. }
             | Message::DescribeHandlers(_)
@@ -233,11 +232,11 @@ impl Peers {
         }
     }
 
-    /// Skips a message that cannot be read. One of a later release is no fault.
+    /// Skips a message that cannot be read. One of a later release, or of a retired kind, is no fault.
     fn skip(&mut self, now: Instant, from: Route, payload: &[u8]) {
         if Message::is_later(payload) {
             self.count("later");
-        } else {
+        } else if !Message::is_retired(payload) {
             self.refuse(now, from.peer(), Refusal::Malformed);
         }
     }

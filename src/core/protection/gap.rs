@@ -79,8 +79,8 @@ pub(super) enum Gap<'a> {
     FailedCopy(&'a NodeName),
     /// The same for its saved pages.
     FailedPages(&'a NodeName),
-    /// The survivor of two servers does not report its rule.
-    OlderRelease(&'a NodeName),
+    /// The node state of the survivor of two servers has not arrived.
+    UnknownRule(&'a NodeName),
     /// No run of a publisher has succeeded yet.
     Unconfirmed(Option<HandlerName>),
     /// The provider has refused a publisher's last change.
@@ -124,7 +124,7 @@ impl Gap<'_> {
             Self::OnlySite(_)
             | Self::FailedCopy(_)
             | Self::FailedPages(_)
-            | Self::OlderRelease(_)
+            | Self::UnknownRule(_)
             | Self::Unconfirmed(_)
             | Self::Unproven(_)
             | Self::Unverified(..)
@@ -249,7 +249,7 @@ impl Gap<'_> {
             Self::FailedCopy(server) => format!("the check of the standby's copy fails on {server}"),
             Self::FailedPages(server) => format!("the check of the saved pages fails on {server}"),
             Self::OnlySite(server) => format!("picored on {server} does not answer"),
-            Self::OlderRelease(server) => format!("the release of {server} does not say whether it may act alone"),
+            Self::UnknownRule(server) => format!("{server} has not said yet whether it may act alone"),
             Self::Unconfirmed(handler) => format!("no run of {} has succeeded yet", describe(handler)),
         };
         let answer = match self.state() {

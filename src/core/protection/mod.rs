@@ -281,9 +281,8 @@ impl<'a> Question<'_, 'a> {
             let (running, size) = (others.len() + 1, self.facts.size);
             return (!(self.facts.is_majority)(others)).then_some(Gap::LastMajority { running, size });
         }
-        let state = self.known.node_states.get(survivor).filter(|it| it.release.reports_survivor_rule());
-        match state.map(|it| it.survivor_rule) {
-            None => Some(Gap::OlderRelease(survivor)),
+        match self.known.node_states.get(survivor).map(|it| it.survivor_rule) {
+            None => Some(Gap::UnknownRule(survivor)),
             Some(SurvivorRule::Undecided) => Some(Gap::TwoServers { server, survivor }),
             Some(SurvivorRule::WitnessOnPeer) => Some(Gap::WitnessOnPeer { server, survivor }),
             Some(SurvivorRule::Hold) => Some(Gap::Hold { server, survivor }),

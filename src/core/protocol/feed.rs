@@ -122,7 +122,7 @@ pub struct Feed {
     pub owed: Vec<Owed>,
     /// While an event is given up: when the present state was last offered, and the pause after that.
     pub retry: Option<(Wall, Duration)>,
-    /// Whether a node of an earlier release may have sent events too.
+    /// Whether events may have been sent before this feed began.
     pub is_mixed: bool,
     /// Whether its author has changed it as a majority of one, and no other node has a copy of that.
     pub is_alone: bool,

@@ -9,7 +9,7 @@ use crate::protocol::identity::{Identity, Place};
 use crate::protocol::job::{JobChoice, JobRelay};
 use crate::protocol::node_state::{ShortDigest, Version};
 use crate::protocol::receipt::Receipt;
-use crate::protocol::reports::{HandlerInfo, Notified, QueueReport, RunReport};
+use crate::protocol::reports::{HandlerInfo, Notified, RunReport};
 use crate::protocol::rollout::{Chunk, Item};
 use crate::protocol::turn::{OpenTurn, TurnResponse};
 use crate::protocol::values::Page;
@@ -247,8 +247,6 @@ pub enum Message {
     ExchangeNotified(Notified),
     /// A [`Self::JobRequest`] or its answer, for a node whose link to the leader is broken.
     JobRelay(JobRelay),
-    /// Which events the sender has delivered, or still owes. For 0.5.0; later releases have [`Self::Feed`].
-    QueueReport(Box<QueueReport>),
     /// A provider has accepted a write.
     WrittenWith {
         /// The handler's name.

@@ -100,8 +100,6 @@ pub enum Symptom {
     Intermittent,
     /// The application is down, and refuses connections.
     Refused,
-    /// The node's release does not say.
-    Unreported,
 }
 
 /// Whether the files and actions of a node work, from good to bad.
@@ -259,14 +257,6 @@ impl HandlerTag {
     }
 }
 
-impl HandlerTag {
-    /// The tag of the same handler on a node that follows a leader, while other nodes do not.
-    pub fn of_led(self) -> Self {
-        let ShortDigest([a, b, c, d]) = self.config;
-        Self { config: ShortDigest([!a, b, c, d]), ..self }
-    }
-}
-
 /// Everything that one node reports about itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeState {
@@ -398,11 +388,6 @@ impl NodeState {
     /// Whether the owner wrote it in the process that has this generation: the boot itself or a renewal of it.
     pub fn is_of_life(&self, generation: u64) -> bool {
         (self.boot..=self.boot.saturating_add(RENEWALS)).contains(&generation)
-    }
-
-    /// Whether the owner's release knows priorities and fallbacks. They came with the same release as the values.
-    pub fn has_selection(&self) -> bool {
-        self.values.is_some()
     }
 
     /// The entry of the application with this name.

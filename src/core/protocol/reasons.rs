@@ -1,6 +1,6 @@
 //! Why a node's checks, files and actions fail. The reasons are part of its node state, so they arrive together with the failure.
 
-use crate::protocol::node_state::{Release, ShortDigest};
+use crate::protocol::node_state::ShortDigest;
 use crate::types::text::shorten;
 
 /// With more failed checks, the others have no reason.
@@ -50,26 +50,16 @@ impl Reasons {
         self.0.iter().map(|(text, _)| text.as_str())
     }
 
-    /// Whether `check` fails because it uses up its time. The reasons are from a node of this `release`.
-    pub(crate) fn is_timeout(&self, check: ShortDigest, release: Release) -> bool {
-        let Some((text, checks)) = self.0.iter().find(|(_, checks)| checks.contains(&check)) else { return false };
-
-        if release.marks_timeouts() {
-            checks.contains(&ShortDigest::of_timeout())
-        } else {
-            is_old_timeout_sentence(text)
-        }
+    /// Whether `check` fails because it uses up its time.
+    pub(crate) fn is_timeout(&self, check: ShortDigest) -> bool {
+        let group = self.0.iter().find(|(_, checks)| checks.contains(&check));
+        group.is_some_and(|(_, checks)| checks.contains(&ShortDigest::of_timeout()))
     }
 
     /// Why `subject` fails.
     pub(crate) fn of(&self, subject: ShortDigest) -> Option<&str> {
         self.0.iter().find(|(_, subjects)| subjects.contains(&subject)).map(|(text, _)| text.as_str())
     }
-}
-
-/// Releases up to 0.9 tell of a timeout only in words.
-fn is_old_timeout_sentence(text: &str) -> bool {
-    text.contains("timed out") || text.starts_with("no beat")
 }
 
 #[cfg(test)]
@@ -79,15 +69,14 @@ mod tests {
     use crate::types::name::{AppName, NodeName};
 
     #[test]
-    fn a_timeout_is_known_by_its_mark_and_only_from_old_releases_by_its_words() {
+    fn a_timeout_is_known_by_its_mark_and_not_by_its_words() {
         let hanging = ShortDigest::of_held("hanging");
         let quoting = ShortDigest::of_held("quoting");
         let failed = [(hanging, "too slow"), (quoting, "status 504: upstream timed out")];
         let reasons = Reasons::new(failed.into_iter(), &["too slow"]);
 
-        assert!(reasons.is_timeout(hanging, Release::OWN));
-        assert!(!reasons.is_timeout(quoting, Release::OWN));
-        assert!(reasons.is_timeout(quoting, Release { major: 0, minor: 9, patch: 0 }));
+        assert!(reasons.is_timeout(hanging));
+        assert!(!reasons.is_timeout(quoting));
     }
 
     #[test]

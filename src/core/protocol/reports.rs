@@ -123,28 +123,6 @@ pub struct HandlerInfo {
     pub publishes: Option<bool>,
 }
 
-/// The maximum number of events in a [`QueueReport`].
-pub const MAX_REPORTED_EVENTS: usize = 80;
-
-/// The progress of a node of 0.5.0 with the events of one scope. Events are named by a hash of their scope and id.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct QueueReport {
-    /// The handler and the scope.
-    pub scope: ShortDigest,
-    /// The age of the oldest event in the sender's queue, if the report is about that queue.
-    pub owed_for: Option<Duration>,
-    /// The first events of the queue.
-    pub owed: Vec<u64>,
-    /// Events that were delivered.
-    pub done: Vec<u64>,
-    /// Events that have become dead letters.
-    pub given_up: Vec<u64>,
-    /// Events of the receiver's queue of which the sender asks for copies.
-    pub missing: Vec<u64>,
-    /// Such a copy, and its age.
-    pub copy: Option<(Duration, Event)>,
-}
-
 /// The keys of a handler's section, each with a digest of its value. Empty if they do not fit into a message.
 pub type SectionKeys = Vec<(String, ShortDigest)>;
 

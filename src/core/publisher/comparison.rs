@@ -118,12 +118,11 @@ impl Asker<'_> {
         Question { id: *self.last_id, is_delayed, sent: None, heard: self.time.at, has_passed: None }
     }
 
-    /// Sends `question` if that is due. A member that cannot answer is `assumed` to confirm its node state: one of an
-    /// earlier release, or one that stays silent for longer than it takes to find a dead member.
+    /// Sends `question` if that is due. A member is `assumed` to confirm its node state if it stays silent for longer than
+    /// it takes to find a dead member.
     fn ask(&mut self, member: &NodeName, question: &mut Question, assumed: bool) -> Option<bool> {
         let (known, now) = (self.known, self.time.at);
-        let can_answer = known.node_states.get(member).is_some_and(|node_state| node_state.release.confirms_checks());
-        if !can_answer || now.since(question.heard) >= known.failover_time() {
+        if now.since(question.heard) >= known.failover_time() {
             question.has_passed.get_or_insert(assumed);
         }
         if question.has_passed.is_none() && question.sent.is_none_or(|sent| now.since(sent) >= self.resend_interval()) {

@@ -91,7 +91,6 @@ impl Publisher {
         self.adopt(known, facts, time, app, claims);
         let mut published: BTreeSet<_> = self.governor.published(app).cloned().collect();
         let receipt = known.newest_receipt(time, app).map(|(_, receipt)| receipt);
-        let leader = facts.decisions.ballot.as_ref().and_then(|ballot| known.node_states.get(&ballot.node));
         let is_settled = self.position(facts.role) == Position::Leader;
         let chosen = Chosen::find(&facts.decisions.out, app);
         if let Some(chosen) = chosen.as_ref().filter(|_| facts.role != Role::Leads) {
@@ -121,7 +120,6 @@ impl Publisher {
                     published.clone_from(&before);
                 }
             }
-            None if leader.is_some_and(|leader| !leader.has_selection()) => {}
             // No leader has chosen yet, as after a restart of all nodes. The receipt tells what is published.
             None => {
                 let is_listed = |member: &NodeName| receipt.is_some_and(|it| it.has_published(member));
@@ -185,7 +183,7 @@ impl Publisher {
                 is_cut = true;
             }
         }
-        // Ordinary entries add the history of failures, and earlier releases read no others.
+        // Ordinary entries add the history of failures.
         entries.extend(outs.into_iter().take(MAX_OUT - 1 - entries.len()));
         entries.extend(is_cut.then_some(OVERFLOW_ENTRY));
         entries

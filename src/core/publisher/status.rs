@@ -43,11 +43,9 @@ impl Publisher {
         known.view.apps().filter_map(note).collect()
     }
 
-    pub(crate) fn selection_status(&self, known: &Known, leader: Option<&NodeName>) -> Vec<SelectionStatus> {
-        let leader = leader.and_then(|name| known.node_states.get(name));
+    pub(crate) fn selection_status(&self, known: &Known) -> Vec<SelectionStatus> {
         let status = |app: &AppName| {
             let is_primary = self.governor.follows_primary(app);
-            let ignored_by = leader.filter(|it| !it.has_selection() || is_primary && !it.release.has_primary_mode());
             let (policy, active) = (self.governor.policy(app), self.governor.fallback(app));
             // A fallback that is in force stays until a server returns, even if no config has it any more.
             let fallback = active.or(policy.map(|it| &*it.fallback))?;
@@ -61,7 +59,6 @@ impl Publisher {
                 fallback_after_ms: fallback_after.as_millis().try_into().unwrap_or(u64::MAX),
                 fallback_active: active.is_some(),
                 differences: differences(known, app),
-                ignored_by: ignored_by.map(|leader| leader.node.to_string()),
                 moved_by_standby: known.is_moved_by_standby(app),
                 only_saved_pages: known.shows_only_saved_pages(app),
                 primary_in_maintenance: maintained.map(ToString::to_string),
@@ -71,13 +68,13 @@ impl Publisher {
     }
 }
 
-/// The settings that differ among the members. A member whose release lacks them has no opinion.
+/// The settings that differ among the members.
 fn differences(known: &Known, app: &AppName) -> BTreeMap<String, BTreeMap<String, Vec<String>>> {
     let default = Selection::default();
     let mut keys: BTreeMap<_, BTreeMap<_, Vec<_>>> = BTreeMap::new();
     for (name, member) in known.view.members() {
         let Some(node_state) = known.node_states.get(name) else { continue };
-        if member.presence.has_departed() || !node_state.has_selection() {
+        if member.presence.has_departed() {
             continue;
         }
         let Some(report) = node_state.app(app) else { continue };

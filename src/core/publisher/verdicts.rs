@@ -47,11 +47,11 @@ impl Publisher {
     }
 }
 
-/// Whether `observer` ends the verdict. Earlier releases and the watchers of ports only withdraw their report.
+/// Whether `observer` ends the verdict. The watchers of ports only withdraw their report.
 fn has_reached(known: &Known, tally: &Tally<'_>, observer: &NodeState) -> bool {
-    if observer.release.confirms_checks() && !tally.is_of_port {
-        known.verdicts.recovery_tag(tally.tag, &observer.node).is_some_and(|tag| observer.sees_down.contains(&tag))
-    } else {
-        !observer.sees_down.contains(&tally.tag)
+    if tally.is_of_port {
+        return !observer.sees_down.contains(&tally.tag);
     }
+
+    known.verdicts.recovery_tag(tally.tag, &observer.node).is_some_and(|tag| observer.sees_down.contains(&tag))
 }

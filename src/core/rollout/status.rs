@@ -37,13 +37,11 @@ impl Rollouts {
     }
 
     pub(super) fn reported_step(&self, known: &Known, member: &NodeName, rollout: &Rollout) -> (Step, &str) {
-        let report = match known.node_states.get(member).map(|state| (state.rollouts, state.values)) {
-            // Values and rollouts came with the same release.
-            Some((None, None)) => return (Step::Unable, "its release of picored has no rollouts"),
-            Some((None, _)) => return (Step::Unable, "its config names no operator key"),
-            _ => self.report_of(member),
-        };
-        let Some(report) = report else { return (Step::Waiting, "") };
+        if known.node_states.get(member).is_some_and(|state| state.rollouts.is_none()) {
+            return (Step::Unable, "its config names no operator key");
+        }
+
+        let Some(report) = self.report_of(member) else { return (Step::Waiting, "") };
         if let Some((_, reason)) = report.rejected.iter().find(|(order, _)| *order == rollout.record.order) {
             return (Step::Refused, reason);
         }

@@ -85,7 +85,7 @@ impl Turns {
                 let is_lost_newcomer = record.absent_since.is_some() && releases::is_rolled_out(known, facts);
                 record.turn.work == TurnWork::Action && !is_lost_newcomer
             });
-            if has_caught_up || has_failed || policy::old_release(known).is_some() {
+            if has_caught_up || has_failed {
                 self.arrival = Arrival::Over;
             }
         }

@@ -17,8 +17,6 @@ use crate::types::status::{TurnPhase, TurnWork};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Obstacle {
     NoLeader,
-    /// This member's release knows no turns.
-    OldRelease(NodeName),
     /// The turn of this member has failed.
     Failed(NodeName),
     /// This member has got worse since it did the same work.
@@ -37,9 +35,6 @@ impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoLeader => write!(f, "waits for a majority of the servers"),
-            Self::OldRelease(member) => {
-                write!(f, "waits until picored on {member} is upgraded: its release has no turns")
-            }
             Self::Failed(member) => write!(f, "waits because the turn of {member} has failed"),
             Self::Worse(member) => write!(f, "waits until {member} recovers, which failed after the same work"),
             Self::Busy(member) => write!(f, "waits for the turn of {member} to end"),
@@ -90,12 +85,6 @@ pub(super) fn serving<'a>(known: &'a Known, member: &NodeName) -> Vec<&'a AppNam
     apps.filter(|(_, app)| matches!(app.state, AppState::Up | AppState::Unknown)).map(|(name, _)| name).collect()
 }
 
-/// A member whose release knows no turns.
-pub(super) fn old_release(known: &Known) -> Option<&NodeName> {
-    let is_old = |name: &&NodeName| known.node_states.get(name).is_some_and(|state| !state.release.has_turns());
-    known.view.current().map(|(name, _)| name).find(is_old)
-}
-
 /// Whether a running member has done `job` well, and is healthy with all applications that work on `member`. A server
 /// without them, such as a proxy or a broken one, says nothing about a release.
 fn is_proven(known: &Known, member: &NodeName, job: ShortDigest) -> bool {
@@ -126,7 +115,6 @@ impl Turns {
     ) -> Option<Obstacle> {
         self.stop(known, facts, (member, is_repair), job)
             .or_else(|| self.rival(known, member, job).filter(|_| !is_repair))
-            .or_else(|| old_release(known).cloned().map(Obstacle::OldRelease))
             .or_else(|| self.danger(known, facts, member, work, apps))
     }
 

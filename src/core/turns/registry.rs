@@ -86,7 +86,7 @@ fn is_lost(known: &Known, member: &NodeName, turn: &OpenTurn) -> bool {
 
     let is_cleared = state.work.as_ref().is_some_and(|report| report.cleared >= Some(turn.version));
     let is_known = is_cleared || state.turn.is_some_and(|turn| turn.has_failed);
-    !is_known && state.release.reports_work() && !state.says_forgotten()
+    !is_known && !state.says_forgotten()
 }
 
 /// Whether a later node state of `member` has ended this turn.

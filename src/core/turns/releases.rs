@@ -33,7 +33,7 @@ fn reports(known: &Known) -> impl Iterator<Item = (&NodeName, Option<&WorkReport
     known.view.running().filter_map(|(name, _)| {
         let state = known.node_states.get(name)?;
         let report = state.work.as_deref();
-        let is_known = state.release.reports_work() && report.is_none_or(|report| report.deployed.is_some());
+        let is_known = report.is_none_or(|report| report.deployed.is_some());
         is_known.then_some((&state.node, report))
     })
 }

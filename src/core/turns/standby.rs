@@ -1,7 +1,6 @@
 //! A node that a turn holds back, while no work runs there, is a standby. It serves when the site needs it.
 //!
-//! The node decides this itself, and reports `up` instead of `maintenance`. So it also works under the leader of an
-//! earlier release.
+//! The node decides this itself, and reports `up` instead of `maintenance`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

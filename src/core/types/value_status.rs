@@ -37,8 +37,6 @@ pub enum ResultState {
     Failed,
     /// It is down.
     Unreachable,
-    /// Its release has no values.
-    TooOld,
     /// It was stopped, or has left for good.
     Stopped,
 }
@@ -53,7 +51,6 @@ impl ResultState {
             Self::Blocked => "blocked",
             Self::Failed => "failed",
             Self::Unreachable => "unreachable",
-            Self::TooOld => "too-old",
             Self::Stopped => "stopped",
         }
     }

@@ -61,7 +61,6 @@ impl Values {
                 continue;
             }
 
-            let is_too_old = known.node_states.get(name).is_some_and(|node_state| node_state.values.is_none());
             // A deploy can fail after it was done.
             let is_in_doubt = known.turn(name).is_some_and(|turn| turn.has_failed)
                 || known.work(name).is_some_and(|work| work.is_worse);
@@ -76,9 +75,6 @@ impl Values {
                 }
                 _ if presence.has_departed() => {
                     ValueResult::new(ResultState::Stopped, "it has left, and gets the value if it comes back")
-                }
-                _ if is_too_old => {
-                    ValueResult::new(ResultState::TooOld, "its release of picored has no values: upgrade it")
                 }
                 answer => {
                     if may_ask && !is_in_doubt {

@@ -137,27 +137,14 @@ fn not_returned(status @ Status { node, state, unseen, .. }: &Status) -> Option<
     (*state == state::Node::Joined).then_some(ProblemKind::Unseen.about(unseen.first()?, text, remedy))
 }
 
-/// Reports a node whose handler differs from the majority's. During an upgrade from 0.1, the first servers appear to
-/// have a different config.
-fn mismatch(
-    handler: &str,
-    MismatchStatus { node, differs, keys, has_failed }: &MismatchStatus,
-    status: &Status,
-) -> ProblemStatus {
+/// Reports a node whose handler differs from the majority's.
+fn mismatch(handler: &str, MismatchStatus { node, differs, keys, has_failed }: &MismatchStatus) -> ProblemStatus {
     if *has_failed {
         let text = format!("{node} does not run {handler}: its component has failed on another server");
         let remedy = format!(
             "Install a version that works on {node}. If it kept one, `picored handler rollback {handler}` does that."
         );
         return ProblemKind::HandlerMismatch.about(handler, text, remedy);
-    }
-    let release = |member: &MemberStatus| member.release.clone().filter(|_| member.state == state::Member::Alive);
-    let own = status.members.iter().find(|member| member.name == *node).and_then(release);
-    let releases: BTreeSet<_> = status.members.iter().filter_map(release).collect();
-    if differs == "config" && own.is_some() && super::is_upgrading_from_0_1(releases.iter()) {
-        let releases = releases.into_iter().collect::<Vec<_>>().join(" and ");
-        let text = format!("{node} does not run {handler} yet, as the servers have picored {releases}");
-        return ProblemKind::HandlerMismatch.about(handler, text, "Go on with the upgrade, until all have the same.");
     }
     let keys: Vec<_> = keys.iter().map(|key| format!("`{key}`")).collect();
     let keys = if keys.is_empty() { String::new() } else { format!(", in {}", list(&keys, 5)) };
@@ -319,7 +306,7 @@ fn of_handler(handler: &HandlerStatus, status: &Status) -> Vec<ProblemStatus> {
     }
     let is_explained =
         |it: &MismatchStatus| rollouts::outsiders(status).any(|(handler, node, _)| (handler, node) == (name, &it.node));
-    found.extend(mismatches.iter().filter(|it| !is_explained(it)).map(|it| mismatch(name, it, status)));
+    found.extend(mismatches.iter().filter(|it| !is_explained(it)).map(|it| mismatch(name, it)));
     found.extend(stand_ins(name, failing.iter().filter(|it| !has_stand_in(status, name, it.scope.as_deref()))));
     found
 }
@@ -453,28 +440,6 @@ mod tests {
         ];
         let found = of(&Status { update_warnings, ..site() }, &Deliveries::default(), noon());
         assert_eq!(found, expected.map(|(text, remedy)| (text.to_owned(), remedy.to_owned())));
-    }
-
-    #[test]
-    fn mismatch_during_an_upgrade_advises_finishing_it() {
-        let mut status = site();
-        for (member, release) in status.members.iter_mut().zip(["0.2.0", "0.1.0", "0.1.0", "0.1.0"]) {
-            member.release = Some(release.into());
-        }
-        let differs =
-            |differs: &str| MismatchStatus { node: "web1".into(), differs: differs.into(), ..Default::default() };
-        let ProblemStatus { text, remedy, .. } = mismatch("dns", &differs("config"), &status);
-        assert_eq!(text, "web1 does not run dns yet, as the servers have picored 0.1.0 and 0.2.0");
-        assert_eq!(remedy, "Go on with the upgrade, until all have the same.");
-        assert!(mismatch("dns", &differs("component"), &status).text.contains("its component differs"));
-        status.members[0].release = Some("0.1.0".into());
-        assert!(mismatch("dns", &differs("config"), &status).text.contains("its config differs"));
-
-        for (member, release) in status.members.iter_mut().zip(["0.4.0", "0.2.0", "0.2.0", "0.2.0"]) {
-            member.release = Some(release.into());
-        }
-        let ProblemStatus { text, .. } = mismatch("dns", &differs("config"), &status);
-        assert!(text.contains("its config differs"), "releases with a leader compare configs alike: {text}");
     }
 
     fn delivery(state: &str, time: &str) -> DeliveryStatus {

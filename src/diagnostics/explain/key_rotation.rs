@@ -27,9 +27,7 @@ pub(super) fn progress(status: &Status) -> Option<ProblemStatus> {
     }
     let advice = match groups.keys().collect::<Vec<_>>()[..] {
         _ if !unknown.is_empty() => {
-            "The next step is not safe yet. A server that reports no keys has not been seen, or \
-                                     runs picored 0.2.0, which has room for one key: start or upgrade it."
-                .to_owned()
+            "The next step is not safe yet. A server that reports no keys has not been seen: start it.".to_owned()
         }
         [[_, second]] => format!(
             "The next step is safe. If {second} is the new key, swap the two lines of the key file on each server; \

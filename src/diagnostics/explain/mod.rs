@@ -34,11 +34,6 @@ use crate::terminal::{Style, Table, Text, View};
 /// Up to this many servers are listed individually. With more, only those with a problem are listed.
 const FEW: usize = 5;
 
-/// Whether `releases` has both 0.1, which elects no leader, and a later one. Only that mixture costs votes and agreement.
-fn is_upgrading_from_0_1<'a>(releases: impl Iterator<Item = &'a String>) -> bool {
-    releases.map(|release| release.starts_with("0.1.")).collect::<BTreeSet<_>>().len() > 1
-}
-
 /// All applications that any member has, by name.
 pub(crate) fn apps(status: &Status) -> BTreeSet<&str> {
     status.members.iter().flat_map(|member| &member.apps).map(|app| app.name.as_str()).collect()
@@ -370,9 +365,7 @@ fn no_majority(status: &Status) -> Option<String> {
             let wait = format!("{counts}; changes nothing until they have elected a leader.");
             let is_down = absent(status).next().is_some() || !unseen.is_empty();
             let remedy = || format!(" If the dead ones are switched off, run {}. {REJOIN}", forget(status));
-            let is_mixed = is_upgrading_from_0_1(members.iter().filter_map(|member| member.release.as_ref()));
-            let upgrade = if is_mixed { " Go on with the upgrade of the other servers." } else { "" };
-            Some(wait + upgrade + &is_down.then(remedy).unwrap_or_default())
+            Some(wait + &is_down.then(remedy).unwrap_or_default())
         }
         _ if absent(status).next().is_some() && absent(status).all(|member| member.state == state::Member::Left) => {
             Some(format!(

@@ -99,20 +99,6 @@ pub(super) fn primary_alarms<'a>(status: &'a Status, app: Option<&'a str>) -> im
 /// What is wrong with the settings, and what to do.
 pub(super) fn findings(status: &Status) -> Vec<ProblemStatus> {
     let mut found = Vec::new();
-    let ignored: Vec<_> = status.selections.iter().filter(|it| it.ignored_by.is_some()).collect();
-    if let Some(leader) = ignored.iter().find_map(|it| it.ignored_by.as_ref()) {
-        let effect = match ignored.iter().all(|it| it.mode == state::Mode::Primary) {
-            true => "does not know mode = \"primary\": it may publish a replica",
-            false => "ignores `priority`, `mode` and `fallback`: it publishes every healthy server",
-        };
-        let apps: Vec<_> = ignored.iter().map(|it| &it.app).collect();
-        let text = format!("the leader {leader} runs an older release, which {effect} of {}", list(&apps, MAX_NAMES));
-        found.push(ProblemKind::Selection.about(
-            leader,
-            text,
-            format!("Upgrade picored on {leader}, and on all other servers."),
-        ));
-    }
     for SelectionStatus { app, differences, fallback, .. } in &status.selections {
         for (key, values) in differences {
             let values = values.iter().map(|(value, servers)| format!("{value} on {}", list(servers, MAX_NAMES)));
@@ -267,13 +253,6 @@ mod tests {
     }
 
     #[test]
-    fn leader_without_the_primary_mode_needs_attention() {
-        let mut status = with_replica();
-        status.selections[0].ignored_by = Some("web2".into());
-        assert!(findings(&status)[0].text.ends_with("it may publish a replica of www"));
-    }
-
-    #[test]
     fn active_fallback_is_critical_even_during_maintenance() {
         let mut status = with_backup();
         status.members = vec![server(1, "alive", "maintenance"), server(2, "alive", "maintenance")];
@@ -288,15 +267,13 @@ mod tests {
     }
 
     #[test]
-    fn old_leader_disagreement_and_own_address_need_attention() {
+    fn disagreement_and_own_address_need_attention() {
         let mut status = with_backup();
         let values = [("\"all\"".into(), vec!["web2".into()]), ("\"single\"".into(), vec!["web1".into()])];
         status.selections[0].differences = [("mode".into(), values.into())].into();
-        status.selections[0].ignored_by = Some("web2".into());
         status.selections[0].fallback = vec![[192, 0, 2, 2].into()];
         let found: Vec<_> = findings(&status).into_iter().map(|it| it.text).collect();
-        assert!(found[0].starts_with("the leader web2 runs an older release"), "{found:?}");
-        assert_eq!(found[1], "the servers disagree on `mode` of www: \"all\" on web2; \"single\" on web1");
-        assert!(found[2].starts_with("the fallback 192.0.2.2 of www is an address of web2"), "{found:?}");
+        assert_eq!(found[0], "the servers disagree on `mode` of www: \"all\" on web2; \"single\" on web1");
+        assert!(found[1].starts_with("the fallback 192.0.2.2 of www is an address of web2"), "{found:?}");
     }
 }

@@ -13,7 +13,7 @@ use picored_core::protocol::message::Standing;
 use picored_core::protocol::name_state::NameState;
 use picored_core::protocol::node_state::{AppReport, AppState, HandlerTag, NodeState, Release, ShortDigest};
 use picored_core::protocol::receipt::{Members, Receipt};
-use picored_core::protocol::reports::{Notified, QueueReport, Reported, RunFailure, RunReport, StateOfNames};
+use picored_core::protocol::reports::{Notified, Reported, RunFailure, RunReport, StateOfNames};
 use picored_core::protocol::turn::{OpenTurn, Turn, WorkReport};
 use picored_core::protocol::vote::{Agreed, Ballot, LATEST, Out, State, Voters};
 use picored_core::protocol::wire::{Later, Report};
@@ -162,15 +162,6 @@ impl Generator {
             published: if self.rng.random() { Members::These(members) } else { Members::AllBut(members) },
             failures: vec![],
         }
-    }
-
-    pub(crate) fn queue_report(&mut self) -> QueueReport {
-        let event =
-            event::Event::new("member-down/a/1".into(), EventKind::MemberDown, None, Some(self.name()), Wall(1));
-        let age = Duration::from_millis(self.rng.random::<u64>() >> self.rng.random_range(0..64));
-        let [owed, done, given_up, missing] = [(); 4].map(|()| vec![self.rng.random(); self.rng.random_range(0..3)]);
-        let scope = ShortDigest::of_scope(&HandlerName::new("dns").unwrap(), "www");
-        QueueReport { scope, owed_for: Some(age), owed, done, given_up, missing, copy: Some((age, event)) }
     }
 
     pub(crate) fn feed_message(&mut self) -> FeedMessage {

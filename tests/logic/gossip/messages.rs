@@ -17,7 +17,7 @@ use crate::pair::{address, name};
 
 /// The numbers of all kinds, as the protocol itself has them.
 pub(crate) fn kinds() -> Vec<u8> {
-    (0..=u8::MAX).filter(|kind| !Message::is_later(&[*kind])).collect()
+    (0..=u8::MAX).filter(|kind| !Message::is_later(&[*kind]) && !Message::is_retired(&[*kind])).collect()
 }
 
 impl Generator {
@@ -117,7 +117,6 @@ impl Generator {
             46 => {
                 Message::JobRelay(JobRelay { id, app, asker: self.name(), choice: flag.then_some(JobChoice::Changing) })
             }
-            47 => Message::QueueReport(Box::new(self.queue_report())),
             48 => Message::WrittenWith { handler: self.digest(), token: self.rng.random() },
             49 => Message::Feed(Box::new(self.feed_message())),
             _ => panic!("the generator lacks the message kind {kind}"),

@@ -290,18 +290,6 @@ fn only_server_must_pass_its_check_after_its_turn() {
 }
 
 #[test]
-fn status_names_a_leader_that_takes_the_mode_for_single() {
-    let mut net = database(1, 3);
-    let leader = net.leader();
-    let node = net.node_mut((leader + 1) % 3);
-    assert_eq!(node.status().selections[0].ignored_by, None);
-    let state = node.node_state(&node_name(leader)).unwrap().clone();
-    let release = Release { major: 0, minor: 3, patch: 0 };
-    node.merge_state(NodeState { sequence: state.sequence + 1, release, ..state });
-    assert_eq!(node.status().selections[0].ignored_by, Some(node_name(leader).to_string()));
-}
-
-#[test]
 fn protection_says_who_must_promote() {
     let net = database(1, 3);
 

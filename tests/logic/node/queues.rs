@@ -300,7 +300,7 @@ fn server_that_is_lost_in_a_power_cut_is_reported_once() {
 }
 
 #[test]
-fn upgrade_tells_each_state_once_although_one_server_is_gone_and_another_has_lost_its_disk() {
+fn disks_without_feeds_tell_each_state_once_although_one_server_is_gone_and_another_has_lost_its_disk() {
     for wiped in 0..2 {
         let mut net = Net::new(1);
         net.configure(|it| *it = it.clone().with_hook(APP_EVENTS));

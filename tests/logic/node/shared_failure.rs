@@ -1,5 +1,4 @@
-//! The leader's comparison of fresh checks, in the cases that storms do not draw: beats, lost requests, and
-//! members of an earlier release.
+//! The leader's comparison of fresh checks, in the cases that storms do not draw: beats and lost requests.
 
 use std::time::Duration;
 
@@ -53,19 +52,6 @@ fn a_failed_server_leaves_although_the_leader_cannot_ask_it() {
         net.set_apps(failed, false);
         net.run_until("it is out", 25_000, |net| net.record() == names((0..3).filter(|slot| *slot != failed)));
     }
-}
-
-#[test]
-fn a_server_of_an_earlier_release_is_not_asked() {
-    let mut net = Net::settled(1, 3);
-    let (leader, failed) = (leader(&net), (leader(&net) + 1) % 3);
-    // Its check passes, so it would stay if it were asked.
-    let node = net.node_mut(leader);
-    let mut node_state = node.node_state(&node_name(failed)).unwrap().clone();
-    node_state.apps[0].state = picored_core::protocol::node_state::AppState::Down;
-    let release = Release { major: 0, minor: 2, patch: 0 };
-    node.merge_state(NodeState { release, sequence: node_state.sequence + 1, ..node_state });
-    net.run_until("it is out", 1500, |net| net.record().len() == 2);
 }
 
 #[test]

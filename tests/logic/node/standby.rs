@@ -337,17 +337,6 @@ fn reload_changes_the_set_and_status_names_a_disagreement() {
 }
 
 #[test]
-fn status_names_a_leader_of_an_older_release() {
-    let mut site = Site::new(1, &[1, 1, 2], &Selection::default());
-    let leader = node_name(site.leader());
-    let node = site.net.node_mut(2);
-    assert_eq!(node.status().selections[0].ignored_by, None);
-    let node_state = node.node_state(&leader).unwrap().clone();
-    node.merge_state(NodeState { sequence: node_state.sequence + 1, values: None, ..node_state });
-    assert_eq!(node.status().selections[0].ignored_by, Some(leader.to_string()));
-}
-
-#[test]
 fn standby_is_no_incident_but_a_fallback_is() {
     let mut site = Site::with(1, &[1, 2, 3], &fallback(), |settings| {
         settings.handlers.push(chat());

@@ -122,25 +122,6 @@ fn a_server_without_applications_or_with_its_own_needs_no_cover() {
 }
 
 #[test]
-fn a_member_of_an_earlier_release_prevents_turns() {
-    let mut net = settled(1, 5);
-    net.kill(4);
-    net.power_off(3);
-    let state = net.node(0).node_state(&node_name(4)).unwrap().clone();
-    let old = NodeState { release: Release { major: 0, minor: 3, patch: 0 }, sequence: state.sequence + 1, ..state };
-    (0..3).for_each(|machine| net.node_mut(machine).merge_state(old.clone()));
-    net.run(20_000);
-    net.deploy("v1");
-    net.run(5000);
-    net.start(3);
-    net.run(60_000);
-    assert_eq!(net.turns_on(1)[0].text, "waits until picored on web5 is upgraded: its release has no turns");
-    assert_eq!((net.reached("v1"), net.record()), (vec![], names(0..4)), "no server stays out for this deploy");
-    net.start(4);
-    net.finish("v1", 5);
-}
-
-#[test]
 fn a_share_goes_together_after_the_first_has_succeeded_alone() {
     let company = company(&mut configured(8, |it| it.turns.together_ratio = 0.4), 8);
     assert_eq!((&company[..2], company.iter().max()), (&[0, 0][..], Some(&2)), "{company:?}");

@@ -9,7 +9,6 @@ mod base;
 mod draft;
 mod implied;
 mod instructions;
-mod old_servers;
 mod progress;
 mod reads;
 mod review;
@@ -29,7 +28,6 @@ use self::artifact::Artifact;
 use self::base::Base;
 pub(super) use self::draft::SectionArgs;
 pub(super) use self::instructions::Instructions;
-use self::old_servers::OldServers;
 use self::review::Review;
 use super::component::parse;
 use crate::admin::{ReadBase, client};
@@ -258,14 +256,7 @@ impl Session<'_> {
         }
         if let Some(target) = goal.target() {
             let section = Handler::parse_section(&target.section)?;
-            let may_read_output = !base.shared_output.gains(None, &section).is_empty();
             base.delegated.admit(section).context("the server would refuse this, so nothing was signed")?;
-
-            if let Some(artifact) = artifact
-                && let Some(reason) = self.old_servers()?.refusal(&artifact.description, may_read_output)
-            {
-                bail!("nothing was signed for {name}, because {reason}");
-            }
         }
 
         let sequence = args.sequence.map_or_else(|| base.next_sequence(now_ms()), Ok)?;
@@ -280,14 +271,7 @@ impl Session<'_> {
         let first = server.ask(async |socket| client::submit(socket, name, &signed.to_bytes(), component).await)?;
         ensure!(first.order == signed.id(), "the server reports another order than the one that was signed");
         let last = progress::follow(server, first, args.timeout, review.runs_at_once)?;
-        if matches!(last.phase, Phase::Refused | Phase::RolledBack) && !last.reason.contains("first upgrade") {
-            output::warn(self.old_servers()?.hint().as_slice());
-        }
         progress::report(&order, &review, &last, base.section.is_some(), *json)
-    }
-
-    fn old_servers(&self) -> anyhow::Result<OldServers> {
-        Ok(OldServers::among(self.server.ask(async |socket| client::members(socket).await)?))
     }
 }
 

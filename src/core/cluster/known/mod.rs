@@ -233,11 +233,6 @@ impl Known {
         self.has_settled_in && self.is_member()
     }
 
-    /// Whether a member has a release that elects leaders, as far as this node knows.
-    pub(crate) fn can_answer(&self, name: &NodeName) -> bool {
-        self.node_states.get(name).is_none_or(|node_state| node_state.release.has_leader())
-    }
-
     /// Whether a member has `leave_on_stop`.
     pub(crate) fn is_transient(&self, name: &NodeName) -> bool {
         self.node_states.get(name).is_some_and(|it| it.is_transient)

@@ -1,7 +1,6 @@
 //! Counts the reports of observers. `local` derives the view from the tallies, and the leader its verdicts.
 //!
-//! An *outside observer* observes an application that it does not have. Earlier releases do not know of it, and would
-//! choose other observers than this one. So it counts only while no such release runs, and all nodes still agree.
+//! An *outside observer* observes an application that it does not have.
 //!
 //! An application without observers has the watchers of its ports in their place, on the terms of `ports`.
 
@@ -50,8 +49,7 @@ impl Known {
     /// The running members that count as outside observers of some application.
     pub(crate) fn outside_observers(&self) -> Vec<&NodeState> {
         let running = self.view.running().filter_map(|(name, _)| self.node_states.get(name));
-        let outside: Vec<_> = running.clone().filter(|state| !state.observes.is_empty()).collect();
-        if outside.is_empty() || counts_outside_observers(running) { outside } else { Vec::new() }
+        running.filter(|state| !state.observes.is_empty()).collect()
     }
 
     /// A tally for each failure that an observer reports or the leader upholds. Nearly always there is none.
@@ -123,12 +121,10 @@ impl Known {
 fn observers<'a>(
     app: &AppName,
     member: &NodeName,
-    running: impl Iterator<Item = &'a NodeState> + Clone,
+    running: impl Iterator<Item = &'a NodeState>,
     count: u8,
 ) -> Vec<&'a NodeName> {
-    let counts_outside = counts_outside_observers(running.clone());
-    let eligible = running
-        .filter(|it| it.app(app).is_some_and(|own| own.observers > 0) || counts_outside && it.only_observes(app));
+    let eligible = running.filter(|it| it.app(app).is_some_and(|own| own.observers > 0) || it.only_observes(app));
     rendezvous::observers(app, member, eligible.map(|it| &it.node), count.into())
 }
 
@@ -146,32 +142,20 @@ fn port_watchers<'a>(
     running.filter(has_report).collect()
 }
 
-fn counts_outside_observers<'a>(mut running: impl Iterator<Item = &'a NodeState>) -> bool {
-    running.all(|it| it.release.counts_outside_observers())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::protocol::node_state::AppState;
     use crate::protocol::node_state::tests::node_state;
-    use crate::protocol::node_state::{AppState, Release};
 
     #[test]
-    fn an_outside_observer_counts_only_for_its_application_and_without_earlier_releases() {
+    fn an_outside_observer_counts_only_for_its_application() {
         let mut states = ["web1", "web2", "third", "other"].map(|name| node_state(name, 1, 1, AppState::Up));
         states.iter_mut().for_each(|state| state.apps[0].observers = 3);
         for (state, app) in states[2..].iter_mut().zip(["www", "mail"]) {
             (state.apps, state.observes) = (Vec::new(), vec![ShortDigest::of_app(&app.parse().unwrap())]);
         }
-        let chosen = |states: &[NodeState]| -> BTreeSet<String> {
-            let chosen = observers(&states[0].apps[0].name, &states[0].node, states.iter(), 3);
-            chosen.into_iter().map(ToString::to_string).collect()
-        };
-        assert_eq!(chosen(&states), ["third".into(), "web2".into()].into());
-        for old in [0, 1, 3] {
-            let mut mixed = states.clone();
-            mixed[old].release = Release { major: 0, minor: 5, patch: 0 };
-            assert_eq!(chosen(&mixed), ["web2".into()].into(), "{old}");
-        }
+        let chosen = observers(&states[0].apps[0].name, &states[0].node, states.iter(), 3);
+        assert_eq!(BTreeSet::from_iter(chosen.into_iter().map(NodeName::as_str)), ["third", "web2"].into());
     }
 }

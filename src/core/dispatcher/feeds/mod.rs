@@ -13,7 +13,6 @@
 mod compare;
 mod declined;
 mod doubt;
-mod earlier;
 mod planned;
 mod queue;
 mod replicate;
@@ -40,6 +39,7 @@ use crate::dispatcher::scope;
 use crate::protocol::feed::{Belief, Death, Fate, Feed, MAX_FEED, Stamp, StoredFeed, Term};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::vote::MAX_VOTERS;
+use crate::types::ablation::Safeguard;
 use crate::types::delivery::{Delivery, ScopeKey};
 use crate::types::event::{Event, EventKind, Outcome};
 use crate::types::name::{AppName, HandlerName, NodeName};
@@ -123,7 +123,7 @@ fn batch_time(known: &Known) -> Duration {
 }
 
 fn is_shared(known: &Known, mode: Mode) -> bool {
-    mode.has_one_runner() && earlier::has_feeds(known)
+    mode.has_one_runner() && known.safeguards.has(Safeguard::SharedFeed)
 }
 
 fn shared_tag(key: &ScopeKey) -> ShortDigest {
@@ -145,7 +145,7 @@ fn handlers(known: &Known) -> impl Iterator<Item = &Handler> {
     known.settings.handlers.iter().filter(move |it| known.mode(it).queues_events && gets_events(it))
 }
 
-/// Assumes that an earlier release has reported all subjects of the scope as up.
+/// Assumes that all subjects of the scope have been reported as up.
 fn include_site(pass: &Pass<'_>, feed: &mut Feed, site: &mut Site, scheduler: &mut Scheduler) {
     for finding in site.findings(pass, feed, &mut scheduler.out).iter().filter(|it| it.belongs) {
         feed.told_mut(finding.subject).belief = Belief::Up;
@@ -193,7 +193,7 @@ impl Scope {
         }
     }
 
-    /// Starts a mixed feed if this node was a member before its start but has none: an earlier release may have sent events.
+    /// Starts a mixed feed if this node was a member before its start but has none, because it may have sent events.
     /// It outranks only a feed from the view, so a runner that has lost its disk learns what the site was like.
     fn inherit(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) {
         if self.feed.is_none() && !pass.cx.known.remembered.is_empty() {
@@ -206,8 +206,7 @@ impl Scope {
 
     /// The feed that a new runner continues.
     fn take_feed(&mut self, pass: &Pass<'_>, site: &mut Site, scheduler: &mut Scheduler) -> Feed {
-        let is_mixed = is_shared(pass.cx.known, pass.mode) && earlier::is_mixed(pass.cx.known);
-        let mut feed = self.feed.take().unwrap_or_else(|| Feed { is_mixed, ..self.empty_feed(pass) });
+        let mut feed = self.feed.take().unwrap_or_else(|| self.empty_feed(pass));
         if feed.is_mixed && feed.stamp.term == Term::default() {
             include_site(pass, &mut feed, site, scheduler);
         }
@@ -250,12 +249,8 @@ impl Scope {
         self.has_changed |= queue::adopt_strays(scheduler, key, feed);
         self.has_changed |= doubt::withdraw(pass, scheduler, feed);
         self.has_changed |= declined::withdraw(pass, scheduler, feed);
-        let is_mixed = feed.handler.is_some() && earlier::is_mixed(known);
-        if is_mixed != feed.is_mixed {
-            feed.is_mixed = true;
-            if !is_mixed {
-                feed.end_mixed();
-            }
+        if feed.is_mixed {
+            feed.end_mixed();
             self.has_changed = true;
         }
         let compared = lead.compared.take();
@@ -438,8 +433,7 @@ impl Feeds {
         let is_founding = has_majority
             && !std::mem::replace(&mut self.has_had_majority, true)
             && known.remembered.is_empty()
-            && known.view.members().len() > 1
-            && !earlier::is_mixed(known);
+            && known.view.members().len() > 1;
         self.is_timed = false;
         self.site.is_waiting = false;
         self.site.unconfirmed_since = None;
@@ -565,9 +559,6 @@ impl Feeds {
         scope.step(outcome != Outcome::Retry);
         if is_shared(known, mode) {
             scope.report_last_outcome(known, &mut scheduler.out);
-            if outcome == Outcome::Done {
-                earlier::report_done(known, delivery, &mut scheduler.out);
-            }
         }
     }
 }

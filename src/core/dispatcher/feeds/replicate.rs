@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use super::queue::{self, queued};
 use super::unchanged::Compared;
-use super::{Feeds, Pass, Scope, earlier, shared_tag};
+use super::{Feeds, Pass, Scope, shared_tag};
 use crate::boundary::effect::{Effect, Outbox};
 use crate::cluster::known::Known;
 use crate::dispatcher::facts::Context;
@@ -26,6 +26,7 @@ use crate::protocol::receipt::{LAST_EPOCH, MAX_SCOPES};
 use crate::protocol::route::{Connection, Route};
 use crate::protocol::vote::MAX_VOTERS;
 use crate::protocol::wire;
+use crate::types::ablation::Safeguard;
 use crate::types::delivery::ScopeKey;
 use crate::types::event::EventKind;
 use crate::types::name::NodeName;
@@ -81,13 +82,9 @@ impl Lead {
         }
     }
 
-    /// Whether a majority has this step. A node of an earlier release cannot answer, and is not awaited.
+    /// Whether a majority has this step.
     fn has_majority(&self, Pass { cx: Context { known, .. }, quorum, .. }: &Pass<'_>, step: u64) -> bool {
-        quorum.is_majority(|name| {
-            *name == known.settings.name
-                || self.replicas.answered(name) >= Some(step)
-                || known.is_running(name) && earlier::lacks_feeds(known, name)
-        })
+        quorum.is_majority(|name| *name == known.settings.name || self.replicas.answered(name) >= Some(step))
     }
 }
 
@@ -152,7 +149,7 @@ impl Scope {
         let (Pass { cx: Context { known, now, .. }, quorum, .. }, step) = (*pass, self.version().0.step);
         let Some(lead) = &mut self.lead else { return false };
         let is_small = known.view.members().len() <= MAX_VOTERS;
-        lead.replicas.follow(known, |it| (is_small || quorum.voters.contains(it)) && !earlier::lacks_feeds(known, it));
+        lead.replicas.follow(known, |it| is_small || quorum.voters.contains(it));
         lead.is_committed |= lead.is_active && lead.has_majority(pass, lead.head_step);
         let step = if lead.is_active { step } else { 0 };
         let is_blocked = !lead.is_committed;
@@ -181,7 +178,7 @@ impl Scope {
     /// Reminds `runner` of this node's queue. A former runner offers no event, because the feed has them.
     pub(super) fn offer(&mut self, known: &Known, scheduler: &mut Scheduler, key: &ScopeKey, runner: &NodeName) {
         let now = known.seen.at;
-        if self.offer_at <= now && !earlier::lacks_feeds(known, runner) && !scheduler.ledger.is_running(key) {
+        if self.offer_at <= now && !scheduler.ledger.is_running(key) {
             self.offer_at = now + OFFER_PAUSE;
             let strays = queued(scheduler, key).filter(|_| !self.is_author(known)).filter_map(queue::to_owed);
             let strays = strays.map(|it| feed::Owed { tries: 0, ..it });
@@ -280,7 +277,7 @@ impl Feeds {
             Body::Ask | Body::Ack(_) | Body::Offer(_) => true,
         };
         let has_room = self.scopes.len() < MAX_SCOPES || self.scopes.contains_key(&tag);
-        if !(has_valid_feed && has_room && term.time < LAST_EPOCH && earlier::has_feeds(known)) {
+        if !(has_valid_feed && has_room && term.time < LAST_EPOCH && known.safeguards.has(Safeguard::SharedFeed)) {
             return;
         }
         self.is_due = true;

@@ -119,7 +119,7 @@ impl Feed {
         }
     }
 
-    /// Has every subject told once more, because the last node of an earlier release is gone.
+    /// Has every subject told once more, because events may have been sent that this feed does not know.
     pub(super) fn end_mixed(&mut self) {
         self.is_mixed = false;
         for told in self.delivered.iter_mut().filter(|it| it.belief != Belief::Untold) {

@@ -129,9 +129,7 @@ impl<'a> Sides<'a> {
     fn is_sender(&self, known: &Known, handler: &Handler) -> bool {
         let (own, tag) = (&known.settings.name, ShortDigest::of_name(&handler.name));
         let can_send = |name: &&&NodeName| {
-            known.node_states.get(name).is_none_or(|state| {
-                state.release.reports_problems() && state.handler(tag).is_some_and(|it| it.component.is_some())
-            })
+            known.node_states.get(name).is_none_or(|state| state.handler(tag).is_some_and(|it| it.component.is_some()))
         };
         let earlier = |names: &[&NodeName]| names.iter().take_while(|name| **name < own).filter(can_send).count();
         let is_large = self.reached.len() * MAX_GROUPS >= self.reached.len() + self.missing.len();

@@ -38,11 +38,6 @@ pub(super) struct Replication {
     replicas: Replicas,
 }
 
-/// Whether the release of `member` answers a list. Earlier ones only store it.
-fn answers(known: &Known, member: &NodeName) -> bool {
-    known.node_states.get(member).is_none_or(|state| state.release.exchanges_incidents())
-}
-
 impl Incidents {
     /// Starts or ends the replication for `handler` as this node becomes its runner or ceases to be.
     pub(super) fn update_replication(&mut self, cx: Context<'_>, scheduler: &mut Scheduler, handler: &Handler) {
@@ -68,11 +63,8 @@ impl Incidents {
                 }
             }
             Some(replication) => {
-                let is_awaited = |name: &NodeName| {
-                    replicas::is_live(known, name)
-                        && answers(known, name)
-                        && replication.replicas.answered(name).is_none()
-                };
+                let is_awaited =
+                    |name: &NodeName| replicas::is_live(known, name) && replication.replicas.answered(name).is_none();
                 replication.was_alone = is_alone;
                 let waited = now.since(replication.since);
                 replication.has_caught_up = replication.has_caught_up
@@ -109,8 +101,7 @@ impl Incidents {
         };
         replication.replicas.follow(known, |_| true);
         for member in replication.replicas.take_due(known.seen.at, list.epoch, !replication.has_caught_up) {
-            let message = if answers(known, &member) { Message::ExchangeNotified } else { Message::Notified };
-            out.push(Effect::Tell(member, message(list.clone())));
+            out.push(Effect::Tell(member, Message::ExchangeNotified(list.clone())));
         }
     }
 

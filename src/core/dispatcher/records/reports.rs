@@ -27,9 +27,6 @@ use crate::types::time::{Instant, Now, Wall};
 /// On a node without the handler, foreign addresses expire after this time. Otherwise they expire after three runs.
 const KEEP: Duration = Duration::from_secs(3600);
 
-/// While the runs of all nodes fail, each node tries again within this time.
-const ALL_RETRY_BY: Duration = Duration::from_secs(75);
-
 /// The report of a new handler may arrive this much earlier than the node state that lists the handler.
 const REMOVED_AFTER: Duration = Duration::from_secs(10);
 
@@ -111,9 +108,7 @@ impl Runs {
     /// The failure, unless a later run has succeeded.
     pub(super) fn failure(&self, known: &Known, scope: &Scope) -> Option<&Failure> {
         let is_later = known.receipts.get(scope).is_some_and(|it| !it.revision.is_empty() && it.epoch > self.epoch);
-        let is_over =
-            |failure: &Failure| known.seen.at.since(failure.last) > ALL_RETRY_BY && has_silent_runner(known, scope);
-        self.failure.as_ref().filter(|failure| !is_later && !is_over(failure))
+        self.failure.as_ref().filter(|_| !is_later)
     }
 
     /// Whether a receipt has ended a refusal without changing anything, and the report of its run has not arrived yet.
@@ -418,14 +413,6 @@ impl RecordStore {
         let messages: Vec<_> = failed.flat_map(|(scope, runs)| runs.messages(known, scope)).collect();
         messages.iter().for_each(|message| out.broadcast(known, message));
     }
-}
-
-/// Whether a node of 0.2.0 can run `scope` and does not fail. Its successes have no report, nor a receipt if they change
-/// nothing. Such a node is known by its lack of values.
-fn has_silent_runner(known: &Known, (handler, _): &Scope) -> bool {
-    let mut able =
-        known.view.members().iter().filter(|(_, it)| it.handler(*handler).is_some() && it.failing.is_empty());
-    able.any(|(name, _)| known.node_states.get(name).is_some_and(|node_state| node_state.values.is_none()))
 }
 
 fn expiry(known: &Known, now: Instant, scope: &Scope) -> Instant {

@@ -184,8 +184,7 @@ impl RecordStore {
     fn may_be_proxied(known: &Known, records: &Records<'_>, name: &str) -> bool {
         let scope = &records.scope;
         let is_stock = handler_of(known, scope).is_some_and(|handler| matches!(handler.source, Source::Builtin(_)));
-        let runner = records.success.and_then(|success| known.node_states.get(&success.node));
-        let has_reported = runner.is_some_and(|runner| runner.release.reports_proxied_names());
+        let has_reported = records.success.is_some();
 
         !is_stock || !has_reported || records.proxied().iter().any(|it| it.eq_ignore_ascii_case(name))
     }

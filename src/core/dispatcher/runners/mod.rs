@@ -45,8 +45,6 @@ pub(crate) struct Runners {
     failures: BTreeMap<ScopeKey, stand_in::Failures>,
     /// For each handler, the nodes whose version or config differs from the majority's.
     mismatches: BTreeMap<HandlerName, BTreeMap<NodeName, Difference>>,
-    /// Whether a node of an earlier release, which follows no leader, is a member too.
-    is_mixed: bool,
 }
 
 impl Runners {
@@ -126,15 +124,6 @@ impl Runners {
         concerns && self.runner(cx, versions, key) == Some(own)
     }
 
-    /// Records whether nodes of an earlier release are members. They follow no leader.
-    pub(crate) fn record_releases(&mut self, known: &Known, has_had_leader: bool, out: &mut Outbox) {
-        let has_earlier = known.view.running().any(|(name, _)| !known.can_answer(name));
-        let is_mixed = has_earlier && has_had_leader;
-        if std::mem::replace(&mut self.is_mixed, is_mixed) != is_mixed {
-            out.push(Effect::Announce);
-        }
-    }
-
     /// The handler tags that this node gossips. Per-node handlers are omitted, since they need no agreement.
     pub(crate) fn handler_tags(&self, known: &Known, versions: &Versions) -> Vec<HandlerTag> {
         let tags = known.settings.handlers.iter().filter(|handler| !known.mode(handler).is_per_node()).map(|handler| {
@@ -142,9 +131,7 @@ impl Runners {
                 (HandlerTag::new(handler, versions.version(&handler.name)), versions.stock_identity(handler));
             HandlerTag { component: stock.or(tag.component), ..tag }
         });
-        // Nodes of an earlier release and those with a leader must not both write. Only nodes with the tag of the majority
-        // run a handler, so the tags differ.
-        tags.map(|tag| if self.is_mixed { tag.of_led() } else { tag }).collect()
+        tags.collect()
     }
 
     /// Reports nodes that start to differ from the majority, and nodes that no longer do.

@@ -41,7 +41,6 @@ fn differing(known: &Known) -> BTreeMap<(ShortDigest, ShortDigest), Vec<NodeName
         for (name, member) in known.view.members() {
             if let Some(tag) = member.handler(own.name).filter(|tag| tag.config != own.config)
                 && *name != known.settings.name
-                && known.node_states.get(name).is_some_and(|state| state.release.reports_problems())
             {
                 sections.entry((tag.name, tag.config)).or_default().push(name.clone());
             }

@@ -7,7 +7,7 @@ use crate::protocol::message::{
     CheckRequest, Digest, DigestLine, Entry, MaintenanceOrder, Message, Part, Rest, Standing,
 };
 use crate::protocol::name_state::NameState;
-use crate::protocol::reports::{HandlerInfo, Notified, QueueReport, Reported, RunFailure, RunReport, StateOfNames};
+use crate::protocol::reports::{HandlerInfo, Notified, Reported, RunFailure, RunReport, StateOfNames};
 use crate::types::dns_report::{DnsReport, MAX_RECORDS};
 use crate::types::event::Event;
 
@@ -20,7 +20,6 @@ fields!(fixed Entry { member, node_state });
 fields!(fixed Rest { known, unseen });
 fields!(fixed StateOfNames { names, state });
 fields!(growing NameState { published, epoch, attempted, is_complete });
-fields!(growing QueueReport { scope, owed_for, owed, done, given_up, missing, copy });
 fields!(growing MaintenanceOrder { app, on, limit, note });
 fields!(growing CheckRequest { id, app, is_delayed });
 fields!(fixed Notified { handler, epoch, open });
@@ -217,21 +216,16 @@ kinds!(Message {
     44 JobResponse { id, choice },
     45 ExchangeNotified(notified),
     46 JobRelay(relay),
-    47 QueueReport(report),
     48 WrittenWith { handler, token },
     49 Feed(message),
 });
 
 alone!(Message, 50 kinds);
 
-/// Its attributes do not travel.
-impl Wire for Event {
-    fn write(&self, to: &mut Vec<u8>) {
-        ((self.id.clone(), self.kind.to_string()), ((self.app.clone(), self.member.clone()), self.time)).write(to);
-    }
-
-    fn read(from: &mut &[u8]) -> Option<Self> {
-        let ((id, kind), ((app, member), time)): ((_, String), _) = Wire::read(from)?;
-        Some(Self::new(id, kind.parse().ok()?, app, member, time).decoded())
+impl Message {
+    /// Whether these bytes are of a kind that this release has no use for. Other nodes may still send it, so its number must
+    /// never get another meaning.
+    pub fn is_retired(bytes: &[u8]) -> bool {
+        matches!(bytes.first(), Some(3 | 13 | 47))
     }
 }

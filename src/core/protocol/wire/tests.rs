@@ -464,29 +464,6 @@ fn messages_about_jobs_keep_their_bytes() {
 }
 
 #[test]
-fn queue_report_keeps_its_bytes_and_fits_into_a_datagram() {
-    use crate::protocol::envelope::{MAX_DATAGRAM, overhead};
-    use crate::protocol::reports::{MAX_REPORTED_EVENTS, QueueReport};
-    let report = |owed_for, owed| {
-        let scope = ShortDigest::new(&[9; 32]);
-        Message::QueueReport(Box::new(QueueReport {
-            scope,
-            owed_for,
-            owed,
-            done: vec![2],
-            given_up: vec![3],
-            missing: vec![4],
-            copy: None,
-        }))
-    };
-    let (small, expected) =
-        (report(None, vec![1]), b"\x2f\x0e\x09\x09\x09\x09\x00\x01\x01\x01\x02\x01\x03\x01\x04\x00");
-    assert_eq!((small.encode(), Message::decode(expected)), (expected.to_vec(), Some(small)));
-    let largest = report(Some(Duration::from_secs(1 << 20)), vec![u64::MAX; MAX_REPORTED_EVENTS]);
-    assert!(size(&largest) + overhead(&"x".repeat(63).parse().unwrap()) <= MAX_DATAGRAM);
-}
-
-#[test]
 fn feed_keeps_its_bytes_and_is_cut_to_its_room() {
     use crate::protocol::feed::{Belief, Body, Feed, FeedMessage, MAX_FEED, Owed, Stamp, Term, Told};
     use crate::types::event::{Event, EventKind};

@@ -8,7 +8,8 @@ fields!(fixed Write { counter, node, text });
 fields!(fixed Summary { digest, counter });
 fields!(fixed Page { request, digest, floor, is_last, entries });
 fields!(fixed ValueResult { state, text });
-kinds!(ResultState { 0 NoHandler, 1 Done, 2 Pending, 3 Failed, 4 Unreachable, 5 TooOld, 6 Stopped, 7 Blocked });
+// The number 5 is retired.
+kinds!(ResultState { 0 NoHandler, 1 Done, 2 Pending, 3 Failed, 4 Unreachable, 6 Stopped, 7 Blocked });
 
 #[cfg(test)]
 mod tests {

@@ -24,8 +24,6 @@ pub struct SelectionStatus {
     pub fallback_active: bool,
     /// The keys on which the servers disagree: each value as the config writes it, and the servers that have it.
     pub differences: BTreeMap<String, BTreeMap<String, Vec<String>>>,
-    /// The leader, if its release ignores all of this, or takes the primary mode for the single mode.
-    pub ignored_by: Option<String>,
     /// Whether `standby take-over` is known to move its primary.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub moved_by_standby: bool,

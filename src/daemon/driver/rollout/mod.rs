@@ -248,12 +248,11 @@ impl Driver {
             return self.end_task(TaskEnd::Operation(name, version, Operation::Try, end));
         };
         let old = self.handlers.current(&name);
-        let outdated = self.node.members_without_instances();
         let mut trial = |loaded: Arc<Loaded>| {
             let input = self.node.trial(self.clock.now(), loaded.handler(), loaded.description().is_notifier);
             (loaded, input)
         };
-        let end = Box::pin(operations::try_out(trial(new), old.map(trial), outdated));
+        let end = Box::pin(operations::try_out(trial(new), old.map(trial)));
         self.rollouts
             .operation
             .spawn(async move { Box::new(Ended::Task(TaskEnd::Operation(name, version, Operation::Try, end.await))) });

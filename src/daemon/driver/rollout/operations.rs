@@ -206,13 +206,9 @@ impl Context {
 }
 
 /// Does a dry run of the new version, and rehearses a removal. A failure counts unless the old version fails as well.
-/// `outdated` are the servers without contract 0.1.3.
-pub(super) async fn try_out(new: Trial, old: Option<Trial>, outdated: Vec<NodeName>) -> OperationEnd {
+pub(super) async fn try_out(new: Trial, old: Option<Trial>) -> OperationEnd {
     let loaded = Arc::clone(&new.0);
     let new = rehearse(new).await;
-    if let Some(reason) = missing_feature(loaded.handler(), new.recorded.has_read_health, &outdated) {
-        return refused(reason);
-    }
 
     let mut failure = dry_run_failure(&new).map(|failure| format!("the dry run of the new version failed: {failure}"));
     if let Some(old) = old.filter(|_| failure.is_some() || new.is_suspect()) {
@@ -228,22 +224,6 @@ pub(super) async fn try_out(new: Trial, old: Option<Trial>, outdated: Vec<NodeNa
         tracing::warn!(target: "picored::handler", %handler, reason, "the rehearsal could not tell");
     }
     OperationEnd::Done
-}
-
-/// Why the `outdated` servers cannot run this version. They would accept it, and fail only when one of them has to take over.
-fn missing_feature(handler: &Handler, has_read_health: bool, outdated: &[NodeName]) -> Option<String> {
-    if outdated.is_empty() {
-        return None;
-    }
-
-    let feature = if has_read_health || handler.derived.wants_instances {
-        "instances"
-    } else if handler.derived.only_failures {
-        "only-failures"
-    } else {
-        return None;
-    };
-    Some(format!("it uses `{feature}`, which needs picored 0.9.0: first upgrade {}", list(outdated, 3)))
 }
 
 async fn rehearse((loaded, (event, snapshot)): Trial) -> Rehearsed {
@@ -267,21 +247,4 @@ fn first(errors: &[impl ToString]) -> OperationEnd {
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, OperationEnd> {
     tokio::task::spawn_blocking(work).await.map_err(refused)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn outdated_server_blocks_only_a_handler_that_needs_the_new_contract() {
-        let mut handler = Handler::parse_section("[[handler]]\nname = 'a'\nsource = 'builtin:a'").unwrap();
-        let outdated = ["web3".parse().unwrap()];
-        assert_eq!(missing_feature(&handler, false, &outdated), None);
-        assert_eq!(missing_feature(&handler, true, &[]), None);
-        assert!(missing_feature(&handler, true, &outdated).unwrap().ends_with("first upgrade web3"));
-
-        handler.derived.only_failures = true;
-        assert!(missing_feature(&handler, false, &outdated).unwrap().contains("`only-failures`"));
-    }
 }
