@@ -215,8 +215,8 @@ pub(crate) fn log(notice: &Notice) {
             tracing::error!(target: "picored::node", holder, claimant, text, "name-claimed");
         }
         Notice::NameTaken { holder, own, joined, .. } => {
-            let (claimant, text) = (own.map(|own| own.to_string()), name_taken(holder, own.as_ref()));
-            tracing::error!(target: "picored::node", %holder, claimant, joined, text, "name-taken");
+            let text = name_taken(holder, own);
+            tracing::error!(target: "picored::node", %holder, claimant = %own, joined, text, "name-taken");
         }
     }
 }
@@ -260,11 +260,7 @@ fn ended(delivery: &Delivery, outcome: Outcome, end: Option<&RunEnd>, took: Dura
 /// Returns the error that terminates the process, if this notice is fatal.
 pub(crate) fn fatal(notice: &Notice, status: impl FnOnce() -> Status) -> Option<anyhow::Error> {
     let Notice::NameTaken { holder, own, ends: true, .. } = notice else { return None };
-    Some(anyhow::anyhow!(
-        "the server {:?} cannot be in the cluster: {}",
-        status().node,
-        name_taken(holder, own.as_ref())
-    ))
+    Some(anyhow::anyhow!("the server {:?} cannot be in the cluster: {}", status().node, name_taken(holder, own)))
 }
 
 #[cfg(test)]
@@ -325,7 +321,7 @@ mod tests {
             Notice::Problem { problem: Box::default(), is_over: true },
             Notice::Renewed { generation: 2, status: Box::default() },
             Notice::NameClaimed(Box::default()),
-            Notice::NameTaken { holder: from, own: None, joined: true, ends: false },
+            Notice::NameTaken { holder: from, own: from, joined: true, ends: false },
         ] {
             tracing::dispatcher::with_default(&dispatch, || log(&notice));
             events.note(&notice, Wall(0));

@@ -217,7 +217,7 @@ pub(crate) enum Effect {
     },
     Reconcile(Vec<AppName>),
 
-    /// The handler with this name has reported records or unusable members, and was not known as a publisher.
+    /// Another node's handler has reported records or unusable members, and was not known as a publisher.
     Reported(ShortDigest),
     /// The dry runs of a handler keep failing on this node, or that is over.
     Refused(HandlerName, bool),

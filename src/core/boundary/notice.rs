@@ -253,8 +253,8 @@ pub enum Notice {
     NameTaken {
         /// The address of the other node.
         holder: SocketAddr,
-        /// This node's address as its peers see it. `None` if a node of an earlier version reports it.
-        own: Option<SocketAddr>,
+        /// This node's address as its peers see it.
+        own: SocketAddr,
         /// Whether this node was a member already.
         joined: bool,
         /// Whether this process ends because the other node keeps the name.

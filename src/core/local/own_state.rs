@@ -127,7 +127,7 @@ impl Local {
             release: known.release,
             tags: known.settings.tags.clone(),
             is_stopping: self.draining.is_some(),
-            reasons: self.reasons(known, faults, &visits),
+            reasons: self.reasons(known, faults),
             visits: VisitReports::new(&[&visits, responses].concat()),
             later: known.later.clone(),
         }
@@ -163,12 +163,7 @@ impl Local {
         apps
     }
 
-    fn reasons(
-        &self,
-        known: &Known,
-        faults: &[(ShortDigest, String)],
-        visits: &[(ShortDigest, VisitReport)],
-    ) -> Reasons {
+    fn reasons(&self, known: &Known, faults: &[(ShortDigest, String)]) -> Reasons {
         let own = known.settings.apps.iter().zip(&self.health).map(|(app, it)| (&app.name, &known.settings.name, it));
         let mut failed = Vec::new();
         let mut timeouts = Vec::new();
@@ -186,9 +181,8 @@ impl Local {
         let unaddressed: Vec<_> = unaddressed.collect();
         let checks = unaddressed.iter().map(|(app, why)| (*app, &known.settings.name, why.as_str())).chain(failed);
         let checks = checks.map(|(app, member, reason)| (ShortDigest::of_sight(app, member), reason));
-        let visits: Vec<_> = visits.iter().map(|(subject, report)| (*subject, report.old_text())).collect();
-        let [faults, visits] = [faults, &visits].map(|all| all.iter().map(|(subject, text)| (*subject, text.as_str())));
-        Reasons::new(faults.chain(checks).chain(visits), &timeouts)
+        let faults = faults.iter().map(|(subject, text)| (*subject, text.as_str()));
+        Reasons::new(faults.chain(checks), &timeouts)
     }
 
     /// Why the last check of this node's `app` failed, in full, while it is down.

@@ -3,10 +3,7 @@
 //! Also learns about the handlers that only other nodes have. A node state has only digests of their names, so this node
 //! asks for the rest.
 
-mod earned;
 mod sections;
-
-use std::collections::BTreeSet;
 
 use super::Local;
 use crate::boundary::Output;
@@ -17,7 +14,7 @@ use crate::protocol::message::Message;
 use crate::protocol::node_state::{HandlerTag, ShortDigest};
 use crate::protocol::reports::{HandlerInfo, MAX_HANDLER_INFOS};
 use crate::protocol::route::Route;
-use crate::types::name::{HandlerName, NodeName};
+use crate::types::name::HandlerName;
 use crate::types::role::StoredRole;
 
 #[derive(Debug, Default)]
@@ -30,8 +27,6 @@ pub(super) struct State {
     seen: Vec<HandlerTag>,
     /// The handlers that have changed since they were described.
     changed: Vec<ShortDigest>,
-    /// The pairs of member and handler for which this node has announced an earned publisher role.
-    told: BTreeSet<(NodeName, HandlerName)>,
 }
 
 impl Local {
@@ -42,12 +37,9 @@ impl Local {
         known.handlers.components.insert(handler.clone(), component);
     }
 
-    /// Lets this node's handler inherit the role of a publisher. For another node's handler, asks for its role again.
-    pub(crate) fn record_publisher(&mut self, known: &mut Known, tag: ShortDigest) {
-        match known.settings.handlers.iter().map(|it| &it.name).find(|it| ShortDigest::of_name(it) == tag).cloned() {
-            Some(handler) => self.update_role(known, &handler, |role| role.has_reported = true),
-            None => self.remote_handlers.is_stale |= known.handlers.remote.remove(&tag).is_some(),
-        }
+    /// Asks again for the role of another node's handler.
+    pub(crate) fn ask_for_role(&mut self, known: &mut Known, tag: ShortDigest) {
+        self.remote_handlers.is_stale |= known.handlers.remote.remove(&tag).is_some();
     }
 
     pub(crate) fn update_role(
@@ -108,7 +100,6 @@ impl Local {
         let present: Vec<_> = remote.into_keys().collect();
         known.handlers.remote.retain(|tag, _| present.contains(tag));
         self.ask_for_sections(known);
-        self.pass_earned_roles_on(known);
     }
 
     pub(crate) fn describe_handlers(&mut self, known: &Known, to: Route, tags: &[ShortDigest]) {
@@ -124,8 +115,7 @@ impl Local {
     }
 
     /// Stores the descriptions of handlers that an active member has.
-    pub(crate) fn on_handlers(&mut self, known: &mut Known, sender: &NodeName, mut infos: Vec<HandlerInfo>) {
-        infos.iter().for_each(|info| self.inherit_role(known, sender, info));
+    pub(crate) fn on_handlers(&mut self, known: &mut Known, mut infos: Vec<HandlerInfo>) {
         infos.iter_mut().for_each(|info| sections::store(known, info));
         let present: Vec<_> = known.remote_handlers().into_keys().collect();
         let tagged = infos.into_iter().map(|info| (ShortDigest::of_name(&info.name), info));

@@ -218,7 +218,7 @@ impl Node {
             Effect::Reconcile(apps) => {
                 self.dispatcher(now, |it, cx| it.reconcile_apps(cx, &apps));
             }
-            Effect::Reported(handler) => self.local(now, |it, known| it.record_publisher(known, handler)),
+            Effect::Reported(handler) => self.local(now, |it, known| it.ask_for_role(known, handler)),
             Effect::Refused(handler, is_refused) => {
                 self.local(now, |it, known| it.update_role(known, &handler, |role| role.is_refused = is_refused));
                 self.announce(now.at);
@@ -293,9 +293,6 @@ impl Node {
             Message::CheckResponse { id, has_passed } => {
                 self.publisher.on_check_response(now.at, &sender, id, has_passed);
             }
-            Message::Foreign { handler, app, addresses } => {
-                self.dispatcher.records.store_foreign(&self.known, now, sender, (handler, app), addresses);
-            }
             Message::ValuesRequest { request, after } => {
                 self.values(now, |it, known| it.on_request(known, from, request, after.as_ref()));
             }
@@ -351,7 +348,7 @@ impl Node {
                 });
             }
             Message::DescribeHandlers(tags) => self.local(now, |it, known| it.describe_handlers(known, from, &tags)),
-            Message::Handlers(infos) => self.local(now, |it, known| it.on_handlers(known, &sender, infos)),
+            Message::Handlers(infos) => self.local(now, |it, known| it.on_handlers(known, infos)),
             Message::Notified(notified) => {
                 self.dispatcher(now, |it, cx| {
                     it.incidents.on_notified(cx.known, (from, &sender), &notified, &mut it.scheduler.out);

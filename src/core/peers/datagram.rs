@@ -94,11 +94,11 @@ impl Peers {
                 return self.take_in(known, now, from, id, None);
             }
             Some(Message::Response { nonce }) => (self.contacts.answer(now.at, id, nonce), None),
-            Some(
-                Message::Welcome { nonce, .. }
-                | Message::NameTaken { nonce, .. }
-                | Message::NameContested { nonce: Some(nonce), .. },
-            ) if self.exchange.has_greeted(nonce) => (true, Some(payload)),
+            Some(Message::Welcome { nonce, .. } | Message::NameContested { nonce: Some(nonce), .. })
+                if self.exchange.has_greeted(nonce) =>
+            {
+                (true, Some(payload))
+            }
             Some(_) => {
                 // It may be a recording, but a slow member must not be declared down before it could answer.
                 known.membership.heard(now.at, sender);
@@ -157,9 +157,8 @@ impl Peers {
                 }
             }
             Message::Welcome { nonce, identity } => self.on_welcome(known, now.at, from, nonce, identity),
-            Message::NameTaken { nonce, holder } => self.on_name_taken(known, nonce, holder, None),
             Message::NameContested { nonce: Some(nonce), holder, claimant } => {
-                self.on_name_taken(known, nonce, holder, Some(claimant));
+                self.on_name_taken(known, nonce, holder, claimant);
             }
             Message::NameContested { nonce: None, holder, claimant } => self.record_claim(now, holder, claimant),
             Message::Namesake { majority_for, address } => {
@@ -201,8 +200,7 @@ impl Peers {
             | Message::DescribeHandlers(_)
             | Message::Handlers(_)
             | Message::Notified(_)
-            | Message::ExchangeNotified(_)
-            | Message::Foreign { .. } => self.out.push(Effect::Received(from, sender.clone(), message)),
+            | Message::ExchangeNotified(_) => self.out.push(Effect::Received(from, sender.clone(), message)),
             Message::Challenge { nonce } => self.send(from, &Message::Response { nonce }),
             Message::Response { nonce } => {
                 self.record_holder(now.at, from, sender, nonce);

@@ -187,12 +187,10 @@ impl Peers {
     pub(super) fn reject_claimant(&mut self, route: Route, nonce: u64, holder: SocketAddr) {
         let claimant = route.peer();
         self.send(route, &Message::NameContested { nonce: Some(nonce), holder, claimant });
-        // Earlier versions understand only this message.
-        self.send(route, &Message::NameTaken { nonce, holder });
     }
 
     /// Takes the answer to this node's own hello that its name is taken.
-    pub(super) fn on_name_taken(&mut self, known: &Known, nonce: u64, holder: SocketAddr, own: Option<SocketAddr>) {
+    pub(super) fn on_name_taken(&mut self, known: &Known, nonce: u64, holder: SocketAddr, own: SocketAddr) {
         if self.take_greeted(nonce) {
             let joined = known.is_joined();
             self.out.notice(Notice::NameTaken { holder, own, joined, ends: !joined });
@@ -312,7 +310,7 @@ impl Peers {
         let is_alike = own_time.abs_diff(other_time) < ALIKE;
         let stays = if is_alike { own < address } else { own_time > other_time };
         if !stays {
-            self.out.notice(Notice::NameTaken { holder: address, own: Some(own), joined: true, ends: true });
+            self.out.notice(Notice::NameTaken { holder: address, own, joined: true, ends: true });
         } else if self.may_ask_namesake(now) {
             self.send_namesake(known, now, from);
         }

@@ -38,13 +38,6 @@ pub enum Message {
         /// The node that answers.
         identity: Identity,
     },
-    /// The answer to a hello from a node whose name another live node has.
-    NameTaken {
-        /// The number of the hello.
-        nonce: u64,
-        /// The address of the other node.
-        holder: SocketAddr,
-    },
     /// To an unknown sender: it must answer, to prove that it is not a recording.
     Challenge {
         /// A number that the answer repeats.
@@ -80,15 +73,6 @@ pub enum Message {
     },
     /// To a node that is looking for its cluster: the addresses that members have ever claimed for an application.
     Claims(Vec<(AppName, IpAddr)>),
-    /// The foreign addresses that a handler left in a DNS record. For 0.2.0; later releases read [`Self::RunReport`].
-    Foreign {
-        /// The handler's name.
-        handler: ShortDigest,
-        /// The application.
-        app: AppName,
-        /// The addresses. Empty: those found before are gone.
-        addresses: Vec<IpAddr>,
-    },
     /// To a member whose datagrams the sender gets, but which does not answer over TCP.
     Unreached {
         /// The address that the member advertises.

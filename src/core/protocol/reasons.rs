@@ -9,8 +9,7 @@ const MAX_CHECKS: usize = 12;
 const MAX_TEXTS: usize = 3;
 
 /// Each reason with the checks that fail for it. A check is named by `ShortDigest::of_sight`, and the node's files and
-/// actions by `ShortDigest::of_fault`. The reason of a timeout also lists `ShortDigest::of_timeout`. Room that is left holds
-/// the `visit_reports` as texts, for earlier releases.
+/// actions by `ShortDigest::of_fault`. The reason of a timeout also lists `ShortDigest::of_timeout`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reasons(pub(super) Vec<(String, Vec<ShortDigest>)>);
 
@@ -44,10 +43,6 @@ impl Reasons {
             room -= text.len();
         }
         Self(groups)
-    }
-
-    pub(crate) fn texts(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(|(text, _)| text.as_str())
     }
 
     /// Whether `check` fails because it uses up its time.

@@ -1,19 +1,12 @@
 //! What a node's test visits have found at other members' sites and ports. It is part of the node state.
 //!
-//! Rules decide by these reports, so they have a field of their own, which is never cut silently (`overflow`). Releases up to
-//! 0.10 send and read them as texts among the reasons, where more than three different texts push them out.
+//! Rules decide by these reports, so they have a field of their own, which is never cut silently (`overflow`).
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use crate::protocol::node_state::{NodeState, ShortDigest};
 use crate::protocol::overflow::OVERFLOW;
-
-/// The texts of releases up to 0.10. A closed port is its address alone.
-const ANSWERS: &str = "answers";
-const GONE: &str = "gone";
-const REOPENED: &str = "reopened";
-const UNREACHED: char = '?';
 
 /// One result. The most important ones come first, because a list is cut at its end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,30 +24,6 @@ pub(crate) enum VisitReport {
 }
 
 impl VisitReport {
-    /// Its text among the reasons, for earlier releases.
-    pub(crate) fn old_text(self) -> String {
-        match self {
-            Self::SiteAnswers => ANSWERS.to_owned(),
-            Self::SiteGone => GONE.to_owned(),
-            Self::PortClosed(address) => address.to_string(),
-            Self::PortUnreached(address) => format!("{UNREACHED}{address}"),
-            Self::PortReopened => REOPENED.to_owned(),
-        }
-    }
-
-    fn from_old_text(text: &str) -> Option<Self> {
-        if let Some(address) = text.strip_prefix(UNREACHED) {
-            return address.parse().ok().map(Self::PortUnreached);
-        }
-
-        match text {
-            ANSWERS => Some(Self::SiteAnswers),
-            GONE => Some(Self::SiteGone),
-            REOPENED => Some(Self::PortReopened),
-            _ => text.parse().ok().map(Self::PortClosed),
-        }
-    }
-
     const fn is_failed_port(self) -> bool {
         matches!(self, Self::PortClosed(_) | Self::PortUnreached(_))
     }
@@ -110,20 +79,12 @@ impl VisitReports {
 impl NodeState {
     /// What the owner has found about `subject`.
     pub(crate) fn visit_report(&self, subject: ShortDigest) -> Option<VisitReport> {
-        if !self.release.has_visit_reports() {
-            return VisitReport::from_old_text(self.reasons.of(subject)?);
-        }
-
         let (report, _) = self.visits.0.iter().find(|(_, subjects)| subjects.contains(&subject))?;
         Some(*report)
     }
 
     /// Whether the owner fails to connect to any port.
     pub(crate) fn reports_failed_port(&self) -> bool {
-        if !self.release.has_visit_reports() {
-            return self.reasons.texts().filter_map(VisitReport::from_old_text).any(VisitReport::is_failed_port);
-        }
-
         self.visits.0.keys().any(|report| report.is_failed_port())
     }
 }
@@ -132,7 +93,7 @@ impl NodeState {
 mod tests {
     use super::*;
     use crate::protocol::node_state::tests::node_state;
-    use crate::protocol::node_state::{AppState, MAX_BROADCAST, Release};
+    use crate::protocol::node_state::{AppState, MAX_BROADCAST};
     use crate::protocol::reasons::Reasons;
     use crate::protocol::wire::{self, Report, Wire};
 
@@ -157,26 +118,18 @@ mod tests {
     }
 
     #[test]
-    fn each_report_arrives_in_its_field_and_as_the_text_of_earlier_releases() {
-        let all = [
-            (VisitReport::SiteAnswers, "answers"),
-            (VisitReport::SiteGone, "gone"),
-            (VisitReport::PortClosed(address(1)), "[2001:db8::1]:443"),
-            (VisitReport::PortUnreached(address(1)), "?[2001:db8::1]:443"),
-            (VisitReport::PortReopened, "reopened"),
-        ];
-        for (report, text) in all {
-            assert_eq!(report.old_text(), text);
-
-            let release = Release { major: 0, minor: 10, patch: 0 };
-            let reasons = Reasons::new([(subject(1), text)].into_iter(), &[]);
-            let old = NodeState { release, reasons, ..state(&[]) };
-
-            for state in [sent(old), sent(state(&[(subject(1), report)]))] {
-                assert_eq!(state.visit_report(subject(1)), Some(report));
-                assert_eq!(state.visit_report(subject(2)), None);
-                assert_eq!(state.reports_failed_port(), text.ends_with(":443"));
-            }
+    fn each_report_arrives() {
+        for (report, is_failed_port) in [
+            (VisitReport::SiteAnswers, false),
+            (VisitReport::SiteGone, false),
+            (VisitReport::PortClosed(address(1)), true),
+            (VisitReport::PortUnreached(address(1)), true),
+            (VisitReport::PortReopened, false),
+        ] {
+            let state = sent(state(&[(subject(1), report)]));
+            assert_eq!(state.visit_report(subject(1)), Some(report));
+            assert_eq!(state.visit_report(subject(2)), None);
+            assert_eq!(state.reports_failed_port(), is_failed_port);
         }
     }
 

@@ -18,7 +18,7 @@ pub const PUBLISHES: (&str, &str) = ("cluster", "publishes");
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StoredRole {
-    /// Whether its reports have made it a publisher under an earlier release, on this node or another one.
+    /// Whether its reports have made it a publisher under an earlier release.
     pub has_reported: bool,
     /// Whether its dry runs on this node keep failing.
     pub is_refused: bool,

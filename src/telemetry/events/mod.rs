@@ -322,9 +322,7 @@ impl Happening {
             }
             Notice::Renewed { status, .. } => Self { text: some(status), ..kind("renewed") },
             Notice::NameClaimed(claim) => Self { text: some(claim), ..kind("name-claimed") },
-            Notice::NameTaken { holder, own, .. } => {
-                Self { text: Some(name_taken(holder, own.as_ref())), ..kind("name-taken") }
-            }
+            Notice::NameTaken { holder, own, .. } => Self { text: Some(name_taken(holder, own)), ..kind("name-taken") },
         }
     }
 }

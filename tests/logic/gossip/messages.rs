@@ -30,7 +30,6 @@ impl Generator {
             0 => Message::Gossip(self.gossip.choose(&mut self.rng).cloned().unwrap_or_default()),
             1 => Message::Hello { nonce, identity: self.identity() },
             2 => Message::Welcome { nonce, identity: self.identity() },
-            3 => Message::NameTaken { nonce, holder: address(9) },
             4 => Message::Challenge { nonce },
             5 => Message::Response { nonce },
             6 => {
@@ -54,7 +53,6 @@ impl Generator {
                 }
             }
             12 => Message::Claims(vec![(app, address(self.rng.random()).ip()); 3]),
-            13 => Message::Foreign { handler: self.digest(), app, addresses: vec![address(9).ip()] },
             14 => Message::Unreached { address: self.identity().address },
             15 => Message::Outdated { latest: self.identity().generation, scatter: self.rng.random() },
             16 => Message::NameContested { nonce: flag.then_some(nonce), holder: address(9), claimant: address(8) },

@@ -41,7 +41,7 @@ fn count_renewed(net: &Net) -> usize {
 }
 
 fn is_copy_told(net: &Net) -> bool {
-    let places = (address(ORIGINAL), Some(address(COPY)));
+    let places = (address(ORIGINAL), address(COPY));
     is_told(net, COPY, |notice| matches!(notice, Notice::NameTaken { holder, own, .. } if (*holder, *own) == places))
 }
 
@@ -74,7 +74,7 @@ fn a_copy_is_refused_without_harm_to_the_original() {
             net.run_until("the copy learns both addresses", 5000, |net| {
                 is_told(net, COPY, |notice| {
                     // Over TCP, the others see another port of the copy.
-                    let Notice::NameTaken { holder, own: Some(own), joined: false, ends: true } = notice else {
+                    let Notice::NameTaken { holder, own, joined: false, ends: true } = notice else {
                         return false;
                     };
                     (*holder, own.ip()) == (address(ORIGINAL), address(COPY).ip())

@@ -28,12 +28,15 @@ fn site(reporting: &[u8], change: fn(&mut Handler)) -> Net {
     net
 }
 
-/// The same, on whose first server the handler has earned the role under an earlier release.
+/// The same, on whose servers the handler has earned the role under an earlier release.
 fn site_with_earned_role(reporting: &[u8], change: fn(&mut Handler)) -> Net {
     let mut net = site(reporting, change);
-    net.kill(0);
-    net.disk_mut(0).roles.insert("dns".parse().unwrap(), StoredRole { has_reported: true, ..StoredRole::default() });
-    net.start(0);
+    for machine in 0..3 {
+        net.kill(machine);
+        let role = StoredRole { has_reported: true, ..StoredRole::default() };
+        net.disk_mut(machine).roles.insert("dns".parse().unwrap(), role);
+        net.start(machine);
+    }
     net.run(320_000);
     net
 }
@@ -80,23 +83,6 @@ fn earned_role_outlasts_an_upgrade_and_has_a_note_until_the_section_decides() {
         net.reconfigure(machine, config).unwrap();
         assert!(!has_note(&net, machine));
     }
-}
-
-#[test]
-fn new_server_inherits_an_earned_role_only_for_the_same_handler() {
-    // No run reports anything now, as with a floating address that all servers can take.
-    let mut net = site_with_earned_role(&[], |_| {});
-    net.start(3);
-    net.start_with(4, |settings| drop(settings.handlers[0].config.insert("url".into(), "other".into())));
-    net.handlers.components.insert(5, picored_sim::Component::Marked(2));
-    net.start(5);
-    net.run(10_000);
-    let roles = |net: &Net| [3, 4, 5].map(|machine| net.node(machine).status().handlers[0].role.publishes);
-    assert_eq!(roles(&net), [true, false, false]);
-    (0..6).for_each(|machine| net.kill(machine));
-    net.start(3);
-    net.run(5000);
-    assert!(net.node(3).status().handlers[0].role.publishes, "it is on the new server's own disk");
 }
 
 #[test]

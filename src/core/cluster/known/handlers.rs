@@ -3,8 +3,8 @@
 //! A *publisher* sends visitors to servers. Only a publisher delays a drain, sets a TTL, passes a server over, or fails as an
 //! update. Its section gives it that role, or the approved description of its component: see [`Handler::is_publisher_if`].
 //!
-//! Up to 0.5.0, a handler could also *earn* the role by reporting records or unusable members. Such a handler keeps it, and
-//! a node *inherits* it from a member that runs the same section and component. No report earns it any more.
+//! A state directory may also say that a handler has *earned* the role, by reporting records or unusable members. Such a
+//! handler keeps the role on that node, so that an upgrade does not end its failover. No report earns it any more.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -104,18 +104,6 @@ impl Known {
     /// Whether `handler` is a publisher only because it has earned that role.
     pub(crate) fn relies_on_earned_role(&self, handler: &Handler) -> bool {
         self.has_earned_role(handler) && self.has_undeclared_role(handler) && self.mode(handler).has_role
-    }
-
-    /// Whether `handler` inherits the role if `node` has it.
-    pub(crate) fn may_inherit_role(&self, handler: &Handler, node: &NodeName) -> bool {
-        !self.has_earned_role(handler) && self.has_undeclared_role(handler) && self.runs_alike(handler, node)
-    }
-
-    /// Whether `node` is another one, and has the same section and component of `handler` as this node.
-    pub(crate) fn runs_alike(&self, handler: &Handler, node: &NodeName) -> bool {
-        let name = ShortDigest::of_name(&handler.name);
-        let tag = |node| self.node_states.get(node)?.handler(name).map(|it| (it.config, it.component));
-        *node != self.settings.name && tag(node).is_some_and(|it| Some(it) == tag(&self.settings.name))
     }
 
     /// How the handler of a scope is scheduled, if the config has it.

@@ -255,7 +255,7 @@ impl RecordStore {
     /// The names that the receipt of `scope` is about. A name that was added since is not among them.
     pub(super) fn confirmed_names(&self, known: &Known, scope: &Scope) -> Vec<String> {
         let runs = self.reports.get(scope);
-        let success = runs.and_then(|runs| runs.success.as_ref()).filter(|success| !success.is_partial);
+        let success = runs.and_then(|runs| runs.success.as_ref());
         let reported = success.map(|it| &it.dns.names).or_else(|| Some(&runs?.failure(known, scope)?.names));
         match (reported, handler_of(known, scope)) {
             (Some(names), _) => names.iter().map(|(name, _)| name.clone()).collect(),

@@ -3,7 +3,6 @@
 //! The runner sends a report to all members after each run, so the next run makes up for a lost message. Failures are
 //! also repeated regularly, and a later receipt ends them. `records` combines the reports with the receipts.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use super::names::FailedNames;
@@ -64,8 +63,6 @@ pub(super) struct Success {
     pub(super) node: NodeName,
     pub(super) time: Now,
     pub(super) dns: DnsReport,
-    /// Whether a node of 0.2.0 has sent it, so that it has only the foreign addresses.
-    pub(super) is_partial: bool,
     pub(super) expires: Instant,
     /// Until when resolvers may use an answer from before that run. A TTL that was lowered since still counts.
     pub(super) cached_until: Instant,
@@ -117,8 +114,8 @@ impl Runs {
         is_unchanged && self.failure.is_some() && self.failure(known, scope).is_none()
     }
 
-    /// The messages that describe the last run.
-    fn messages(&self, known: &Known, scope: &Scope) -> Vec<Message> {
+    /// The message that describes the last run.
+    fn message(&self, known: &Known, scope: &Scope) -> Option<Message> {
         let (handler, app) = scope.clone();
         let report = |dns, failure| {
             let unusable = self.unusable.clone();
@@ -142,14 +139,10 @@ impl Runs {
                     is_permanent: self.refused_on.as_ref() == Some(node),
                 };
                 let dns = DnsReport { names: names.clone(), warning: warning.clone(), ..DnsReport::default() };
-                vec![report(dns, Some(failure))]
+                Some(report(dns, Some(failure)))
             }
-            (None, Some(Success { dns, .. })) if dns.foreign.is_empty() => vec![report(dns.clone(), None)],
-            (None, Some(Success { dns, .. })) => {
-                let for_older_nodes = Message::Foreign { handler, app: app.clone(), addresses: dns.foreign.clone() };
-                vec![for_older_nodes, report(dns.clone(), None)]
-            }
-            (None, None) => Vec::new(),
+            (None, Some(Success { dns, .. })) => Some(report(dns.clone(), None)),
+            (None, None) => None,
         }
     }
 }
@@ -200,8 +193,6 @@ impl RecordStore {
         if dns == DnsReport::default() && !is_watched && before.is_none() {
             return;
         }
-        let had_foreign = before.and_then(|runs| runs.success.as_ref()).is_some_and(|it| !it.dns.foreign.is_empty());
-        let clears_foreign = had_foreign && failure.is_none() && dns.foreign.is_empty();
         let epoch = self.next_epoch(known, now, &scope);
         let unusable = draft.map(|draft| unusable::of_run(known, handler, draft, end)).unwrap_or_default();
         let component = known.node_states.get(&known.settings.name).and_then(|own| own.handler(scope.0)?.component);
@@ -220,11 +211,10 @@ impl RecordStore {
             cached_for: None,
         };
         self.store_report(known, now, known.settings.name.clone(), report, out);
-        if let Some(runs) = self.reports.get(&scope).filter(|_| known.mode(handler).has_one_runner()) {
-            let cleared = Message::Foreign { handler: scope.0, app: app.clone(), addresses: Vec::new() };
-            for message in clears_foreign.then_some(cleared).into_iter().chain(runs.messages(known, &scope)) {
-                out.broadcast(known, &message);
-            }
+        if known.mode(handler).has_one_runner()
+            && let Some(message) = self.reports.get(&scope).and_then(|runs| runs.message(known, &scope))
+        {
+            out.broadcast(known, &message);
         }
     }
 
@@ -293,7 +283,7 @@ impl RecordStore {
         out: &mut Outbox,
     ) {
         if self.is_new(&report) {
-            role::learn_role(known, &node, &report, out);
+            role::learn_role(known, &report, out);
         }
         self.late_writes.record_report(known, now.at, &report);
         let dns = report.dns.validated();
@@ -339,34 +329,11 @@ impl RecordStore {
                 out.push(Effect::Cached(name.clone(), Cached { since: now.wall, length }));
             }
 
-            runs.success = Some(Success { node, time: now, dns, is_partial: false, expires, cached_until });
+            runs.success = Some(Success { node, time: now, dns, expires, cached_until });
             runs.failure = None;
         }
         if must_govern {
             out.push(Effect::Govern);
-        }
-    }
-
-    /// Stores foreign addresses in the form of 0.2.0. Later releases send the same ones in a full report too.
-    pub(crate) fn store_foreign(
-        &mut self,
-        known: &Known,
-        now: Now,
-        node: NodeName,
-        scope: Scope,
-        foreign: Vec<IpAddr>,
-    ) {
-        let expires = expiry(known, now.at, &scope);
-        let Some(runs) = self.runs_of(scope) else { return };
-        let dns = DnsReport { foreign, ..DnsReport::default() }.validated();
-        match &mut runs.success {
-            Some(success) if success.dns.foreign == dns.foreign => {
-                (success.node, success.time, success.expires) = (node, now, expires);
-            }
-            success => {
-                let cached_until = success.as_ref().map(|it| it.cached_until).unwrap_or_default();
-                *success = Some(Success { node, time: now, dns, is_partial: true, expires, cached_until });
-            }
         }
     }
 
@@ -399,7 +366,7 @@ impl RecordStore {
 
     /// The reports of the scopes whose last run was this node's.
     pub(crate) fn own_messages(&self, known: &Known) -> Vec<Message> {
-        self.own_reports(known).flat_map(|(scope, runs)| runs.messages(known, scope)).collect()
+        self.own_reports(known).filter_map(|(scope, runs)| runs.message(known, scope)).collect()
     }
 
     /// Sends this node's reports to a member that has just come up.
@@ -410,7 +377,7 @@ impl RecordStore {
     /// Sends this node's failures again, because a permanent one is not followed by another run soon.
     pub(crate) fn repeat_failures(&self, known: &Known, out: &mut Outbox) {
         let failed = self.own_reports(known).filter(|(scope, runs)| runs.failure(known, scope).is_some());
-        let messages: Vec<_> = failed.flat_map(|(scope, runs)| runs.messages(known, scope)).collect();
+        let messages: Vec<_> = failed.filter_map(|(scope, runs)| runs.message(known, scope)).collect();
         messages.iter().for_each(|message| out.broadcast(known, message));
     }
 }

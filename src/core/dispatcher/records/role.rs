@@ -9,21 +9,16 @@ use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::RunReport;
 use crate::types::dns_report::MAX_WARNING;
 use crate::types::event::RunEnd;
-use crate::types::name::{HandlerName, NodeName};
+use crate::types::name::HandlerName;
 use crate::types::text::truncate;
 
-/// Learns from a report that its handler is a publisher on `node`: only then does it name records or members.
-pub(super) fn learn_role(known: &Known, node: &NodeName, report: &RunReport, out: &mut Outbox) {
+/// Learns from a report that its handler is a publisher on its node: only then does it name records or members.
+pub(super) fn learn_role(known: &Known, report: &RunReport, out: &mut Outbox) {
     if report.dns.names.is_empty() && report.dns.foreign.is_empty() && report.unusable.is_empty() {
         return;
     }
     let scope = (report.handler, report.app.clone());
-    let is_earlier = known.node_states.get(node).is_some_and(|it| !it.release.passes_roles_on());
-    let is_news = match handler_of(known, &scope) {
-        Some(handler) => is_earlier && known.may_inherit_role(handler, node),
-        None => !known.is_published_by(&scope),
-    };
-    if is_news {
+    if handler_of(known, &scope).is_none() && !known.is_published_by(&scope) {
         out.push(Effect::Reported(report.handler));
     }
 }

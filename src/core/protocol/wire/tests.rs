@@ -1,5 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "a test's own values")]
 
+use data_encoding::HEXLOWER;
+
 use super::*;
 use crate::config::{MAX_APPS, MAX_HANDLERS, Mode, Selection};
 use crate::protocol::drill::{BlindCheck, DrillNews};
@@ -52,7 +54,6 @@ fn one_of_each() -> Vec<Message> {
         Message::Gossip(vec![1, 2, 3]),
         Message::Hello { nonce: 7, identity: identity.clone() },
         Message::Welcome { nonce: 7, identity: identity.clone() },
-        Message::NameTaken { nonce: 7, holder: "[2001:db8::1]:7946".parse().unwrap() },
         Message::Challenge { nonce: u64::MAX },
         Message::Response { nonce: 0 },
         Message::Digest(Digest { from, to, reply: true, joined: false, lines: vec![line] }),
@@ -68,11 +69,6 @@ fn one_of_each() -> Vec<Message> {
             rest: Some(Rest { known: 1, unseen: vec![(name("web2"), address)] }),
         },
         Message::Claims(vec![(AppName::new("www").unwrap(), "203.0.113.5".parse().unwrap())]),
-        Message::Foreign {
-            handler: ShortDigest::new(&[7; 32]),
-            app: AppName::new("www").unwrap(),
-            addresses: vec!["198.51.100.9".parse().unwrap()],
-        },
         Message::Unreached { address },
         Message::Outdated { latest: 1_700_000_000_000, scatter: 7 },
         Message::NameContested { nonce: Some(7), holder: address, claimant: "192.0.2.9:7946".parse().unwrap() },
@@ -209,12 +205,14 @@ fn new_fields_of_a_run_report_follow_the_released_bytes() {
 
 #[test]
 fn a_later_version_still_reads_these() {
-    let hex = |message: &Message| message.encode().iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let messages = one_of_each();
     assert!(messages.iter().all(|message| Message::decode(&message.encode()).as_ref() == Some(message)));
-    let lines: Vec<_> = messages.iter().map(hex).collect();
+
+    let golden = include_str!("../golden/messages-6.hex").lines().map(|line| HEXLOWER.decode(line.as_bytes()).unwrap());
+    let (retired, current): (Vec<_>, Vec<_>) = golden.partition(|bytes| Message::is_retired(bytes));
     // If this changes, the envelope's version byte must.
-    assert_eq!(lines.join("\n"), include_str!("../golden/messages-6.hex").trim());
+    assert_eq!(Vec::from_iter(messages.iter().map(Message::encode)), current);
+    assert_eq!(Vec::from_iter(retired.iter().map(|bytes| Message::decode(bytes))), [None, None]);
 }
 
 #[test]

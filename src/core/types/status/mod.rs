@@ -254,11 +254,10 @@ impl fmt::Display for NameClaimStatus {
     }
 }
 
-/// What a node logs that cannot join because the live node at `holder` has its name. This node is at `own`, if it knows.
-pub fn name_taken(holder: &SocketAddr, own: Option<&SocketAddr>) -> String {
-    let at = own.map_or_else(String::new, |own| format!(" at {own}"));
+/// What a node logs that cannot join because the live node at `holder` has its name. This node is at `own`.
+pub fn name_taken(holder: &SocketAddr, own: &SocketAddr) -> String {
     format!(
-        "another live server, at {holder}, has the same name as this one{at}, which cannot join. If this server is a copy, \
+        "another live server, at {holder}, has the same name as this one at {own}, which cannot join. If this server is a copy, \
          give it another node.name and remove its state_dir"
     )
 }
