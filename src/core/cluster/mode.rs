@@ -116,8 +116,8 @@ impl Mode {
         self.reconciles || self.is_notifier
     }
 
-    /// Whether its runner gossips the set that each run was given. Only the receipts of a publisher count, but a node of
-    /// an earlier release cannot drain without the others.
+    /// Whether its runner gossips the set that each run was given. Only the receipts of a publisher count, but the nodes
+    /// may not agree yet on whether it is one.
     pub(crate) fn has_receipts(self) -> bool {
         self.has_one_runner() && self.reconciles
     }

@@ -59,7 +59,7 @@ pub enum Presence {
     },
     /// It has died, and was forgotten early because it had `leave_on_stop`.
     Lost,
-    /// It has left for good, or was forgotten. Old releases do not say which.
+    /// It has left for good, or was forgotten. Its node state may not say which.
     Gone(Option<Departure>),
 }
 

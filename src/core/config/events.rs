@@ -51,7 +51,7 @@ impl Handler {
         self.derived.events_from == EventsFrom::Default && !self.derived.is_short && !is_stock
     }
 
-    /// The events as the config has them. Nodes compare these, because a node of 0.8.0 adopts none from a description.
+    /// The events as the config has them. Nodes compare these, and not those that a description adds.
     pub(super) fn configured_events(&self) -> &[EventKind] {
         if self.derived.events_from == EventsFrom::Description { &EventKind::ALL } else { &self.on }
     }

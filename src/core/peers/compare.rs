@@ -100,7 +100,7 @@ impl Peers {
         let departed = Departed::new(known);
         let behind = theirs.iter().any(|(name, line)| {
             let held = ours.get(*name);
-            // 0.7.0 lists all departed members.
+            // The sender may still list a departed member that this node has dropped.
             let standing = line.standing.filter(|standing| !departed.is_obsolete(name, *standing));
             // A node knows its own state best.
             *name != own

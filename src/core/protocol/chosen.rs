@@ -1,11 +1,9 @@
 //! The members that the leader has chosen for an application with backups or a fallback, or without a healthy member.
 //!
 //! The list travels among the [`Out`] entries of a decision, under digests that name no application and no member.
-//! So a voter of release 0.2.0 stores it and passes it on, which it would not do with a new field. A leader of that
-//! release drops it, and thereby tells the others that it publishes every healthy member.
 //!
 //! The time of each entry is the epoch of the choice, so that every node can turn the list into the same [`Receipt`] and
-//! persist it. It is 0 if the list has no receipt, and from leaders of release 0.3.0 or earlier.
+//! persist it. It is 0 if the list has no receipt.
 
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Receipt;

@@ -1,8 +1,7 @@
 //! The phase of an application's shared failure, as the leader has decided it.
 //!
-//! It travels among the [`Out`] entries of a decision, like [`super::chosen`] lists. So voters of earlier releases pass
-//! it on, and a leader of such a release drops it. The entry has no time: each node counts from when it first sees a
-//! phase, so a wrong clock can neither shorten a stay nor make it endless.
+//! It travels among the [`Out`] entries of a decision, like [`super::chosen`] lists. The entry has no time: each node
+//! counts from when it first sees a phase, so a wrong clock can neither shorten a stay nor make it endless.
 
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::vote::Out;

@@ -268,7 +268,7 @@ pub struct NodeState {
     pub sequence: u64,
     /// The owner's generation when it announced that it leaves.
     pub leaving: Option<u64>,
-    /// Whether the owner has only stopped, and still counts for the majority. 0.2.0 takes it for one that has left.
+    /// Whether the owner has only stopped, and still counts for the majority.
     pub keeps_vote: bool,
     /// Why the owner is `leaving`. `None` if a release that does not say so has written the node state.
     pub departure: Option<Departure>,

@@ -1,7 +1,7 @@
 //! Lists that outgrow their message. A node state must fit into a datagram, and a decision into a frame.
 //!
 //! A list is first given the room of less important parts, or a denser form. If it must still be cut, it ends with
-//! [`OVERFLOW`], and every node reports a problem. Earlier releases take that digest for one that matches nothing.
+//! [`OVERFLOW`], and every node reports a problem.
 //!
 //! An observer can report about 120 failures at a time, and fewer if names are long or many handlers fail.
 

@@ -40,11 +40,11 @@ pub struct RunReport {
     pub unusable: Vec<ShortDigest>,
     /// After a failure, what the names in `dns` have.
     pub states: Vec<StateOfNames>,
-    /// The component that ran. The sender's node state may not have arrived yet. Earlier releases send none.
+    /// The component that ran. The sender's node state may not have arrived yet.
     pub component: Option<ShortDigest>,
-    /// After a success, for how long an earlier write may still arrive. Earlier releases do not say.
+    /// After a success, for how long an earlier write may still arrive.
     pub late_for: Option<Duration>,
-    /// After a success, for how long answers with an earlier and longer TTL may last. Earlier releases do not say.
+    /// After a success, for how long answers with an earlier and longer TTL may last.
     pub cached_for: Option<Duration>,
 }
 
@@ -87,7 +87,7 @@ impl RunReport {
         self
     }
 
-    /// The state of one of its names. Earlier releases send none.
+    /// The state of one of its names.
     pub fn state_of(&self, name: &str) -> NameState {
         let index = self.dns.names.iter().take(MAX_RECORDS).position(|(it, _)| it == name);
         let group = self.states.iter().find(|group| index.is_some_and(|index| group.names & 1 << index != 0));
@@ -104,9 +104,9 @@ pub struct RunFailure {
     pub is_delay: bool,
     /// The handler's message.
     pub reason: String,
-    /// Whether the run could not even connect. Earlier releases do not say.
+    /// Whether the run could not even connect.
     pub is_unreached: bool,
-    /// Whether the handler has said that a retry cannot help, as after a rejected token. Releases up to 0.7.0 do not say.
+    /// Whether the handler has said that a retry cannot help, as after a rejected token.
     pub is_permanent: bool,
 }
 
@@ -119,7 +119,7 @@ pub struct HandlerInfo {
     pub is_notifier: bool,
     /// The digest of its config, and its keys. Only an answer about one handler has them.
     pub section: Option<(ShortDigest, SectionKeys)>,
-    /// Whether it is a publisher. Earlier releases do not say.
+    /// Whether it is a publisher.
     pub publishes: Option<bool>,
 }
 

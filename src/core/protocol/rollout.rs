@@ -66,11 +66,10 @@ pub(crate) struct Line {
     pub(crate) step: Step,
     /// Why the node refuses the order, or wants it rolled back.
     pub(crate) reason: String,
-    /// [`FAILED`] if the new version has failed on this node. Nodes of 0.3.0 count failed runs here.
+    /// [`FAILED`] if the new version has failed on this node.
     pub(crate) failures: u8,
     /// Whether a run of that version has succeeded, and none has failed on this node since.
     pub(crate) has_succeeded: bool,
-    /// Nodes of 0.3.0 do not vote: each of them decides alone.
     pub(crate) vote: Vote,
     pub(crate) later: Later,
 }

@@ -1,7 +1,6 @@
 //! The verdicts of observers that the leader upholds, although a majority of observers may no longer report them.
 //!
-//! They travel among the [`Out`] entries of a decision, like [`super::chosen`] lists. So voters of earlier releases pass
-//! them on, and a leader of such a release drops them.
+//! They travel among the [`Out`] entries of a decision, like [`super::chosen`] lists.
 
 use std::collections::BTreeMap;
 

@@ -116,7 +116,7 @@ pub struct VoteRequest {
     pub lease: Duration,
     /// Whether the asker leads at this moment.
     pub leads: bool,
-    /// From a leader of 0.5.0 or earlier: how long its oldest event has waited. Later ones send zero.
+    /// Always zero. It stays because the fields that follow are known only by their position.
     pub owed_for: Duration,
     /// What it asks for.
     pub phase: Phase,
@@ -150,7 +150,7 @@ pub struct LeaderUpdate {
     pub sent: Duration,
     /// How long the sender will still lead, if no voter answers it any more. 0 if it does not lead.
     pub leads_for: Duration,
-    /// From a leader of 0.5.0 or earlier: how long its oldest event has waited. Later ones send zero.
+    /// Always zero. It stays because the fields that follow are known only by their position.
     pub owed_for: Duration,
     /// The stamp of its decisions.
     pub stamp: Stamp,

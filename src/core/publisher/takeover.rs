@@ -133,7 +133,7 @@ impl Publisher {
         }
     }
 
-    /// Remembers the last receipt from before this node had a leader. Later ones from releases up to 0.10 lack the members
+    /// Remembers the last receipt from before this node had a leader. A later one may lack the members
     /// that have not returned yet, although their addresses are still in the DNS record.
     fn record_receipt_at_start(&mut self, known: &Known, time: Now, app: &AppName) {
         if !known.awaits_returns {

@@ -48,7 +48,7 @@ impl FromStr for Note {
     }
 }
 
-/// The text with its bidirectional controls escaped. They are not refused, because older nodes send them.
+/// The text with its bidirectional controls escaped. They are not refused, because a stored note may have them.
 impl fmt::Display for Note {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let shown = |c: char| if is_bidi_control(c) { c.escape_unicode().to_string() } else { c.to_string() };

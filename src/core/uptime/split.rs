@@ -9,7 +9,7 @@
 //! - web3 tried no alert. It needs a notifier, and waits about 40 seconds or for `notify_after`. Of several servers
 //!   that are cut off together, only one sends the alert.
 //! - Its first try could not connect, or one of its own checks was failing then. A chat on web3 itself proves nothing.
-//! - The daemon of web1 or web3 has restarted meanwhile, or is older than 0.9.0.
+//! - The daemon of web1 or web3 has restarted meanwhile.
 //! - The split lasted over five minutes. web1 waits up to that long before it writes an unreachable server's outage to
 //!   disk. If web1 crashes while it waits, that time becomes unknown.
 

@@ -315,7 +315,6 @@ fn of_handler(handler: &HandlerStatus, status: &Status) -> Vec<ProblemStatus> {
 pub(crate) fn load_progress(handler: &str, status: &Status) -> String {
     match &status.compiling {
         Some(other) if other != handler => format!("waits for the compilation of {other}"),
-        // An older daemon does not say what it compiles.
         _ => "is being compiled".into(),
     }
 }

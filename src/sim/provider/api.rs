@@ -23,7 +23,7 @@ pub enum Api {
     Records,
     /// The same, but no two records may have one address.
     UniqueRecords,
-    /// The handler only adds and deletes, as those of 0.8.0 did.
+    /// The handler only adds and deletes.
     AddAndDelete,
 }
 

@@ -17,7 +17,7 @@ use crate::types::event::EventKind;
 use crate::types::name::{HandlerName, NodeName};
 use crate::types::text::list;
 
-/// The flags of a mark. Earlier releases take it for an expired tombstone, and drop it.
+/// The flags of a mark.
 pub(super) const MARK: Reported =
     Reported { is_planned: false, is_server_wide: true, is_in_dns: false, is_tombstone: true };
 

@@ -54,8 +54,8 @@ impl WarningTimes {
         }
 
         let mut before = std::mem::take(&mut self.since);
-        // A closed port has its own incident, and must not be reported again ten minutes later. Its watchers still gossip the
-        // warning, because a runner of 0.8.0 knows nothing else.
+        // A closed port has its own incident, and must not be reported again ten minutes later. Its watchers gossip the
+        // warning all the same.
         let has_closed_port = known.closed_ports().iter().any(|port| known.passes_check(&port.server, &port.app));
         if has_closed_port || self.had_closed_port {
             before.retain(|(warning, _), _| *warning != Warning::UNREACHABLE_ADDRESS);

@@ -74,8 +74,8 @@ impl LateWrites {
         self.0.get(&(*handler, Some(app.clone()))).map(|it| it.at)
     }
 
-    /// Takes the deadline from a report, even an outdated one. Earlier releases send none, but a failed run that tried to
-    /// publish this node implies one.
+    /// Takes the deadline from a report, even an outdated one. The report of a failed run has none, but implies one
+    /// if the run tried to publish this node.
     pub(super) fn record_report(&mut self, known: &Known, now: Instant, report: &RunReport) {
         let mut attempted = report.states.iter().filter_map(|it| it.state.attempted.as_ref());
         let is_implied = report.failure.is_some() && attempted.any(|members| members.contains(&known.settings.name));

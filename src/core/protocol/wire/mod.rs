@@ -4,8 +4,8 @@
 //!
 //! - A message or broadcast starts with the number of its kind. A node skips kinds that it does not know, and passes
 //!   such broadcasts on.
-//! - A later release adds fields at the end, as an [`Option`] or list. A node that does not know them skips them. If an
-//!   earlier release leaves them out, they are empty.
+//! - A later release adds fields at the end, as an [`Option`] or list. A node that does not know them skips them. If a
+//!   sender leaves them out, they are empty.
 //! - Values that are passed on keep the bytes that a node does not know ([`Later`]).
 //!
 //! Everything else needs a new number for [`crate::protocol::envelope::VERSION`]. Files in `golden/` hold the bytes of each

@@ -5,7 +5,7 @@
 //! the longer of these two lists is replaced by its digest. A node that already has that list needs nothing more;
 //! another one asks for the whole state over TCP.
 //!
-//! A node's tags travel with its first application, because 0.2.0 can shorten no other part of a state that it passes on.
+//! A node's tags travel with its first application, because that is the part which a node can leave out of a datagram.
 //! A node without applications has room for its tags in the datagram.
 
 use std::net::IpAddr;
@@ -146,7 +146,7 @@ impl Wire for Selection {
     }
 }
 
-/// Releases up to 0.3 refuse a node state with a third mode, so the primary mode travels as the single mode and a flag.
+/// Nodes refuse a node state with a third mode, so the primary mode travels as the single mode and a flag.
 impl Wire for Mode {
     fn write(&self, to: &mut Vec<u8>) {
         (*self != Self::All).write(to);

@@ -13,7 +13,7 @@ fields!(growing TurnResponse { round, is_granted, open, is_recorded });
 kinds!(TurnWork { 0 Action, 1 Command, 2 Reboot });
 kinds!(TurnPhase { 0 Waiting, 1 Claiming, 2 Draining, 3 Working, 4 Recovering, 5 Returning, 6 Failed, 7 Done });
 
-/// Without `is_reported`, these are the bytes of 0.4.0.
+/// `is_reported` may be missing at the end, as in the turns that some state directories have.
 impl Wire for OpenTurn {
     fn write(&self, to: &mut Vec<u8>) {
         write_sized(to, |to| {

@@ -195,7 +195,7 @@ impl Status {
 /// A handler that only other nodes have.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AbsentHandler {
-    /// Its name. None until one of those nodes has sent it, which 0.2.0 never does.
+    /// Its name. None until one of those nodes has sent it.
     pub name: Option<String>,
     /// The live nodes that have it.
     pub nodes: Vec<String>,
@@ -373,7 +373,7 @@ pub struct MemberStatus {
     pub address: String,
     /// Its state.
     pub state: state::Member,
-    /// Why its state is `left`. Older releases may not say.
+    /// Why its state is `left`. Its node state may not say.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub departure: Option<state::Departure>,
     /// Grows with each start of the member.
