@@ -185,12 +185,9 @@ pub async fn run(
         .await
 }
 
-/// Reads an uptime report. `None` if the daemon is of a release that records none.
-pub async fn uptime(socket: &Path, query: &Query) -> Result<Option<Report>, ClientError> {
-    match call(socket, request(Method::GET, &uptime_target(query), Vec::new()), TIMEOUT).await {
-        Err(ClientError::Refused { status: 404, .. }) => Ok(None),
-        result => result.map(Some),
-    }
+/// Reads an uptime report.
+pub async fn uptime(socket: &Path, query: &Query) -> Result<Report, ClientError> {
+    call(socket, request(Method::GET, &uptime_target(query), Vec::new()), TIMEOUT).await
 }
 
 /// Passes each event line to `on_line` until the stream ends or `on_line` breaks. A followed stream ends only when the

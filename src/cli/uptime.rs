@@ -38,11 +38,7 @@ pub(super) struct Args {
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let query = Query { app: args.app.as_ref().map(ToString::to_string), since: args.since };
-    let Some(report) = args.daemon.ask(async |socket| client::uptime(&socket, &query).await)? else {
-        anyhow::bail!(
-            "the running daemon is an earlier release, which records no uptime. Run `systemctl restart picored`"
-        );
-    };
+    let report = args.daemon.ask(async |socket| client::uptime(&socket, &query).await)?;
     if let Some(app) = query.app.filter(|_| report.apps.is_empty()) {
         let status = args.daemon.ask(async |socket| client::status(&socket).await)?.status;
         let apps = Vec::from_iter(explain::apps(&status));

@@ -37,9 +37,6 @@ const FOREIGN_VERBS: [(&[&str], &str); 14] = [
 pub(super) fn parse() -> Result<Verb, ExitCode> {
     let mut words: Vec<_> = std::env::args_os().collect();
     move_daemon_flags_after_verb(&mut words);
-    if is_verb(&words, &["maintenance"]) {
-        move_subcommand_first(&mut words[2..]);
-    }
     if is_verb(&words, &["help"]) {
         if let Some(topic) = manual_topic(&words[2..]) {
             return Ok(Verb::Manual { topic });
@@ -123,28 +120,15 @@ fn maintenance_command() -> Command {
     <maintenance::Args as clap::Args>::augment_args(Command::new("maintenance"))
 }
 
-/// Turns the words after `maintenance` from `--for 1h on` into `on --for 1h`. Releases up to 0.4 accept both orders.
-fn move_subcommand_first(words: &mut [OsString]) {
-    let parent = maintenance_command();
-    let takes_next_word = |long: &str| {
-        let mut flags = parent.get_subcommands().flat_map(Command::get_arguments);
-        flags.any(|it| it.get_long() == Some(long) && it.get_action().takes_values() && !it.is_require_equals_set())
-    };
-    let mut index = 0;
-    while let Some(word) = words.get(index) {
-        match word.to_string_lossy().strip_prefix("--") {
-            Some("") => return,
-            Some(long) => index += 1 + usize::from(takes_next_word(long)),
-            None => return words[..=index].rotate_right(1),
-        }
-    }
-}
-
 /// What to type instead of a flag of another subcommand, or of a word that lacks its `=` or `--`.
 fn remedy(words: &[OsString], error: &clap::Error) -> Option<String> {
     let stray = error.get(ContextKind::InvalidArg).filter(|_| error.kind() == ErrorKind::UnknownArgument)?.to_string();
     if let Some(long) = stray.strip_prefix("--").filter(|_| is_verb(words, &["maintenance"])) {
         let parent = maintenance_command();
+        if parent.find_subcommand(words.get(2)?).is_none() {
+            return Some(format!("{stray} goes after `on`, `off` or `run`"));
+        }
+
         let owners = parent.get_subcommands().filter(|verb| verb.get_arguments().any(|it| it.get_long() == Some(long)));
         let owners: Vec<_> = owners.map(|verb| format!("`maintenance {}`", verb.get_name())).collect();
         return (!owners.is_empty()).then(|| format!("{stray} goes only with {}", owners.join(" or ")));

@@ -112,7 +112,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         choices()
     );
     // The rest is useful even if the history cannot be read.
-    let report = args.history.then(|| outages(&args.daemon, name).inspect_err(output::print_error).ok()?).flatten();
+    let report = args.history.then(|| outages(&args.daemon, name).inspect_err(output::print_error).ok()).flatten();
     if args.daemon.json {
         output::print_json(&Why { outages: report.map(|it| it.outages), ..why })?;
     } else {
@@ -130,11 +130,9 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
 }
 
 /// The uptime report, with only the outages of the application or server.
-fn outages(daemon: &Daemon, name: &str) -> anyhow::Result<Option<Report>> {
+fn outages(daemon: &Daemon, name: &str) -> anyhow::Result<Report> {
     let mut report = daemon.ask(async |socket| client::uptime(&socket, &Query { app: None, since: LONGEST }).await)?;
-    if let Some(report) = &mut report {
-        report.outages.retain(|it| it.server.iter().chain(&it.apps).any(|it| it == name));
-    }
+    report.outages.retain(|it| it.server.iter().chain(&it.apps).any(|it| it == name));
     Ok(report)
 }
 

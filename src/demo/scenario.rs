@@ -162,8 +162,8 @@ async fn run_steps(
         let seconds = visits_begin.elapsed();
         seen = tally.borrow().closed(seconds);
         // This node has run all the time.
-        let report = client::uptime(&testbed.socket_path(stopped), &Query { app: None, since: RETENTION }).await?;
-        let uptime = Some(report.and_then(|mut it| it.apps.pop()).context("the node has recorded no uptime")?);
+        let mut report = client::uptime(&testbed.socket_path(stopped), &Query { app: None, since: RETENTION }).await?;
+        let uptime = Some(report.apps.pop().context("the node has recorded no uptime")?);
         Ok(Step { seconds, visits: Some(seen.into()), uptime, ..Step::default() })
     })
     .await?;

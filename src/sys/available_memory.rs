@@ -8,18 +8,13 @@ use std::path::{Path, PathBuf};
 /// The bytes that the machine and all cgroups above this process have left. `None` if the system does not say.
 pub(crate) fn available_memory() -> Option<u64> {
     let info = rustix::system::sysinfo();
-    let bytes = |units| u64::try_from(u128::from(units) * u128::from(info.mem_unit)).unwrap_or(u64::MAX);
-    available_under(Path::new("/"), bytes(info.freeram), bytes(info.freeswap))
+    let free_swap = u128::from(info.freeswap) * u128::from(info.mem_unit);
+    available_under(Path::new("/"), u64::try_from(free_swap).unwrap_or(u64::MAX))
 }
 
-fn available_under(root: &Path, free_ram: u64, free_swap: u64) -> Option<u64> {
+fn available_under(root: &Path, free_swap: u64) -> Option<u64> {
     let cgroups = root.join("sys/fs/cgroup");
-    let of_machine = match field(&root.join("proc/meminfo"), "MemAvailable:") {
-        Some(kibibytes) => Some(kibibytes << 10),
-        // Units that earlier releases installed hide that file with ProcSubset=. This estimate is too high on a
-        // nearly full server, because it includes the kernel's reserve.
-        None => page_cache(&cgroups).map(|cache| free_ram + cache),
-    };
+    let of_machine = field(&root.join("proc/meminfo"), "MemAvailable:").map(|kibibytes| kibibytes << 10);
     let mut limits = Vec::from_iter(of_machine.map(|bytes| bytes + free_swap));
 
     let memberships = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
@@ -86,10 +81,9 @@ mod tests {
     #[test]
     fn tightest_limit_counts_with_its_cache_and_swap() {
         let root = tempfile::tempdir().unwrap();
-        let (free_ram, free_swap) = (5000, 7);
+        let free_swap = 7;
         for (path, text, expected) in [
             ("proc/self/cgroup", "1:cpu:/\n0::/slice/service\n", None),
-            ("sys/fs/cgroup/memory.stat", "file 9\ninactive_file 300\nactive_file 20\n", Some(5327)),
             ("proc/meminfo", "MemFree:  1 kB\nMemAvailable:    4 kB\n", Some(4103)),
             ("sys/fs/cgroup/slice/memory.stat", "inactive_file 100\nactive_file 0\n", Some(4103)),
             ("sys/fs/cgroup/slice/memory.current", "500\n", Some(4103)),
@@ -107,7 +101,7 @@ mod tests {
             let path = root.path().join(path);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(&path, text).unwrap();
-            assert_eq!(available_under(root.path(), free_ram, free_swap), expected, "{path:?}");
+            assert_eq!(available_under(root.path(), free_swap), expected, "{path:?}");
         }
     }
 }

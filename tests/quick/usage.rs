@@ -59,7 +59,7 @@ fn a_verb_of_another_program_names_the_right_command() {
 
 #[test]
 fn the_daemon_can_be_selected_before_the_verb() {
-    for verb in ["status", "servers", "handler list", "maintenance on www", "maintenance --for 1h on", "notify test"] {
+    for verb in ["status", "servers", "handler list", "maintenance on www", "maintenance on --for 1h", "notify test"] {
         for flag in ["--socket /nowhere", "--socket=/nowhere", "--config /nowhere"] {
             assert!(error_of(1, &format!("{flag} {verb}")).contains("/nowhere"), "{flag} {verb}");
         }
@@ -167,22 +167,10 @@ fn help_is_wrapped() {
 }
 
 #[test]
-fn maintenance_accepts_flags_before_its_subcommand() {
-    for line in [
-        "--socket /nowhere --note off --for=1h --json on www",
-        "--server run --socket /nowhere off",
-        "--reboot --socket=/nowhere run -- true on",
-        "on --socket /nowhere -- www",
-    ] {
-        assert!(error_of(1, &format!("maintenance {line}")).contains("no socket /nowhere"), "{line}");
-    }
-}
-
-#[test]
 fn wrong_maintenance_exits_with_2_and_a_remedy() {
     for (line, expected) in [
         ("off --for 1h", "--for goes only with `maintenance on`"),
-        ("--wait off", "'--wait'"),
+        ("--for 1h on", "--for goes after `on`, `off` or `run`"),
         ("on --reboot", "--reboot goes only with `maintenance run`"),
         ("on -- sh -c true", "'-c'"),
         ("on www --wait 30s", "--wait=30s"),
@@ -193,7 +181,7 @@ fn wrong_maintenance_exits_with_2_and_a_remedy() {
         ("run --server web2 -- true", "'--server'"),
         ("run --reboot sh -c a;b", "picored maintenance run --reboot -- sh -c 'a;b'"),
     ] {
-        let error = error_of(2, &format!("maintenance --socket /nowhere {line}"));
+        let error = error_of(2, &format!("--socket /nowhere maintenance {line}"));
         assert!(error.replace(" --socket /nowhere", "").contains(expected), "{line}: {error}");
     }
 }

@@ -430,7 +430,7 @@ typedef struct exports_picored_handler_guest_event_t {
   // - `message`: the same facts in a few sentences for people. Escape it, because it quotes checks and providers.
   // 
   // An incident (see `description`) also has `incident`, such as `server/NAME` or `dns`, and `incident-state`: `open`,
-  // `update`, `resolved` or `test`. `picored help notices.incidents` lists all incidents. Those about a file or
+  // `update`, `resolved` or `test`. `picored help problems.incidents` lists all incidents. Those about a file or
   // action, a turn or a rollout have the `cause` `local`, `turn` or `rollout`. Ignore unknown attributes.
   contract_list_tuple2_string_string_t   attributes;
 } exports_picored_handler_guest_event_t;

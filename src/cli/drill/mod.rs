@@ -138,7 +138,7 @@ impl Drill {
         }
 
         for record in self.config.apps.iter().filter_map(|app| report.record(&app.name)) {
-            if let Err(error) = self.save(record).await {
+            if let Err(error) = client::send(&self.socket, &record).await {
                 report.note(format!("The result was not saved: {error}"));
                 break;
             }
@@ -147,18 +147,6 @@ impl Drill {
             self.report_status(&mut report).await;
         }
         report.finish()
-    }
-
-    /// A daemon of 0.7.0 refuses the steps, so it gets only the result.
-    async fn save(&self, mut record: RecordDrill) -> Result<DrillStatus, ClientError> {
-        let answer = client::send(&self.socket, &record).await;
-        if !matches!(answer, Err(ClientError::Refused { status: 400, .. })) {
-            return answer;
-        }
-
-        record.report.step = None;
-        record.report.passed.clear();
-        client::send(&self.socket, &record).await
     }
 
     /// A drill can pass although an earlier failure stands, or on a site that would not survive a dead machine.

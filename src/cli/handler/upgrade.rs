@@ -188,8 +188,6 @@ pub(super) fn install(
         Ok(HandlerChange { downgrade: Some([old, new]), .. }) => {
             output::warn(&[format!("{name} is about to be downgraded from {old} to {new}")]);
         }
-        // The daemon is of 0.2.0, which lacks the parameter.
-        Err(ClientError::Refused { status: 400, .. }) => {}
         change => return Ok(change?),
     }
     Ok(upload(false)??)

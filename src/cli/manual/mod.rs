@@ -2,7 +2,7 @@
 //!
 //! A topic is a page, such as `dns`. After a dot, it names a part of that page: a section by the words of its heading, as in
 //! `dns.how-long-failover-takes`, or the rows of its tables that describe a name, as in `config.drain_wait`. The page can
-//! be left out if no other page has a section of that name. `moved.txt` keeps the topics of earlier releases working.
+//! be left out if no other page has a section of that name.
 //! The name of a recipe's file, such as `acme.conf`, prints that file unchanged. Any other words are searched for.
 
 mod format;
@@ -24,7 +24,6 @@ use crate::terminal::{Layout, Screen, Style, Table, Text, View};
 /// All pages, as `embed.rs` has written them.
 const MANUAL: &str = include_str!(concat!(env!("OUT_DIR"), "/manual.txt"));
 const RECIPE_FILES: &str = include_str!(concat!(env!("OUT_DIR"), "/recipes.txt"));
-const MOVED: &str = include_str!("moved.txt");
 const CODE_INDENT: usize = 4;
 
 /// Whether `picored help` can show `topic`.
@@ -67,11 +66,6 @@ fn recipe_file(name: &str) -> Option<&'static str> {
     recipe_files().find(|(it, _)| *it == name).map(|(_, text)| text)
 }
 
-/// Each topic that the manual no longer has, with the topic that has its subject now.
-fn moved_topics() -> impl Iterator<Item = (&'static str, &'static str)> {
-    MOVED.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(' '))
-}
-
 /// The topic that `query` names, or else what a search for its words finds.
 fn answer(query: &str) -> Result<View, UsageError> {
     if let Some(page) = page_names().find(|page| letters(page) == letters(query)) {
@@ -92,15 +86,8 @@ fn answer(query: &str) -> Result<View, UsageError> {
 }
 
 fn view(topic: &str) -> Result<View, UsageError> {
-    // Earlier releases, and the comments of the examples, cite a page by its file.
-    let topic = format::topic(topic);
-    match moved_topics().find(|(old, _)| letters(old) == letters(&topic)) {
-        Some((_, new)) => look_up(new),
-        None => look_up(&topic),
-    }
-}
-
-fn look_up(topic: &str) -> Result<View, UsageError> {
+    // The comments of the examples cite a page by its file.
+    let topic = &format::topic(topic);
     let (name, part) = topic.split_once(['.', '#']).unwrap_or((topic, ""));
     let Some((_, page)) = pages().find(|(it, _)| *it == name) else {
         return only_section(topic).ok_or_else(|| unknown(topic));
@@ -238,20 +225,12 @@ mod tests {
     }
 
     #[test]
-    fn a_moved_topic_opens_its_new_place_and_hides_nothing() {
-        for (old, new) in moved_topics() {
-            assert!(look_up(old).is_err(), "{old} still exists");
-            assert_eq!(view(old).unwrap().to_string(), look_up(new).unwrap().to_string(), "{old}");
-        }
-    }
-
-    #[test]
     fn every_hit_can_be_opened() {
         let pages = Vec::from_iter(pages());
         for query in ["picored", "timeout", "drain_wait"] {
             let hits = search::search(&pages, query);
             assert!(!hits.is_empty(), "{query}");
-            assert_eq!(hits.iter().map(|hit| &hit.topic).find(|topic| look_up(topic).is_err()), None);
+            assert_eq!(hits.iter().map(|hit| &hit.topic).find(|topic| view(topic).is_err()), None);
         }
     }
 

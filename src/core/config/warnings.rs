@@ -97,7 +97,7 @@ impl Config {
                 let (first, second, names) = (&first.name, &second.name, list(&names, 3));
                 let text = format!("the handlers {first} and {second} both write {names}, so each undoes the other");
                 let remedy = "Keep the name in one of them. To publish only servers that pass two checks, see \
-                              `picored help checks.two-checks-for-one-name`.";
+                              `picored help other-checks.two-checks-for-one-name`.";
                 found.push(ProblemKind::SharedRecord.about(names, text, remedy));
             }
         }

@@ -160,7 +160,6 @@ fn mismatch(handler: &str, MismatchStatus { node, differs, keys, has_failed }: &
 fn certificates(status: &Status, now: Wall) -> Vec<ProblemStatus> {
     let mut servers: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for CertificateStatus { node, app, handler, host, until } in &status.certificates {
-        let node = if node.is_empty() { &status.node } else { node };
         servers.entry((handler, app, host, day_to_come(until, now))).or_default().push(node);
     }
     let findings = servers.into_iter().map(|((handler, app, host, day), servers)| {

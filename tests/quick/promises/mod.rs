@@ -63,13 +63,6 @@ fn missing(released: &Value, today: &Value, path: &str) -> Vec<String> {
 }
 
 #[test]
-fn help_topics_open() {
-    let topics = include_str!("help_topics.txt").lines();
-    let lost = Vec::from_iter(topics.filter(|topic| !picored::cli::manual::has_topic(topic)));
-    assert!(lost.is_empty(), "src/cli/manual/moved.txt needs a line for these topics: {lost:?}");
-}
-
-#[test]
 fn configs_are_taken() {
     for line in lines("config") {
         let (section, keys) = line.split_once(": ").unwrap();

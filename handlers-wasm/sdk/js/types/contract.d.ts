@@ -428,7 +428,7 @@ declare module "picored:handler/guest" {
      * - `message`: the same facts in a few sentences for people. Escape it, because it quotes checks and providers.
      *
      * An incident (see `description`) also has `incident`, such as `server/NAME` or `dns`, and `incident-state`: `open`,
-     * `update`, `resolved` or `test`. `picored help notices.incidents` lists all incidents. Those about a file or
+     * `update`, `resolved` or `test`. `picored help problems.incidents` lists all incidents. Those about a file or
      * action, a turn or a rollout have the `cause` `local`, `turn` or `rollout`. Ignore unknown attributes.
      */
     attributes: [string, string][];

@@ -85,8 +85,7 @@ impl Status {
     pub fn contents(&self, app: &str) -> Vec<Content<'_>> {
         let receipts = self.receipts.iter().filter(|it| it.app == app && it.record.is_some() && !self.is_outdated(it));
         let of_receipts = receipts.map(|it| Content {
-            // A daemon of 0.2.0 sends only `record`.
-            records: it.record.iter().chain(it.records.iter().skip(1)).map(String::as_str).collect(),
+            records: it.records.iter().map(String::as_str).collect(),
             published: &it.published,
             fallback: it.fallback,
         });

@@ -292,7 +292,7 @@ pub struct WitnessStatus {
 /// A server certificate that expires soon.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateStatus {
-    /// The node that has seen it. Empty from an older daemon, which lists only its own.
+    /// The node that has seen it.
     #[serde(default)]
     pub node: String,
     /// The application whose check needs it, if one does.
