@@ -3,7 +3,7 @@
 import { dnsRecord, dnsWarning, optional, outcome, permanent, required, retry, retryAfter, send } from "picored";
 import type { Description, Event, Handler, Pairs } from "picored";
 import * as cluster from "picored:handler/cluster";
-import * as http from "picored:handler/http@0.1.2";
+import * as http from "picored:handler/http@0.1.4";
 import * as local from "picored:handler/local";
 import * as values from "picored:handler/values";
 import * as monotonicClock from "wasi:clocks/monotonic-clock";

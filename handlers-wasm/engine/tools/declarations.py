@@ -6,7 +6,8 @@ PRIMITIVES = {"bool": "boolean", "u8": "number", "u16": "number", "u32": "number
 # `arguments` cannot name a parameter, and `Error` would hide the global.
 RENAMED = {"arguments": "args", "in": "items", "Error": "HostError"}
 # A script may import an interface with the version that it was written for, and must still compile with newer types.
-EARLIER_VERSIONS = ["0.1.2", "0.1.3"]
+# When the contract gets a new version, the one that it replaces goes here.
+EARLIER_VERSIONS: list[str] = []
 
 
 def identifier(name: str) -> str:

@@ -13,7 +13,7 @@ use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, co
 const MAX_ADDRESSES: usize = 20;
 const SERVICES: &str = "slack, discord, ntfy, telegram, matrix, teams or pagerduty";
 
-/// The kind, value, need and reason of each want. The reasons repeat the needs, because picored 0.4 reads them there.
+/// The kind, value, need and reason of each want.
 const WANTS: [(&str, &str, &str, &str); 24] = [
     ("event", "app-*", "required", "The events to report"),
     ("cluster", "endpoints", "required", "What is published now"),

@@ -1,18 +1,15 @@
 //! Links a component against this host's interfaces, even if it was built for other versions of them.
 //!
-//! wasmtime matches semver-compatible versions, and this module adds three rules. A draft interface is served under the
+//! wasmtime matches semver-compatible versions, and this module adds two rules. A draft interface is served under the
 //! name that the component uses, because drafts are never compatible by version. A function that is newer than this
 //! host fails when called instead of when loaded, because script engines import every function of an interface.
-//! A component for an older contract gets the error codes of `wasi:http` that it was written for. Before
-//! contract 0.1.2, a denied request is `HTTP-request-denied` instead of an `internal-error` with the reason.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use wasmtime::component::types::ComponentItem;
 use wasmtime::component::{Component, InstancePre, Linker, LinkerInstance};
 
-use crate::handler::guest::capabilities::{Capabilities, LinkDraft, http};
+use crate::handler::guest::capabilities::{Capabilities, LinkDraft};
 use crate::handler::guest::store::State;
 
 /// What a handler exports. Any other 0.1.x does as well.
@@ -60,10 +57,6 @@ pub(crate) struct Linked {
 /// # Errors
 /// What this host does not serve, and what to change in the build.
 pub(crate) fn link(linker: &Linker<State>, component: &Component) -> Result<Linked, String> {
-    let mut linker = Cow::Borrowed(linker);
-    if expects_plain_denials(component) {
-        http::link_plain_denials(linker.to_mut()).map_err(|error| format!("{error:#}"))?;
-    }
     if let Ok(pre) = linker.instantiate_pre(component) {
         return Ok(Linked { pre, newer: String::new() });
     }
@@ -71,20 +64,12 @@ pub(crate) fn link(linker: &Linker<State>, component: &Component) -> Result<Link
     if !foreign.is_empty() {
         return Err(foreign);
     }
-    let mut wider = linker.into_owned();
+    let mut wider = linker.clone();
     let newer = widen(&mut wider, component).map_err(|error| format!("{error:#}"))?;
     let pre = wider.instantiate_pre(component).map_err(|error| {
         format!("{error:#}; the wit folder that `picored handler new` writes has the types that fit")
     })?;
     Ok(Linked { pre, newer })
-}
-
-/// Whether the component uses `wasi:http`, and was built before denials came with their reason.
-fn expects_plain_denials(component: &Component) -> bool {
-    let (engine, kind) = (component.engine(), component.component_type());
-    let is_old = |name| matches!(name, "picored:handler/guest@0.1.0" | "picored:handler/guest@0.1.1");
-    kind.exports(engine).any(|(name, _)| is_old(name))
-        && kind.imports(engine).any(|(name, _)| name.starts_with("wasi:http/"))
 }
 
 /// How this host serves an import.

@@ -66,8 +66,8 @@ pub(super) async fn invoke(
     let mut script_error = ScriptError::None;
     let handle = async |store: &mut Store<State>, instance: &Sandbox, engine: Option<Instance>| {
         let result = instance.picored_handler_guest().call_handle(&mut *store, &event).await?;
-        if let (Err(failure), Some(engine)) = (&result, engine) {
-            script_error = ScriptError::of(store, &engine, failure).await?;
+        if let (Err(_), Some(engine)) = (&result, engine) {
+            script_error = ScriptError::of(store, &engine).await?;
         }
         Ok(result)
     };

@@ -10,7 +10,6 @@ use std::os::unix::fs::FileExt;
 use wasmtime::Store;
 use wasmtime::component::{Component, ComponentExportIndex, Instance};
 
-use crate::handler::bindings::exports::picored::handler::guest::Failure;
 use crate::handler::compile::cache::Cache;
 use crate::handler::guest::script_error::ScriptError;
 use crate::handler::guest::store::State;
@@ -81,22 +80,12 @@ impl Script {
 }
 
 impl ScriptError {
-    /// Classifies the `failure` that `engine` has just returned.
-    pub(super) async fn of(store: &mut Store<State>, engine: &Instance, failure: &Failure) -> wasmtime::Result<Self> {
+    /// Classifies the failure that `engine` has just returned.
+    pub(super) async fn of(store: &mut Store<State>, engine: &Instance) -> wasmtime::Result<Self> {
         let Some(function) = engine_function(store, engine, "last-error") else {
-            return Ok(Self::of_released_engine(failure));
+            return Ok(Self::None);
         };
         let function = engine.get_typed_func::<(), (Self,)>(&mut *store, function)?;
         Ok(function.call_async(store, ()).await?.0)
-    }
-
-    /// Components that were built with picored 0.4.0 or earlier contain an engine without `last-error`. Its wording can
-    /// no longer change: `handler.js:12: TypeError: ...`.
-    fn of_released_engine(failure: &Failure) -> Self {
-        let Failure::Retry(reason) = failure else { return Self::None };
-        match reason.split(": ").nth(1) {
-            Some("ReferenceError" | "TypeError" | "RangeError") => Self::Input,
-            _ => Self::None,
-        }
     }
 }

@@ -27,7 +27,7 @@ fn report() -> RunEnd {
     let attributes =
         [("dns-record", "a.example.org"), ("dns-ttl", "604800"), ("dns-foreign", "::9"), ("dns-warning", "repair it")];
     let attributes = attributes.map(|(key, value)| (key.into(), value.into())).into();
-    RunEnd::Done { changed: false, text: "(kept foreign ::8)".into(), attributes }
+    RunEnd::Done { changed: false, text: String::new(), attributes }
 }
 
 #[test]

@@ -76,8 +76,9 @@ fn hold_is_reported_for_the_server_that_can_release_it() {
 #[test]
 fn foreign_address_is_one_message_for_all_servers() {
     let mut net = Net::with_chat(1, UNCHANGED);
-    let text = "A: 192.0.2.1 (unchanged; kept foreign 198.51.100.9)".to_owned();
-    let found = RunEnd::Done { changed: false, text, attributes: Vec::new() };
+    let attributes = [("dns-record", "www.example.org"), ("dns-foreign", "198.51.100.9")];
+    let attributes = attributes.map(|(key, value)| (key.into(), value.into())).into();
+    let found = RunEnd::Done { changed: false, text: String::new(), attributes };
     net.run_ends = (0..3).map(|slot| (slot, found.clone())).collect();
     let messages = heard(&mut net, 1100, &[]);
     assert!(matches!(&messages[..], [it] if it.contains("web1, web2 and web3: a published name has")), "{messages:?}");

@@ -1,7 +1,6 @@
 //! Parallel requests, through `http.start` and `wasi:http`. The test answers each request itself, so it decides which
 //! ones are in flight.
 
-use std::path::Path;
 use std::time::Duration;
 
 use picored::handler::{HttpLimits, Limits};
@@ -191,15 +190,10 @@ async fn started_requests_are_fenced() {
 }
 
 #[tokio::test]
-async fn only_a_component_for_an_older_contract_gets_the_plain_denial() {
+async fn denial_through_wasi_http_has_its_reason() {
     let config = [("url", "http://127.0.0.1:1/")];
     let said = done(run_fixture("fetch-wasi", &config, vec![], Limits::default()).await);
     assert!(said.contains("denied: no grant allows GET http://127.0.0.1:1/"), "{said}");
-
-    let frozen = Path::new(env!("CARGO_MANIFEST_DIR")).join("wit/frozen/0.1.0/wasi-http.wasm");
-    let old = Handler { config: configured("fetch-wasi", &config, vec![]).config, ..handler(frozen) };
-    let said = done(run(&host(Limits::default()).load(&old).await.unwrap()).await);
-    assert!(said.ends_with("HttpRequestDenied"), "{said}");
 }
 
 /// The differences from a case in which request N gets the status 200 + N after the Nth of `delays`, in seconds.

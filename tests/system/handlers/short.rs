@@ -26,8 +26,7 @@ async fn generated_lists_of_stock_handlers_are_current() {
         let Description { wants, defaults, .. } = loaded.description();
         let timeout = defaults.timeout.map_or("-".into(), |timeout| format!("{}s", timeout.as_secs()));
         writeln!(text, "{name}\thandler\t{timeout}\t{}", defaults.is_failover).unwrap();
-        for want @ Want { kind, value, reason, applies } in wants {
-            assert_eq!(*want, Want::new(kind, value, reason), "{name}: picored 0.4 reads the need from the reason");
+        for Want { kind, value, reason, applies } in wants {
             if ["http", "dns", "secret", "config"].contains(&kind.as_str()) {
                 writeln!(text, "{name}\t{kind}\t{value}\t{applies}\t{reason}").unwrap();
             }

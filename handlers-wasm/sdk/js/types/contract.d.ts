@@ -104,14 +104,6 @@ declare module "picored:handler/cluster" {
   const functions: { node: typeof node; members: typeof members; apps: typeof apps; endpoints: typeof endpoints; revision: typeof revision; instances: typeof instances };
   export default functions;
 }
-declare module "picored:handler/cluster@0.1.2" {
-  export * from "picored:handler/cluster";
-  export { default } from "picored:handler/cluster";
-}
-declare module "picored:handler/cluster@0.1.3" {
-  export * from "picored:handler/cluster";
-  export { default } from "picored:handler/cluster";
-}
 declare module "picored:handler/cluster@0.1.4" {
   export * from "picored:handler/cluster";
   export { default } from "picored:handler/cluster";
@@ -182,14 +174,6 @@ declare module "picored:handler/http" {
   const functions: { fetch: typeof fetch; start: typeof start; wait: typeof wait; cancel: typeof cancel };
   export default functions;
 }
-declare module "picored:handler/http@0.1.2" {
-  export * from "picored:handler/http";
-  export { default } from "picored:handler/http";
-}
-declare module "picored:handler/http@0.1.3" {
-  export * from "picored:handler/http";
-  export { default } from "picored:handler/http";
-}
 declare module "picored:handler/http@0.1.4" {
   export * from "picored:handler/http";
   export { default } from "picored:handler/http";
@@ -240,14 +224,6 @@ declare module "picored:handler/local" {
   const functions: { files: typeof files; actions: typeof actions; put: typeof put; run: typeof run; output: typeof output };
   export default functions;
 }
-declare module "picored:handler/local@0.1.2" {
-  export * from "picored:handler/local";
-  export { default } from "picored:handler/local";
-}
-declare module "picored:handler/local@0.1.3" {
-  export * from "picored:handler/local";
-  export { default } from "picored:handler/local";
-}
 declare module "picored:handler/local@0.1.4" {
   export * from "picored:handler/local";
   export { default } from "picored:handler/local";
@@ -268,14 +244,6 @@ declare module "picored:handler/values" {
   export function get(key: string): Value | null;
   const functions: { keys: typeof keys; get: typeof get };
   export default functions;
-}
-declare module "picored:handler/values@0.1.2" {
-  export * from "picored:handler/values";
-  export { default } from "picored:handler/values";
-}
-declare module "picored:handler/values@0.1.3" {
-  export * from "picored:handler/values";
-  export { default } from "picored:handler/values";
 }
 declare module "picored:handler/values@0.1.4" {
   export * from "picored:handler/values";
@@ -527,12 +495,6 @@ declare module "picored:handler/guest" {
      */
     attributes: [string, string][];
   }
-}
-declare module "picored:handler/guest@0.1.2" {
-  export * from "picored:handler/guest";
-}
-declare module "picored:handler/guest@0.1.3" {
-  export * from "picored:handler/guest";
 }
 declare module "picored:handler/guest@0.1.4" {
   export * from "picored:handler/guest";

@@ -1,6 +1,6 @@
 //! Builds a project whose command bundles its JavaScript: the component is the built-in engine followed by the bundle.
 //!
-//! The same manifest may belong to a project that makes its component itself, with componentize-qjs or jco. What the
+//! The same manifest may belong to a project that makes its component itself, as with jco. What the
 //! command writes tells the two apart.
 
 use std::fs;

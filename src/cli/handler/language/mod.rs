@@ -235,10 +235,7 @@ mod tests {
         for (language, own) in [
             ("script", "tell-us.js"),
             ("rust", "Cargo.toml SDK.md src/lib.rs vendor/picored-handler/Cargo.toml"),
-            (
-                "js",
-                "handler.js jsconfig.json package.json picored.js types/contract.d.ts types/globals.d.ts types/picored.d.ts",
-            ),
+            ("js", "handler.js jsconfig.json package.json types/contract.d.ts types/globals.d.ts types/picored.d.ts"),
             (
                 "python",
                 "SDK.md handler.py picored.py picored_asyncio.py picored_http.py picored_packages.py picored_socket.py \

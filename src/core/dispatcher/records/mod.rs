@@ -1,6 +1,6 @@
 //! The DNS records of the site: their names, their last confirmed content, and whether they can be written.
 //!
-//! Only a DNS handler has records. Its runs name them in their attributes, or its config does (see `compat`), and it has a grant
+//! Only a DNS handler has records. Its runs name them in their attributes, or its config does (see `configured`), and it has a grant
 //! that can write. The receipts of other publishers, as of a floating address, say nothing about DNS. But their failures count like
 //! those of DNS updates.
 //!
@@ -9,7 +9,7 @@
 //! counts both against itself, so it never ends too early.
 
 mod cached;
-mod compat;
+mod configured;
 mod exposure;
 mod late_writes;
 mod listing;
@@ -259,7 +259,7 @@ impl RecordStore {
         let reported = success.map(|it| &it.dns.names).or_else(|| Some(&runs?.failure(known, scope)?.names));
         match (reported, handler_of(known, scope)) {
             (Some(names), _) => names.iter().map(|(name, _)| name.clone()).collect(),
-            (None, Some(handler)) if may_report_dns(known, handler) => compat::records(&handler.config, &scope.1),
+            (None, Some(handler)) if may_report_dns(known, handler) => configured::records(&handler.config, &scope.1),
             (None, _) => Vec::new(),
         }
     }
@@ -302,7 +302,7 @@ impl RecordStore {
             is_receipt_unproven: runs.is_some_and(|runs| runs.is_receipt_unproven(known, &scope)),
             works: runs.is_some() && failure.is_none(),
             failure: failure.filter(|it| !it.is_delay || now.since(it.since) >= MAX_DELAY),
-            ttl: reported_ttl.or_else(|| compat::ttl(&own?.config)),
+            ttl: reported_ttl.or_else(|| configured::ttl(&own?.config)),
             scope,
         })
     }
@@ -311,7 +311,7 @@ impl RecordStore {
     pub(crate) fn receipt_records(&self, known: &Known, receipt: &Receipt) -> Vec<String> {
         let scope = receipt.scope();
         let config = handler_of(known, &scope).map(|handler| &handler.config);
-        self.confirmed_names(known, &scope).into_iter().map(|name| compat::spelling(name, config)).collect()
+        self.confirmed_names(known, &scope).into_iter().map(|name| configured::spelling(name, config)).collect()
     }
 
     pub(crate) fn dns_status(&self, known: &Known) -> Vec<DnsStatus> {
@@ -365,13 +365,13 @@ impl RecordStore {
             let Some(success) = runs.success.as_ref().filter(|it| it.expires > known.seen.at) else { continue };
             let config = handler_of(known, scope).map(|handler| &handler.config);
             all.extend(success.dns.records().map(|(name, foreign)| {
-                let name = name.map(str::to_owned).or_else(|| compat::records(config?, app).into_iter().next());
+                let name = name.map(str::to_owned).or_else(|| configured::records(config?, app).into_iter().next());
                 let mut addresses = foreign.to_vec();
                 // An address that a member had before this node started may stay in the DNS record for a while.
                 addresses.retain(|it| !is_claimed(app, it) && !name.as_ref().is_some_and(|name| is_shared(name, it)));
                 ForeignStatus {
                     app: app.to_string(),
-                    record: name.map(|name| compat::spelling(name, config)),
+                    record: name.map(|name| configured::spelling(name, config)),
                     node: success.node.to_string(),
                     time: success.time.wall.rfc3339(),
                     addresses,

@@ -3,7 +3,7 @@
 //! A failed run lists the names that it has written at the end of its reason. `reports` calls this module after such a
 //! run, and when its report arrives.
 
-use super::{RecordStore, compat, may_report_dns};
+use super::{RecordStore, configured, may_report_dns};
 use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::scope::handler_of;
@@ -59,7 +59,8 @@ impl RecordStore {
             return FailedNames { reason: end.text().into(), names: within_limits(&earlier), states: Vec::new() };
         };
         // Only the config has a name that was refused ever since it was added.
-        let configured: Vec<_> = compat::records(&handler.config, &scope.1).iter().map(|it| normalized(it)).collect();
+        let configured: Vec<_> =
+            configured::records(&handler.config, &scope.1).iter().map(|it| normalized(it)).collect();
         let is_configured = !written.is_empty() && written.iter().all(|name| configured.contains(name));
         let mut names = if is_configured { configured } else { earlier.clone() };
         if names.iter().all(|name| contains(&written, name)) {

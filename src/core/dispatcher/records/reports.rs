@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::names::FailedNames;
-use super::{RecordStore, compat, may_report_dns, role, unusable};
+use super::{RecordStore, configured, may_report_dns, role, unusable};
 use crate::boundary::effect::{Effect, Outbox};
 use crate::cluster::known::Known;
 use crate::dispatcher::scope::handler_of;
@@ -171,9 +171,10 @@ impl RecordStore {
                 let warning = DnsReport::warning(&[("dns-warning".into(), role::dry_run_text(end.word(), end.text()))]);
                 (DnsReport { warning, ..DnsReport::default() }, None, Vec::new())
             }
-            RunEnd::Done { text, attributes, .. } if draft.is_none_or(|it| unusable::has_published(it, end)) => {
-                let reported = DnsReport::from_attributes(attributes).map(|dns| compat::complete(dns, &handler.config));
-                let dns = reported.unwrap_or_else(|| compat::report(text, &handler.config, app));
+            RunEnd::Done { attributes, .. } if draft.is_none_or(|it| unusable::has_published(it, end)) => {
+                let reported =
+                    DnsReport::from_attributes(attributes).map(|dns| configured::complete(dns, &handler.config));
+                let dns = reported.unwrap_or_else(|| configured::report(&handler.config, app));
                 let dns = if may_report_dns(known, handler) { dns } else { DnsReport::default() };
                 (DnsReport { warning, ..dns }, None, Vec::new())
             }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 pub(crate) use self::watched::Watched;
 use self::watched::Written;
-use super::{RecordStore, Records, compat};
+use super::{RecordStore, Records, configured};
 use crate::boundary::effect::{Outbox, Tick};
 use crate::boundary::{Notice, Output};
 use crate::cluster::known::Known;
@@ -154,7 +154,7 @@ impl RecordStore {
             let handler = handler_of(known, &records.scope);
             let interval = handler.map_or(REMOTE_INTERVAL, |it| it.reconcile_every);
             // Handlers report the sum of the TTL and the lag.
-            let configured_ttl = handler.and_then(|it| compat::ttl(&it.config)).unwrap_or_default();
+            let configured_ttl = handler.and_then(|it| configured::ttl(&it.config)).unwrap_or_default();
             let lag = records.ttl.unwrap_or_default().saturating_sub(configured_ttl).min(MAX_LAG);
 
             for name in records.names.iter().filter_map(|name| domain::to_ascii(name)) {

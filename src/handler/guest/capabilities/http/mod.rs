@@ -15,7 +15,6 @@ use wasmtime_wasi_http::WasiHttpCtx;
 
 use self::started::Started;
 use self::wasi_http::Hooks;
-pub(crate) use self::wasi_http::link_plain_denials;
 use super::{Capability, Report, Run};
 use crate::handler::bindings::picored::handler::http;
 use crate::handler::egress::http::client::{Client, Outcome, Request};
@@ -33,7 +32,7 @@ impl Capability for Http {
     fn link(linker: &mut Linker<State>) -> wasmtime::Result<()> {
         wasmtime_wasi_http::p2::add_only_http_to_linker_async(linker)?;
         wasi_http::limit_request_fields(linker)?;
-        wasi_http::link_get_response(linker, |code| code)?;
+        wasi_http::link_get_response(linker)?;
         http::add_to_linker::<_, HasSelf<Self>>(linker, |state| &mut state.capabilities.http)
     }
 

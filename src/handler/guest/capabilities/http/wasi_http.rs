@@ -139,8 +139,8 @@ pub(super) fn limit_request_fields(linker: &mut Linker<State>) -> wasmtime::Resu
 }
 
 /// Wraps the call that hands a response to the guest. The simulated clock advances only there, so the delays of all
-/// requests overlap that the guest has begun by then. `adapt` translates error codes.
-pub(super) fn link_get_response(linker: &mut Linker<State>, adapt: fn(ErrorCode) -> ErrorCode) -> wasmtime::Result<()> {
+/// requests overlap that the guest has begun by then.
+pub(super) fn link_get_response(linker: &mut Linker<State>) -> wasmtime::Result<()> {
     linker.allow_shadowing(true);
     linker.instance(TYPES)?.func_wrap_async(
         "[method]future-incoming-response.get",
@@ -155,21 +155,12 @@ pub(super) fn link_get_response(linker: &mut Linker<State>, adapt: fn(ErrorCode)
                 if let Some(Reverse(time)) = arrival {
                     state.egress.clock().advance_to(time).await;
                 }
-                Ok((Some(Ok(response.map_err(adapt))),))
+                Ok((Some(Ok(response)),))
             })
         },
     )?;
     linker.allow_shadowing(false);
     Ok(())
-}
-
-/// Reports a denied request as `HTTP-request-denied`, which has no room for the reason. Components that were built for
-/// a contract before 0.1.2 may match that code.
-pub(crate) fn link_plain_denials(linker: &mut Linker<State>) -> wasmtime::Result<()> {
-    link_get_response(linker, |code| match code {
-        ErrorCode::InternalError(Some(text)) if text.starts_with(Kind::Denied.as_str()) => ErrorCode::HttpRequestDenied,
-        other => other,
-    })
 }
 
 /// The body is read only once the request has a slot, which bounds the memory of waiting requests.
