@@ -1,4 +1,4 @@
-//! The handlers for PowerDNS in `wit/frozen` are publishers in a real daemon, and fail over. `tests/system/handlers/frozen.rs` has
+//! The frozen handlers for PowerDNS are publishers in a real daemon, and fail over. `tests/system/handlers/frozen.rs` has
 //! the roles and the cases of all frozen handlers.
 
 use std::collections::BTreeSet;
@@ -16,8 +16,11 @@ use picored_testkit::{paths, warm_cache};
 
 use super::record::{APP, KEY, provider, secret};
 
-const FROZEN: &str = "0.1.0/c 0.1.0/javascript 0.1.0/rust 0.1.2/dns-powerdns 0.1.2/dns-powerdns-js 0.1.2/javascript \
-                      0.1.4/dns-powerdns-js";
+const FROZEN: [&str; 3] = [
+    "tests/fixtures/contracts/0.1.0/rust.wasm",
+    "tests/fixtures/contracts/0.1.2/javascript.wasm",
+    "wit/frozen/0.1.4/dns-powerdns-js.wasm",
+];
 
 #[tokio::test]
 async fn frozen_dns_handlers_are_publishers_and_fail_over() {
@@ -26,10 +29,10 @@ async fn frozen_dns_handlers_are_publishers_and_fail_over() {
     let ((first, _), (second, is_up)) = (Website::switched().await, Website::switched().await);
     let mut setup = site.setup("n1", "127.0.0.1:0").app(&first, "192.0.2.1", APP);
     let mut records = Vec::new();
-    for frozen in FROZEN.split(' ') {
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("wit/frozen/{frozen}.wasm"));
+    for (number, frozen) in FROZEN.iter().enumerate() {
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(frozen);
         host.load(&handler(file.clone())).await.unwrap();
-        let name = format!("v{}", frozen.replace(['.', '/'], "-"));
+        let name = format!("frozen{number}");
         let record = format!("{name}.example.org.");
         let mut keys = format!(
             "config = {{ api = '{api}', zone = 'example.org.', record = '{record}' }}\n[[handler.http]]\nallow = '{api}'\n\

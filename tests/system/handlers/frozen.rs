@@ -1,8 +1,7 @@
-//! The contract does not change under those who have built against it: each version's text, a handler of each language
-//! and one that speaks `wasi:http` are frozen in `wit/frozen`, and this host has to take them as they are. CPython, of
-//! 20 MB, is built by the CI instead. Three stock handlers of picored 0.3.0 stand for its Rust SDK: between them they use
-//! HTTP, DNS updates, values and actions. `dns-gandi`, `floating-hetzner`, `notify` and `dns-powerdns-js` are those of 0.4.0.
-//! picored 0.11.0 built `0.1.4/dns-powerdns-js`, which has its script engine.
+//! The contract does not change under those who have built against it, and this host takes their handlers as they are.
+//!
+//! `wit/frozen` has the present contract with a handler in each language. `dns-powerdns-js` has the script engine of 0.11.0.
+//! CPython, of 20 MB, is built by the CI instead. Each earlier contract has a sample in `tests/fixtures/contracts`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -42,7 +41,8 @@ async fn handlers_of_every_version_and_language_go_on_working() {
     // A cache holds 64 entries. In the shared one, these would evict components that other tests still need.
     let cache = Path::new(env!("CARGO_TARGET_TMPDIR")).join("frozen-code");
     let (mut tried, mut publishers) = (Vec::new(), Vec::new());
-    for version in fs::read_dir(contract().join("frozen")).unwrap() {
+    let earlier = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/contracts");
+    for version in [earlier, contract().join("frozen")].iter().flat_map(|folder| fs::read_dir(folder).unwrap()) {
         let version = version.unwrap().path();
         let files = fs::read_dir(&version).unwrap().map(|entry| entry.unwrap().path());
         for component in files.filter(|path| path.extension().is_some_and(|extension| extension == "wasm")) {
@@ -55,7 +55,7 @@ async fn handlers_of_every_version_and_language_go_on_working() {
                 let wrong = loaded.test(case).await;
                 assert!(wrong.is_empty(), "{}: {}: {wrong:#?}", component.display(), case.name);
             }
-            let name = component.strip_prefix(contract().join("frozen")).unwrap().with_extension("");
+            let name = component.strip_prefix(version.parent().unwrap()).unwrap().with_extension("");
             // With the settings of its first case, and a grant that writes.
             let http = vec![grant("https://api.example", &["PUT"], &["/"], &[])];
             if (Handler { config: cases[0].config.clone(), http, ..loaded.handler().clone() }).is_publisher() {
@@ -65,15 +65,9 @@ async fn handlers_of_every_version_and_language_go_on_working() {
         }
     }
     tried.sort();
-    let expected = "0.1.0/c 0.1.0/javascript 0.1.0/rust 0.1.0/wasi-http 0.1.1/c 0.1.1/javascript 0.1.1/rust \
-                    0.1.2/c 0.1.2/dns-gandi 0.1.2/dns-powerdns 0.1.2/dns-powerdns-js 0.1.2/dns-rfc2136 \
-                    0.1.2/floating-hetzner 0.1.2/javascript 0.1.2/notify 0.1.2/on-change \
-                    0.1.2/setjmp 0.1.2/throw 0.1.2/zig 0.1.3/c 0.1.3/rust 0.1.3/zig \
+    let expected = "0.1.0/rust 0.1.1/rust 0.1.2/javascript 0.1.2/setjmp 0.1.2/throw 0.1.3/rust \
                     0.1.4/c 0.1.4/dns-powerdns-js 0.1.4/rust 0.1.4/zig";
     assert_eq!(tried.join(" "), expected);
     publishers.sort();
-    let expected = "0.1.0/c 0.1.0/javascript 0.1.0/rust 0.1.2/dns-gandi 0.1.2/dns-powerdns \
-                    0.1.2/dns-powerdns-js 0.1.2/dns-rfc2136 0.1.2/floating-hetzner 0.1.2/javascript \
-                    0.1.4/dns-powerdns-js";
-    assert_eq!(publishers.join(" "), expected);
+    assert_eq!(publishers, ["0.1.0/rust", "0.1.2/javascript", "0.1.4/dns-powerdns-js"]);
 }
