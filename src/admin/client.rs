@@ -19,6 +19,7 @@ use hyper_util::rt::TokioIo;
 use picored_core::types::event::EventKind;
 use picored_core::types::name::{AppName, HandlerName};
 use picored_core::types::status::{HandlerStatus, MemberStatus, RolloutStatus};
+use picored_core::types::text::printable;
 use picored_core::types::uptime::{Query, Report};
 use serde::de::DeserializeOwned;
 use tokio::net::UnixStream;
@@ -266,7 +267,7 @@ fn reason(socket: &Path, status: StatusCode, body: &[u8]) -> String {
         let start: String = String::from_utf8_lossy(body).trim().chars().take(200).collect();
         format!("unexpected answer from {} ({status}): {start}", socket.display())
     });
-    message.lines().map(crate::telemetry::log::printable).collect::<Vec<_>>().join("\n")
+    message.lines().map(printable).collect::<Vec<_>>().join("\n")
 }
 
 async fn exchange(socket: &Path, request: Request<Full<Bytes>>) -> Result<(StatusCode, Bytes), ClientError> {

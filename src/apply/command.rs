@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use picored_core::config::{Command, Spoken};
 use picored_core::types::name::ActionName;
+use picored_core::types::text::printable;
 use rustix::fs::{Access, AtFlags, CWD, Mode, accessat};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, chdir, geteuid, kill_process_group, setsid, umask};
@@ -29,7 +30,6 @@ use super::trust::Trust;
 use super::{Error, ErrorKind};
 use crate::sys::accounts::User;
 use crate::sys::shell;
-use crate::telemetry::log::printable;
 
 /// The number of bytes in which the kernel looks for a script's interpreter.
 const MAX_SHEBANG_LEN: u64 = 256;

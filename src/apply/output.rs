@@ -8,11 +8,11 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::process::Command;
 use std::time::Duration;
 
+use picored_core::types::text::printable;
 use rustix::event::{PollFd, PollFlags, poll};
 
 use super::action::Redact;
 use super::{Error, ErrorKind};
-use crate::telemetry::log::printable;
 
 /// How much of the end of a command's output people get, in bytes.
 const MAX_TAIL_LEN: usize = 4 << 10;

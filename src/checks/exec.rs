@@ -17,6 +17,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 
 use picored_core::config::ExecCheck;
+use picored_core::types::text::printable;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, kill_process_group, waitid};
 use tokio::net::unix::pipe;
 use tokio::signal::unix::{Signal as Arrivals, SignalKind, signal};
@@ -234,6 +235,6 @@ impl Output {
     fn first_line(&self) -> String {
         let text = String::from_utf8_lossy(&self.kept);
         let line = text.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
-        crate::telemetry::log::printable(line).chars().take(LINE_LIMIT).collect()
+        printable(line).chars().take(LINE_LIMIT).collect()
     }
 }

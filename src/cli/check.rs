@@ -22,7 +22,6 @@ use crate::net::tls::Tls;
 use crate::storage::config_file::{self, DropIns, Sources};
 use crate::storage::state_dir::{self, StateDir};
 use crate::sys::accounts;
-use crate::telemetry::log::add_line;
 
 /// The variable in which root passes its warnings about files and actions to the check that runs as the daemon's user.
 const ROOTS_WARNINGS: &str = "PICORED_CHECK_WARNINGS";
@@ -290,10 +289,13 @@ fn drop_ins(Sources { files, ignored, .. }: &Sources) -> String {
         let is_override = |key: &Vec<String>| main.contains(key) && !(key[0] == "app" && key[2..] == ["name"]);
         let keys: Vec<_> = file.keys().into_iter().filter(is_override).map(|key| key.join(".")).collect();
         let overrides = if keys.is_empty() { String::new() } else { format!(", overrides {}", keys.join(", ")) };
-        add_line(&mut text, &format!("drop-in {}: read{overrides}", file.name));
+        output::add_line(&mut text, &format!("drop-in {}: read{overrides}", file.name));
     }
     for path in ignored {
-        add_line(&mut text, &format!("drop-in {}: ignored, because it is hidden or not named *.toml", path.display()));
+        output::add_line(
+            &mut text,
+            &format!("drop-in {}: ignored, because it is hidden or not named *.toml", path.display()),
+        );
     }
     text
 }

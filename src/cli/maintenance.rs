@@ -11,6 +11,7 @@ use picored_core::protocol::node_state::AppState;
 use picored_core::types::maintenance::Note;
 use picored_core::types::name::{AppName, NodeName};
 use picored_core::types::status::{TurnPhase, TurnStatus};
+use picored_core::types::text::printable;
 
 use super::common::arguments::{UsageError, duration};
 use super::common::client::{Daemon, Location};
@@ -23,7 +24,6 @@ use crate::admin::{Maintained, Maintenance};
 use crate::daemon::driver::wall;
 use crate::diagnostics::explain::names;
 use crate::diagnostics::explain::when::clock;
-use crate::telemetry::log::printable;
 
 /// Take a server's applications out of DNS for maintenance, or put them back
 #[derive(Debug, clap::Args)]

@@ -12,7 +12,6 @@ use picored_core::types::status::{HandlerStatus, Status, state};
 use super::common::client::Daemon;
 use super::common::output;
 use crate::admin::{HandlerRun, TestNotice, client};
-use crate::telemetry::log::add_line;
 
 /// How long a daemon that has just started may take to compile its handlers.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(120);
@@ -68,7 +67,7 @@ pub(super) fn run(Args { verb: Verb::Test(args) }: &Args) -> anyhow::Result<Exit
         let mut text = String::new();
         for run in &runs {
             let result = if is_sent(run) { "test message sent".into() } else { format!("not sent: {}", run.text) };
-            add_line(&mut text, &format!("{}: {result}", run.handler));
+            output::add_line(&mut text, &format!("{}: {result}", run.handler));
 
             if let Some(wait) = run.notify_after_ms.map(Duration::from_millis) {
                 let line = format!(
@@ -76,7 +75,7 @@ pub(super) fn run(Args { verb: Verb::Test(args) }: &Args) -> anyhow::Result<Exit
                     run.handler,
                     Spoken(wait)
                 );
-                add_line(&mut text, &line);
+                output::add_line(&mut text, &line);
             }
         }
         output::print(&text)?;

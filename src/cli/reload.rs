@@ -7,13 +7,13 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::bail;
+use picored_core::types::text::printable;
 
 use super::common::client::Daemon;
 use super::common::output;
 use super::handler::waiting;
 use crate::admin::client::{self, ClientError};
 use crate::admin::{Preview, Reload, Reloaded};
-use crate::telemetry::log::printable;
 
 /// How often a reload that has not ended asks the daemon what it is compiling.
 const POLL: Duration = Duration::from_millis(500);

@@ -6,6 +6,7 @@ use std::fmt::Display;
 use std::process::ExitCode;
 
 use picored_core::types::status::{HandlerStatus, LastUpgrade, LeaderStatus, Level, ProblemStatus, Status, state};
+use picored_core::types::text::printable;
 use picored_core::types::time::Wall;
 
 use super::common::client::Daemon;
@@ -16,7 +17,6 @@ use crate::daemon::driver::wall;
 use crate::diagnostics::explain::verdict::{self, Section, Verdict};
 use crate::diagnostics::explain::when::moment;
 use crate::diagnostics::explain::{self, attention, compact, rollouts};
-use crate::telemetry::log::printable;
 use crate::terminal::{Layout, Screen, Style, Text, View};
 
 /// Show whether the site is well, which servers are in DNS, and what needs attention

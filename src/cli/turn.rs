@@ -12,6 +12,7 @@ use picored_core::config::Spoken;
 use picored_core::node::TurnRequest;
 use picored_core::types::digest::Digest;
 use picored_core::types::status::{Status, TurnPhase, TurnProgress, TurnStep, TurnWork, all, state};
+use picored_core::types::text::printable;
 use ring::rand::SystemRandom;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
@@ -22,7 +23,6 @@ use super::common::output;
 use crate::admin::Turn;
 use crate::admin::client::{self, ClientError};
 use crate::sys::ancestors;
-use crate::telemetry::log::printable;
 
 /// How often the daemon is asked. After a few seconds without a request, it assumes that this process has ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

@@ -12,6 +12,7 @@ use picored_core::types::name::ValueKey;
 use picored_core::types::status::{TurnStatus, TurnWork, all};
 use picored_core::types::tag::{MAX_TEXT_LEN, Text};
 use picored_core::types::text::list;
+use picored_core::types::text::printable;
 use picored_core::types::value_status::{NodeResult, ResultState, ValueResults, ValueStatus};
 
 use super::common::arguments::duration;
@@ -20,7 +21,6 @@ use super::common::operator::{Server, SigningArgs, now_ms, pause};
 use super::common::output;
 use crate::admin::{PollResults, SetValue, UnsetValue, client};
 use crate::diagnostics::explain::order::problems_first;
-use crate::telemetry::log::printable;
 use crate::terminal::Table;
 
 /// How often `--wait` asks the daemon for the results.

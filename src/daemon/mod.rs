@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use picored_core::config::{Config, DEFAULT_ADMIN_SOCKET, Handler};
 use picored_core::node::{Node, Settings, Stored};
+use picored_core::types::text::printable;
 use ring::rand::{SecureRandom, SystemRandom};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -32,7 +33,6 @@ use crate::sys::systemd::Service;
 use crate::sys::uptime::boot_id;
 use crate::telemetry::check_history::CheckHistory;
 use crate::telemetry::events::{Events, History};
-use crate::telemetry::log::printable;
 use crate::telemetry::metrics::{self, Metrics};
 use crate::telemetry::status::StatusReader;
 use crate::web;

@@ -7,11 +7,11 @@ use std::io::{self, Write};
 use std::net::IpAddr;
 use std::time::Duration;
 
+use picored_core::types::text::printable;
 use tokio::time::{Instant, sleep};
 
 use super::report::{Denial, Events, Replacement, Runaway, Step, Visits};
 use crate::diagnostics::uptime;
-use crate::telemetry::log::printable;
 use crate::terminal::{Layout, Screen, Style};
 
 /// As wide as a line's mark and time.

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use picored_core::types::text::printable;
 use serde::Deserialize;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
@@ -261,7 +262,7 @@ async fn run_helper(name: &str, key: &str) -> Result<Login, String> {
             return Ok(Login::default());
         }
         let stdout: String = stdout.trim().chars().take(200).collect();
-        return Err(format!("failed: {}", crate::telemetry::log::printable(&stdout)));
+        return Err(format!("failed: {}", printable(&stdout)));
     }
     let answer = serde_json::from_slice(&output.stdout);
     let Answer { username, secret } = answer.map_err(|_| "returned an invalid response".to_owned())?;

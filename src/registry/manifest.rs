@@ -4,9 +4,8 @@
 use std::collections::BTreeMap;
 
 use picored_core::types::digest::Digest;
+use picored_core::types::text::printable;
 use serde::Deserialize;
-
-use crate::telemetry::log::printable;
 
 /// The only manifest media type that can hold a component.
 pub(super) const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";

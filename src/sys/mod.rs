@@ -4,6 +4,7 @@ pub(crate) mod accounts;
 pub(crate) mod ancestors;
 pub(crate) mod available_memory;
 pub(crate) mod children;
+pub(crate) mod clock;
 pub(crate) mod file_stamp;
 pub mod memory;
 pub(crate) mod oom;

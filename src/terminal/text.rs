@@ -2,8 +2,9 @@
 
 use std::ops::Add;
 
+use picored_core::types::text::printable;
+
 use super::{Layout, Style};
-use crate::telemetry::log::printable;
 
 /// Text without control characters.
 #[derive(Clone, Debug, Default)]

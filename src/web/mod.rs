@@ -32,9 +32,9 @@ use tokio::time::{sleep, timeout};
 use crate::admin::{uptime_query, wanted_events};
 use crate::diagnostics::explain::Site;
 use crate::net::accept::each_connection;
+use crate::sys::clock;
 use crate::telemetry::check_history::CheckHistory;
 use crate::telemetry::events::{EventBody, Events, Format, Wanted};
-use crate::telemetry::log;
 use crate::telemetry::status::StatusReader;
 
 /// The whole page, with its script and its style.
@@ -88,7 +88,7 @@ impl Sources {
     /// The site as the page shows it; none if the daemon is being stopped.
     async fn site(&self) -> Option<Bytes> {
         let status = self.status.read().await?;
-        Some(serde_json::to_vec(&Site::of(&status, log::now())).expect("plain data has a JSON form").into())
+        Some(serde_json::to_vec(&Site::of(&status, clock::now())).expect("plain data has a JSON form").into())
     }
 }
 
@@ -195,7 +195,7 @@ async fn answer(request: &Request<Incoming>, sources: &Sources, pages: &Pages) -
             Some(Status { node, members, .. }) => {
                 let own = members.into_iter().filter(|member| member.name == node).flat_map(|member| member.apps);
                 let (apps, history): (Vec<_>, _) = (own.map(|app| app.name).collect(), sources.checks.clone());
-                let read = tokio::task::spawn_blocking(move || history.read(log::now(), &apps));
+                let read = tokio::task::spawn_blocking(move || history.read(clock::now(), &apps));
                 let found = read.await.unwrap_or_default();
                 whole("application/json", serde_json::to_vec(&found).expect("plain data has a JSON form"))
             }

@@ -3,11 +3,11 @@
 use picored_core::types::drill::{DrillReport, DrillStep};
 use picored_core::types::name::AppName;
 use picored_core::types::status::{DrillResult, DrillStatus};
+use picored_core::types::text::printable;
 use url::form_urlencoded;
 
 use super::{Command, Query, parse_value};
 use crate::admin::Refusal;
-use crate::telemetry::log::printable;
 
 /// Records the result of a drill for one of this node's applications.
 #[derive(Debug)]

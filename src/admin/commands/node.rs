@@ -5,6 +5,7 @@ use std::time::Duration;
 use picored_core::config::diff::Plan;
 use picored_core::types::maintenance::Note;
 use picored_core::types::name::{AppName, HoldName, NodeName};
+use picored_core::types::text::printable;
 use picored_core::types::time::Wall;
 use serde::{Deserialize, Serialize};
 use url::form_urlencoded;
@@ -15,7 +16,6 @@ use super::turns::Turn;
 use super::{AnyCall, Call, Command, Query, encode_flag, encode_optional, parse_name, parse_only_flag, parse_value};
 use crate::admin::Refusal;
 use crate::admin::routes::Route;
-use crate::telemetry::log;
 
 command_list! {
     /// A received command for the node or its cluster.
@@ -286,7 +286,7 @@ impl Beat {
     pub fn result(&self) -> Result<(), String> {
         match (self.fail, &self.reason) {
             (false, _) => Ok(()),
-            (true, Some(reason)) => Err(log::printable(reason).into()),
+            (true, Some(reason)) => Err(printable(reason).into()),
             (true, None) => Err("it reported a failure".into()),
         }
     }

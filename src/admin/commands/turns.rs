@@ -2,11 +2,11 @@
 
 use picored_core::node::TurnRequest;
 use picored_core::types::status::{TurnProgress, TurnStep};
+use picored_core::types::text::printable;
 use url::form_urlencoded;
 
 use super::{Command, Query, encode_flag, parse_value};
 use crate::admin::Refusal;
-use crate::telemetry::log::printable;
 
 /// Asks for this node's turn or reports on its work, and returns how far the turn has got.
 #[derive(Debug)]

@@ -30,7 +30,7 @@ use self::transport::Stream;
 pub(super) use self::transport::Transport;
 use super::credentials::SecretHeader;
 use crate::net::tls;
-use crate::telemetry::log;
+use crate::sys::clock;
 
 /// How much of a body is read, and how much of it is searched after decompression.
 pub(super) const MAX_BODY_BYTES: usize = 64 * 1024;
@@ -136,7 +136,7 @@ pub(super) async fn ask(
             if is_http2 && stream.get_ref().1.alpn_protocol() != Some(b"h2") {
                 return Err("the server does not offer HTTP/2".into());
             }
-            let end = config.end_if_soon(&name, &stream, log::now()).filter(|_| tls.trust != Trust::Anyone);
+            let end = config.end_if_soon(&name, &stream, clock::now()).filter(|_| tls.trust != Trust::Anyone);
             (stream, end)
         }
         _ => (Box::new(transport), None),

@@ -2,9 +2,10 @@
 
 use std::io::{self, Write};
 
+use picored_core::types::text::printable;
 use tracing::Level;
 
-use crate::telemetry::log::{Format, is_journal, printable, with_level};
+use crate::telemetry::log::{Format, is_journal, with_level};
 use crate::terminal::{Screen, Style, View};
 
 /// Help is wrapped at the terminal's width, or at this one.
@@ -65,6 +66,12 @@ pub(in crate::cli) fn print_json(value: &impl serde::Serialize) -> anyhow::Resul
 /// The start of a component's digest, enough to tell the versions of one handler apart.
 pub(in crate::cli) fn short(version: &str) -> &str {
     version.get(..12).unwrap_or(version)
+}
+
+/// Appends a line, escaping it so that text from users or the network cannot control a terminal.
+pub(in crate::cli) fn add_line(text: &mut String, line: &str) {
+    text.push_str(&printable(line));
+    text.push('\n');
 }
 
 #[cfg(test)]

@@ -12,12 +12,12 @@ use std::process::{Child, ChildStderr, Command, ExitCode, Stdio};
 use std::thread;
 
 use anyhow::{Context, bail};
+use picored_core::types::text::printable;
 
 use super::client::Daemon;
 use super::folder::Folder;
 use super::output;
 use crate::admin::client;
-use crate::telemetry::log::printable;
 
 /// The bridge's first line. Whatever a login script prints before it is skipped.
 const GREETING: &str = "picored admin-bridge 1\n";

@@ -6,9 +6,9 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use picored_core::types::text::printable;
 use picored_core::types::uptime::length;
 
-use crate::telemetry::log::printable;
 use crate::terminal::{Screen, View};
 
 const TICK: Duration = Duration::from_millis(250);

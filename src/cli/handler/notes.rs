@@ -11,7 +11,6 @@ use super::{inspect, running};
 use crate::cli::common::host::with_host;
 use crate::diagnostics::config_lint::role;
 use crate::handler::Description;
-use crate::telemetry::log::add_line;
 
 /// One line for each note.
 pub(in crate::cli) fn notes(config: &Config) -> String {
@@ -27,7 +26,7 @@ pub(in crate::cli) fn notes(config: &Config) -> String {
             missing_role(handler, config),
         ];
         for note in found.into_iter().flatten() {
-            add_line(&mut text, &format!("note: handler {} {note}", handler.name));
+            output::add_line(&mut text, &format!("note: handler {} {note}", handler.name));
         }
     }
     text

@@ -5,11 +5,11 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
+use picored_core::types::text::printable;
 
 use super::cluster::confirm;
 use super::describe;
 use crate::cli::common::output;
-use crate::telemetry::log::printable;
 
 /// The part of a Python project that picored has written.
 const PRELUDE: &str = "prelude.py";

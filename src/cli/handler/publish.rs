@@ -20,7 +20,7 @@ use crate::cli::common::signing_key::SigningKey;
 use crate::handler::{Anatomy, Description, anatomy, is_script, with_arguments};
 use crate::registry::{self, Artifact, Content, Minisig, Pushed};
 use crate::storage::config_file;
-use crate::telemetry::log;
+use crate::sys::clock;
 
 /// Test a handler, sign it and push it to a registry
 ///
@@ -129,7 +129,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     packed::review(&path, &files, args.yes)?;
 
     let key = args.key.as_deref().map(SigningKey::open).transpose()?;
-    let now = log::now();
+    let now = clock::now();
     let comment = format!("timestamp:{} {reference}", now.0 / 1000);
     let sign = |key: &SigningKey| key.sign(&bytes, &comment).map(|text| Minisig { text, public_key: key.public() });
     let Anatomy { imports, exports, .. } = found;

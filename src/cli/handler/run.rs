@@ -10,13 +10,13 @@ use anyhow::{Context, bail};
 use picored_core::types::dry_run::{RecordedCall, RecordedRequest};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::{AppName, HandlerName, NodeName};
+use picored_core::types::text::printable;
 
 use crate::admin::{HandlerRun, LastFailure, Record, RecordedFailure, Run};
 use crate::cli::common::arguments::UsageError;
 use crate::cli::common::client::Daemon;
 use crate::cli::common::output;
 use crate::diagnostics::denial;
-use crate::telemetry::log::printable;
 
 /// Run a handler once, or show what it would write
 ///

@@ -11,11 +11,11 @@ use picored_core::permissions::policy::PLACEHOLDER;
 use picored_core::permissions::wants::{Named, WantStatus, auth_lines, granted, is_bare_key};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::HandlerName;
+use picored_core::types::text::printable;
 
 use super::inspect::of_section;
 use crate::handler::Description;
 use crate::handler::want_status;
-use crate::telemetry::log::printable;
 
 /// The keys of a `[file.NAME]` and of an `[action.NAME]` that an operator usually sets.
 const FILE_OUTLINE: &str = "path = \"/PATH/TO/FILE\"\nlines = [\"SHAPE\"] # such as \"server {endpoint};\"\n\

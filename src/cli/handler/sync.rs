@@ -6,6 +6,7 @@ use anyhow::{Context, bail};
 use picored_core::config::diff::Kind;
 use picored_core::config::{Config, Handler, Source};
 use picored_core::types::status::HandlerStatus;
+use picored_core::types::text::printable;
 use serde::Serialize;
 
 use super::component::Component;
@@ -14,7 +15,6 @@ use super::upgrade;
 use crate::admin::{Approve, HandlerChange, Provenance, Reload, client};
 use crate::cli::common::client::Daemon;
 use crate::cli::common::output;
-use crate::telemetry::log::printable;
 
 /// Make each handler run the component that the config names
 ///

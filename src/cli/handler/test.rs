@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use anyhow::bail;
 use picored_core::config::case::{Case, Cases};
 use picored_core::config::{Handler, Source};
+use picored_core::types::text::printable;
 use serde::Serialize;
 
 use super::build;
@@ -15,7 +16,7 @@ use crate::cli::common::host::with_host;
 use crate::cli::common::output;
 use crate::handler::{Difference, Verdict};
 use crate::storage::case_file;
-use crate::telemetry::log::{self, printable};
+use crate::telemetry::log;
 
 /// Test a component with test cases
 ///

@@ -5,12 +5,12 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use picored_core::config::{Config, SignatureScheme, Signers, Source};
+use picored_core::types::text::printable;
 use serde::Serialize;
 
 use super::component::{Component, parse};
 use crate::cli::common::output;
 use crate::handler::anatomy;
-use crate::telemetry::log::printable;
 
 /// Check the digest and the signature of a component, without installing it
 ///

@@ -14,7 +14,7 @@ use super::site::SiteCheck;
 use super::trial;
 use crate::checks::browse::title_text;
 use crate::checks::welcome::is_welcome_page;
-use crate::telemetry::log;
+use crate::sys::clock;
 
 /// A busy server may take this many times as long as `init` has measured.
 const HEADROOM: u32 = 4;
@@ -46,7 +46,7 @@ pub(super) fn run(answers: &mut Answers) -> Result<(), String> {
     }
 
     for response in &responses {
-        let limit = RateLimit::announced(&response.headers, log::now().0 / 1000);
+        let limit = RateLimit::announced(&response.headers, clock::now().0 / 1000);
         if let Some(RateLimit { requests, seconds }) = limit.filter(|limit| limit.is_too_low_for(app.interval)) {
             return Err(format!(
                 "{} has a rate limit of {requests} requests in {seconds} s, which the checks could use up: check a page \

@@ -7,12 +7,12 @@ use std::cell::{Cell, RefCell};
 use std::io::{self, BufRead, IsTerminal, Write};
 
 use anyhow::{Context, bail};
+use picored_core::types::text::printable;
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 use zeroize::Zeroizing;
 
 use super::answers::has_credentials;
 use crate::cli::common::arguments::UsageError;
-use crate::telemetry::log::printable;
 use crate::terminal::{Screen, Style};
 
 /// Longest secret that can be pasted, in bytes: more than any that is accepted.

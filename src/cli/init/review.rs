@@ -3,6 +3,7 @@
 //! A change asks that line's questions, whatever the flags say, and then renews the lines that depend on it.
 
 use anyhow::bail;
+use picored_core::types::text::printable;
 
 use super::Args;
 use super::answers::{Answers, BACKEND_APP, Check, NONE, PAGE};
@@ -13,7 +14,6 @@ use super::questions::{Questions, RECORD_QUESTION, joined};
 use super::site::{self, Site};
 use super::witness::{RISK, may_be_self_hosted};
 use crate::cli::common::refusal::spoken;
-use crate::telemetry::log::printable;
 use crate::terminal::{Screen, Style};
 
 /// The column at which the values begin.

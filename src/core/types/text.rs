@@ -1,8 +1,38 @@
-//! Wording and shortening of texts that people read.
+//! Wording, escaping and shortening of texts that people read.
+
+use std::borrow::Cow;
 
 /// Whether `c` changes the direction of the text around it (Unicode's `Bidi_Control`), which can disguise that text.
 pub const fn is_bidi_control(c: char) -> bool {
     matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Escapes everything that a terminal would not simply print (control characters, newlines, direction overrides) in
+/// Rust syntax: `\n`, `\u{1b}`.
+pub fn printable(text: &str) -> Cow<'_, str> {
+    if text.chars().all(is_printable) {
+        return Cow::Borrowed(text);
+    }
+    let mut safe = String::with_capacity(text.len() + 16);
+    for c in text.chars() {
+        if is_printable(c) {
+            safe.push(c);
+        } else if c.is_control() {
+            safe.extend(c.escape_debug());
+        } else {
+            safe.extend(c.escape_unicode());
+        }
+    }
+    Cow::Owned(safe)
+}
+
+/// Combining marks, joiners and special spaces are ordinary text in many scripts. Line separators and bidirectional
+/// controls are not, nor are invisible format characters that no script needs, or the Hangul fillers, whose width is in dispute.
+fn is_printable(c: char) -> bool {
+    !c.is_control()
+        && !is_bidi_control(c)
+        && !matches!(c, '\u{2028}' | '\u{2029}' | '\u{2061}'..='\u{206f}' | '\u{feff}')
+        && !matches!(c, '\u{115f}' | '\u{1160}' | '\u{3164}' | '\u{ffa0}')
 }
 
 /// `text` in at most `max` bytes. The middle of a longer one is left out, because an error usually starts with its

@@ -62,6 +62,7 @@ use crate::net::{host, resolver};
 use crate::storage::config_file;
 use crate::storage::journal::Journal;
 use crate::storage::state_dir::{StateDir, files};
+use crate::sys::clock;
 use crate::sys::signals::{Asked, Signals};
 use crate::sys::systemd::Service;
 use crate::sys::uptime::uptime;
@@ -106,7 +107,7 @@ const ORIGIN: Duration = Duration::from_secs(24 * 3600);
 
 /// The wall clock.
 pub fn wall() -> Wall {
-    crate::telemetry::log::now()
+    clock::now()
 }
 
 /// The result of a task.

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use picored_core::config::warnings::asks_published_name;
 use picored_core::config::{App, Check, Config, HttpCheck};
+use picored_core::types::text::printable;
 use picored_core::types::visit::Finding;
 use rustix::fs::{Access, access};
 use tokio::task::JoinSet;
 use url::Url;
 
 use crate::checks::{Mistake, Prober};
-use crate::telemetry::log::printable;
 
 /// The timeout for all URLs together.
 const TIMEOUT: Duration = Duration::from_secs(2);

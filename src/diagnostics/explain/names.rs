@@ -2,6 +2,7 @@
 
 use picored_core::types::status::{DnsStatus, NameStatus, Status};
 use picored_core::types::text::list;
+use picored_core::types::text::printable;
 use picored_core::types::time::Wall;
 
 use super::when::moment;
@@ -97,7 +98,7 @@ pub(crate) fn still_listed(status: &Status, server: &str, is_one: impl Fn(&str) 
     let same = status.listed.iter().filter(|it| (&it.member, &it.app) == (&first.member, &first.app));
     let proxies = picored_core::types::text::list(&same.map(|it| &it.node).collect::<Vec<_>>(), 5);
     let why = match status.faults.iter().find(|fault| fault.node == first.node) {
-        Some(fault) => format!(" ({})", crate::telemetry::log::printable(&fault.text)),
+        Some(fault) => format!(" ({})", printable(&fault.text)),
         None if first.has_answered => String::new(),
         None => format!(" ({} does not answer)", first.node),
     };

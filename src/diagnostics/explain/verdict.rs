@@ -10,6 +10,7 @@ use super::standing::{Standing, receipts};
 use super::when::moment;
 use super::{apps, attention, cut_off, plural, selection, standings};
 use crate::admin::Deliveries;
+use crate::sys::clock;
 
 /// A list names this many servers or records.
 const MAX_NAMES: usize = 5;
@@ -69,7 +70,7 @@ impl Section {
 
 /// The problems in a status that comes directly from the node, and so includes the deliveries.
 pub fn current_problems(status: &Status) -> Vec<ProblemStatus> {
-    problems(status, &Deliveries::of(status), crate::telemetry::log::now())
+    problems(status, &Deliveries::of(status), clock::now())
 }
 
 /// What is wrong with the site, the most serious first. Planned work is not wrong.

@@ -25,6 +25,7 @@ use crate::handler::egress::traffic::TracedAnswer;
 use crate::handler::guest::report::{Recorded, Trace};
 use crate::handler::guest::script_error::ScriptError;
 use crate::handler::run::loaded::Loaded;
+use crate::sys::clock;
 
 /// One run, with everything that is needed to repeat it.
 pub struct Recording {
@@ -105,7 +106,7 @@ impl Loaded {
             attempt,
             snapshot,
             is_dry_run,
-            ended_at: crate::telemetry::log::now(),
+            ended_at: clock::now(),
             trace: std::mem::take(&mut report.trace),
             end: end.clone(),
         });

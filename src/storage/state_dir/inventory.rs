@@ -14,6 +14,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 use super::damage::put_aside;
 use super::{read_at_most, replace};
+use crate::sys::clock;
 
 /// The inventory's name.
 pub(super) const FILE: &str = "sums";
@@ -36,7 +37,7 @@ impl Moment {
         let boot = format!("{}.{}", found.st_mtime, found.st_mtime_nsec);
         let runs = clock_gettime(ClockId::Boottime);
         let runs = runs.tv_sec.saturating_mul(1000).saturating_add(runs.tv_nsec / 1_000_000);
-        Some(Self { boot, offset: i64::try_from(crate::telemetry::log::now().0).ok()?.saturating_sub(runs) })
+        Some(Self { boot, offset: i64::try_from(clock::now().0).ok()?.saturating_sub(runs) })
     }
 
     /// Converts `time`, read from the clock at this moment, to the clock as of `now`. Returns `None` if the machine has

@@ -15,13 +15,15 @@ use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use picored_core::types::text::is_bidi_control;
+use picored_core::types::text::printable;
 use picored_core::types::time::Wall;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::Value;
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::{Dispatch, Event, Level, Metadata, Subscriber, span};
+
+use crate::sys::clock;
 
 pub use self::journald::{is_journal, with_level};
 
@@ -154,40 +156,6 @@ impl<F: Fn(&str) -> usize + Send + Sync + 'static> Subscriber for Log<F> {
     fn exit(&self, _: &span::Id) {}
 }
 
-/// Appends a line, escaping it so that text from users or the network cannot control a terminal.
-pub(crate) fn add_line(text: &mut String, line: &str) {
-    text.push_str(&printable(line));
-    text.push('\n');
-}
-
-/// Escapes everything that a terminal would not simply print (control characters, newlines, direction overrides) in
-/// Rust syntax: `\n`, `\u{1b}`.
-pub fn printable(text: &str) -> Cow<'_, str> {
-    if text.chars().all(is_printable) {
-        return Cow::Borrowed(text);
-    }
-    let mut safe = String::with_capacity(text.len() + 16);
-    for c in text.chars() {
-        if is_printable(c) {
-            safe.push(c);
-        } else if c.is_control() {
-            safe.extend(c.escape_debug());
-        } else {
-            safe.extend(c.escape_unicode());
-        }
-    }
-    Cow::Owned(safe)
-}
-
-/// Combining marks, joiners and special spaces are ordinary text in many scripts. Line separators and bidirectional
-/// controls are not, nor are invisible format characters that no script needs, or the Hangul fillers, whose width is in dispute.
-fn is_printable(c: char) -> bool {
-    !c.is_control()
-        && !is_bidi_control(c)
-        && !matches!(c, '\u{2028}' | '\u{2029}' | '\u{2061}'..='\u{206f}' | '\u{feff}')
-        && !matches!(c, '\u{115f}' | '\u{1160}' | '\u{3164}' | '\u{ffa0}')
-}
-
 fn text(event: &Event<'_>, colour: bool, missing: u64) -> String {
     let (dim, bold, off) = if colour { ("\x1b[2m", "\x1b[1m", "\x1b[0m") } else { ("", "", "") };
     let level = *event.metadata().level();
@@ -203,7 +171,7 @@ fn text(event: &Event<'_>, colour: bool, missing: u64) -> String {
     if missing > 0 {
         line.fields.push((MISSING, missing.to_string()));
     }
-    let (time, message) = (now().rfc3339(), printable(&line.message));
+    let (time, message) = (clock::now().rfc3339(), printable(&line.message));
     let mut text = format!("{dim}{time}{off} {colour}{level:<5}{off} {bold}{message}{off}");
     for (name, value) in &line.fields {
         text.extend([" ", dim, name, "=", off, &quoted(value)]);
@@ -276,12 +244,6 @@ fn shown(value: &dyn fmt::Debug) -> String {
 fn with_causes(error: &(dyn std::error::Error + 'static)) -> String {
     let causes = std::iter::successors(error.source(), |cause| cause.source());
     causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"))
-}
-
-/// The wall clock.
-pub(crate) fn now() -> Wall {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Wall(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
 
 /// An event's parts, in the order they were given.

@@ -15,10 +15,10 @@ use std::process::{Command, ExitCode, Stdio};
 use std::{env, fs, io};
 
 use anyhow::{Context, bail};
+use picored_core::types::text::printable;
 
 use super::language::{Language, Tool};
 use crate::cli::common::output;
-use crate::telemetry::log::printable;
 
 /// In a build command, the placeholder for the path of the component.
 const COMPONENT: &str = "{COMPONENT}";

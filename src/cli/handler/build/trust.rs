@@ -11,12 +11,12 @@ use std::time::UNIX_EPOCH;
 
 use anyhow::ensure;
 use picored_core::types::digest::Digest;
+use picored_core::types::text::printable;
 
 use super::super::cluster::confirm;
 use super::Project;
 use crate::cli::common::output;
 use crate::storage::user_cache::UserCache;
-use crate::telemetry::log::printable;
 
 /// Fails if a user at a terminal has neither created nor built the project, and does not agree now.
 pub(super) fn require(project: &Project) -> anyhow::Result<()> {

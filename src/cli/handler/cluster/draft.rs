@@ -13,13 +13,13 @@ use picored_core::permissions::policy::{DnsGrant, Grant, PLACEHOLDER, Target};
 use picored_core::permissions::wants::{self, Named, Need, WantStatus};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::{ActionName, FileName, HandlerName, SecretName, ValueKey};
+use picored_core::types::text::printable;
 
 use super::artifact::{Artifact, RegistryArgs};
 use super::review::gains;
 use crate::cli::common::output;
 use crate::handler::{Want, want_status};
 use crate::storage::config_file;
-use crate::telemetry::log::printable;
 use crate::terminal::{Screen, Style};
 
 /// The flags that make a handler's section.

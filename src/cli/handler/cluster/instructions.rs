@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use picored_core::permissions::wants::{Named, auth_lines, is_bare_key};
 use picored_core::types::name::HandlerName;
+use picored_core::types::text::printable;
 
 use crate::handler::{Description, Want};
-use crate::telemetry::log::printable;
 
 const HTTP_OUTLINE: &str = "[[operator.http]]\nallow = \"https://api.example.org\" # the server that it is for:";
 const DNS_OUTLINE: &str = "[[operator.dns]]\nserver = \"ns1.example.org\"\nzone = \"example.org\"\nnames = [\"www\"]\n\

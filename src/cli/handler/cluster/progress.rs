@@ -8,6 +8,7 @@ use anyhow::{Context, bail};
 use picored_core::permissions::lock::stated_version;
 use picored_core::types::name::HandlerName;
 use picored_core::types::status::{NodeProgress, Phase, RolloutStatus, Step, all};
+use picored_core::types::text::printable;
 use serde_json::json;
 
 use super::super::upgrade::SUGGEST_DRILL;
@@ -16,7 +17,6 @@ use crate::admin::client;
 use crate::cli::common::operator::{Server, pause};
 use crate::cli::common::output;
 use crate::operator::{Goal, Order};
-use crate::telemetry::log::printable;
 use crate::terminal::Table;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

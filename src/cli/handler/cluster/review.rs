@@ -11,6 +11,7 @@ use picored_core::permissions::wants::{SharedOutput, WantStatus};
 use picored_core::types::digest::Digest;
 use picored_core::types::event::EventKind;
 use picored_core::types::status::HeldStatus;
+use picored_core::types::text::printable;
 use similar::{ChangeTag, TextDiff};
 
 use super::super::script_text;
@@ -20,7 +21,6 @@ use super::unasked;
 use crate::cli::common::output;
 use crate::handler::want_status_with;
 use crate::operator::{Goal, Order, Target};
-use crate::telemetry::log::printable;
 use crate::terminal::{Screen, Style};
 
 /// The maximum length of a component's or a server's own words in one line.

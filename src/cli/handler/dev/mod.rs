@@ -12,13 +12,13 @@ use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use picored_core::types::text::printable;
 
 use self::watch::{Outputs, Stamps};
 use super::build;
 use super::language::Language;
 use crate::cli::common::output::print;
 use crate::storage::case_file;
-use crate::telemetry::log::printable;
 
 /// How often the files are checked. A save counts once two checks agree, because editors write in several steps.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -22,7 +22,7 @@ use super::{Answer, message, signature};
 use crate::handler::egress::secrets::tsig::Key;
 use crate::handler::egress::{Egress, Kind};
 use crate::handler::limits::HttpLimits;
-use crate::telemetry::log;
+use crate::sys::clock;
 
 /// Carries out `operation`, which `grant` allows. Never call it on the guest's stack.
 pub(crate) async fn send(egress: &Egress, limits: &HttpLimits, grant: &DnsGrant, operation: &Operation) -> Answer {
@@ -141,7 +141,7 @@ impl<'a> Session<'a> {
 
     /// Sends `request`, and returns its authenticated response if that has one of the `expected` codes.
     async fn exchange(&mut self, request: &Message, expected: &[ResponseCode]) -> Result<Message, Error> {
-        let now = || log::now().0 / 1000;
+        let now = || clock::now().0 / 1000;
         let signed = signature::sign(request, &self.key, now())?;
         let length = u16::try_from(signed.bytes.len()).map_err(|_| ProtoError::from("the message is too large"))?;
         self.egress.pass_fence().await?;

@@ -39,7 +39,7 @@ use crate::handler::memory::{Buffer, Share};
 use crate::net::dial;
 use crate::net::http::{Metered, metered};
 use crate::net::tls::{self, Tls};
-use crate::telemetry::log;
+use crate::sys::clock;
 use crate::telemetry::metrics::HandlerMetrics;
 
 /// A guest's request.
@@ -318,7 +318,7 @@ impl Client {
                     })?;
                     let stream = stream.map_err(|error| Kind::Tls.because(error))?;
                     let (handler, server) = (self.metrics.handler().to_owned(), tls_name.to_string());
-                    let end = self.tls.end_if_soon(grant.ca_file.as_deref(), tls_name, &stream, log::now());
+                    let end = self.tls.end_if_soon(grant.ca_file.as_deref(), tls_name, &stream, clock::now());
                     self.tls.expiring.record(handler, server, end);
                     self.exchange(stream, message, write).await
                 }

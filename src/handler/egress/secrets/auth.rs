@@ -24,7 +24,7 @@ use crate::handler::egress::secrets::sigv4::{self, Scope};
 use crate::handler::egress::secrets::value::Value;
 use crate::handler::egress::secrets::{Secrets, insert, ovh};
 use crate::handler::egress::{EgressError, Kind};
-use crate::telemetry::log::now;
+use crate::sys::clock::now;
 
 /// Adds the secrets of a grant to `message`, which goes to `target` with `body`.
 pub(crate) fn attach(

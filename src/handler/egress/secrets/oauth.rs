@@ -12,6 +12,7 @@ use hyper::header::{ACCEPT, CONTENT_TYPE, HOST, HeaderMap, RETRY_AFTER};
 use hyper::{Request, StatusCode};
 use percent_encoding::percent_encode;
 use picored_core::permissions::policy::{Auth, AuthScheme, ClientAuth, TokenEndpoint};
+use picored_core::types::text::printable;
 use serde_json::Value as Json;
 use zeroize::Zeroizing;
 
@@ -21,8 +22,8 @@ use super::sigv4::IN_QUERY;
 use super::tokens::Token;
 use super::{MAX_TOKEN_BYTES, MIN_SECRET_BYTES, Secrets};
 use crate::handler::egress::{EgressError, Kind};
+use crate::sys::clock::now;
 use crate::sys::uptime::uptime;
-use crate::telemetry::log::{now, printable};
 
 const JWT_GRANT: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
 /// The errors of RFC 6749, section 5.2.
