@@ -1,28 +1,17 @@
 //! Sanitizes guest text for a log line, a table cell or a terminal: one line, bounded length, no control characters.
 
 use picored_core::types::dns_report::split_up_to_date;
-use picored_core::types::text::is_bidi_control;
+use picored_core::types::text::{printable, truncate};
 
 /// How many bytes of a reason or an outcome `picored` shows.
 pub(crate) const SHORT: usize = 1 << 10;
 
-/// `text` on one line, with control and direction-changing characters escaped, and cut to about `limit` bytes.
+/// `text` on one line, with control and direction-changing characters escaped, and cut to `limit` bytes.
 pub(crate) fn clean(text: &str, limit: usize) -> String {
-    let mut clean = String::with_capacity(text.len().min(limit));
-    for character in text.trim_end().chars() {
-        if clean.len() >= limit {
-            clean.push('…');
-            break;
-        }
-        match character {
-            '\n' => clean.push_str("\\n"),
-            '\t' => clean.push(' '),
-            '\u{2028}' | '\u{2029}' => clean.extend(character.escape_unicode()),
-            other if other.is_control() || is_bidi_control(other) => clean.extend(other.escape_unicode()),
-            other => clean.push(other),
-        }
-    }
-    clean
+    let text = text.trim_end();
+    // A guest's text may be huge, so only the part that can be shown is escaped.
+    let start = &text[..text.ceil_char_boundary(limit.saturating_add(1))];
+    truncate(&printable(&start.replace('\t', " ")), limit)
 }
 
 /// The reason of a failure, cleaned and cut to about [`SHORT`] bytes. Its final list of up-to-date names is preserved,
@@ -31,15 +20,6 @@ pub(crate) fn clean_reason(text: &str) -> String {
     let (reason, names) = split_up_to_date(text.trim_end());
     let names = clean(names, SHORT - reason.len().min(SHORT / 2));
     clean(reason, SHORT.saturating_sub(names.len())) + &names
-}
-
-/// `text` cut to about `limit` bytes by leaving out its middle. The end of a command's output usually says most.
-pub(crate) fn abridge(text: &str, limit: usize) -> String {
-    if text.len() <= limit {
-        return text.to_owned();
-    }
-    let (head, tail) = (text.floor_char_boundary(limit / 3), text.ceil_char_boundary(text.len() - limit / 3 * 2));
-    format!("{}…{}", &text[..head], &text[tail..])
 }
 
 /// The number of an outcome's attributes that are read, and the maximum size of key and value together, in bytes.
@@ -67,7 +47,7 @@ mod tests {
 
     #[test]
     fn control_characters_are_escaped() {
-        assert_eq!(clean("a\nb\tc\u{1b}[31m\r\u{202e}\n", 100), "a\\nb c\\u{1b}[31m\\u{d}\\u{202e}");
+        assert_eq!(clean("a\nb\tc\u{1b}[31m\r\u{202e}\n", 100), "a\\nb c\\u{1b}[31m\\r\\u{202e}");
         assert_eq!(clean("naïve “text”", 100), "naïve “text”");
     }
 
@@ -79,15 +59,8 @@ mod tests {
     }
 
     #[test]
-    fn abridged_text_keeps_both_ends() {
-        assert_eq!(abridge("abcdef", 6), "abcdef");
-        assert_eq!(abridge("abcdefghij", 6), "ab…ghij");
-        assert_eq!(abridge("aéééééééb", 6), "a…éb");
-    }
-
-    #[test]
     fn long_text_is_truncated_at_a_character_boundary() {
-        assert_eq!(clean("éééé", 3), "éé…");
+        assert_eq!(clean("éééé", 7), "éé…");
         assert!(clean(&"\u{1}".repeat(10_000), 50).len() < 70);
     }
 }

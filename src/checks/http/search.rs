@@ -6,11 +6,12 @@
 use std::io::{self, Write};
 
 use flate2::write::{DeflateDecoder, GzDecoder, ZlibDecoder};
+use picored_core::types::text::truncate;
 
 use super::MAX_BODY_BYTES;
 
-/// How much of the searched text, or of a compression's name, a reason quotes, in characters.
-const MAX_QUOTED: usize = 40;
+/// How much of the searched text, or of a compression's name, a reason quotes, in bytes.
+const MAX_QUOTED: usize = 60;
 
 /// The search in one body.
 pub(super) struct Search<'a> {
@@ -49,18 +50,18 @@ impl<'a> Search<'a> {
     /// Why the body may contain the text although it was not found.
     pub(super) fn obstacle(&self) -> Option<String> {
         let is_unknown = matches!(self.decoder.as_deref(), Some(Decoder::Plain(_))) && !self.compression.is_empty();
-        let compression = is_unknown.then(|| shortened(&self.compression))?;
+        let compression = is_unknown.then(|| truncate(&self.compression, MAX_QUOTED))?;
         Some(format!("cannot search the body: its compression {compression:?} is neither gzip nor deflate"))
     }
 
     /// The reason for a body with the text.
     pub(super) fn found(&self) -> String {
-        format!("body contains {:?}", shortened(self.expected))
+        format!("body contains {:?}", truncate(self.expected, MAX_QUOTED))
     }
 
     /// The reason for a body without the text. `is_complete` says whether the whole body was searched.
     pub(super) fn not_found(&self, is_complete: bool) -> String {
-        let expected = shortened(self.expected);
+        let expected = truncate(self.expected, MAX_QUOTED);
         if let Some(obstacle) = self.obstacle() {
             obstacle
         } else if is_complete {
@@ -69,10 +70,6 @@ impl<'a> Search<'a> {
             format!("the first {} KiB of the body do not contain {expected:?}", MAX_BODY_BYTES / 1024)
         }
     }
-}
-
-fn shortened(text: &str) -> String {
-    text.char_indices().nth(MAX_QUOTED).map_or_else(|| text.to_owned(), |(end, _)| format!("{}...", &text[..end]))
 }
 
 enum Decoder<'a> {

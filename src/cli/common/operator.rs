@@ -1,7 +1,7 @@
 //! Shared by the verbs that sign with the operator's key: the flags, the key, and the connection to one server.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 use picored_core::config::Config;
@@ -13,6 +13,7 @@ use super::ssh::Tunnel;
 use crate::admin::Command;
 use crate::admin::client::{self, ClientError};
 use crate::storage::config_file;
+use crate::sys::clock;
 
 /// The environment variable that replaces `--key`.
 const KEY_VARIABLE: &str = "PICORED_OPERATOR_KEY";
@@ -111,6 +112,5 @@ pub(in crate::cli) fn usual_key_path() -> Option<PathBuf> {
 
 /// The time in Unix milliseconds, which orders signed changes.
 pub(in crate::cli) fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+    clock::now().0
 }

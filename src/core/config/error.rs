@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use super::files::{ConfigFile, file_at};
 use crate::types::redact::{masked, without_passwords};
+use crate::types::text::printable;
 
 /// The maximum length of an excerpt, in characters.
 const MAX_EXCERPT: usize = 100;
@@ -54,7 +55,7 @@ impl fmt::Display for ConfigError {
 /// Escapes special spaces and invisible characters. They come along with pasted text, and are then the mistake.
 fn visible(text: &str) -> String {
     let is_hidden = |c: char| (c.is_whitespace() && !c.is_ascii()) || matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}');
-    text.chars().map(|c| if is_hidden(c) { c.escape_unicode().to_string() } else { c.to_string() }).collect()
+    printable(text).chars().map(|c| if is_hidden(c) { c.escape_unicode().to_string() } else { c.to_string() }).collect()
 }
 
 /// All mistakes of a config, sorted by place. There is at least one.

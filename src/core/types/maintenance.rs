@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use super::text::is_bidi_control;
+use super::text::printable;
 use super::time::Wall;
 
 /// The maximum length of a [`Note`], in bytes.
@@ -51,8 +51,7 @@ impl FromStr for Note {
 /// The text with its bidirectional controls escaped. They are not refused, because a stored note may have them.
 impl fmt::Display for Note {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = |c: char| if is_bidi_control(c) { c.escape_unicode().to_string() } else { c.to_string() };
-        f.pad(&self.0.chars().map(shown).collect::<String>())
+        f.pad(&printable(&self.0))
     }
 }
 

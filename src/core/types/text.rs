@@ -48,7 +48,7 @@ pub fn shorten(text: &str, max: usize) -> String {
 }
 
 /// The start of `text`, in at most `max` bytes.
-pub(crate) fn truncate(text: &str, max: usize) -> String {
+pub fn truncate(text: &str, max: usize) -> String {
     if text.len() <= max {
         return text.to_owned();
     }

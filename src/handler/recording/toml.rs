@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use picored_core::types::text::truncate;
+
 /// A string on one line.
 pub(super) fn string(text: &str) -> String {
     if text.contains(['"', '\\']) && !text.contains(|c: char| c == '\'' || c.is_control()) {
@@ -63,9 +65,7 @@ pub(super) fn table<K: AsRef<str>>(entries: impl IntoIterator<Item = (K, String)
 /// A comment of one line, shortened if necessary.
 pub(super) fn comment(text: &str) -> String {
     const MAX_BYTES: usize = 1000;
-    let shown = &text[..text.floor_char_boundary(MAX_BYTES)];
-    let more = if shown.len() < text.len() { "…" } else { "" };
-    format!("# {}{more}\n", shown.replace(char::is_control, " "))
+    format!("# {}\n", truncate(text, MAX_BYTES).replace(char::is_control, " "))
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use picored_core::config::{Access, Handler};
 use picored_core::types::event::{Event, EventKind, RunEnd, StopReason};
+use picored_core::types::text::shorten;
 use wasmtime::Store;
 use wasmtime::component::Instance;
 
@@ -24,7 +25,7 @@ use crate::handler::memory::NoRoom;
 use crate::handler::run::call::{Bounds, Guest, Stop, call, call_program};
 use crate::handler::run::code::Pre;
 use crate::handler::run::script::Script;
-use crate::handler::text::{SHORT, abridge, clean, clean_attributes, clean_reason};
+use crate::handler::text::{SHORT, clean, clean_attributes, clean_reason};
 
 /// The longest text that a run may return. Only its beginning is shown.
 const MAX_OUTCOME_BYTES: usize = 64 << 10;
@@ -195,8 +196,8 @@ fn append_output(end: &mut RunEnd, output: &[(String, String)]) {
     let unquoted = output.iter().filter(|(_, output)| !text.contains(output));
     let parts: Vec<String> = unquoted.map(|(subject, output)| format!("{subject}: {output}")).collect();
     if !parts.is_empty() {
-        let own = abridge(text, SHORT / 4);
-        let output = abridge(&parts.join("; "), SHORT - SHORT / 4 - "; ……".len());
+        let own = shorten(text, SHORT / 4);
+        let output = shorten(&parts.join("; "), SHORT - SHORT / 4 - "; ".len());
         *text = if own.is_empty() { output } else { format!("{own}; {output}") };
     }
 }

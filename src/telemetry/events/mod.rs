@@ -15,6 +15,7 @@ use picored_core::node::Notice;
 use picored_core::protocol::node_state::AppState;
 use picored_core::types::event::{EventKind, RunEnd};
 use picored_core::types::status::name_taken;
+use picored_core::types::text::truncate;
 use picored_core::types::time::Wall;
 use picored_core::uptime::DnsChange;
 use serde::{Deserialize, Serialize};
@@ -416,13 +417,7 @@ impl Events {
     /// Records an event and wakes the following readers.
     pub(crate) fn record(&self, mut happening: Happening, time: Wall) {
         happening.time = time.rfc3339();
-        if let Some(text) = &mut happening.text
-            && text.len() > TEXT
-        {
-            let end = text.floor_char_boundary(TEXT);
-            text.truncate(end);
-            text.push('…');
-        }
+        happening.text = happening.text.map(|text| truncate(&text, TEXT));
         let mut ring = self.ring();
         happening.number = ring.last + 1;
         debug_assert!(kinds().any(|kind| kind == happening.kind), "{} is asked for by its name", happening.kind);

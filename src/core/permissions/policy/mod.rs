@@ -41,7 +41,7 @@ pub(crate) use target::host_name_problem;
 pub use target::{Host, MAX_URL_LEN, Scheme, Target};
 
 use crate::types::redact::without_passwords;
-use crate::types::text::is_bidi_control;
+use crate::types::text::{printable, truncate};
 
 /// The maximum length of a component's text in a reason, in characters.
 const MAX_QUOTED: usize = 200;
@@ -205,13 +205,7 @@ pub(crate) fn is_header_name(name: &str) -> bool {
     !name.is_empty() && name.bytes().all(token)
 }
 
-/// `text` without passwords and control characters, cut to the length that a reason may have.
+/// `text` without passwords, escaped, and cut to the length that a reason may have.
 pub(crate) fn quoted(text: &str) -> String {
-    let text = without_passwords(text);
-    let shown = |c: char| if c.is_control() || is_bidi_control(c) { char::REPLACEMENT_CHARACTER } else { c };
-    let mut out: String = text.chars().take(MAX_QUOTED).map(shown).collect();
-    if text.chars().nth(MAX_QUOTED).is_some() {
-        out.push('…');
-    }
-    out
+    truncate(&printable(&without_passwords(text)), MAX_QUOTED)
 }

@@ -5,6 +5,7 @@
 use super::matcher::Scope;
 use super::{Members, Shape, is_forbidden, trim_line};
 use crate::config::{Action, Content, ManagedFile};
+use crate::types::text::truncate;
 
 /// The maximum length of a managed file's text, in bytes.
 pub const MAX_FILE_LEN: usize = 256 * 1024;
@@ -118,8 +119,5 @@ fn with_port(text: &str) -> Option<String> {
 
 /// The start of `text` in quotes, with its invisible characters escaped.
 fn escaped(text: &str) -> String {
-    match text.char_indices().nth(MAX_QUOTED) {
-        Some((end, _)) => format!("{:?}…", &text[..end]),
-        None => format!("{text:?}"),
-    }
+    format!("{:?}", truncate(text, MAX_QUOTED))
 }

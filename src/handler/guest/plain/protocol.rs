@@ -9,13 +9,14 @@ use std::marker::PhantomData;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use picored_core::types::text::shorten;
 use serde::de::{self, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
 use crate::handler::bindings::picored::handler::{http, local};
 use crate::handler::guest::script_error::ScriptError;
-use crate::handler::text::{SHORT, abridge};
+use crate::handler::text::SHORT;
 
 /// The maximum number of headers, arguments or attributes in a line. The capabilities have their own limits.
 const MAX_ITEMS: usize = 1024;
@@ -45,7 +46,7 @@ pub(super) enum Message {
 impl Message {
     pub(super) fn parse(line: &[u8]) -> Result<Self, String> {
         serde_json::from_slice(line.trim_ascii_end()).map_err(|error| {
-            let why = abridge(&error.to_string(), SHORT / 4).replace(" at line 1 column ", " at column ");
+            let why = shorten(&error.to_string(), SHORT / 4).replace(" at line 1 column ", " at column ");
             let remedy = match why.contains("expected a string") {
                 true => "bodies, headers and arguments are strings, so encode other values first",
                 false => "print each call as one line with one key, and other JSON on standard error",

@@ -21,6 +21,7 @@ use picored_core::permissions::wants::{Named, SharedOutput, WantStatus};
 use picored_core::protocol::node_state::ShortDigest;
 use picored_core::types::name::{ActionName, FileName, HandlerName};
 use picored_core::types::snapshot::{EndpointSet, Snapshot};
+use picored_core::types::text::shorten;
 use tokio::task::JoinSet;
 use wasmtime::component::{HasSelf, Linker};
 
@@ -32,7 +33,7 @@ use crate::handler::egress::Egress;
 use crate::handler::egress::stub::Mode;
 use crate::handler::guest::report::TracedCall;
 use crate::handler::guest::store::State;
-use crate::handler::text::{SHORT, abridge, clean};
+use crate::handler::text::{SHORT, clean};
 
 /// Calls of `put`, `run` and `output` in one run, refused ones included.
 const MAX_CALLS: usize = 100;
@@ -357,7 +358,7 @@ impl Local {
             Err(_) => tracing::warn!(target: "picored::handler", handler, kind, name, output, "not applied"),
         }
         if !output.is_empty() {
-            self.output.push((format!("{kind} `{name}`"), abridge(&output, MAX_REASON_BYTES)));
+            self.output.push((format!("{kind} `{name}`"), shorten(&output, MAX_REASON_BYTES)));
         }
         made.map(|(reply, _)| reply).map_err(|error| self.failure(call, &error))
     }
@@ -371,7 +372,7 @@ impl Local {
 /// An error for the guest, on one line and short. It is not redacted here: a refusal quotes the guest's own text, and a
 /// marker in it would confirm a guess at a secret.
 fn error(kind: ErrorKind, reason: &str) -> Error {
-    Error { kind: kind.as_str().to_owned(), reason: abridge(&clean(reason, usize::MAX), MAX_REASON_BYTES) }
+    Error { kind: kind.as_str().to_owned(), reason: shorten(&clean(reason, usize::MAX), MAX_REASON_BYTES) }
 }
 
 /// `text` with an empty line in place of each line that `present` has, so that errors have the right line numbers.
