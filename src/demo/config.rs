@@ -2,6 +2,8 @@
 
 use std::net::SocketAddr;
 
+use picored_core::types::quoting::toml_string;
+
 use super::scratch::Scratch;
 use super::testbed::{RECORD, Site, ZONE};
 
@@ -20,9 +22,9 @@ pub(super) fn node_config(
     dns: SocketAddr,
 ) -> String {
     let Site { name, address, gossip, page, .. } = site;
-    let file = |file: String| quoted(&scratch.path().join(file).to_string_lossy());
+    let file = |file: String| toml_string(&scratch.path().join(file).to_string_lossy());
     let others = sites.iter().filter(|other| other.name != *name);
-    let seeds: Vec<_> = others.map(|other| quoted(&other.gossip.to_string())).collect();
+    let seeds: Vec<_> = others.map(|other| toml_string(&other.gossip.to_string())).collect();
     let witness = if sites.len() == 2 { format!("witness = \"{api}\"\n") } else { String::new() };
     format!(
         r#"[node]
@@ -84,9 +86,4 @@ auth = {{ header = "X-API-Key", secret = "api" }}
         seeds = seeds.join(", "),
         api_host = api.ip(),
     )
-}
-
-/// `text` as a TOML string. TOML's basic strings support all of JSON's escapes.
-pub(super) fn quoted(text: &str) -> String {
-    serde_json::Value::from(text).to_string()
 }

@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use picored_core::types::name::ValueKey;
+use picored_core::types::quoting::toml_string;
 use picored_core::types::value_status::{NodeResult, ResultState};
 
-use super::config::quoted;
 use super::report::Step;
 use super::testbed::Testbed;
 use super::web::BAD_RELEASE;
@@ -113,6 +113,6 @@ source = "builtin:on-change"
 values = ["release"]
 actions = ["deploy"]
 "#,
-        release_file = quoted(&testbed.release_path(site).to_string_lossy()),
+        release_file = toml_string(&testbed.release_path(site).to_string_lossy()),
     )
 }

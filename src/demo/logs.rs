@@ -244,12 +244,8 @@ fn read(line: &str) -> Option<(SystemTime, FactKind)> {
     Some((timestamp(text("timestamp")?)?, kind))
 }
 
-/// Parses a log line's timestamp, which has three more digits than the milliseconds of [`Wall`].
 fn timestamp(text: &str) -> Option<SystemTime> {
-    let text = text.strip_suffix('Z')?;
-    let (wall, micros) = text.split_at_checked(text.len().checked_sub(3)?)?;
-    let Wall(millis) = Wall::from_rfc3339(&format!("{wall}Z"))?;
-    Some(SystemTime::UNIX_EPOCH + Duration::from_millis(millis) + Duration::from_micros(micros.parse().ok()?))
+    humantime::parse_rfc3339(text).ok()
 }
 
 #[cfg(test)]

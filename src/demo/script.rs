@@ -3,6 +3,7 @@
 //! The script's section has `watch = true`, so the demo replaces it as its author would: by saving the file.
 
 use std::fs;
+use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use picored_core::types::digest::Digest;
 use super::config::{TOKEN_FILE, quoted};
 use super::testbed::Testbed;
 use crate::admin::client;
+use crate::sys::replace::replace;
 
 /// The name of the script's handler.
 pub(super) const ALERT: &str = "alert";
@@ -39,9 +41,7 @@ pub(super) fn save_pager(testbed: &Testbed) -> anyhow::Result<Source> {
 
 /// Replaces the file atomically, so that no node reads half of it.
 fn replace_file(path: &Path, bytes: &[u8]) -> anyhow::Result<Source> {
-    let draft = path.with_extension("new");
-    let written = fs::write(&draft, bytes).and_then(|()| fs::rename(&draft, path));
-    written.with_context(|| format!("cannot write {}", path.display()))?;
+    replace(path, 0o666, |file| file.write_all(bytes)).with_context(|| format!("cannot write {}", path.display()))?;
     Ok(Source::File(path.to_owned()))
 }
 

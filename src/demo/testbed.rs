@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use anyhow::{Context, bail};
+use data_encoding::HEXLOWER;
 use hickory_proto::rr::LowerName;
 use ring::rand::{SecureRandom, SystemRandom};
 use tokio::sync::watch;
@@ -343,7 +344,7 @@ fn host(index: u8) -> Ipv4Addr {
 fn random_hex<const BYTES: usize>() -> anyhow::Result<String> {
     let mut bytes = [0; BYTES];
     SystemRandom::new().fill(&mut bytes).map_err(|_| anyhow::anyhow!("cannot get random bytes from the system"))?;
-    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(HEXLOWER.encode(&bytes))
 }
 
 fn write_private(path: &std::path::Path, bytes: &[u8]) -> anyhow::Result<()> {

@@ -1,9 +1,12 @@
 //! The parts of `/etc/resolv.conf` that picored needs to ask the system's name servers itself.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{SocketAddr, SocketAddrV6};
+use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 
 use picored_core::config::Resolver;
+use resolv_conf::ScopedIp;
+use rustix::net::netdevice::name_to_index;
 
 use crate::sys::small_file;
 
@@ -25,26 +28,11 @@ impl ResolvConf {
     }
 
     pub(super) fn parse(text: &str) -> Self {
-        let mut conf = Self { servers: Vec::new(), search: Vec::new(), ndots: 1 };
-        for line in text.lines() {
-            let mut words = line.split_whitespace().take_while(|word| !word.starts_with(['#', ';']));
-            match words.next() {
-                Some("nameserver") if conf.servers.len() < MAX_SERVERS => {
-                    let address = words.next().and_then(|word| word.parse::<IpAddr>().ok());
-                    conf.servers.extend(address.map(|address| SocketAddr::new(address, Resolver::PORT)));
-                }
-                Some("search" | "domain") => {
-                    conf.search = words.map(|domain| domain.trim_end_matches('.').to_owned()).collect();
-                    conf.search.retain(|domain| !domain.is_empty());
-                }
-                Some("options") => {
-                    let ndots = words.find_map(|option| option.strip_prefix("ndots:")?.parse().ok());
-                    conf.ndots = ndots.unwrap_or(conf.ndots);
-                }
-                _ => {}
-            }
-        }
-        conf
+        // The C library skips the lines that it cannot read too.
+        let (config, _) = resolv_conf::Config::parse_with_errors(text.as_bytes());
+        let servers = config.nameservers.iter().filter_map(socket_address).take(MAX_SERVERS).collect();
+        let domains = config.get_last_search_or_domain().map(|domain| domain.trim_end_matches('.').to_owned());
+        Self { servers, search: domains.filter(|domain| !domain.is_empty()).collect(), ndots: config.ndots as usize }
     }
 
     /// The full names that `name` can stand for, in the order in which musl tries them.
@@ -59,6 +47,15 @@ impl ResolvConf {
     }
 }
 
+/// The address of a name server. A link-local one, as a home router announces it, names its interface: `fe80::1%eth0`.
+fn socket_address(server: &ScopedIp) -> Option<SocketAddr> {
+    let ScopedIp::V6(address, Some(interface)) = server else {
+        return Some(SocketAddr::new(server.into(), Resolver::PORT));
+    };
+    let index = interface.parse().ok().or_else(|| name_to_index(UnixDatagram::unbound().ok()?, interface).ok())?;
+    Some(SocketAddrV6::new(*address, Resolver::PORT, 0, index).into())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -68,6 +65,12 @@ mod tests {
         let text =
             "# nameserver 192.0.2.9\nsearch example.org\nnameserver\t192.0.2.1 # first\nnameserver x\nnameserver ::1";
         assert_eq!(ResolvConf::parse(text).servers, ["192.0.2.1:53", "[::1]:53"].map(|it| it.parse().unwrap()));
+    }
+
+    #[test]
+    fn link_local_name_server_gets_the_index_of_its_interface() {
+        let text = "nameserver fe80::1%lo\nnameserver fe80::2%7\nnameserver fe80::3%absent0";
+        assert_eq!(ResolvConf::parse(text).servers, ["[fe80::1%1]:53", "[fe80::2%7]:53"].map(|it| it.parse().unwrap()));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Parses the `WWW-Authenticate` challenge of a 401 response: Basic authentication, or a bearer token from a token
 //! server.
 
+use http_auth::ChallengeRef;
 use hyper::header::{HeaderMap, WWW_AUTHENTICATE};
 use serde::Deserialize;
 use url::Url;
@@ -29,29 +30,23 @@ impl Challenge {
     }
 
     fn parse(text: &str) -> Option<Self> {
-        let (scheme, rest) = text.split_once(' ').unwrap_or((text, ""));
-        if scheme.eq_ignore_ascii_case("basic") {
-            return Some(Self::Basic);
-        }
-        let bearer = || {
-            let [service, scope] = ["service", "scope"].map(|name| parameter(rest, name));
-            Some(Bearer { realm: parameter(rest, "realm")?, service, scope })
-        };
-        scheme.eq_ignore_ascii_case("bearer").then(bearer).flatten().map(Self::Bearer)
+        http_auth::parse_challenges(text).ok()?.iter().find_map(Self::if_supported)
     }
-}
 
-/// Extracts the value from `name="value"`. The parameters used here never contain quotes.
-fn parameter(text: &str, name: &str) -> Option<String> {
-    let mut rest = text;
-    while let Some((key, value)) = rest.split_once("=\"") {
-        let (value, after) = value.split_once('"')?;
-        if key.trim_start_matches([',', ' ']).eq_ignore_ascii_case(name) {
-            return Some(value.to_owned());
+    fn if_supported(challenge: &ChallengeRef<'_>) -> Option<Self> {
+        let parameter = |wanted: &str| {
+            let (_, value) = challenge.params.iter().find(|(name, _)| name.eq_ignore_ascii_case(wanted))?;
+            Some(value.to_unescaped())
+        };
+        match challenge.scheme.to_ascii_lowercase().as_str() {
+            "basic" => Some(Self::Basic),
+            "bearer" => {
+                let realm = parameter("realm")?;
+                Some(Self::Bearer(Bearer { realm, service: parameter("service"), scope: parameter("scope") }))
+            }
+            _ => None,
         }
-        rest = after;
     }
-    None
 }
 
 impl Bearer {
@@ -105,6 +100,11 @@ mod tests {
         };
         assert_eq!(bearer.token_url("own").unwrap().as_str(), "https://auth.example/?x=1&scope=own");
         assert_eq!(Challenge::parse("Basic realm=\"x\""), Some(Challenge::Basic));
+        let second = Challenge::parse(r#"Negotiate, Bearer service=registry, realm="a""#);
+        assert_eq!(
+            second,
+            Some(Challenge::Bearer(Bearer { realm: "a".into(), service: Some("registry".into()), scope: None }))
+        );
         for other in ["", "Negotiate", "Bearer", "Bearer service=\"x\"", "Bearer realm=\"x"] {
             assert_eq!(Challenge::parse(other), None, "{other}");
         }

@@ -9,6 +9,7 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use data_encoding::HEXLOWER;
 use ed25519_dalek::{Digest as _, Sha512, VerifyingKey};
 use minisign_verify::{PublicKey, Signature};
 use picored_core::config::{SignatureScheme, Signers};
@@ -187,6 +188,6 @@ fn cosign_key(text: &str) -> Result<Key, String> {
     let info = SubjectPublicKeyInfoDer::from_pem_slice(text.as_bytes()).map_err(|_| wrong)?;
     let key = CosignKey::parse(&info).ok_or(wrong)?;
     let number = ring::digest::digest(&ring::digest::SHA256, &info);
-    let number: String = number.as_ref().iter().take(8).map(|byte| format!("{byte:02x}")).collect();
+    let number = HEXLOWER.encode(&number.as_ref()[..8]);
     Ok(Key { name: format!("cosign key {number}"), public: Public::Cosign(key) })
 }

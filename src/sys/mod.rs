@@ -8,6 +8,7 @@ pub(crate) mod clock;
 pub(crate) mod file_stamp;
 pub mod memory;
 pub(crate) mod oom;
+pub(crate) mod replace;
 pub(crate) mod shell;
 pub(crate) mod signals;
 pub(crate) mod small_file;

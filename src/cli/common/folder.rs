@@ -1,12 +1,11 @@
 //! The folders that verbs create.
 
-use std::fs::{self, DirBuilder};
-use std::os::unix::fs::DirBuilderExt;
-use std::path::{Path, PathBuf};
+use std::fs::{DirBuilder, Permissions};
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::path::Path;
 
 use anyhow::Context;
-
-use crate::storage::state_dir;
+use tempfile::TempDir;
 
 /// Creates the folder for `file` if it is missing.
 pub(in crate::cli) fn make_folder_of(file: &Path) -> anyhow::Result<()> {
@@ -16,27 +15,7 @@ pub(in crate::cli) fn make_folder_of(file: &Path) -> anyhow::Result<()> {
 }
 
 /// A temporary folder that only this user can open; removed when dropped.
-pub(in crate::cli) struct Folder(PathBuf);
-
-impl Folder {
-    pub(in crate::cli) fn new() -> anyhow::Result<Self> {
-        let id: String = state_dir::new_key()[..8].iter().map(|byte| format!("{byte:02x}")).collect();
-        let path = std::env::temp_dir().join(format!("picored-{id}"));
-        let made = DirBuilder::new().mode(0o700).create(&path);
-        made.with_context(|| {
-            format!("cannot create the folder {}: set TMPDIR to a folder that you can write to", path.display())
-        })?;
-        Ok(Self(path))
-    }
-
-    pub(in crate::cli) fn path(&self) -> &Path {
-        &self.0
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        // A leftover temporary directory is harmless.
-        let _ = fs::remove_dir_all(&self.0);
-    }
+pub(in crate::cli) fn temporary_folder() -> anyhow::Result<TempDir> {
+    let made = tempfile::Builder::new().prefix("picored-").permissions(Permissions::from_mode(0o700)).tempdir();
+    made.context("cannot create a temporary folder: set TMPDIR to a folder that you can write to")
 }

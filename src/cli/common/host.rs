@@ -2,7 +2,7 @@
 
 use anyhow::Context;
 
-use super::folder::Folder;
+use super::folder::temporary_folder;
 use super::interrupts::unless_interrupted;
 use crate::handler::{Host, HostConfig, Limits, Secrets};
 use crate::storage::state_dir;
@@ -16,7 +16,7 @@ pub(in crate::cli) fn with_host<T>(work: impl AsyncFnOnce(Host) -> anyhow::Resul
         Ok(cache) => (cache, None),
         Err(error) => {
             tracing::info!(target: "picored::cli::handler", %error, "compiled code is not cached");
-            let folder = Folder::new()?;
+            let folder = temporary_folder()?;
             (UserCache { code_dir: folder.path().join("code"), key: state_dir::new_key() }, Some(folder))
         }
     };

@@ -13,10 +13,12 @@ use std::thread;
 
 use anyhow::{Context, bail};
 use picored_core::types::text::printable;
+use tempfile::TempDir;
 
 use super::client::Daemon;
-use super::folder::Folder;
+use super::folder::temporary_folder;
 use super::output;
+use super::quoting::shell_word;
 use crate::admin::client;
 
 /// The bridge's first line. Whatever a login script prints before it is skipped.
@@ -48,13 +50,13 @@ pub(in crate::cli) fn bridge(BridgeArgs { daemon }: &BridgeArgs) -> anyhow::Resu
 pub(in crate::cli) struct Tunnel {
     ssh: Child,
     socket: PathBuf,
-    _folder: Folder,
+    _folder: TempDir,
 }
 
 impl Tunnel {
     /// Logs in to `host`. `socket` is the admin socket there, if it is not that of the usual config.
     pub(in crate::cli) fn open(host: &str, sudo: bool, socket: Option<&Path>) -> anyhow::Result<Self> {
-        let folder = Folder::new()?;
+        let folder = temporary_folder()?;
         let local = folder.path().join("ssh.sock");
         let listener = UnixListener::bind(&local).with_context(|| format!("cannot listen on {}", local.display()))?;
         let mut ssh = Command::new("ssh");
@@ -97,7 +99,7 @@ impl Drop for Tunnel {
 
 /// The command line for the server's shell.
 fn remote_command(sudo: bool, socket: Option<&Path>) -> String {
-    let socket = socket.map(|path| format!(" --socket='{}'", path.to_string_lossy().replace('\'', r"'\''")));
+    let socket = socket.map(|path| format!(" --socket={}", shell_word(path)));
     format!("{}picored admin-bridge{}", if sudo { "sudo -n " } else { "" }, socket.unwrap_or_default())
 }
 

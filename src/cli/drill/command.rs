@@ -59,9 +59,7 @@ pub(super) struct Running {
 impl Running {
     #[allow(unsafe_code)]
     pub(super) fn spawn(line: &str) -> io::Result<Self> {
-        let mut options = File::options();
-        options.read(true).write(true).mode(0o600).custom_flags(libc::O_TMPFILE);
-        let errors = options.open(std::env::temp_dir()).ok();
+        let errors = tempfile::tempfile().ok();
 
         let mut command = Command::new(SHELL);
         command.args(["-c", line]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());

@@ -9,9 +9,10 @@ use std::path::Path;
 use anyhow::{Context, bail};
 use picored_core::config::{Config, Reference, Registry, SignatureScheme, Signers, Source};
 use picored_core::types::digest::Digest;
+use tempfile::TempDir;
 
 use crate::admin::Provenance;
-use crate::cli::common::folder::Folder;
+use crate::cli::common::folder::temporary_folder;
 use crate::cli::common::interrupts::unless_interrupted;
 use crate::handler::MAX_COMPONENT_BYTES;
 use crate::registry::{self, Keys};
@@ -26,7 +27,7 @@ pub(super) struct Component {
     named: String,
     source: Source,
     provenance: Provenance,
-    _folder: Option<Folder>,
+    _folder: Option<TempDir>,
 }
 
 /// `builtin:NAME`, `oci://REGISTRY/REPOSITORY:TAG`, `file:PATH`, or a path.
@@ -74,7 +75,7 @@ impl Component {
         };
         let mut rules = config.map_or_else(Registry::unlisted, |config| config.registry(reference));
         rules.require = rules.require.or_else(|| demanded.cloned());
-        let folder = Folder::new()?;
+        let folder = temporary_folder()?;
         let path = folder.path().join(FILE_NAME);
         let fetched =
             unless_interrupted(async { Ok(registry::fetch(reference, &rules, MAX_COMPONENT_BYTES, &path).await?) })?;
@@ -86,7 +87,7 @@ impl Component {
     /// A file that one of `signers` has signed. It is read once, and a copy is used from then on, because another process
     /// could replace the file.
     fn signed_file(path: &Path, named: String, signers: &Signers) -> anyhow::Result<Self> {
-        let (bytes, folder) = (read(path, MAX_COMPONENT_BYTES)?, Folder::new()?);
+        let (bytes, folder) = (read(path, MAX_COMPONENT_BYTES)?, temporary_folder()?);
         let provenance = Provenance {
             reference: own_file(&Source::File(path.to_owned())),
             signer: Some(signer(path, &bytes, signers)?),

@@ -3,6 +3,7 @@
 //! It compiles nothing. It exists because most toolchains cannot write a custom section.
 
 use std::fs;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -14,6 +15,7 @@ use super::component::Component;
 use crate::cli::common::output;
 use crate::handler::{anatomy, check_description, with_description};
 use crate::storage::config_file;
+use crate::sys::replace::replace;
 
 /// The files that `{"sdk": NAME}` stands for. They come from this program, so an upgrade brings their fixes to a project.
 const SDK_FILES: [(&str, &str); 2] = [
@@ -57,11 +59,11 @@ pub(super) fn run(Args { program, description, out }: &Args) -> anyhow::Result<E
     let out = out.as_ref().unwrap_or(program);
     let shown = out.display();
     // A daemon that watches the file must never see half of it.
-    let draft = out.with_added_extension(format!("{}.new", std::process::id()));
-    let written = fs::write(&draft, described)
-        .and_then(|()| fs::set_permissions(&draft, fs::metadata(program)?.permissions()))
-        .and_then(|()| fs::rename(&draft, out));
-    written.inspect_err(|_| _ = fs::remove_file(&draft)).with_context(|| format!("cannot write {shown}"))?;
+    let written = replace(out, 0o600, |file| {
+        file.write_all(&described)?;
+        file.set_permissions(fs::metadata(program)?.permissions())
+    });
+    written.with_context(|| format!("cannot write {shown}"))?;
     output::print(&format!("wrote the description into {shown}\n"))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::cluster::Instructions;
 use super::component::Component;
 use super::{build, inspect, packed, section, test};
-use crate::cli::common::folder::Folder;
+use crate::cli::common::folder::temporary_folder;
 use crate::cli::common::interrupts::unless_interrupted;
 use crate::cli::common::output;
 use crate::cli::common::signing_key::SigningKey;
@@ -100,7 +100,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let file_name = path.file_name().context("the handler's path names no file")?.to_string_lossy().into_owned();
     // What is tested, signed and pushed is one copy, even if the file is rebuilt meanwhile.
     let mut bytes = Component::get(Source::File(path.clone()), None, None)?.read()?;
-    let folder = Folder::new()?;
+    let folder = temporary_folder()?;
     let copy = folder.path().join(&file_name);
     fs::write(&copy, &bytes).with_context(|| format!("cannot write {}", copy.display()))?;
     let component = Component::get(Source::File(copy.clone()), None, None)?;

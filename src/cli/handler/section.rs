@@ -8,9 +8,10 @@ use std::fmt::Write;
 
 use picored_core::config::Config;
 use picored_core::permissions::policy::PLACEHOLDER;
-use picored_core::permissions::wants::{Named, WantStatus, auth_lines, granted, is_bare_key};
+use picored_core::permissions::wants::{Named, WantStatus, auth_lines, granted};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::HandlerName;
+use picored_core::types::quoting::is_bare_key;
 use picored_core::types::text::printable;
 
 use super::inspect::of_section;

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
+use data_encoding::HEXLOWER;
 use picored_core::config::{Config, SignatureScheme, Signers, Source};
 use picored_core::types::text::printable;
 use serde::Serialize;
@@ -63,7 +64,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         Component::get(source, config.as_ref(), demanded.as_ref()).context("this component would be refused")?;
     let signer = component.provenance().signer.clone();
     let anatomy = anatomy(component.source())?;
-    let sha256 = anatomy.digest.iter().map(|byte| format!("{byte:02x}")).collect();
+    let sha256 = HEXLOWER.encode(&anatomy.digest);
     let verdict = Verdict { source: component.shown().to_owned(), size: anatomy.size, sha256, signer };
     if args.json {
         output::print_json(&verdict)?;

@@ -5,8 +5,7 @@
 use std::net::IpAddr;
 
 use picored_core::permissions::policy::{Cidr, Grant, Host, Origin, Scheme, Target};
-
-use crate::cli::common::quoting::quoted;
+use picored_core::types::quoting::toml_string;
 
 /// How a handler reaches a URL.
 pub(super) struct Access<'a> {
@@ -24,7 +23,7 @@ impl Access<'_> {
     pub(super) fn lines(&self) -> String {
         let mut lines = String::new();
         if !self.private.is_empty() && !self.is_this_machine() {
-            let ranges: Vec<_> = self.private_ranges().iter().map(|range| quoted(&range.to_string())).collect();
+            let ranges: Vec<_> = self.private_ranges().iter().map(|range| toml_string(&range.to_string())).collect();
             lines += &format!("# This server is not on the internet.\nallow_private = [{}]\n", ranges.join(", "));
         }
         if self.is_unencrypted() {

@@ -5,12 +5,12 @@ use std::path::PathBuf;
 
 use picored_core::config::MAX_RECORD_NAMES;
 use picored_core::permissions::policy::{Host, Target};
+use picored_core::types::quoting::toml_string;
 
 use super::access::Access;
 use super::answers::place;
 use super::providers::Provider;
 use super::text::setting;
-use crate::cli::common::quoting::quoted;
 
 /// A record at a provider.
 #[derive(Clone, Debug)]
@@ -46,8 +46,8 @@ impl Dns {
         let Self { provider, records, zone, zone_id, key_id, token_file, .. } = self;
         let Provider { name, title, ttl, more, .. } = provider;
         let record = match &records[..] {
-            [only] => quoted(only),
-            _ => format!("[{}]", records.iter().map(|record| quoted(record)).collect::<Vec<_>>().join(", ")),
+            [only] => toml_string(only),
+            _ => format!("[{}]", records.iter().map(|record| toml_string(record)).collect::<Vec<_>>().join(", ")),
         };
         [
             format!("# Keeps the record at {title} equal to the addresses that are up. Every server needs the same section.\n"),

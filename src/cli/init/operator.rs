@@ -3,13 +3,14 @@
 //! `init` runs on a server, so it never makes the private key. Only a flag gives the public one, because a newcomer has
 //! none and needs none.
 
+use data_encoding::HEXLOWER;
 use picored_core::config::{Config, Operator};
 use picored_core::permissions::signature::OperatorKey;
+use picored_core::types::quoting::toml_string;
 
 use super::answers::{Answers, NONE};
 use super::prompt::Question;
 use super::questions::Questions;
-use crate::cli::common::quoting::quoted;
 use crate::storage::state_dir;
 
 /// The answers for `[operator]`.
@@ -25,7 +26,7 @@ pub(super) struct OperatorAnswers {
 
 impl OperatorAnswers {
     pub(super) fn section(&self) -> String {
-        let id = self.cluster_id.as_ref().map(|id| format!("cluster_id = {}\n", quoted(id))).unwrap_or_default();
+        let id = self.cluster_id.as_ref().map(|id| format!("cluster_id = {}\n", toml_string(id))).unwrap_or_default();
         let delegated = match self.delegations.as_str() {
             "" => "",
             _ => "# Signed sections may use secrets and private addresses only for these requests.\n",
@@ -33,7 +34,7 @@ impl OperatorAnswers {
         format!(
             "\n# The private key can change handlers on all servers with --cluster. The same on every server.\n\
              [operator]\nkeys = [{}]\n{id}{delegated}{}",
-            quoted(&self.key),
+            toml_string(&self.key),
             self.delegations
         )
     }
@@ -76,7 +77,7 @@ impl Questions<'_> {
 }
 
 fn new_cluster_id() -> String {
-    state_dir::new_key()[..4].iter().map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(&state_dir::new_key()[..4])
 }
 
 /// Delegates exactly what the config's own handlers are granted, so that `--cluster` can replace them.

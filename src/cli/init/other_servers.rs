@@ -37,7 +37,7 @@ fn by_join_script(args: &Args, plan: &Plan, here: &Here) -> Step {
     if args.out != Path::new(USUAL) {
         // Both the local and the remote shell remove quotes.
         let config = shell_word(Path::new(&absolute(&args.out)));
-        command += &format!(" --config {}", shell_word(Path::new(&config)));
+        command += &format!(" --config {}", shell_word(&config));
     }
 
     let mut text = format!("From your own computer, add each other server, with its {placeholders}.");
@@ -116,13 +116,13 @@ fn by_way_of_another(args: &Args, answers: &Answers, program: &Path, here: &Here
     let files = files.map(|file| shell_word(Path::new(absolute(file).trim_start_matches('/'))));
     let (sudo, login) = (here.sudo(), here.login(answers));
     let pack = format!("{sudo}tar c -C / {}", files.collect::<Vec<_>>().join(" "));
-    format!("ssh {login} {} | ssh OTHER '{sudo}tar x --no-same-owner -C /'", shell_word(Path::new(&pack)))
+    format!("ssh {login} {} | ssh OTHER '{sudo}tar x --no-same-owner -C /'", shell_word(&pack))
 }
 
 /// The flags for another node of this cluster: all answers that it shares.
 fn flags(args: &Args, answers: &Answers) -> Vec<String> {
     let mut flags = vec![format!("--seed {}", answers.host())];
-    let mut add = |flag: &str, value: &str| flags.push(format!("{flag} {}", shell_word(Path::new(value))));
+    let mut add = |flag: &str, value: &str| flags.push(format!("{flag} {}", shell_word(value)));
     if args.out != Path::new(USUAL) {
         add("--out", &args.out.to_string_lossy());
     }

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use picored_core::config::site_names::SiteNames;
 use picored_core::types::failure::{CertificateFault, Failure, FailureKind};
+use picored_core::types::quoting::toml_string;
 use url::{Position, Url};
 
 use super::request::{Reply, Request, Response, authority};
 use crate::checks::browse::title_text;
-use crate::cli::common::quoting::quoted;
 
 /// The addresses that mean "this server" in a config that is copied to others.
 pub(super) const LOOPBACK: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
@@ -58,11 +58,11 @@ impl SiteCheck {
         local.set_ip_host(self.address).expect("an HTTP URL has a host");
         let follow = if self.follows_redirects { ", follow_redirects = true" } else { "" };
         let skip = if self.skips_verification { ", tls_skip_verify = true" } else { "" };
-        let mut headers = format!("Host = {}", quoted(authority(&self.url)));
+        let mut headers = format!("Host = {}", toml_string(authority(&self.url)));
         if self.is_forwarded {
-            headers += &format!(", {} = {}", FORWARDED.0, quoted(FORWARDED.1));
+            headers += &format!(", {} = {}", FORWARDED.0, toml_string(FORWARDED.1));
         }
-        format!("http = {}, headers = {{ {headers} }}{follow}{skip}", quoted(local.as_str()))
+        format!("http = {}, headers = {{ {headers} }}{follow}{skip}", toml_string(local.as_str()))
     }
 
     /// Explains an unusual key of the check.

@@ -3,9 +3,9 @@
 use std::net::{IpAddr, SocketAddr};
 
 use picored_core::config::DEFAULT_ADMIN_SOCKET;
+use picored_core::types::quoting::toml_string;
 
 use super::answers::{Answers, BACKEND_APP, Check, PAGE, PORT, is_url};
-use crate::cli::common::quoting::quoted;
 
 /// The whole file.
 pub(super) fn config(answers: &Answers) -> String {
@@ -38,9 +38,9 @@ advertise = {}
 # state_dir = \"/var/lib/picored\"
 # admin_socket = \"{DEFAULT_ADMIN_SOCKET}\"
 ",
-        quoted(name),
+        toml_string(name),
         SocketAddr::new(bind, PORT),
-        quoted(&advertise),
+        toml_string(&advertise),
     )
 }
 
@@ -54,7 +54,7 @@ fn cluster(Answers { seeds, cluster, key, expect, witness, .. }: &Answers) -> St
     let witness = witness.as_ref().map_or_else(String::new, |witness| {
         format!(
             "# While one of two servers reaches this address, it may take the other out of DNS. The same on both.\nwitness = {}\n",
-            quoted(witness)
+            toml_string(witness)
         )
     });
     format!(
@@ -69,9 +69,9 @@ key_file = {}
 # How many servers there will be. DNS changes only while more than half of them see each other.
 {expect}
 {witness}",
-        quoted(cluster),
-        seeds.iter().map(|seed| quoted(seed)).collect::<Vec<_>>().join(", "),
-        quoted(&key.to_string_lossy()),
+        toml_string(cluster),
+        seeds.iter().map(|seed| toml_string(seed)).collect::<Vec<_>>().join(", "),
+        toml_string(&key.to_string_lossy()),
     )
 }
 
@@ -79,11 +79,11 @@ const SITE_CHECK: &str =
     "# Asks this server for the site in `Host`. In the URL, that name could lead to another server.\n";
 
 fn app(answers: &Answers, check: &Check) -> String {
-    let publish: Vec<String> = answers.published().iter().map(|entry| quoted(entry)).collect();
+    let publish: Vec<String> = answers.published().iter().map(|entry| toml_string(entry)).collect();
     let (comment, keys) = match check {
         Check::Site(check) => (SITE_CHECK, check.keys()),
-        Check::Given(url) if is_url(url) => ("", format!("http = {}", quoted(url))),
-        Check::Given(place) => ("", format!("tcp = {}", quoted(place))),
+        Check::Given(url) if is_url(url) => ("", format!("http = {}", toml_string(url))),
+        Check::Given(place) => ("", format!("tcp = {}", toml_string(place))),
     };
     let timeout = match answers.timeout {
         Some(seconds) => format!("# Several times as long as the page took at setup.\ntimeout = \"{seconds}s\""),
@@ -139,7 +139,7 @@ const LATER: &str = "\
 
 /// The line for a key with a text, if there is one.
 pub(super) fn setting(key: &str, value: Option<&str>) -> String {
-    value.map(|value| format!("{key} = {}\n", quoted(value))).unwrap_or_default()
+    value.map(|value| format!("{key} = {}\n", toml_string(value))).unwrap_or_default()
 }
 
 #[cfg(test)]

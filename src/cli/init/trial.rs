@@ -12,9 +12,9 @@ use picored_core::config::{App, Config};
 use picored_core::permissions::policy::{Host, Target, closed_range};
 use picored_core::types::certificate::Certificate;
 use picored_core::types::failure::Failure;
+use picored_core::types::quoting::toml_string;
 
 use crate::checks::Prober;
-use crate::cli::common::quoting::quoted;
 use crate::cli::common::runtime::runtime;
 use crate::net::host;
 
@@ -30,7 +30,7 @@ pub(super) fn check(app: &App) -> Result<(), Failure> {
 
 /// Whether this HOST:PORT accepts a TCP connection.
 pub(super) fn reach(place: &str) -> Result<(), String> {
-    let app = app(&format!("tcp = {}", quoted(place))).ok_or_else(|| format!("{place} is not HOST:PORT"))?;
+    let app = app(&format!("tcp = {}", toml_string(place))).ok_or_else(|| format!("{place} is not HOST:PORT"))?;
     probe(&app, async |prober| prober.reach(&app).await)?.map_err(|why| format!("{place} does not answer now: {why}"))
 }
 

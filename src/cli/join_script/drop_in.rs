@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{bail, ensure};
 use picored_core::config::{App, Check, CheckProtocol, Config, ConfigFile, MAX_SEEDS};
+use picored_core::types::quoting::toml_string;
 use picored_core::types::standby::{PAGES_APP, PRIMARY_SUFFIX};
 
 use super::{Args, seeds};
-use crate::cli::common::quoting::quoted;
 use crate::net::interfaces;
 
 /// The address at which other servers reach the server with `config`.
@@ -141,7 +141,7 @@ pub(super) fn text(
         };
         if sets_it(&shared[0]) && !shared[1..].iter().any(sets_it) {
             let target = new.and_then(|new| moved_to(&app.check, new));
-            lines.extend(target.map(|target| format!("check = {{ {kind} = {} }}", quoted(&target))));
+            lines.extend(target.map(|target| format!("check = {{ {kind} = {} }}", toml_string(&target))));
         }
     }
     Ok(lines.join("\n") + "\n")

@@ -6,6 +6,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use data_encoding::HEXLOWER;
 use ring::digest::{SHA256, digest};
 
 use super::files::{PACKAGED_UNIT, Service};
@@ -96,7 +97,7 @@ impl Script {
         let (sudo, own_path, count) = (self.sudo(), word(&self.own_path), self.copied.len() + 1);
         let copied = self.copied.iter().map(word).collect::<Vec<_>>().join(" ");
         let own_sum = digest(&SHA256, self.own_text.as_bytes());
-        let own_sum = own_sum.as_ref().iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat();
+        let own_sum = HEXLOWER.encode(own_sum.as_ref());
 
         let list = word(format!("{sudo}sha256sum {copied} && echo {own_sum}"));
         let compare = word(format!(

@@ -7,6 +7,8 @@ use picored_core::config::Spoken;
 use picored_sim::{Cause, Report, Simulation, System};
 use serde_json::{Value, json};
 
+use crate::cli::common::quoting::shell_word;
+
 fn seconds(duration: Option<Duration>) -> Value {
     duration.map_or(Value::Null, |duration| json!((duration.as_secs_f64() * 1000.0).round() / 1000.0))
 }
@@ -104,13 +106,11 @@ pub(super) fn as_text(system: System, length: Duration, loss: f64, report: &Repo
 
 /// The command line with the seed, as a shell takes it.
 fn again(args: impl Iterator<Item = String>, seed: u64) -> String {
-    let is_plain = |text: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || "-_=./%@,:".contains(c));
-    let quoted = |text: String| if is_plain(&text) { text } else { format!("'{}'", text.replace('\'', "'\\''")) };
-    let mut words: Vec<_> = args.map(quoted).collect();
+    let mut words: Vec<_> = args.collect();
     if !words.iter().any(|word| word == "--seed" || word.starts_with("--seed=")) {
-        words.push(format!("--seed {seed}"));
+        words.extend(["--seed".to_owned(), seed.to_string()]);
     }
-    words.join(" ")
+    Vec::from_iter(words.iter().map(shell_word)).join(" ")
 }
 
 #[cfg(test)]
@@ -123,6 +123,6 @@ mod tests {
         let split = again(words(&["picored", "sim", "--partition", "2|3@60s"]), 7);
         assert_eq!(split, "picored sim --partition '2|3@60s' --seed 7");
         assert_eq!(again(words(&["picored", "sim", "--seed=3"]), 3), "picored sim --seed=3");
-        assert_eq!(again(words(&["sim", "it's"]), 1), "sim 'it'\\''s' --seed 1");
+        assert_eq!(again(words(&["sim", "it's"]), 1), "sim \"it's\" --seed 1");
     }
 }

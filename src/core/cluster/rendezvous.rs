@@ -5,6 +5,7 @@
 
 use std::fmt::Write as _;
 
+use data_encoding::HEXLOWER;
 use ring::digest;
 
 use crate::types::name::{AppName, HandlerName, NodeName};
@@ -22,10 +23,7 @@ pub fn revision(endpoints: &[Endpoint]) -> String {
 /// The first 16 hexadecimal digits of SHA-256.
 pub fn short_hash(bytes: &[u8]) -> String {
     let hash = digest::digest(&digest::SHA256, bytes);
-    hash.as_ref()[..8].iter().fold(String::with_capacity(16), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    HEXLOWER.encode(&hash.as_ref()[..8])
 }
 
 /// The runner of `scope` of `handler`: the node of `eligible` with the highest hash.

@@ -6,6 +6,7 @@
 use toml::de::DeValue;
 
 use super::raw::as_scalar;
+use crate::types::quoting::{toml_key, toml_string};
 use crate::types::redact::has_password;
 
 /// The maximum length of a value that a remedy repeats, in bytes.
@@ -16,20 +17,9 @@ pub(super) fn is_repeatable(text: &str) -> bool {
     text.len() <= MAX_REPEATED && !text.contains(|c: char| c.is_control() && c != '\t') && !has_password(text)
 }
 
-/// `text` as a TOML string.
-pub(super) fn literal(text: &str) -> String {
-    format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"").replace('\t', "\\t"))
-}
-
 /// `items` as a TOML list of strings.
 pub(super) fn list<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
-    format!("[{}]", items.into_iter().map(literal).collect::<Vec<_>>().join(", "))
-}
-
-/// `name` as a TOML key.
-pub(super) fn key(name: &str) -> String {
-    let is_bare = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
-    if is_bare { name.to_owned() } else { literal(name) }
+    format!("[{}]", items.into_iter().map(toml_string).collect::<Vec<_>>().join(", "))
 }
 
 /// Suggests the first of `candidates` that `is_valid`.
@@ -38,7 +28,7 @@ pub(super) fn respell<T: AsRef<str>>(
     is_valid: impl Fn(&str) -> bool,
 ) -> Option<String> {
     let found = candidates.into_iter().find(|text| is_repeatable(text.as_ref()) && is_valid(text.as_ref()))?;
-    Some(format!("write {}", literal(found.as_ref())))
+    Some(format!("write {}", toml_string(found.as_ref())))
 }
 
 /// A text that may be a URL, taken apart without validation. Its user information is dropped.
@@ -120,7 +110,7 @@ pub(super) fn with_quotes(line: &str) -> Option<String> {
         Some(inside) => {
             list(inside.split(',').map(|item| item.trim().trim_matches(CURLY)).filter(|item| !item.is_empty()))
         }
-        None => truth(value).map_or_else(|| literal(value.trim_matches(CURLY)), |truth| truth.to_string()),
+        None => truth(value).map_or_else(|| toml_string(value.trim_matches(CURLY)), |truth| truth.to_string()),
     };
     Some(format!("write {key} = {value}"))
 }
@@ -129,7 +119,7 @@ pub(super) fn with_quotes(line: &str) -> Option<String> {
 pub(super) fn inline_table(value: &DeValue<'_>) -> Option<String> {
     let entry = |text: &String| {
         let (name, value) = text.split_once([':', '=']).filter(|(_, value)| !value.starts_with("//"))?;
-        Some(format!("{} = {}", key(name.trim()), literal(value.trim())))
+        Some(format!("{} = {}", toml_key(name.trim()), toml_string(value.trim())))
     };
     let entries: Vec<String> = all_meant(value)?.iter().map(entry).collect::<Option<_>>()?;
     Some(format!("{{ {} }}", entries.join(", ")))

@@ -59,6 +59,23 @@ impl ConfigFile {
         collect(Vec::new(), &DeValue::Table(DeTable::parse_recoverable(&self.text).0.into_inner()), &mut found);
         found
     }
+
+    /// The place of the section of the handler `name`, from its header to the end of the last setting in it or its tables.
+    pub fn handler_span(&self, name: &str) -> Option<Range<usize>> {
+        fn end_of(value: &Spanned<DeValue<'_>>) -> usize {
+            let last = match value.get_ref() {
+                DeValue::Table(table) => table.values().map(end_of).max(),
+                DeValue::Array(items) => items.iter().map(end_of).max(),
+                _ => None,
+            };
+            value.span().end.max(last.unwrap_or_default())
+        }
+
+        let document = DeTable::parse(&self.text).ok()?;
+        let sections = document.get_ref().get("handler")?.get_ref().as_array()?;
+        let section = sections.iter().find(|section| name_of(section) == Some(name))?;
+        Some(section.span().start..end_of(section))
+    }
 }
 
 /// Each file with the place at which it starts. The gap of one byte keeps the end of a file apart from the next start.

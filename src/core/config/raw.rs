@@ -8,11 +8,12 @@ use std::ops::Range;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::advice::{self, all_meant, did_you_mean, literal, meant};
+use super::advice::{self, all_meant, did_you_mean, meant};
 use super::error::{Findings, Reported, all};
 use super::files::shifted;
 use super::validate::SECTIONS;
 use crate::permissions::policy::quoted;
+use crate::types::quoting::toml_string;
 
 /// A text value and its place.
 pub(super) type Text<'t> = Spanned<&'t str>;
@@ -294,8 +295,8 @@ pub(super) fn as_text<'t>(
         return Ok(Spanned::new(value.span(), text.as_ref()));
     }
     let help = match (value.get_ref(), all_meant(value.get_ref()).as_deref()) {
-        (DeValue::Array(_), Some([only])) => format!("leave out the brackets: {}", literal(only)),
-        (_, Some([only])) => format!("put it in quotes: {}", literal(only)),
+        (DeValue::Array(_), Some([only])) => format!("leave out the brackets: {}", toml_string(only)),
+        (_, Some([only])) => format!("put it in quotes: {}", toml_string(only)),
         _ => "write one text, in double quotes".to_owned(),
     };
     Err(wrong_type(key, value, "text", &help, findings))

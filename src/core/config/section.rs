@@ -10,8 +10,8 @@ use std::time::Duration;
 use super::error::Findings;
 use super::grants::Syntax;
 use super::{ConfigErrors, Handler, Operator, Reviewed, Source, validate};
-use crate::permissions::wants::is_bare_key;
 use crate::types::event::EventKind;
+use crate::types::quoting::is_bare_key;
 
 impl Handler {
     /// Reads a text with exactly one `[[handler]]`. The secrets, files and actions that it names are not looked up.

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 
 use url::{Position, Url};
 
-use super::advice::literal;
 use super::{App, Check, CheckProtocol, Config, Handler};
 use crate::permissions::policy::domain::{full_names, is_among, normalized};
 use crate::types::address::Family;
 use crate::types::name::AppName;
+use crate::types::quoting::toml_string;
 use crate::types::status::{ProblemKind, ProblemStatus};
 use crate::types::text::list;
 use crate::types::visit::OtherPage;
@@ -26,8 +26,8 @@ fn replacement(app: &App, url: &Url, host: &str) -> String {
     let query = if matches!(&app.check, Check::Http(it) if it.url.query().is_some()) { "query and " } else { "" };
     format!(
         "Write check = {{ {key} = {}, headers = {{ Host = {} }} }}, and keep its {query}other settings.",
-        literal(&url[..end]),
-        literal(host)
+        toml_string(&url[..end]),
+        toml_string(host)
     )
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use data_encoding::HEXLOWER;
 use foca::{Codec, Message, PostcardCodec};
 use rand::SeedableRng;
 
@@ -322,7 +323,7 @@ fn a_later_version_still_reads_gossip() {
     a.take_sends();
     a.gossip(at(0));
     let (_, packet) = a.take_sends().into_iter().find(|(to, _)| to.name.as_str() == "b").unwrap();
-    let hex: String = packet.iter().map(|byte| format!("{byte:02x}")).collect();
+    let hex = HEXLOWER.encode(&packet);
     // If this changes, the envelope's version byte must.
     assert_eq!(hex, include_str!("../protocol/golden/gossip-6.hex").trim());
     b.handle_data(at(0), &packet).unwrap();

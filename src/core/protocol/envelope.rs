@@ -419,7 +419,7 @@ mod tests {
     fn the_format_stays() {
         // A stored datagram: if this test fails, the version byte must change.
         let datagram = Sealer::new(&cluster("example", 1), &name("web1"), 0x0102_0304_0506_0708).seal(b"picored");
-        let hex: String = datagram.iter().map(|b| format!("{b:02x}")).collect();
+        let hex = data_encoding::HEXLOWER.encode(&datagram);
         assert_eq!(hex, include_str!("golden/envelope-6.hex").trim());
     }
 }

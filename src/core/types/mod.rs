@@ -17,6 +17,7 @@ pub mod maintenance;
 pub mod name;
 pub(crate) mod pattern;
 pub mod proven;
+pub mod quoting;
 pub mod redact;
 pub mod rejection;
 pub mod role;

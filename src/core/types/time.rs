@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::{Add, Sub};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
@@ -79,41 +79,16 @@ impl Wall {
 
     /// RFC 3339 in UTC with milliseconds, as in events.
     pub fn rfc3339(self) -> String {
-        let (days, ms) = (self.0 / 86_400_000, self.0 % 86_400_000);
-        let (year, month, day) = civil_from_days(days);
-        let (h, m, s) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60);
-        format!("{year:04}-{month:02}-{day:02}T{h:02}:{m:02}:{s:02}.{:03}Z", ms % 1000)
+        // Another node's clock may say anything, and the format ends with the year 9999.
+        const LAST: u64 = 253_402_300_799_999;
+        humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(self.0.min(LAST))).to_string()
     }
 
-    /// Reads a time that [`Self::rfc3339`] wrote; `None` for any other text.
+    /// Reads a time in RFC 3339 and UTC.
     pub fn from_rfc3339(text: &str) -> Option<Self> {
-        let number = |from: usize, to: usize| text.get(from..to)?.parse::<u64>().ok();
-        let days = days_from_civil(number(0, 4)?, number(5, 7)?, number(8, 10)?)?;
-        let seconds = number(11, 13)? * 3600 + number(14, 16)? * 60 + number(17, 19)?;
-        let wall = Self(days * 86_400_000 + seconds * 1000 + number(20, 23)?);
-        // Invalid dates and other formats do not give the same text again.
-        (wall.rfc3339() == text).then_some(wall)
+        let since = humantime::parse_rfc3339(text).ok()?.duration_since(UNIX_EPOCH).ok()?;
+        Some(Self(0).after(since))
     }
-}
-
-/// The reverse of [`civil_from_days`]; `None` for a date before 1970.
-fn days_from_civil(year: u64, month: u64, day: u64) -> Option<u64> {
-    let year = year.checked_sub(u64::from(month <= 2))?;
-    let (era, yoe) = (year / 400, year % 400);
-    let doy = (153 * ((month + 9) % 12) + 2) / 5 + day.checked_sub(1)?;
-    (era * 146_097 + yoe * 365 + yoe / 4 - yoe / 100 + doy).checked_sub(719_468)
-}
-
-/// Converts days since 1970-01-01 to a date of the proleptic Gregorian calendar. It counts in 400-year eras that start
-/// in March, so that the leap day comes last.
-fn civil_from_days(days: u64) -> (u64, u64, u64) {
-    let z = days + 719_468;
-    let (era, doe) = (z / 146_097, z % 146_097);
-    let yoe = (doe - doe / 1460 + doe / 36_524 - doe / 146_096) / 365;
-    let doy = doe - (365 * yoe + yoe / 4 - yoe / 100);
-    let mp = (5 * doy + 2) / 153;
-    let month = if mp < 10 { mp + 3 } else { mp - 9 };
-    (yoe + era * 400 + u64::from(month <= 2), month, doy - (153 * mp + 2) / 5 + 1)
 }
 
 /// The current time, as passed to each call.
@@ -208,6 +183,8 @@ mod tests {
             let wall = Wall(day * 86_400_000 + 45_296_789);
             assert_eq!(Wall::from_rfc3339(&wall.rfc3339()), Some(wall));
         }
+        assert_eq!(Wall::from_rfc3339("1970-01-01T00:00:02Z"), Some(Wall(2000)));
+        assert_eq!(Wall(u64::MAX).rfc3339(), "9999-12-31T23:59:59.999Z");
         for wrong in
             ["", "1970-01-01", "1969-12-31T23:59:59.999Z", "2023-02-29T00:00:00.000Z", "2023-01-01 00:00:00.000Z"]
         {

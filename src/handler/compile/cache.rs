@@ -16,6 +16,7 @@ use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, Per
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use data_encoding::HEXLOWER;
 use ring::{digest, hmac};
 use rustix::fs::{MemfdFlags, memfd_create};
 use wasmparser::Encoding;
@@ -24,6 +25,7 @@ use wasmtime::{Engine, Module};
 
 use crate::handler::limits::compiler;
 use crate::sys::file_stamp::Stamp;
+use crate::sys::replace::{DRAFT_PREFIX, replace};
 
 const MAGIC: &[u8; 16] = b"picored code 1\n\0";
 const MAC_BYTES: usize = 32;
@@ -135,35 +137,21 @@ impl Cache {
 
     /// Writes `bytes` to a file without a name, which nothing else can change and which vanishes when it is closed.
     pub(crate) fn unlinked_copy(&self, bytes: &[u8]) -> io::Result<File> {
-        let path = self.draft_path();
-        let file = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
-        fs::remove_file(&path)?;
+        let file = tempfile::tempfile_in(&self.directory)?;
         file.write_all_at(bytes, 0)?;
         Ok(file)
     }
 
-    fn draft_path(&self) -> PathBuf {
-        static DRAFTS: AtomicU64 = AtomicU64::new(0);
-        self.directory.join(format!("draft-{}-{}", std::process::id(), DRAFTS.fetch_add(1, Ordering::Relaxed)))
-    }
-
     /// Writes a copy of `code` to disk atomically and opens it.
     fn write(&self, component: &[u8; 32], mut code: &File) -> io::Result<File> {
-        let (path, draft) = (self.path(component), self.draft_path());
-        let mut write = || {
-            let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
-            code.rewind()?;
-            io::copy(&mut code, &mut file)?;
-            file.sync_all()?;
-            fs::rename(&draft, &path)?;
-            File::open(&path)
-        };
-        write().inspect_err(|_| _ = fs::remove_file(&draft))
+        let path = self.path(component);
+        code.rewind()?;
+        replace(&path, 0o600, |file| io::copy(&mut code, file).map(drop))?;
+        File::open(&path)
     }
 
     fn path(&self, component: &[u8; 32]) -> PathBuf {
-        let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-        self.directory.join(format!("{}-{}.code", hex(component), hex(&self.settings[..8])))
+        self.directory.join(format!("{}-{}.code", HEXLOWER.encode(component), HEXLOWER.encode(&self.settings[..8])))
     }
 
     fn discard(&self, path: &Path, why: &dyn std::fmt::Display) {
@@ -182,7 +170,7 @@ impl Cache {
         for item in listing.flatten() {
             let Ok(metadata) = item.metadata() else { continue };
             let Ok(modified) = metadata.modified() else { continue };
-            let is_draft = item.file_name().to_string_lossy().starts_with("draft-");
+            let is_draft = item.file_name().to_string_lossy().starts_with(DRAFT_PREFIX);
             if !is_draft {
                 entries.push((in_use.contains(&item.path()), modified, metadata.len(), item.path()));
             } else if modified.elapsed().is_ok_and(|age| age > compiler::WALL) {

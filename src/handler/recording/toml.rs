@@ -1,7 +1,7 @@
 //! Writes TOML values as a person would, because recorded cases are read and edited.
 
-use std::fmt::Write as _;
-
+use data_encoding::HEXLOWER;
+use picored_core::types::quoting::{toml_key, toml_string};
 use picored_core::types::text::truncate;
 
 /// A string on one line.
@@ -9,18 +9,7 @@ pub(super) fn string(text: &str) -> String {
     if text.contains(['"', '\\']) && !text.contains(|c: char| c == '\'' || c.is_control()) {
         return format!("'{text}'");
     }
-    let mut quoted = String::from('"');
-    for character in text.chars() {
-        match character {
-            '"' | '\\' => quoted.extend(['\\', character]),
-            '\n' => quoted += "\\n",
-            '\r' => quoted += "\\r",
-            '\t' => quoted += "\\t",
-            control if control.is_control() => _ = write!(quoted, "\\u{:04X}", u32::from(control)),
-            _ => quoted.push(character),
-        }
-    }
-    quoted + "\""
+    toml_string(text)
 }
 
 /// A string that keeps its line breaks.
@@ -33,17 +22,8 @@ pub(super) fn block(text: &str) -> String {
 pub(super) fn bytes(bytes: &[u8]) -> String {
     match str::from_utf8(bytes) {
         Ok(text) if !text.contains(|c: char| c.is_control() && !c.is_ascii_whitespace()) => block(text),
-        _ => {
-            let mut table = String::from("{ hex = \"");
-            bytes.iter().for_each(|byte| _ = write!(table, "{byte:02x}"));
-            table + "\" }"
-        }
+        _ => format!("{{ hex = \"{}\" }}", HEXLOWER.encode(bytes)),
     }
-}
-
-pub(super) fn key(name: &str) -> String {
-    let is_bare = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
-    if is_bare { name.to_owned() } else { string(name) }
 }
 
 /// A list of values that are TOML already, one on each line unless they are short.
@@ -57,7 +37,7 @@ pub(super) fn list(values: impl IntoIterator<Item = String>) -> String {
 
 /// An inline table of values that are TOML already.
 pub(super) fn table<K: AsRef<str>>(entries: impl IntoIterator<Item = (K, String)>) -> String {
-    let entry = |(name, value): (K, String)| format!("{} = {value}", key(name.as_ref()));
+    let entry = |(name, value): (K, String)| format!("{} = {value}", toml_key(name.as_ref()));
     let entries: Vec<String> = entries.into_iter().map(entry).collect();
     if entries.is_empty() { "{}".to_owned() } else { format!("{{ {} }}", entries.join(", ")) }
 }
@@ -81,7 +61,7 @@ mod tests {
         let pairs = pieces.iter().flat_map(|first| pieces.map(|second| [*first, second].concat()));
         for value in pairs.flat_map(|pair| pieces.map(|third| [&pair, third].concat())) {
             let name = String::from_utf8_lossy(&value);
-            let (note, key, bytes) = (comment(&name), key(&name), bytes(&value));
+            let (note, key, bytes) = (comment(&name), toml_key(&name), bytes(&value));
             let text = format!("{note}[[case]]\nname = \"x\"\nexpect.retry = \"\"\n[case.state]\n{key} = {bytes}\n");
             let cases = Cases::parse(&text).unwrap_or_else(|errors| panic!("{text}\n{errors}"));
             assert_eq!(cases.cases[0].state, [(name.into_owned(), value.clone())].into(), "{text}");

@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use data_encoding::HEXLOWER;
 use picored_core::types::time::Wall;
 use ring::digest::{SHA256, digest};
 use rustix::time::{ClockId, clock_gettime};
@@ -145,7 +146,7 @@ fn parse(text: &str) -> Option<BTreeMap<String, Vec<Version>>> {
 
 /// A checksum just long enough to detect damage.
 fn sum(bytes: &[u8]) -> String {
-    digest(&SHA256, bytes).as_ref()[..8].iter().map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(&digest(&SHA256, bytes).as_ref()[..8])
 }
 
 #[cfg(test)]

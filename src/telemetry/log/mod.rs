@@ -13,7 +13,7 @@ use std::fmt::{self, Write as _};
 use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use picored_core::types::text::printable;
 use picored_core::types::time::Wall;
@@ -180,9 +180,7 @@ fn text(event: &Event<'_>, colour: bool, missing: u64) -> String {
 }
 
 fn json(event: &Event<'_>, missing: u64) -> String {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let time = Wall(u64::try_from(since.as_millis()).unwrap_or(u64::MAX)).rfc3339();
-    let time = format!("{}{:03}Z", time.trim_end_matches('Z'), since.subsec_micros() % 1000);
+    let time = humantime::format_rfc3339_micros(SystemTime::now()).to_string();
     let mut fields = Fields(String::new());
     fields.put("timestamp", time);
     fields.put("level", event.metadata().level().as_str());

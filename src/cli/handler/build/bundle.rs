@@ -4,7 +4,7 @@
 //! command writes tells the two apart.
 
 use std::fs;
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Write};
 use std::path::Path;
 
 use anyhow::{Context, bail};
@@ -12,6 +12,7 @@ use picored_core::config::Source;
 
 use crate::handler::{anatomy, pack_script};
 use crate::sys::file_stamp::Stamp;
+use crate::sys::replace::replace;
 
 /// Calls `run`, and makes `component` of `bundle` unless `run` has written the component.
 pub(super) fn build(bundle: &Path, component: &Path, run: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<()> {
@@ -29,7 +30,7 @@ pub(super) fn build(bundle: &Path, component: &Path, run: impl FnOnce() -> anyho
     match fs::read(bundle) {
         Ok(script) => {
             let name = bundle.file_name().unwrap_or_default().to_string_lossy();
-            replace(component, &pack_script(&name, &script).with_context(|| format!("{shown} is not a script"))?)
+            write(component, &pack_script(&name, &script).with_context(|| format!("{shown} is not a script"))?)
         }
         Err(error) if error.kind() != ErrorKind::NotFound => bail!("cannot read {shown}: {error}"),
         // An incremental build found its own component up to date.
@@ -39,10 +40,8 @@ pub(super) fn build(bundle: &Path, component: &Path, run: impl FnOnce() -> anyho
 }
 
 /// Writes the file atomically, because a daemon may be watching it.
-fn replace(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
-    let draft = path.with_extension("new.wasm");
-    let written = fs::write(&draft, bytes).and_then(|()| fs::rename(&draft, path));
-    written.inspect_err(|_| _ = fs::remove_file(&draft)).with_context(|| format!("cannot write {}", path.display()))
+fn write(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
+    replace(path, 0o666, |file| file.write_all(bytes)).with_context(|| format!("cannot write {}", path.display()))
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use picored_core::types::digest::Digest;
 
 use super::super::component::Component;
 use super::super::inspect;
-use crate::cli::common::folder::Folder;
+use crate::cli::common::folder::temporary_folder;
 use crate::cli::common::interrupts::unless_interrupted;
 use crate::handler::{Description, MAX_COMPONENT_BYTES};
 use crate::operator::{Evidence, Target};
@@ -46,7 +46,7 @@ pub(super) struct Artifact {
 impl Artifact {
     /// Reads the component once, so that the bytes that are described are the ones that are signed.
     pub(super) fn fetch(source: &Source, config: Option<&Config>, flags: &RegistryArgs) -> anyhow::Result<Self> {
-        let folder = Folder::new()?;
+        let folder = temporary_folder()?;
         let copy = folder.path().join(match source {
             Source::File(path) => path.file_name().unwrap_or("component".as_ref()),
             _ => "component".as_ref(),

@@ -5,8 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use picored_core::permissions::wants::{Named, auth_lines, is_bare_key};
+use picored_core::permissions::wants::{Named, auth_lines};
 use picored_core::types::name::HandlerName;
+use picored_core::types::quoting::is_bare_key;
 use picored_core::types::text::printable;
 
 use crate::handler::{Description, Want};

@@ -16,6 +16,7 @@ use crate::config::validate::value::parse_name;
 use crate::config::{Handler, NotDelegated, Operator, Pattern, section};
 use crate::permissions::wants::{Named, WantStatus};
 use crate::types::name::{ActionName, FileName, NameError, ValueKey};
+use crate::types::quoting::toml_key;
 
 /// The maximum number of entries in each list.
 const MAX_GRANTED: usize = 32;
@@ -201,7 +202,7 @@ fn references<N: FromStr<Err = NameError>>(
         }
         let name = parse_name(&key, text, findings)?;
         let Some(defined) = defined.filter(|defined| !defined.contains(&written)) else { return Ok(name) };
-        let header = format!("[{kind}.{}]", advice::key(written));
+        let header = format!("[{kind}.{}]", toml_key(written));
         let help = match defined {
             [] => format!("add a section {header}"),
             _ => format!("add a section {header}, or {}", did_you_mean(written, defined)),

@@ -14,7 +14,8 @@ use super::expand::PASTED_KEYS;
 use super::grants::{AUTH_KEYS, ROUTE_KEYS};
 use super::{Provider, names, wants};
 use crate::permissions::policy::{Origin, quoted};
-use crate::permissions::wants::{Condition, Need, Want, is_bare_key};
+use crate::permissions::wants::{Condition, Need, Want};
+use crate::types::quoting::is_bare_key;
 
 /// The handler of one short section.
 pub(super) struct Form {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use toml::de::DeValue;
 use url::{Host, Url};
 
-use super::super::advice::{UrlParts, all_meant, did_you_mean, is_http, is_repeatable, literal, meant, respell};
+use super::super::advice::{UrlParts, all_meant, did_you_mean, is_http, is_repeatable, meant, respell};
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, as_text, wrong_type};
 use super::super::{Check, CheckMethod, CheckTls, HttpCheck, HttpOptions, TcpCheck, Trust};
@@ -19,6 +19,7 @@ use super::secret::Secrets;
 use super::value::{is_resolvable, not_dialable, path, required_duration};
 use super::{at_most, exec_check, remedy};
 use crate::permissions::policy::{is_header_name, port_slip, quoted, url_help};
+use crate::types::quoting::toml_string;
 use crate::types::redact::has_password;
 
 pub(super) const KEYS: [&str; 24] = [
@@ -106,7 +107,7 @@ pub(super) fn check(app: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findi
         && let Some(text) = meant(value.get_ref()).filter(|text| text.contains(':') && !text.contains(' '))
     {
         let kind = if text.contains('/') { "http" } else { "tcp" };
-        let help = format!("write check = {{ {kind} = {} }}", literal(&text));
+        let help = format!("write check = {{ {kind} = {} }}", toml_string(&text));
         return Err(wrong_type("check", value, "a section", &help, findings));
     }
     let Some(table) = &app.table("check", "`check`", Some(&KEYS), findings)? else {
@@ -157,7 +158,7 @@ pub(super) fn target(key: &str, text: &Text<'_>, findings: &mut Findings) -> Res
     };
     if written.contains("://") {
         let is_web = key == "tcp" && UrlParts::of(written).scheme.is_some_and(is_http) && is_repeatable(written);
-        let instead = if is_web { format!(", or check with http = {}", literal(written)) } else { String::new() };
+        let instead = if is_web { format!(", or check with http = {}", toml_string(written)) } else { String::new() };
         return report("is a URL", &format!("{form}{instead}"));
     }
     if let Some(slip) = port_slip(written, 443) {
@@ -372,7 +373,7 @@ fn header(
         return Err(findings.report(name.span(), message, "leave it out"));
     }
     if value.get_ref().as_table().is_some_and(|table| table.keys().any(|key| key.get_ref() == "secret")) {
-        let help = format!("send the secret with auth = {{ header = {}, secret = \"NAME\" }}", literal(written));
+        let help = format!("send the secret with auth = {{ header = {}, secret = \"NAME\" }}", toml_string(written));
         return Err(wrong_type(written, value, "text", &help, findings));
     }
     let text = as_text(written, value, findings)?;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use toml::Spanned;
 use toml::de::DeValue;
 
-use super::super::advice::{self, all_meant, did_you_mean, literal};
+use super::super::advice::{self, all_meant, did_you_mean};
 use super::super::described::DEFAULT_TIMEOUT;
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, as_scalar, wrong_type};
@@ -22,6 +22,7 @@ use super::{at_most, notify, record, remedy};
 use crate::permissions::policy::{GrantError, quoted};
 use crate::types::event::EventKind;
 use crate::types::name::{AppName, HandlerName};
+use crate::types::quoting::{toml_key, toml_string};
 
 pub(in crate::config) const KEYS: [&str; 26] = [
     "name",
@@ -342,7 +343,7 @@ pub(super) fn pairs(
             _ => as_scalar(value.get_ref()),
         };
         let Some(text) = text else {
-            let setting = |text: &str| format!("write {} = {}", advice::key(&quoted(name)), literal(text));
+            let setting = |text: &str| format!("write {} = {}", toml_key(&quoted(name)), toml_string(text));
             let help = match all_meant(value.get_ref()).as_deref() {
                 Some([only]) => setting(only),
                 Some([first, ..]) => format!("{}, and add a [[handler]] for each other value", setting(first)),

@@ -6,10 +6,11 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::super::Reference;
-use super::super::advice::{UrlParts, is_http, is_repeatable, list, literal, respell};
+use super::super::advice::{UrlParts, is_http, is_repeatable, list, respell};
 use super::value::{Spoken, is_resolvable, parse_duration};
 use crate::permissions::policy::{Origin, PLACEHOLDER, PathPrefix, Proxy, Target, port_slip};
 use crate::types::name::NodeName;
+use crate::types::quoting::toml_string;
 use crate::types::redact::has_password;
 
 /// For a text that is not a name.
@@ -134,7 +135,7 @@ fn not_one_address(written: &str) -> Option<String> {
 
 fn port_range(host: &str) -> String {
     let host = if is_repeatable(host) { host } else { "HOST" };
-    format!("write {} with a port from 1 to 65535", literal(&format!("{host}:PORT")))
+    format!("write {} with a port from 1 to 65535", toml_string(&format!("{host}:PORT")))
 }
 
 /// For an IP address that has a port, brackets or a prefix length.
@@ -155,7 +156,8 @@ pub(super) fn unix_socket(kind: &str, written: &str) -> Option<String> {
     let (socket, url) = (format!("/{}", socket.trim_start_matches('/')), format!("http://localhost{path}"));
     let (socket, url) = if is_repeatable(written) { (&*socket, &*url) } else { ("/PATH", "http://localhost/") };
     let kind = if kind == "grpc" { kind } else { "http" };
-    let help = format!("a Unix socket has a key of its own: {kind} = {}, socket = {}", literal(url), literal(socket));
+    let help =
+        format!("a Unix socket has a key of its own: {kind} = {}, socket = {}", toml_string(url), toml_string(socket));
     Some(help)
 }
 
@@ -168,7 +170,7 @@ pub(super) fn check_url(key: &str, written: &str) -> String {
         Some(scheme) if strsim::damerau_levenshtein(&scheme, "http") <= 1 && !scheme.contains('s') => "http",
         Some(scheme) if strsim::damerau_levenshtein(&scheme, "https") <= 1 => "https",
         Some(_) if key == "http" && port.is_some() && is_repeatable(parts.authority) => {
-            return format!("for another protocol, check its port: tcp = {}", literal(parts.authority));
+            return format!("for another protocol, check its port: tcp = {}", toml_string(parts.authority));
         }
         None if is_tls => "https",
         _ => "http",
@@ -179,7 +181,7 @@ pub(super) fn check_url(key: &str, written: &str) -> String {
     let candidate = (is_web && !host.is_empty()).then(|| format!("{scheme}://{host}{port}{}", parts.path));
     respell(candidate, |url| Target::canonical(url).is_ok()).unwrap_or_else(|| {
         let path = Some(parts.path).filter(|path| is_repeatable(path)).unwrap_or_default();
-        format!("write {} with the application's host and port", literal(&format!("{scheme}://HOST:PORT{path}")))
+        format!("write {} with the application's host and port", toml_string(&format!("{scheme}://HOST:PORT{path}")))
     })
 }
 

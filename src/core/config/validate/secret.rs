@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::super::advice::{self, did_you_mean, is_repeatable, literal};
+use super::super::advice::{self, did_you_mean, is_repeatable};
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, as_text};
 use super::super::{MAX_SECRETS, SecretSource};
@@ -16,6 +16,7 @@ use crate::permissions::policy::{
     TokenEndpoint, forbidden_request_header, quoted,
 };
 use crate::types::name::SecretName;
+use crate::types::quoting::{toml_key, toml_string};
 
 /// The keys of a secret, which has exactly one of them.
 pub(super) const SOURCE_KEYS: [&str; 3] = ["file", "env", "credential"];
@@ -105,7 +106,7 @@ fn source(
     let name_text = *key.get_ref();
     if let Some(text) = secrets.get(name_text).and_then(|value| value.get_ref().as_str()) {
         let message = format!("`{}` is text, but the config must not contain secrets", quoted(name_text));
-        let help = source_meant(text).map(|source| format!("write {} = {source}", advice::key(&quoted(name_text))));
+        let help = source_meant(text).map(|source| format!("write {} = {source}", toml_key(&quoted(name_text))));
         return Err(findings.report_secret(
             secrets.place_of(name_text),
             message,
@@ -145,7 +146,7 @@ fn source(
 /// The source that `text` stands for, if it is clearly a path or a variable and not the secret itself.
 fn source_meant(text: &str) -> Option<String> {
     if ["/etc/", "/run/", "/var/", "/root/", "/home/", "/srv/"].iter().any(|directory| text.starts_with(directory)) {
-        return is_repeatable(text).then(|| format!("{{ file = {} }}", literal(text)));
+        return is_repeatable(text).then(|| format!("{{ file = {} }}", toml_string(text)));
     }
     let variable = text.strip_prefix('$')?.trim_matches(['{', '}']);
     let is_name =
@@ -230,10 +231,7 @@ pub(in crate::config) fn secret(
     let name = parse_name("secret", &text, findings)?;
     if let Some(known) = secrets.known.as_ref().filter(|known| !known.contains(text.get_ref())) {
         let help = if known.is_empty() {
-            format!(
-                "add its source to [secrets]: {} = {{ file = \"/etc/picored/{name}\" }}",
-                advice::key(text.get_ref())
-            )
+            format!("add its source to [secrets]: {} = {{ file = \"/etc/picored/{name}\" }}", toml_key(text.get_ref()))
         } else {
             did_you_mean(text.get_ref(), known)
         };

@@ -7,60 +7,42 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
+use ipnet::IpNet;
+
 use super::GrantError;
 
 /// A range of addresses: `10.0.0.0/8`, `fd00::/8`. The bits after the prefix are zero.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Cidr {
-    base: IpAddr,
-    prefix: u8,
-}
+pub struct Cidr(IpNet);
 
 impl Cidr {
     const fn v4(a: u8, b: u8, c: u8, d: u8, prefix: u8) -> Self {
-        Self { base: IpAddr::V4(Ipv4Addr::new(a, b, c, d)), prefix }
+        Self(IpNet::new_assert(IpAddr::V4(Ipv4Addr::new(a, b, c, d)), prefix))
     }
 
     const fn v6(segments: [u16; 8], prefix: u8) -> Self {
-        let [a, b, c, d, e, f, g, h] = segments;
-        Self { base: IpAddr::V6(Ipv6Addr::new(a, b, c, d, e, f, g, h)), prefix }
+        Self(IpNet::new_assert(IpAddr::V6(Ipv6Addr::from_segments(segments)), prefix))
     }
 
     /// The range of this one address.
     pub fn single(address: IpAddr) -> Self {
-        Self { base: address, prefix: width(address) }
+        Self(address.into())
     }
 
     /// Whether all of `other` is in the range.
     pub fn covers(&self, other: &Self) -> bool {
-        self.prefix <= other.prefix && self.contains(other.base)
+        self.0.contains(&other.0)
     }
 
     /// Whether `address` is in the range. An IPv6 range contains no IPv4 address, and the reverse.
     pub fn contains(&self, address: IpAddr) -> bool {
-        self.base.is_ipv4() == address.is_ipv4() && masked(address, self.prefix) == bits(self.base)
+        self.0.contains(&address)
     }
-}
-
-fn width(address: IpAddr) -> u8 {
-    if address.is_ipv4() { 32 } else { 128 }
-}
-
-fn bits(address: IpAddr) -> u128 {
-    match address {
-        IpAddr::V4(address) => u128::from(address.to_bits()),
-        IpAddr::V6(address) => address.to_bits(),
-    }
-}
-
-fn masked(address: IpAddr, prefix: u8) -> u128 {
-    let free = u32::from(width(address).saturating_sub(prefix));
-    bits(address).checked_shr(free).and_then(|kept| kept.checked_shl(free)).unwrap_or(0)
 }
 
 impl fmt::Display for Cidr {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.base, self.prefix)
+        self.0.fmt(f)
     }
 }
 
@@ -80,23 +62,19 @@ impl FromStr for Cidr {
             return wrong("write an address, `/` and a prefix length, such as \"10.0.0.0/8\"".into());
         };
         // `u8::from_str` would accept `+8` and `08`.
-        let prefix = prefix.parse::<u8>().ok().filter(|length| *length <= width(base) && length.to_string() == prefix);
-        let Some(prefix) = prefix else {
-            return wrong(format!("the prefix length after an address like this is 0 to {}", width(base)));
+        let prefix = prefix.parse::<u8>().ok().filter(|length| length.to_string() == prefix);
+        let single = IpNet::from(base);
+        let Some(written) = prefix.and_then(|prefix| IpNet::new(base, prefix).ok()) else {
+            return wrong(format!("the prefix length after an address like this is 0 to {}", single.prefix_len()));
         };
-        let low = masked(base, prefix);
-        if low != bits(base) {
-            let single = Self::single(base);
-            let base = match base {
-                IpAddr::V4(_) => IpAddr::V4(Ipv4Addr::from_bits(u32::try_from(low).expect("masked from 32 bits"))),
-                IpAddr::V6(_) => IpAddr::V6(Ipv6Addr::from_bits(low)),
-            };
-            let range = Self { base, prefix };
+
+        let range = written.trunc();
+        if range != written {
             return wrong(format!(
                 "bits after the prefix are set; write \"{range}\" for the network, or \"{single}\" for the one address"
             ));
         }
-        Ok(Self { base, prefix })
+        Ok(Self(range))
     }
 }
 
@@ -105,7 +83,8 @@ const NAT64: Cidr = Cidr::v6([0x64, 0xff9b, 0, 0, 0, 0, 0, 0], 96);
 
 /// The IPv4 address that a NAT64 gateway connects to for `address`, if it has the well-known prefix.
 pub(super) fn behind_nat64(address: IpAddr) -> Option<IpAddr> {
-    let [.., a, b, c, d] = bits(address).to_be_bytes();
+    let IpAddr::V6(v6) = address else { return None };
+    let [.., a, b, c, d] = v6.octets();
     NAT64.contains(address).then(|| [a, b, c, d].into())
 }
 

@@ -20,6 +20,7 @@ use crate::permissions::policy::{
     FieldPlace, Grant, GrantError, HostPattern, Method, Origin, PLACEHOLDER, PathPrefix, Target, domain, quoted,
 };
 use crate::types::event::EventKind;
+use crate::types::quoting::is_bare_key;
 
 /// Whether an ask is granted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,11 +76,6 @@ pub fn function(interface: &str, name: &str, functions: &[&str]) -> WantStatus {
 /// `None` if `key` is not a valid config key: a malicious component could write a line of its own.
 fn config_lines(key: &str) -> Option<String> {
     is_bare_key(key).then(|| format!("[handler.config]\n{key} = \"...\""))
-}
-
-/// Whether `key` needs no quotes in TOML.
-pub fn is_bare_key(key: &str) -> bool {
-    !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte))
 }
 
 fn no_key() -> WantStatus {

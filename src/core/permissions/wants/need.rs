@@ -12,9 +12,9 @@
 
 use std::collections::BTreeMap;
 
-use super::is_bare_key;
 use crate::config::Handler;
 use crate::permissions::policy::quoted;
+use crate::types::quoting::is_bare_key;
 
 const PREFIX: &str = "need:";
 const REQUIRED: &str = "required";

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use data_encoding::HEXLOWER;
 use http_body_util::Full;
 use hyper::Request;
 use hyper::header::{
@@ -92,7 +93,11 @@ fn attach_one(
         AuthScheme::Header { .. } => set(message.headers_mut(), &auth.scheme, secret),
         AuthScheme::HmacSha256Header { .. } => {
             let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), body);
-            set(message.headers_mut(), &auth.scheme, format!("sha256={}", hex(signature.as_ref())).as_bytes())
+            set(
+                message.headers_mut(),
+                &auth.scheme,
+                format!("sha256={}", HEXLOWER.encode(signature.as_ref())).as_bytes(),
+            )
         }
         AuthScheme::SigV4 { access_key_id, region, service } => {
             let scope = Scope { access_key_id, region, service, time: now() };
@@ -137,10 +142,6 @@ fn request_plain_response(headers: &mut HeaderMap) {
 pub(crate) fn request_default_encoding(headers: &mut HeaderMap) {
     remove(headers, ACCEPT_ENCODING.as_str());
     remove(headers, ACCEPT_CHARSET.as_str());
-}
-
-pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Read as another type or in another encoding, a secret in the body could become part of a value that the guest chose.

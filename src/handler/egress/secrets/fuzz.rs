@@ -7,6 +7,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use data_encoding::HEXLOWER;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use picored_core::permissions::policy::FieldPlace;
 use serde_json::Value as Json;
@@ -86,7 +87,7 @@ fn no_secret_survives_in_a_mutated_response() {
         percent_encode(SECRET.as_bytes(), NON_ALPHANUMERIC).to_string(),
         Json::from(SECRET).to_string(),
         STANDARD.encode(SECRET),
-        auth::hex(SECRET.as_bytes()),
+        HEXLOWER.encode(SECRET.as_bytes()),
     ];
     let known = known();
     for (seed, text) in mutations(forms.join(" and ").as_bytes(), &PIECES, 250) {

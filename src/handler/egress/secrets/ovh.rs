@@ -3,10 +3,10 @@
 //! The keys are issued and revoked together, so they are one secret and are replaced in one step. This module reads no
 //! clock and sends nothing.
 
+use data_encoding::HEXLOWER;
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY};
 
 use super::MIN_SECRET_BYTES;
-use super::auth::hex;
 
 /// How the secret is written.
 pub(super) const FORM: &str = "APPLICATION_KEY:APPLICATION_SECRET:CONSUMER_KEY";
@@ -35,6 +35,6 @@ impl<'a> Keys<'a> {
             digest.update(b"+");
             digest.update(part);
         }
-        format!("$1${}", hex(digest.finish().as_ref()))
+        format!("$1${}", HEXLOWER.encode(digest.finish().as_ref()))
     }
 }

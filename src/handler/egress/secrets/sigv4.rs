@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use data_encoding::HEXLOWER;
 use http_body_util::Full;
 use hyper::Request;
 use hyper::header::{CONTENT_TYPE, HOST, HeaderName, HeaderValue};
@@ -14,8 +15,6 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_e
 use picored_core::types::time::Wall;
 use ring::{digest, hmac};
 use zeroize::Zeroizing;
-
-use super::auth::hex;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const DATE: HeaderName = HeaderName::from_static("x-amz-date");
@@ -51,7 +50,7 @@ pub(super) fn sign(scope: &Scope<'_>, secret: &[u8], message: &mut Request<Full<
     let key = parts.iter().fold(hmac::Key::new(hmac::HMAC_SHA256, &first), |key, part| {
         hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&key, part.as_bytes()).as_ref())
     });
-    let signature = hex(hmac::sign(&key, text.as_bytes()).as_ref());
+    let signature = HEXLOWER.encode(hmac::sign(&key, text.as_bytes()).as_ref());
     format!("{ALGORITHM} Credential={access_key_id}/{credentials}, SignedHeaders={signed}, Signature={signature}")
 }
 
@@ -92,7 +91,7 @@ fn canonical(message: &Request<Full<Bytes>>, body: &[u8], is_s3: bool) -> (Strin
 }
 
 fn sha256(bytes: &[u8]) -> String {
-    hex(digest::digest(&digest::SHA256, bytes).as_ref())
+    HEXLOWER.encode(digest::digest(&digest::SHA256, bytes).as_ref())
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use picored_core::config::{Defaults, Handler};
 use picored_core::permissions::wants::{self, Want};
 use picored_core::types::event::StopReason;
+use picored_core::types::quoting::is_bare_key;
 
 use crate::handler::bindings::exports::picored::handler::guest;
 use crate::handler::compile::error::LoadError;

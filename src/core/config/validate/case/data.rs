@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use data_encoding::HEXLOWER_PERMISSIVE;
 use toml::Spanned;
 use toml::de::DeValue;
 
@@ -52,9 +53,7 @@ pub(super) fn state(case: &Table<'_>, findings: &mut Findings) -> Result<BTreeMa
 fn hex(parent: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Vec<u8>, Reported> {
     let table = parent.table(key, "a table of bytes", Some(&BYTES_KEYS), findings)?.expect("the caller has seen it");
     let text = table.required("hex", "\"00ff\"", findings)?;
-    let digit = |byte: &u8| u8::try_from(char::from(*byte).to_digit(16)?).ok();
-    let bytes = text.get_ref().as_bytes().chunks(2).map(|pair| Some(digit(&pair[0])? << 4 | digit(pair.get(1)?)?));
-    bytes.collect::<Option<_>>().ok_or_else(|| {
+    HEXLOWER_PERMISSIVE.decode(text.get_ref().as_bytes()).map_err(|_| {
         findings.report(text.span(), "`hex` is not hexadecimal", "write two of the digits 0-9 and a-f for each byte")
     })
 }

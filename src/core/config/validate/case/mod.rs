@@ -255,7 +255,7 @@ fn event(case: &Table<'_>, findings: &mut Findings) -> Result<(Event, u32), Repo
 fn time(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Wall, Reported> {
     let Some(text) = table.text(key, findings)? else { return Ok(NOON) };
     Wall::from_rfc3339(text.get_ref()).ok_or_else(|| {
-        let help = format!("write it in UTC with milliseconds: \"{}\"", NOON.rfc3339());
+        let help = format!("write it in UTC: \"{}\"", NOON.rfc3339());
         findings.report(text.span(), format!("`{key}` is not a time"), help)
     })
 }
