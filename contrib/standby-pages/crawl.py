@@ -9,7 +9,7 @@ from pathlib import PurePosixPath
 
 from answers import REDIRECTS, Answer, Client, gunzip
 from common import HEADER, HOME_LINK, LIST_WEB_SERVER, PAGES, Failure, Report, Site, read_report, write_report
-from links import SKIPPED_URLS, Document, Robots, local_url, sitemap_links, style_links
+from links import SKIPPED_URLS, Document, Robots, Sitemap, local_url, style_links
 from store import Entry, Store, cache_file
 
 MAX_CRAWL_SECONDS = 1800
@@ -109,9 +109,9 @@ class Crawler:
             if not answer:
                 continue
 
-            listed, indexed = sitemap_links(gunzip(answer.body) if answer.status == 200 else b"")
-            pages += self.local_urls(url, listed)
-            further = self.redirect_of(url, answer) + self.local_urls(url, indexed)
+            sitemap = Sitemap(gunzip(answer.body) if answer.status == 200 else b"")
+            pages += self.local_urls(url, sitemap.pages)
+            further = self.redirect_of(url, answer) + self.local_urls(url, sitemap.sitemaps)
             sitemaps += [it for it in further[:MAX_SITEMAPS] if it not in sitemaps]
         return pages
 

@@ -4,15 +4,15 @@ import fnmatch
 import re
 from contextlib import suppress
 from html.parser import HTMLParser
-from io import BytesIO
 from urllib.parse import quote, unquote, urljoin, urlsplit
-from xml.etree import ElementTree
+from xml.parsers import expat
 
 from common import NAME
 
 MAX_URL_LENGTH = 1000
 MAX_ROBOTS_RULES = 2000
 MAX_CRAWL_DELAY = 30
+MAX_SITEMAP_DEPTH = 100
 
 # Logins are useless on a copy, programs must get no outdated data, and a session in a URL would be shared by all visitors.
 SKIPPED_URLS = re.compile(
@@ -50,20 +50,41 @@ def style_links(text: str) -> list[str]:
     return ["".join(groups) for groups in STYLE_URLS.findall(text)]
 
 
-def sitemap_links(data: bytes) -> tuple[list[str], list[str]]:
+class Sitemap:
     """The pages and the further sitemaps that a sitemap lists. A broken one counts up to its mistake."""
-    # The parser lets entities grow a file a hundredfold, which can exceed the crawler's memory. UTF-16 has zeros between.
-    if re.search(rb"<!(ENTITY|ATTLIST)", data.replace(b"\0", b"")):
-        return [], []
 
-    links: dict[str, list[str]] = {"url": [], "sitemap": []}
-    with suppress(ElementTree.ParseError, LookupError, ValueError):
-        # A PHP plugin often prints an empty line before the XML declaration, which would be the first mistake.
-        for _, element in ElementTree.iterparse(BytesIO(data.lstrip())):
-            name = element.tag.rpartition("}")[2]
-            if name in links:
-                links[name].append(element.findtext("{*}loc", ""))
-    return links["url"], links["sitemap"]
+    def __init__(self, data: bytes) -> None:
+        self.pages: list[str] = []
+        self.sitemaps: list[str] = []
+        self.path: list[str] = []
+        self.text: list[str] = []
+
+        # ElementTree would keep each element, and copy a namespace into each name. Either can exceed the crawler's memory.
+        parser = expat.ParserCreate(intern=None)
+        parser.buffer_text = True
+        parser.StartElementHandler = self.start_element
+        parser.CharacterDataHandler = self.text.append
+        parser.EndElementHandler = self.end_element
+        parser.EntityDeclHandler = parser.AttlistDeclHandler = self.refuse_declaration
+        with suppress(expat.ExpatError, LookupError, ValueError):
+            # A PHP plugin often prints an empty line before the XML declaration, which would be the first mistake.
+            parser.Parse(data.lstrip(), True)
+
+    def refuse_declaration(self, *_: object) -> None:
+        raise ValueError("entities and default attributes can grow a file a hundredfold")
+
+    def start_element(self, name: str, _: object) -> None:
+        if len(self.path) == MAX_SITEMAP_DEPTH:
+            raise ValueError("the elements are nested too deeply")
+        self.path.append(name.rpartition(":")[2])
+        self.text.clear()
+
+    def end_element(self, _: str) -> None:
+        if self.path[-2:] == ["url", "loc"]:
+            self.pages.append("".join(self.text))
+        elif self.path[-2:] == ["sitemap", "loc"]:
+            self.sitemaps.append("".join(self.text))
+        self.path.pop()
 
 
 class Document(HTMLParser):

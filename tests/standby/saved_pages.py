@@ -114,6 +114,15 @@ def crawl(seconds: float = 60, max_urls: int = 100) -> Any:
     return script.crawl_site(site(max_urls), seconds)
 
 
+def peak_memory_of_crawl() -> int:
+    tracemalloc.start()
+    report = crawl()
+    _, peak = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    assert not report.failure, report.failure
+    return peak
+
+
 def publish(linked: dict[str, Page]) -> None:
     pages.update(linked)
     pages["/"] = Page("<head></head><body>" + "".join(f'<a href="{url}">' for url in linked))
@@ -308,12 +317,23 @@ def sitemap_cannot_fill_the_memory_or_read_a_file() -> None:
     external = f'<!DOCTYPE urlset [<!ENTITY file SYSTEM "{Path("secret").resolve().as_uri()}">]>{urlset("/&file;")}'
     publish_sitemaps(Page(bomb), encoded(bomb, "utf-16", "text/xml"), Page(defaults), Page(external), Page(urlset("/last")))
 
-    tracemalloc.start()
-    report = crawl()
-    _, peak = tracemalloc.get_traced_memory()
-    tracemalloc.stop()
-    assert peak < 50_000_000, peak
-    assert not report.failure and requested_pages() == {"/", "/last"}, requested()
+    assert peak_memory_of_crawl() < 50_000_000
+    assert requested_pages() == {"/", "/last"}, requested()
+
+
+@test
+def huge_sitemap_cannot_fill_the_memory() -> None:
+    start = urlset("/first").removesuffix("</urlset>")
+    long_namespace = f'<a xmlns="{"x" * 100_000}">' + "".join(f"<a{number}/>" for number in range(1000))
+    for name, rest in {
+        "nested elements": "<a>" * 500_000,
+        "many elements": '<a b=""/>' * 300_000,
+        "a long namespace": long_namespace,
+        "a gzip bomb": " " * 100_000_000,
+    }.items():
+        publish_sitemaps(Page(gzip.compress((start + rest).encode()).decode("latin-1")), Page(urlset("/last")))
+        assert peak_memory_of_crawl() < 50_000_000, name
+        assert requested_pages() == {"/", "/first", "/last"}, name
 
 
 @test
