@@ -22,7 +22,10 @@ refuse_commands_after_keys() {
 # Runs after the config has failed. Some such lines do no harm, so they must not stop a config that works.
 explain_config_failure() {
     local line
-    if line=$(config_line $'^[^#]*\r|^\xef\xbb\xbf'); then
+    # In a UTF-8 locale, an invalid byte matches no pattern. One in a comment is harmless.
+    if line=$(LC_ALL=C.UTF-8 grep -anvE -m 1 '^[^#]*(#|$)' "$CONFIG" | cut -d : -f 1); then
+        fail "$CONFIG:$line is not UTF-8"
+    elif line=$(config_line $'^[^#]*\r|^\xef\xbb\xbf'); then
         fail "$CONFIG:$line has a Windows line end or a byte order mark. To remove those:
   sudo sed -i 's/\\r\$//; 1s/^\\xef\\xbb\\xbf//' $CONFIG"
     elif line=$(config_line '^\s*[A-Z_]+(\s+=|=\s+\()'); then

@@ -144,6 +144,20 @@ def the_printed_command_repairs_a_config_from_windows(pair: Pair) -> None:
     pair.a.run(f"{command.replace('sudo ', '')}; {SET_UP}")
 
 
+def a_failing_config_that_is_not_utf_8_gets_its_line(pair: Pair) -> None:
+    for content, message in [
+        (CONFIG.replace("\n", "\r\n").encode("utf-16"), "standby.conf:1 is not UTF-8"),
+        (f"{CONFIG}SERVICE\N{NO-BREAK SPACE}=shop\n".encode("latin-1"), "standby.conf:7 is not UTF-8"),
+        (f"{CONFIG}# Grüße\nSERVICE = shop\n".encode("latin-1"), "standby.conf:8 has a space"),
+        (f"{CONFIG}DATA=/srv/grüße\nSERVICE = shop\n".encode(), "standby.conf:8 has a space"),
+    ]:
+        (pair.shared / "config").write_bytes(content)
+        pair.a.run("cp /mnt/config /etc/standby.conf")
+        expect(pair.a, SET_UP, False, message)
+
+    pair.a.run(rf"printf '{CONFIG}# Gr\374\337e\n' > /etc/standby.conf; standby require-data")
+
+
 def unusual_configs_keep_working(pair: Pair) -> None:
     pair.a.run("cp -r /srv/shop '/srv/more data'")
     for line in WORKING_LINES:
@@ -339,6 +353,7 @@ TESTS: list[Callable[[Pair], None]] = [
     a_mistake_in_the_config_gets_its_line_and_remedy,
     saved_pages_do_not_run_a_second_word_in_the_config,
     the_printed_command_repairs_a_config_from_windows,
+    a_failing_config_that_is_not_utf_8_gets_its_line,
     unusual_configs_keep_working,
     only_an_unused_sqlite_file_may_stay_unlisted,
     redis_is_data,
