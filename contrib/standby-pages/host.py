@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from common import LIST_WEB_SERVER, NAME, Failure
+from common import LIST_WEB_SERVER, Failure
 
 PROGRAM = Path("/usr/local/bin/standby-pages")
 STANDBY_PROGRAM = Path("/usr/local/bin/standby")
@@ -77,8 +77,6 @@ class Config:
 def read_config() -> Config:
     if not STANDBY_PROGRAM.exists() or not STANDBY_CONFIG.exists():
         raise Failure("set up the standby first: see `picored help standby`")
-    if NAME not in STANDBY_PROGRAM.read_text():
-        raise Failure("the standby's script is too old: see `picored help standby.upgrade-the-script`")
     # Each command of that script checks the config. bash would run the second word of `SERVICE=shop shop-worker` as root.
     run(STANDBY_PROGRAM, "revision")
 

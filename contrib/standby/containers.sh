@@ -56,7 +56,7 @@ list_volumes() {
 # Both servers need the list, because either may be the next to send its data.
 update_volumes() {
     local volumes
-    if [[ -z $(container_engines) ]] || has_other_old_script; then return; fi
+    [[ -n $(container_engines) ]] || return 0
 
     volumes=$(on_other "$PROGRAM" list-volumes)
     [[ $volumes != "$(known_volumes)" ]] || return 0

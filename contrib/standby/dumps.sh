@@ -38,7 +38,7 @@ fetch_dump_changes() {
 # A whole dump is streamed, and needs no space on the other server. So it also works with a full or read-only disk there,
 # which is why a takeover tries nothing else.
 fetch_dump() {
-    if [[ ! -v locks[takeover] && -e $(dump_file "$STATE/copy" "$1") ]] && ! has_other_old_script; then
+    if [[ ! -v locks[takeover] && -e $(dump_file "$STATE/copy" "$1") ]]; then
         attempt fetch_dump_changes "$1" "$2"
         rm -f "${2%.zst}"
         ((!has_succeeded)) || return 0

@@ -107,10 +107,6 @@ inspect_both() {
     find_failed_start
     find_lack_of_space
 
-    if has_other_old_script; then
-        warn "$OTHER has an older script, so its code is not compared. See \`picored help standby\` for the upgrade."
-        echo inspected && return
-    fi
     records=$(on_other nice "$PROGRAM" inspect && echo inspected) ||
         fault "the checks on $OTHER have failed. Run \`standby set-up\` there to see why."
     while IFS=$'\t' read -r -a fields; do
@@ -214,8 +210,7 @@ review_copy() {
     local records findings schema
     records=$(inspect_both)
     # An upgrade without `set-up` must not raise an alarm about differences that the operator has always known.
-    [[ -e $STATE/accepted ]] || has_other_old_script || accept_notices "$records"
-    [[ -e $STATE/accepted ]] || records=$(sed '/^notice/d' <<<"$records")
+    [[ -e $STATE/accepted ]] || accept_notices "$records"
     record_accepted "$records"
     findings=$(findings_in "$records")
     [[ -z $findings ]] || fail_with_findings "$findings"

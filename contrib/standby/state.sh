@@ -24,14 +24,8 @@ send_file() {
         "umask 077 && cat >$1.new && chmod $2 $1.new && sync $1.new && mv $1.new $1"
 }
 
-# The scripts up to picored 0.9 lack this command, and several others.
+# standby-pages calls this to check the config, and the script of 0.11.0 calls it on the other server.
 revision() { echo 1; }
-
-has_other_old_script() {
-    local status=0 unknown_command=2
-    on_other "$PROGRAM" revision &>/dev/null || status=$?
-    ((status == unknown_command))
-}
 
 # Sets other_role to active, standby or unreachable, and sets other_term, other_serial and is_other_rolled_back.
 ask_other() {

@@ -77,7 +77,7 @@ stop_other() {
 # Somebody who forces a takeover has given up on the other server, and a way back must not turn round again.
 is_planned() { [[ -z $force && -z ${STANDBY_WAY_BACK:-} ]]; }
 
-wait_for_other_jobs() { if is_planned && ! has_other_old_script; then on_other "$PROGRAM" wait-for-jobs; fi; }
+wait_for_other_jobs() { if is_planned; then on_other "$PROGRAM" wait-for-jobs; fi; }
 
 # The way back is a whole takeover, so it brings along what the application or its workers have written here.
 go_back() {

@@ -1153,8 +1153,6 @@ class Config:
 def read_config() -> Config:
     if not STANDBY_PROGRAM.exists() or not STANDBY_CONFIG.exists():
         raise Failure("set up the standby first: see `picored help standby`")
-    if NAME not in STANDBY_PROGRAM.read_text():
-        raise Failure("the standby's script is too old: see `picored help standby.upgrade-the-script`")
     # Each command of that script checks the config. bash would run the second word of `SERVICE=shop shop-worker` as root.
     run(STANDBY_PROGRAM, "revision")
 

@@ -264,14 +264,8 @@ send_file() {
         "umask 077 && cat >$1.new && chmod $2 $1.new && sync $1.new && mv $1.new $1"
 }
 
-# The scripts up to picored 0.9 lack this command, and several others.
+# standby-pages calls this to check the config, and the script of 0.11.0 calls it on the other server.
 revision() { echo 1; }
-
-has_other_old_script() {
-    local status=0 unknown_command=2
-    on_other "$PROGRAM" revision &>/dev/null || status=$?
-    ((status == unknown_command))
-}
 
 # Sets other_role to active, standby or unreachable, and sets other_term, other_serial and is_other_rolled_back.
 ask_other() {
@@ -765,7 +759,7 @@ list_volumes() {
 # Both servers need the list, because either may be the next to send its data.
 update_volumes() {
     local volumes
-    if [[ -z $(container_engines) ]] || has_other_old_script; then return; fi
+    [[ -n $(container_engines) ]] || return 0
 
     volumes=$(on_other "$PROGRAM" list-volumes)
     [[ $volumes != "$(known_volumes)" ]] || return 0
@@ -1082,7 +1076,7 @@ fetch_dump_changes() {
 # A whole dump is streamed, and needs no space on the other server. So it also works with a full or read-only disk there,
 # which is why a takeover tries nothing else.
 fetch_dump() {
-    if [[ ! -v locks[takeover] && -e $(dump_file "$STATE/copy" "$1") ]] && ! has_other_old_script; then
+    if [[ ! -v locks[takeover] && -e $(dump_file "$STATE/copy" "$1") ]]; then
         attempt fetch_dump_changes "$1" "$2"
         rm -f "${2%.zst}"
         ((!has_succeeded)) || return 0
@@ -1569,7 +1563,7 @@ stop_other() {
 # Somebody who forces a takeover has given up on the other server, and a way back must not turn round again.
 is_planned() { [[ -z $force && -z ${STANDBY_WAY_BACK:-} ]]; }
 
-wait_for_other_jobs() { if is_planned && ! has_other_old_script; then on_other "$PROGRAM" wait-for-jobs; fi; }
+wait_for_other_jobs() { if is_planned; then on_other "$PROGRAM" wait-for-jobs; fi; }
 
 # The way back is a whole takeover, so it brings along what the application or its workers have written here.
 go_back() {
@@ -2578,10 +2572,6 @@ inspect_both() {
     find_failed_start
     find_lack_of_space
 
-    if has_other_old_script; then
-        warn "$OTHER has an older script, so its code is not compared. See \`picored help standby\` for the upgrade."
-        echo inspected && return
-    fi
     records=$(on_other nice "$PROGRAM" inspect && echo inspected) ||
         fault "the checks on $OTHER have failed. Run \`standby set-up\` there to see why."
     while IFS=$'\t' read -r -a fields; do
@@ -2685,8 +2675,7 @@ review_copy() {
     local records findings schema
     records=$(inspect_both)
     # An upgrade without `set-up` must not raise an alarm about differences that the operator has always known.
-    [[ -e $STATE/accepted ]] || has_other_old_script || accept_notices "$records"
-    [[ -e $STATE/accepted ]] || records=$(sed '/^notice/d' <<<"$records")
+    [[ -e $STATE/accepted ]] || accept_notices "$records"
     record_accepted "$records"
     findings=$(findings_in "$records")
     [[ -z $findings ]] || fail_with_findings "$findings"

@@ -210,14 +210,26 @@ def install_released_script(site: Site) -> None:
 
 
 def upgrade(site: Site) -> None:
-    site.standby.run("standby copy")
+    """The active server fails before this script has made a copy, so the takeover must use the copy of 0.8.0."""
+    old = site.active
+    site.standby.run("systemctl stop standby-copy.timer; standby copy")
+    copied = site.copied()
     site.standby.run(UPGRADE.replace(SET_UP, ""), USER)
-    site.take_over()
-    site.standby.run("standby copy")
-    site.verify("a switchover from the released script to this one")
+    old.unplug()
+    site.take_over(FORCE)
+    site.internet.wait_for_record(site.active)
 
+    old.plug_in()
+    wait_for("the link works again", lambda: site.active.succeeds(f"ssh {old.ipv4} true"))
     site.active.run(UPGRADE, USER)
-    site.standby.run(f"{PRINT}standby.sh | cmp /usr/local/bin/standby; test -e {STATE}/copy/data/.standby-marker")
+    old.run(f"{PRINT}standby.sh | cmp /usr/local/bin/standby; test -e {STATE}/copy/data/.standby-marker")
+
+    missing = site.missing()
+    assert copied and missing.isdisjoint(copied), "only writes after the last copy may be missing"
+    assert missing <= site.application.stored(old, site.application.data)
+    site.left_behind |= missing
+    site.verify(f"a forced takeover from the copy of 0.8.0, apart from {len(missing)} later writes")
+
     site.take_over()
     site.verify("the upgrade, and the way back")
 

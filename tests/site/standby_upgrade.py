@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Upgrades a running standby from a released script, while a visitor counts the writes.
+"""Upgrades a running standby from the script of 0.11.0, while a visitor counts the writes.
 
-Usage: PICORED=target/debug/picored tests/site/standby_upgrade.py active|standby|both VERSION
+Usage: PICORED=target/debug/picored tests/site/standby_upgrade.py active|standby|both
 
-The site begins with the script of that release. `active` and `standby` name the server that gets the new script first, and
-`both` types the page's commands. The site is Gitea with PostgreSQL, and keeps its old config.
+`active` and `standby` name the server that gets the new script first, and `both` types the page's commands.
+The site is Gitea with PostgreSQL, and keeps its old config.
 """
 
 import argparse
@@ -18,6 +18,7 @@ from standby import FORCE, SET_UP, STATUS, TAKE_OVER, UPGRADE, join, refuses
 from standby_databases import DatabaseSite
 
 PROGRAM, CONFIG = "/usr/local/bin/standby", "/etc/standby.conf"
+RELEASE = "0.11.0"
 NEW_SCRIPT = "/mnt/recipes/standby.sh"
 
 
@@ -26,9 +27,9 @@ def released(version: str, name: str) -> str:
     return subprocess.check_output(["git", "show", f"{commit}:examples/recipes/{name}"], cwd=ROOT, text=True)
 
 
-def set_up_release(site: DatabaseSite, version: str) -> None:
-    site.active.run(f"cat > {PROGRAM}", stdin=released(version, "standby.sh"))
-    site.active.write(CONFIG, released(version, "standby.conf"))
+def set_up_release(site: DatabaseSite) -> None:
+    site.active.run(f"cat > {PROGRAM}", stdin=released(RELEASE, "standby.sh"))
+    site.active.write(CONFIG, released(RELEASE, "standby.conf"))
     site.configure(SERVICE="gitea", DATA="(/var/lib/gitea /etc/gitea)", DATABASE="postgresql:gitea")
     join(site)
 
@@ -87,22 +88,6 @@ def upgrade(site: DatabaseSite, commands: str) -> None:
     copy_twice(site)
 
 
-def upgrade_as_documented(site: DatabaseSite) -> None:
-    """The servers differ in ways that the released script does not notice."""
-    site.active.write("/etc/nginx/conf.d/uploads.conf", "client_max_body_size 50m;\n")
-    site.active.run("systemd-run --working-directory /var/lib/redis redis-server")
-    copy_twice(site)
-    failures = "picored events --since 1h --kind app-down --kind degraded --json"
-    before = [it.run(failures) for it in site.reader.servers]
-    assert "app-down" in before[0], "the first setup stops the application, which these events must show"
-
-    upgrade(site, f"{UPGRADE.strip()} --leave-behind /var/lib/redis")
-    status = site.active.run("standby status")
-    assert "accepted: /etc/nginx/conf.d/uploads.conf" in status and "Redis" in status and "problem" not in status, status
-    after = [it.run(failures) for it in site.reader.servers]
-    assert after == before, f"the upgrade has raised an alert: {after}"
-
-
 def upgrade_with_accepted_data(site: DatabaseSite) -> None:
     """The script of 0.11.0 accepts a difference and the data of Redis without asking."""
     site.active.write("/etc/nginx/conf.d/uploads.conf", "client_max_body_size 50m;\n")
@@ -122,19 +107,15 @@ def upgrade_with_accepted_data(site: DatabaseSite) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("first", choices=["active", "standby", "both"])
-    parser.add_argument("version", choices=["0.9.0", "0.10.0", "0.11.0"])
-    arguments = parser.parse_args()
-    first, version = arguments.first, arguments.version
+    first = parser.parse_args().first
 
     with network() as lan:
         site = DatabaseSite(Internet(lan), Gitea())
-        set_up_release(site, version)
+        set_up_release(site)
         configs = [it.run(f"cat {CONFIG}") for it in site.reader.servers]
 
-        if (first, version) == ("both", "0.11.0"):
+        if first == "both":
             upgrade_with_accepted_data(site)
-        elif first == "both":
-            upgrade_as_documented(site)
         elif first == "active":
             install_new_script(site.active)
             switch_there_and_back(site)
