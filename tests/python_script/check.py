@@ -14,8 +14,6 @@ import time
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
-# The last release whose projects ran on CPython 3.12, which is 0.10.0.
-RELEASE = "351349d4dd5551e06cc475f707d883bc67f76217"
 
 RANDOM_SOURCES = (
     "os.urandom(16).hex()",
@@ -107,26 +105,6 @@ def check_waiting(project: Path) -> None:
     print(f"{cases.name}: {output.splitlines()[-1]}")
 
 
-def create_released_projects(hook: Path, dns: Path) -> None:
-    """Writes the files that `picored handler new` of the release wrote."""
-    archive = subprocess.check_output(["git", "archive", f"{RELEASE}:handlers-wasm/starters"], cwd=TESTS.parent)
-    starters = hook.with_name("starters")
-    starters.mkdir()
-    subprocess.run(["tar", "--extract"], input=archive, cwd=starters, check=True)
-
-    for project in hook, dns:
-        shutil.copytree(starters / "common", project)
-        own = shutil.ignore_patterns("dns", "language.toml")
-        shutil.copytree(starters / "python-script", project, ignore=own, dirs_exist_ok=True)
-    shutil.copytree(starters / "python-script/dns", dns, dirs_exist_ok=True)
-
-    subprocess.run(["sh", hook / "get-python.sh"], check=True)
-    (dns / "target").symlink_to(hook / "target")
-    # picored asks before it builds a folder for a test, unless it has built that folder before.
-    handler("build", hook)
-    handler("build", dns)
-
-
 def create_projects(hook: Path, dns: Path) -> None:
     handler("new", "--lang", "python-script", hook)
     handler("new", "--lang", "python-script", "--dns", dns)
@@ -135,23 +113,17 @@ def create_projects(hook: Path, dns: Path) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--released", action="store_true", help="test the projects that picored 0.10.0 created")
-    is_released = parser.parse_args().released
+    argparse.ArgumentParser(description=__doc__).parse_args()
 
     with tempfile.TemporaryDirectory() as folder:
         hook = Path(folder, "hook")
         dns = Path(folder, "dns")
-        if is_released:
-            create_released_projects(hook, dns)
-        else:
-            create_projects(hook, dns)
+        create_projects(hook, dns)
 
         interpreter = hook / "target/python.wasm"
         check_random_numbers(interpreter)
         check_clock(interpreter)
-        if not is_released:
-            check_cases(interpreter, TESTS / "python_script/interpreter.toml", hook)
+        check_cases(interpreter, TESTS / "python_script/interpreter.toml", hook)
         check_cases(interpreter, TESTS / "external/prelude.toml", hook)
         check_waiting(hook)
         check_template(hook)
