@@ -152,10 +152,13 @@ fn has_undefined(value: &Value) -> bool {
 fn keep_line_ends(source: &str) -> String {
     let keep = |line: &str| {
         let content = line.trim_end_matches(['\r', '\n']);
+        let line_end = &line[content.len()..];
+        // A blank after the last tag would keep the engine from dropping the newline.
+        if !prints(content) && content.trim_end().ends_with('}') {
+            return format!("{}{line_end}", content.trim_end());
+        }
         match content.strip_suffix("%}").or_else(|| content.strip_suffix("#}")) {
-            Some(start) if !start.ends_with(['-', '+']) && prints(content) => {
-                format!("{start}+{}", &line[start.len()..])
-            }
+            Some(start) if !start.ends_with(['-', '+']) => format!("{start}+{}", &line[start.len()..]),
             _ => line.to_string(),
         }
     };

@@ -31,6 +31,7 @@ fn assert_all(rows: &[(&str, &str)], matches: impl Fn(&Result<String, Stop>, &st
 #[test]
 fn valid_templates_render() {
     let rows = [
+        ("{# a #} \n{% if true %}\t\r\nb \n{% endif %} \nc", "b \nc"),
         ("{{ endpoints('api') | join(' ') }}", "192.0.2.1:8080 [2001:db8::2]:8080"),
         ("{% set e = endpoints('api')[1] %}{{ e.member }} {{ e.address }} {{ e.port + 1 }}", "web2 2001:db8::2 8081"),
         ("{{ endpoints('api') | map(attribute='family') | join }}", "46"),
