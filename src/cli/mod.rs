@@ -146,7 +146,7 @@ fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
         Verb::Run(args) => run::run(args),
         Verb::Demo(args) => {
             let program = std::env::args_os().next().unwrap_or_else(|| "picored".into());
-            runtime().and_then(|runtime| runtime.block_on(crate::demo::run(args, &shell_word(program.as_ref()))))
+            runtime().and_then(|runtime| runtime.block_on(crate::demo::run(args, &shell_word(&program))))
         }
         Verb::Check(args) => check::run(&args),
         Verb::Keygen(args) => keygen::run(&args),

@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, SystemTime};
 
-use picored_core::types::time::Wall;
 use serde_json::Value;
 
 /// How many last lines of a process are kept, to be shown if something goes wrong.

@@ -8,9 +8,10 @@ use std::net::Ipv4Addr;
 use std::time::{Instant, SystemTime};
 
 use anyhow::{Context, ensure};
+use picored_core::types::quoting::toml_string;
 use serde::Deserialize;
 
-use super::config::{TOKEN_FILE, quoted};
+use super::config::TOKEN_FILE;
 use super::logs::{Fact, FactKind};
 use super::receiver::{ECHO, Tripwire};
 use super::report::{Denial, Runaway, Step};
@@ -45,7 +46,7 @@ impl Stranger {
     /// The lines of `[handler.config]` that name the stranger's targets.
     pub(super) fn settings(&self, testbed: &Testbed) -> String {
         let path = testbed.path(TOKEN_FILE);
-        format!("token_path = {}\nelsewhere = {}\n", quoted(&path.to_string_lossy()), quoted(&self.url))
+        format!("token_path = {}\nelsewhere = {}\n", toml_string(&path.to_string_lossy()), toml_string(&self.url))
     }
 
     /// Installs the stranger's version, and checks that it neither learns the token nor reaches its server.

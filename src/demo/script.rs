@@ -2,7 +2,6 @@
 //!
 //! The script's section has `watch = true`, so the demo replaces it as its author would: by saving the file.
 
-use std::fs;
 use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
@@ -10,8 +9,9 @@ use std::time::Duration;
 use anyhow::Context;
 use picored_core::config::Source;
 use picored_core::types::digest::Digest;
+use picored_core::types::quoting::toml_string;
 
-use super::config::{TOKEN_FILE, quoted};
+use super::config::TOKEN_FILE;
 use super::testbed::Testbed;
 use crate::admin::client;
 use crate::sys::replace::replace;
@@ -66,7 +66,7 @@ pub(super) async fn wait_until_running(testbed: &Testbed, text: &str) -> anyhow:
 
 /// The config of the script and of the chat's token. `settings` are further lines for `[handler.config]`.
 pub(super) fn alert_sections(testbed: &Testbed, settings: &str) -> String {
-    let token_file = quoted(&testbed.path(TOKEN_FILE).to_string_lossy());
+    let token_file = toml_string(&testbed.path(TOKEN_FILE).to_string_lossy());
     // With the long timeout, a loop meets the CPU limit first, also on a busy machine.
     let handler = handler_sections(testbed, ALERT, ALERT_FILE, "watch = true\ntimeout = \"5m\"", settings);
     format!("\n[secrets.chat]\nfile = {token_file}\n{handler}")
@@ -78,7 +78,7 @@ pub(super) fn pager_sections(testbed: &Testbed) -> String {
 
 /// A handler that may post to the chat, and nothing else. Its channel there has its name.
 fn handler_sections(testbed: &Testbed, name: &str, file: &str, keys: &str, settings: &str) -> String {
-    let source = quoted(&format!("file:{}", testbed.path(file).display()));
+    let source = toml_string(&format!("file:{}", testbed.path(file).display()));
     let chat = testbed.chat.address();
     format!(
         r#"

@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use picored_core::config::{RunOn, TwoNode};
-use picored_core::types::ablation::{Safeguard, Safeguards};
 use picored_core::types::event::{EventKind, RunEnd, StopReason};
 use picored_sim::{Invariant, Simulation, System, Template, version};
 use rand::RngExt;
 
 use crate::known::{assert_none, storms};
-use crate::setting::{secs, seeds, settle, settled, without_holds};
+use crate::setting::{secs, seeds, settled, without_holds};
 use crate::troubles::{Troubles, nothing_is_wrong, publishes, were_judged, what_was_done};
 
 /// The version that all machines get in the end. Those with odd marks before it fail.

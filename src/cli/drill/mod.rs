@@ -39,7 +39,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use picored_core::config::Config;
-use picored_core::types::status::{DrillResult, DrillStatus, Protection, Status, state};
+use picored_core::types::status::{DrillResult, Protection, Status, state};
 use ring::rand::SystemRandom;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -53,8 +53,7 @@ use self::visitor::Visitor;
 use super::common::client::Daemon;
 use super::common::interrupts::Interrupts;
 use super::common::runtime::runtime;
-use crate::admin::RecordDrill;
-use crate::admin::client::{self, ClientError};
+use crate::admin::client::{self};
 use crate::telemetry::events::{Happening, Wanted};
 
 /// The pause between two looks at the daemon.

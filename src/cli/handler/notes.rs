@@ -9,6 +9,7 @@ use picored_core::permissions::lock::Pin;
 
 use super::{inspect, running};
 use crate::cli::common::host::with_host;
+use crate::cli::common::output;
 use crate::diagnostics::config_lint::role;
 use crate::handler::Description;
 

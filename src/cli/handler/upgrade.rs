@@ -12,7 +12,7 @@ use super::cluster::{ClusterArgs, SectionArgs};
 use super::component::{Component, parse};
 use super::script_text;
 use super::verify::minisign_keys;
-use crate::admin::client::{self, ClientError};
+use crate::admin::client::{self};
 use crate::admin::{HandlerChange, Provenance, ReadBase, Upgrade};
 use crate::cli::common::client::Daemon;
 use crate::cli::common::interrupts::unless_interrupted;

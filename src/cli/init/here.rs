@@ -41,6 +41,6 @@ impl Here {
 
     /// The user and the address for `ssh` to this server, as a word for a shell.
     pub(super) fn login(&self, answers: &Answers) -> String {
-        shell_word(Path::new(&format!("{}@{}", self.user.as_deref().unwrap_or("root"), answers.host())))
+        shell_word(format!("{}@{}", self.user.as_deref().unwrap_or("root"), answers.host()))
     }
 }

@@ -258,7 +258,7 @@ impl Questions<'_> {
             Check::Given(text) => text,
         };
         let remedy = match meaning(text, records, false) {
-            Meaning::Site(url) => format!("write --check-site {}", shell_word(url.as_str().as_ref())),
+            Meaning::Site(url) => format!("write --check-site {}", shell_word(url.as_str())),
             Meaning::Port(port) => format!("write --check {}", SocketAddr::new(LOOPBACK[0], port)),
             Meaning::Literal => {
                 let url = Url::parse(text).ok().filter(|url| url.port().is_none() && !records.is_empty())?;

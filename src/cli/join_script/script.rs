@@ -81,8 +81,8 @@ impl Script {
     /// would pass its check, and get the visitors at the active server's next failure.
     fn require_standby(&self, drop_in: &Path) -> String {
         let sudo = self.sudo();
-        let drop_in = word(drop_in);
-        let probe = word(format!(
+        let drop_in = shell_word(drop_in);
+        let probe = shell_word(format!(
             r#"{sudo}test -e {drop_in} || {{
     echo "nothing was copied, because the new server would get visitors without having the data of the site." \
       "Make it the standby first, see: picored help standby" >&2
@@ -94,13 +94,13 @@ impl Script {
 
     /// Stops if the new server has one of the files with other content. Only their sums leave this server.
     fn refuse_different_files(&self) -> String {
-        let (sudo, own_path, count) = (self.sudo(), word(&self.own_path), self.copied.len() + 1);
-        let copied = self.copied.iter().map(word).collect::<Vec<_>>().join(" ");
+        let (sudo, own_path, count) = (self.sudo(), shell_word(&self.own_path), self.copied.len() + 1);
+        let copied = self.copied.iter().map(shell_word).collect::<Vec<_>>().join(" ");
         let own_sum = digest(&SHA256, self.own_text.as_bytes());
         let own_sum = HEXLOWER.encode(own_sum.as_ref());
 
-        let list = word(format!("{sudo}sha256sum {copied} && echo {own_sum}"));
-        let compare = word(format!(
+        let list = shell_word(format!("{sudo}sha256sum {copied} && echo {own_sum}"));
+        let compare = shell_word(format!(
             r#"set -- $(cut -c -64)
   test $# = {count} || exit 1
   for file in {copied} {own_path}; do
@@ -118,14 +118,14 @@ impl Script {
     /// Keeps a program that runs on the new server. Otherwise copies this one, and tries it before it gets its name.
     /// The copy belongs to root (`tar -o`), whoever owns the original.
     fn provide_program(&self, path: &Path) -> String {
-        let (sudo, program) = (self.sudo(), word(path));
-        let folder = word(path.parent().unwrap_or(path));
-        let name = word(path.file_name().unwrap_or_default());
+        let (sudo, program) = (self.sudo(), shell_word(path));
+        let folder = shell_word(path.parent().unwrap_or(path));
+        let name = shell_word(path.file_name().unwrap_or_default());
         let system = rustix::system::uname();
         let processor = system.machine().to_string_lossy();
         let remedy = format!(r#""Install picored there as" {program} "(picored help install), and run this again""#);
 
-        let probe = word(format!(
+        let probe = shell_word(format!(
             r#"if version=$({sudo}{program} --version 2> /dev/null) && test -n "$version"; then
     echo "the new server keeps its $version"
   elif test "$(uname -m)" = {processor}; then
@@ -136,8 +136,8 @@ impl Script {
     exit 1
   fi"#
         ));
-        let pack = word(format!("{sudo}tar -c -h -f - -C {folder} -- {name}"));
-        let install = word(format!(
+        let pack = shell_word(format!("{sudo}tar -c -h -f - -C {folder} -- {name}"));
+        let install = shell_word(format!(
             r#"set -e
   umask 022
   {sudo}mkdir -p {folder}
@@ -164,7 +164,7 @@ impl Script {
             None => (String::new(), "picored"),
         };
         let sudo = self.sudo();
-        let probe = word(format!(
+        let probe = shell_word(format!(
             r#"{has_unit}{sudo}picored --version > /dev/null || {{
     echo "nothing was copied: install {what} for $(uname -m) on the new server, and run this again" >&2
     exit 1
@@ -177,16 +177,17 @@ impl Script {
         let sudo = self.sudo();
         let add =
             format!("id picored > /dev/null 2>&1 || {sudo}useradd --system --user-group --no-create-home picored");
-        format!("ssh -n \"$to\" {} &&", word(add))
+        format!("ssh -n \"$to\" {} &&", shell_word(add))
     }
 
     /// The archive is read to its end first, so that a lost connection leaves no partial file.
     fn copy_files(&self) -> String {
         let sudo = self.sudo();
-        let members: Vec<_> = self.copied.iter().map(|path| word(path.strip_prefix("/").unwrap_or(path))).collect();
+        let members: Vec<_> =
+            self.copied.iter().map(|path| shell_word(path.strip_prefix("/").unwrap_or(path))).collect();
 
-        let pack = word(format!("{sudo}tar -c -h -f - -C / -- {}", members.join(" ")));
-        let unpack = word(format!(
+        let pack = shell_word(format!("{sudo}tar -c -h -f - -C / -- {}", members.join(" ")));
+        let unpack = shell_word(format!(
             r#"set -e
   archive=$(mktemp)
   trap "rm \"\$archive\"" EXIT
@@ -202,12 +203,12 @@ impl Script {
     ///
     /// The daemon refuses another user's state directory, so a new one gets the owner that it has on this server.
     fn mark_as_newcomer(&self) -> String {
-        let (sudo, own_path) = (self.sudo(), word(&self.own_path));
-        let (folder, mark) = (word(&self.state_dir), word(self.state_dir.join(StateDir::NEWCOMER)));
+        let (sudo, own_path) = (self.sudo(), shell_word(&self.own_path));
+        let (folder, mark) = (shell_word(&self.state_dir), shell_word(self.state_dir.join(StateDir::NEWCOMER)));
         let usual_owner = if self.service.is_some() { "picored" } else { "" };
 
-        let find_owner = word(format!("{sudo}stat -L -c %U {folder} 2> /dev/null || echo {usual_owner}"));
-        let write = word(format!(
+        let find_owner = shell_word(format!("{sudo}stat -L -c %U {folder} 2> /dev/null || echo {usual_owner}"));
+        let write = shell_word(format!(
             r#"set -e
   read -r owner
   if {sudo}test -e {own_path}; then exit; fi
@@ -222,22 +223,22 @@ impl Script {
 
     fn write_drop_in(&self, path: &Path, text: &str) -> String {
         let sudo = self.sudo();
-        let path = word(path);
-        let write = word(format!("{sudo}test -e {path} || {sudo}install -D -m 644 /dev/stdin {path}"));
+        let path = shell_word(path);
+        let write = shell_word(format!("{sudo}test -e {path} || {sudo}install -D -m 644 /dev/stdin {path}"));
         format!("ssh \"$to\" {write} <<'END' &&\n{text}END")
     }
 
     /// Checks the config. A service is then started, and has joined once it sees a live server besides itself.
     fn start(&self) -> String {
         let (sudo, from, port, to) = (self.sudo(), self.from.ip(), self.from.port(), self.to);
-        let picored = format!("{sudo}{}", self.copied_program().map_or("picored".to_owned(), word));
+        let picored = format!("{sudo}{}", self.copied_program().map_or("picored".to_owned(), shell_word));
         let is_usual = self.main == Path::new(config_file::USUAL);
-        let config = if is_usual { String::new() } else { format!(" --config {}", word(&self.main)) };
+        let config = if is_usual { String::new() } else { format!(" --config {}", shell_word(&self.main)) };
         if self.service.is_none() {
             return format!(
                 "ssh -n \"$to\" {} &&\n\
                  echo '{to} has not joined yet: start `picored run` there, in the same way as on {from}'",
-                word(format!("{picored} check{config}"))
+                shell_word(format!("{picored} check{config}"))
             );
         }
 
@@ -246,7 +247,7 @@ impl Script {
             true => format!("\n  if {sudo}systemctl is-active --quiet picored; then {picored} reload{config}; fi"),
             false => String::new(),
         };
-        let start = word(format!(
+        let start = shell_word(format!(
             r#"set -e
   {picored} check{config}{reload}
   {sudo}systemctl enable --now picored
@@ -273,14 +274,10 @@ impl Script {
     }
 
     fn login(&self, address: IpAddr) -> String {
-        word(format!("{}@{address}", self.user.as_deref().unwrap_or("root")))
+        shell_word(format!("{}@{address}", self.user.as_deref().unwrap_or("root")))
     }
 
     fn sudo(&self) -> &'static str {
         if self.user.is_some() { "sudo " } else { "" }
     }
-}
-
-fn word(text: impl AsRef<Path>) -> String {
-    shell_word(text.as_ref())
 }

@@ -1,7 +1,7 @@
 //! Shows what a search of the manual has found: the best section, or a few with the command that opens each.
 
+use super::letters;
 use super::search::Hit;
-use super::{letters, look_up};
 use crate::cli::common::arguments::UsageError;
 use crate::terminal::{Style, View};
 
@@ -20,7 +20,7 @@ pub(super) fn best_or_list(query: &str, hits: &[Hit]) -> Result<View, UsageError
         let mut view = View::default();
         view.paragraph(Style::Dim.of(command(best)));
         view.gap();
-        view.append(look_up(&best.topic)?);
+        view.append(super::view(&best.topic)?);
         return Ok(with_others(view, others));
     }
 
@@ -43,7 +43,7 @@ pub(super) fn best_or_list(query: &str, hits: &[Hit]) -> Result<View, UsageError
 /// `section`, followed by the best hits that it does not contain.
 pub(super) fn with_others(mut section: View, hits: &[Hit]) -> View {
     let shown = section.to_string();
-    let is_new = |hit: &&Hit| look_up(&hit.topic).is_ok_and(|other| !shown.contains(&other.to_string()));
+    let is_new = |hit: &&Hit| super::view(&hit.topic).is_ok_and(|other| !shown.contains(&other.to_string()));
     let others = Vec::from_iter(hits.iter().filter(is_new).take(MAX_OTHERS));
 
     if !others.is_empty() {

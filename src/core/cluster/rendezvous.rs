@@ -60,8 +60,9 @@ fn score(first: &str, second: &str, node: &NodeName) -> [u8; 8] {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use std::collections::BTreeMap;
+
+    use super::*;
 
     fn nodes(count: usize) -> Vec<NodeName> {
         (0..count).map(|i| NodeName::new(&format!("web{i}")).unwrap()).collect()

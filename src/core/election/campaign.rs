@@ -134,7 +134,7 @@ impl Election {
     /// Finds out how many members try to lead before this node does. `None` if too few voters are there: a minority would
     /// only try in vain.
     pub(super) fn rank(&mut self, known: &Known) {
-        let voters = known.view.running().filter(|(name, _)| self.can_vote(known, name)).count();
+        let voters = known.view.running().filter(|(name, _)| self.is_voter(name)).count();
         if voters <= self.lead.needed() || self.size.misses_old_majority {
             self.attempts.rank = None;
             return;
@@ -327,7 +327,7 @@ impl Election {
 
         let mut heard = 0;
         for (name, member) in known.view.members() {
-            if name != candidate && member.presence == Presence::Running(Reach::Direct) && self.can_vote(known, name) {
+            if name != candidate && member.presence == Presence::Running(Reach::Direct) && self.is_voter(name) {
                 heard += 1;
             }
         }

@@ -9,7 +9,6 @@ use crate::config::Handler;
 use crate::protocol::rollout::Record;
 use crate::types::digest::Digest;
 use crate::types::event::Event;
-use crate::types::name::NodeName;
 use crate::types::snapshot::Snapshot;
 use crate::types::time::Now;
 

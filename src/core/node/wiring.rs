@@ -411,7 +411,7 @@ impl Node {
     }
 
     /// Gossips this node's state if it has changed. The owners act on the cause in any case.
-    fn announce(&mut self, now: Instant) {
+    pub(super) fn announce(&mut self, now: Instant) {
         let new = self.own_state(self.next_sequence());
         let old = self.known.node_states.get(&new.node);
         if old.is_some_and(|old| new == NodeState { sequence: new.sequence, ..old.clone() }) {

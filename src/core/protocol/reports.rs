@@ -10,7 +10,6 @@ use crate::protocol::name_state::NameState;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::wire;
 use crate::types::dns_report::{DnsReport, MAX_RECORDS};
-use crate::types::event::Event;
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::time::Wall;
 

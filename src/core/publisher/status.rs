@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::Publisher;
 use crate::cluster::known::Known;
 use crate::config::{Mode, Selection, Spoken};
-use crate::types::name::{AppName, NodeName};
+use crate::types::name::AppName;
 use crate::types::status::{ProblemKind, ProblemStatus, SelectionStatus};
 use crate::types::time::Now;
 

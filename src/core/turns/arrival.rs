@@ -5,7 +5,7 @@
 
 use super::own::Own;
 use super::standby::Restriction;
-use super::{Facts, Turns, policy, queue, releases};
+use super::{Facts, Turns, queue, releases};
 use crate::cluster::known::Known;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::turn::StoredTurns;

@@ -28,11 +28,21 @@ pub fn printable(text: &str) -> Cow<'_, str> {
 
 /// Combining marks, joiners and special spaces are ordinary text in many scripts. Line separators and bidirectional
 /// controls are not, nor are invisible format characters that no script needs, or the Hangul fillers, whose width is in dispute.
-fn is_printable(c: char) -> bool {
+pub fn is_printable(c: char) -> bool {
     !c.is_control()
         && !is_bidi_control(c)
         && !matches!(c, '\u{2028}' | '\u{2029}' | '\u{2061}'..='\u{206f}' | '\u{feff}')
         && !matches!(c, '\u{115f}' | '\u{1160}' | '\u{3164}' | '\u{ffa0}')
+}
+
+/// Whether `c` is a special space or an invisible character. They come along with text that is copied from a web page.
+pub fn is_invisible(c: char) -> bool {
+    (c.is_whitespace() && !c.is_ascii()) || matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
+}
+
+/// `text` without white space and invisible characters at its ends.
+pub fn trim_invisible(text: &str) -> &str {
+    text.trim_matches(|c: char| c.is_whitespace() || is_invisible(c) || is_bidi_control(c))
 }
 
 /// `text` in at most `max` bytes. The middle of a longer one is left out, because an error usually starts with its

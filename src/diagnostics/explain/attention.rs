@@ -1,11 +1,11 @@
 //! The problems that need an operator's attention, each with advice: the second part of `picored status`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use picored_core::types::event::StopReason;
 use picored_core::types::status::{
-    AbsentHandler, CertificateStatus, DeliveryStatus, DnsStatus, FailingStatus, HandlerStatus, MemberStatus,
-    MismatchStatus, OperatorHoldStatus, ProblemKind, ProblemStatus, Status, UpdateWarning, all, state,
+    AbsentHandler, CertificateStatus, DeliveryStatus, DnsStatus, FailingStatus, HandlerStatus, MismatchStatus,
+    OperatorHoldStatus, ProblemKind, ProblemStatus, Status, UpdateWarning, all, state,
 };
 use picored_core::types::text::list;
 use picored_core::types::time::Wall;

@@ -131,11 +131,12 @@ pub(super) fn findings(status: &Status) -> Vec<ProblemStatus> {
 
 #[cfg(test)]
 mod tests {
+    use picored_core::types::status::Level;
+
     use super::super::tests::{noon, server, site};
     use super::super::verdict::problems;
     use super::*;
     use crate::admin::Deliveries;
-    use picored_core::types::status::Level;
 
     /// web1 is in DNS, and web2 is its backup.
     fn with_backup() -> Status {

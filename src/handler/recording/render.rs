@@ -11,6 +11,7 @@ use picored_core::permissions::policy::{Grant, Method, Target};
 use picored_core::types::event::{RunEnd, StopReason};
 use picored_core::types::instance::Instance;
 use picored_core::types::name::{ActionName, FileName};
+use picored_core::types::quoting::toml_key;
 use picored_core::types::tag::Tags;
 
 use super::redact::{MARK, Redactor};
@@ -56,7 +57,7 @@ impl Writer<'_> {
     }
 
     fn set(&mut self, key: &str, value: impl AsRef<str>) {
-        self.text += &format!("{} = {}\n", toml::key(key), value.as_ref());
+        self.text += &format!("{} = {}\n", toml_key(key), value.as_ref());
     }
 
     fn comment(&mut self, text: &str) {

@@ -15,8 +15,8 @@ use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::SystemTime;
 
+use picored_core::types::text::is_printable;
 use picored_core::types::text::printable;
-use picored_core::types::time::Wall;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::Value;
 use tracing::field::{Field, Visit};

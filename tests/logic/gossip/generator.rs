@@ -18,7 +18,7 @@ use picored_core::protocol::turn::{OpenTurn, Turn, WorkReport};
 use picored_core::protocol::vote::{Agreed, Ballot, LATEST, Out, State, Voters};
 use picored_core::protocol::wire::{Later, Report};
 use picored_core::types::dns_report::DnsReport;
-use picored_core::types::event::{self, EventKind};
+use picored_core::types::event::EventKind;
 use picored_core::types::name::{AppName, HandlerName, NodeName};
 use picored_core::types::status::{TurnPhase, TurnWork};
 use picored_core::types::time::Wall;

@@ -5,7 +5,6 @@ use std::time::Duration;
 use picored_core::config::{App, Check, Mode, Pattern};
 use picored_core::governor::Gate;
 use picored_core::node::Notice;
-use picored_core::protocol::node_state::{NodeState, Release};
 use picored_core::types::status::{AppStatus, Protection, TurnPhase};
 use picored_sim::{Command, Simulation};
 

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use picored_core::config::Check;
-use picored_core::protocol::node_state::{NodeState, Release};
 
-use crate::net::{Net, names, node_name, seeds, wanted, www};
+use crate::net::{Net, names, seeds, wanted, www};
 
 fn leader(net: &Net) -> usize {
     (0..net.len()).find(|slot| net.node(*slot).leads(net.now().at)).expect("one leads")

@@ -7,10 +7,9 @@ use std::time::Duration;
 
 use picored_core::config::{Drain, Mode, Selection};
 use picored_core::node::Settings;
-use picored_core::protocol::node_state::NodeState;
 use picored_core::types::name::HoldName;
 
-use crate::net::{Net, chat, node_name, seeds, wanted, www};
+use crate::net::{Net, chat, seeds, wanted, www};
 use crate::single_scope::{runs_on, with_file_handler};
 
 const SORRY: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(198, 51, 100, 9));

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use picored_core::config::{Mode, TwoNode};
-use picored_core::protocol::node_state::{NodeState, Release};
 use picored_core::types::status::TurnPhase;
 use picored_sim::{Command, Template};
 
-use crate::net::{Net, names, node_name};
+use crate::net::{Net, names};
 use crate::turns::{settled, site, start};
 
 fn configured(count: usize, change: impl FnOnce(&mut Template)) -> Net {

@@ -8,7 +8,7 @@ use picored_core::types::name::HandlerName;
 use picored_core::types::status::{HeldStatus, ProblemKind};
 use picored_sim::{DiskState, Line, What};
 
-use crate::net::{Net, chat, names, node_name, seeds};
+use crate::net::{Net, chat, names, seeds};
 
 const OLD: Digest = Digest::new([1; 32]);
 const NEW: Digest = Digest::new([2; 32]);

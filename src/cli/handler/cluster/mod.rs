@@ -22,7 +22,6 @@ use anyhow::{Context, bail, ensure};
 use picored_core::config::{Config, Handler, Source};
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
-use picored_core::types::status::Phase;
 
 use self::artifact::Artifact;
 use self::base::Base;

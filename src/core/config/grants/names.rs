@@ -7,7 +7,7 @@ use std::fmt::Display;
 use std::str::FromStr;
 
 use super::{Access, Field, Kind, Parent, Syntax, Writes, field};
-use crate::config::advice::{self, did_you_mean};
+use crate::config::advice::did_you_mean;
 use crate::config::case::Case;
 use crate::config::error::{Findings, Reported};
 use crate::config::raw::Table;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::super::advice::{self, did_you_mean, is_repeatable};
+use super::super::advice::{did_you_mean, is_repeatable};
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, as_text};
 use super::super::{MAX_SECRETS, SecretSource};

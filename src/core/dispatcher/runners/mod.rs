@@ -10,7 +10,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::boundary::Notice;
-use crate::boundary::effect::{Effect, Outbox};
+use crate::boundary::effect::Outbox;
 use crate::cluster::agreement::Difference;
 use crate::cluster::known::Known;
 use crate::cluster::mode::{Mode, RunsOn};

@@ -9,7 +9,6 @@ use crate::protocol::message::{
 use crate::protocol::name_state::NameState;
 use crate::protocol::reports::{HandlerInfo, Notified, Reported, RunFailure, RunReport, StateOfNames};
 use crate::types::dns_report::{DnsReport, MAX_RECORDS};
-use crate::types::event::Event;
 
 fields!(fixed Identity { name, generation, address });
 fields!(fixed Standing { generation, down, incarnation, suspect });

@@ -14,9 +14,8 @@ use picored_core::protocol::rollout::Version;
 use picored_core::types::digest::Digest;
 use picored_core::types::dry_run::RecordedRequest;
 use picored_core::types::event::{Event, RunEnd, StopReason};
-use picored_core::types::name::{HandlerName, NodeName};
+use picored_core::types::name::HandlerName;
 use picored_core::types::snapshot::Snapshot;
-use picored_core::types::text::list;
 
 use super::super::versions::{self, Found};
 use super::sections::{self, Signed, refused};

@@ -10,7 +10,7 @@ mod spelling;
 use std::sync::Arc;
 
 use picored_core::config::{Defaults, Handler};
-use picored_core::permissions::wants::{self, Want};
+use picored_core::permissions::wants::Want;
 use picored_core::types::event::StopReason;
 use picored_core::types::quoting::is_bare_key;
 
@@ -83,7 +83,7 @@ impl Usual {
             let (first, last) = text.split_once('-').unwrap_or((text, text));
             Some((first.trim().parse().ok()?, last.trim().parse().ok()?))
         };
-        let key = name.strip_prefix(USUAL).filter(|key| wants::is_bare_key(key) && key.len() <= MAX_KEY_BYTES)?;
+        let key = name.strip_prefix(USUAL).filter(|key| is_bare_key(key) && key.len() <= MAX_KEY_BYTES)?;
         let ranges = value.split(',').take(MAX_USUAL).map(range).collect::<Option<_>>()?;
         Some(Self { key: key.to_owned(), ranges })
     }

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use wasmtime::StoreContextMut;
 use wasmtime::component::{Linker, Resource};
 use wasmtime_wasi_http::p2::bindings::http::types::{
-    ErrorCode, FutureIncomingResponse, HostFutureIncomingResponse, HostOutgoingRequest, Method, OutgoingRequest,
+    FutureIncomingResponse, HostFutureIncomingResponse, HostOutgoingRequest, Method, OutgoingRequest,
 };
 use wasmtime_wasi_http::{
     Error, ForbiddenHeaderFilter, RequestOptions, WasiBody, WasiHttpCtxView, WasiHttpHooks, WasiHttpView,
