@@ -3,7 +3,6 @@
 //! Both are read with the config, and again when their files change, so that rotation needs no reload. While a file is
 //! unusable, the last good content stays in use. Called by the prober.
 
-use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -43,9 +42,7 @@ impl Credentials {
         if options.auth.is_empty() && options.client_cert.is_none() {
             return Ok(None);
         }
-        let sources: BTreeMap<_, _> =
-            options.auth.iter().map(|auth| (auth.secret.clone(), auth.source.clone())).collect();
-        let secrets = Secrets::read_named(&sources, sources.keys().collect())
+        let secrets = Secrets::read_for_check(&options.auth)
             .map_err(|errors| errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))?;
         let identity = options.client_cert.as_ref().map(Identity::read).transpose()?;
         Ok(Some(Self { secrets, identity: identity.map(Mutex::new) }))
@@ -122,7 +119,8 @@ fn certified_key(ClientCert { certificate, key }: &ClientCert) -> Result<Arc<Cer
     let (certificate, key) = (certificate.display(), key.display());
     let chain = CertificateDer::pem_slice_iter(&chain).collect::<Result<Vec<_>, _>>().ok();
     let chain = chain.filter(|chain| !chain.is_empty());
-    let chain = chain.ok_or_else(|| format!("the client_cert {certificate} has no certificate in PEM format"))?;
+    let chain = chain
+        .ok_or_else(|| format!("the client_cert {certificate} has no certificate in PEM format, as UTF-8 text"))?;
     let private = PrivateKeyDer::from_pem_slice(&private).map_err(|_| {
         format!("{key} has no private key in PEM format: set `client_key` to a file with the key, without a passphrase")
     })?;

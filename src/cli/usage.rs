@@ -1,11 +1,13 @@
 //! Parses the command line, and answers a wrong one with the remedies for common mistakes.
 
+use std::borrow::Cow;
 use std::ffi::OsString;
-use std::path::Path;
+use std::io::{self, Write};
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, CommandFactory, Parser};
+use picored_core::types::text::printable;
 
 use super::common::arguments::duration;
 use super::common::quoting::shell_word;
@@ -60,13 +62,24 @@ pub(super) fn parse() -> Result<Verb, ExitCode> {
             error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![remedy.into()]));
         }
         // The reader may be gone.
-        let _ = error.print();
+        let _ = print(&error, &words);
         match error.use_stderr() {
             false => ExitCode::SUCCESS,
             true if is_verb(&words, &["chosen"]) && words.contains(&"--strict".into()) => chosen::STRICT_ERROR.into(),
             true => EXIT_CODE.into(),
         }
     })
+}
+
+/// clap quotes an argument as it is, so a carriage return in one would overwrite the message.
+fn print(error: &clap::Error, words: &[OsString]) -> io::Result<()> {
+    let is_plain = |word: &OsString| matches!(printable(&word.to_string_lossy()), Cow::Borrowed(_));
+    if words.iter().all(is_plain) || !error.use_stderr() {
+        return error.print();
+    }
+
+    let text = error.render().to_string();
+    text.split_terminator('\n').try_for_each(|line| writeln!(io::stderr(), "{}", printable(line)))
 }
 
 fn is_verb(words: &[OsString], verb: &[&str]) -> bool {

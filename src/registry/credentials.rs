@@ -3,9 +3,8 @@
 //! Credentials are looked up only for the registry in the reference, so they never leak to another registry.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -18,11 +17,12 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::sudo;
+use crate::sys::small_file;
 
 /// `host=user:password`.
 const VARIABLE: &str = "PICORED_REGISTRY_AUTH";
 /// Maximum size of a credentials file.
-const MAX_FILE_BYTES: u64 = 1 << 20;
+const MAX_FILE_BYTES: usize = 1 << 20;
 /// Timeout for a credential helper, which may have to contact a server.
 const HELPER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The user name that marks the secret as an identity token.
@@ -116,7 +116,7 @@ pub(super) async fn find(registry: &str, repository: &str) -> Found {
         None => {}
     }
     for path in files() {
-        let text = match read(&path) {
+        let text = match small_file::read_text(&path, MAX_FILE_BYTES) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             Err(error) => {
@@ -170,12 +170,6 @@ fn files() -> Vec<PathBuf> {
         config.map(|config| config.join("containers/auth.json")),
     ];
     files.into_iter().flatten().collect()
-}
-
-fn read(path: &Path) -> io::Result<String> {
-    let mut text = String::new();
-    File::open(path)?.take(MAX_FILE_BYTES).read_to_string(&mut text)?;
-    Ok(crate::sys::small_file::text_without_bom(&text).to_owned())
 }
 
 /// Looks up the login in a credentials file. The entry with the longest matching prefix of the repository wins.

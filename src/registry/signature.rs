@@ -19,9 +19,10 @@ use rustls::pki_types::SubjectPublicKeyInfoDer;
 use rustls::pki_types::pem::PemObject;
 
 use super::cosign::Signed;
+use crate::sys::small_file;
 
 /// Maximum size of a key file.
-const MAX_KEY_BYTES: u64 = 16 << 10;
+const MAX_KEY_BYTES: usize = 16 << 10;
 /// The DER prefixes that precede the raw key in a `PUBLIC KEY` for P-256 and for Ed25519.
 const P256_PREFIX: &[u8] =
     b"\x30\x59\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07\x03\x42\x00";
@@ -164,9 +165,7 @@ impl Keys {
 }
 
 fn text(path: &Path) -> Result<String, String> {
-    let mut text = String::new();
-    let read = File::open(path).and_then(|file| file.take(MAX_KEY_BYTES).read_to_string(&mut text));
-    read.map(|_| crate::sys::small_file::text_without_bom(&text).to_owned()).map_err(|error| error.to_string())
+    small_file::read_text(path, MAX_KEY_BYTES).map_err(|error| error.to_string())
 }
 
 /// Parses a minisign `.pub` file, or just its last line.

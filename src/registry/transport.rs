@@ -1,7 +1,6 @@
 //! Sends one request per connection to a registry or a server it refers to, either directly or through the proxy set in
 //! the environment.
 
-use std::fs;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -25,6 +24,7 @@ use super::manifest::{INDEX, MANIFEST};
 use super::proxy;
 use crate::net::dial;
 use crate::net::tls::{self, Tls};
+use crate::sys::small_file;
 
 /// Timeout from connecting until the response head arrives, and between two chunks of a body.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -43,8 +43,8 @@ pub(super) struct Reply {
 pub(super) fn tls_for(rules: &Registry) -> Result<Tls, RegistryError> {
     let Some(path) = &rules.ca_file else { return Ok(Tls::default()) };
     let unusable = |why| RegistryError::CaFile { path: path.clone(), why };
-    let pem = fs::read(path).map_err(|error| unusable(format!("cannot be read: {error}")))?;
-    tls::trusting(crate::sys::small_file::without_bom(&pem)).map(Tls::of).map_err(unusable)
+    let pem = small_file::read(path).map_err(|error| unusable(format!("cannot be read: {error}")))?;
+    tls::trusting(&pem).map(Tls::of).map_err(unusable)
 }
 
 /// Returns the origin of a URL. The path is not canonicalized, because object stores sign it.

@@ -1,11 +1,13 @@
 //! Reads a file of test cases, and the bodies that it names. The core validates the text.
 
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use picored_core::config::case::{Cases, MAX_FILE_BYTES};
+
+use crate::sys::small_file;
 
 /// All bodies that one case file takes from other files.
 const MAX_BODIES_BYTES: usize = 256 << 20;
@@ -18,9 +20,8 @@ pub(crate) fn read(path: &Path) -> anyhow::Result<Cases> {
 /// Like [`read`], and adds each body's file to `bodies`, even if it is missing.
 pub(crate) fn read_and_list(path: &Path, bodies: &mut Vec<PathBuf>) -> anyhow::Result<Cases> {
     let shown = path.display();
-    let bytes = read_limited(path).with_context(|| format!("cannot read the case file {shown}"))?;
     let text =
-        crate::sys::small_file::decode(&bytes).map_err(|cause| anyhow::anyhow!("the case file {shown} {cause}"))?;
+        small_file::read_text(path, MAX_FILE_BYTES).with_context(|| format!("cannot read the case file {shown}"))?;
     let mut total = 0;
     let mut read_body = |name: &str| {
         let body = path.with_file_name(name);
@@ -30,20 +31,11 @@ pub(crate) fn read_and_list(path: &Path, bodies: &mut Vec<PathBuf>) -> anyhow::R
         }
         // Check before opening, because opening a FIFO would block until it has a writer.
         let bytes = fs::metadata(&body).and_then(|found| match found.is_file() {
-            true => read_limited(&body),
+            true => small_file::read_limited(File::open(&body)?, MAX_FILE_BYTES),
             false => Err(io::Error::other("it is not a regular file")),
         });
         bytes.inspect(|bytes| total += bytes.len()).map_err(|error| format!("cannot read {}: {error}", body.display()))
     };
     Cases::parse_with_files(&text, &mut read_body)
         .map_err(|errors| anyhow::anyhow!("the case file {shown} cannot be used\n{errors}"))
-}
-
-fn read_limited(path: &Path) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    File::open(path)?.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut bytes)?;
-    if bytes.len() > MAX_FILE_BYTES {
-        return Err(io::Error::other(format!("it is larger than {} MiB", MAX_FILE_BYTES >> 20)));
-    }
-    Ok(bytes)
 }

@@ -9,17 +9,20 @@ use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use picored_core::config::{
-    Arguments, Config, ConfigErrors, ConfigFile, DEFAULT_ADMIN_SOCKET, MAX_CONFIG_VALUE_LEN, MAX_TEXT_LEN, TEMPLATE_KEY,
+    Arguments, Config, ConfigErrors, ConfigFile, DEFAULT_ADMIN_SOCKET, MAX_ARGUMENT_BYTES, MAX_CONFIG_VALUE_LEN,
+    MAX_TEXT_LEN, TEMPLATE_KEY,
 };
 
 use crate::sys::small_file;
 
 /// The default for `--config`, and where `picored init` writes the config.
 pub(crate) const USUAL: &str = "/etc/picored.toml";
-/// The maximum number of entries in the drop-in directory, including ignored ones.
-const MAX_ENTRIES: usize = 256;
+/// The maximum number of drop-ins.
+const MAX_DROP_INS: usize = 256;
+/// The maximum number of other files in their directory that are remembered. Ansible leaves a backup with each change.
+const MAX_IGNORED: usize = 256;
 
 /// The config at the usual path, if there is one, without its templates and scripts.
 pub(crate) fn usual() -> anyhow::Result<Option<Config>> {
@@ -185,15 +188,23 @@ impl DropIns {
     /// Lists `directory`. Hidden files and other extensions are ignored, which covers what editors and package managers
     /// leave behind: `.a.toml.swp`, `.#a.toml`, `a.toml~`, `a.toml.dpkg-old`, `a.toml.rpmnew`.
     pub(crate) fn list(directory: &Path) -> anyhow::Result<Self> {
-        let entries = fs::read_dir(directory).and_then(|entries| {
-            entries.take(MAX_ENTRIES + 1).map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()
-        });
-        let mut entries = entries.with_context(|| unreadable(directory))?;
-        if entries.len() > MAX_ENTRIES {
-            bail!("the drop-in directory {} has more than {MAX_ENTRIES} entries: remove some", directory.display());
+        let (mut paths, mut ignored) = (Vec::new(), Vec::new());
+        for entry in fs::read_dir(directory).with_context(|| unreadable(directory))? {
+            let path = entry.with_context(|| unreadable(directory))?.path();
+            if is_drop_in(&path) {
+                paths.push(path);
+            } else if ignored.len() < MAX_IGNORED {
+                ignored.push(path);
+            }
+            ensure!(
+                paths.len() <= MAX_DROP_INS,
+                "the directory {} has more than {MAX_DROP_INS} drop-ins: merge some",
+                directory.display()
+            );
         }
-        entries.sort();
-        let (paths, ignored) = entries.into_iter().partition(|path| is_drop_in(path));
+
+        paths.sort();
+        ignored.sort();
         Ok(Self { paths, ignored })
     }
 }
@@ -205,23 +216,27 @@ fn is_drop_in(path: &Path) -> bool {
 
 /// Reads the files that `args` names.
 pub(crate) fn read_arguments(args: &mut Arguments) -> Result<(), String> {
-    args.read_files(|path| read_named("file", path).map_err(|error| format!("{error:#}")))
+    args.read_files(|path| read_named("file", path, MAX_ARGUMENT_BYTES).map_err(|error| format!("{error:#}")))
 }
 
 /// The text of a regular file, which is the same whichever editor has saved it. Messages call it the `what`.
-pub(crate) fn read_named(what: &str, path: &Path) -> anyhow::Result<String> {
-    let shown = path.display();
+pub(crate) fn read_named(what: &str, path: &Path, limit: usize) -> anyhow::Result<String> {
+    let unreadable = || format!("cannot read the {what} {}", path.display());
     // Opening a FIFO would block.
-    let found = fs::metadata(path).with_context(|| format!("cannot read the {what} {shown}"))?;
-    ensure!(found.is_file(), "{shown} is not a regular file: correct the path");
-    Ok(small_file::text_without_bom(&read_text(what, path)?).replace("\r\n", "\n"))
+    let found = fs::metadata(path).with_context(unreadable)?;
+    ensure!(found.is_file(), "{} is not a regular file: correct the path", path.display());
+
+    // Neither carriage returns nor a byte order mark count towards the limit.
+    let text = match small_file::read_text(path, 3 * limit).map(|text| text.replace("\r\n", "\n")) {
+        Ok(text) if text.len() > limit => Err(small_file::too_large(limit)),
+        Err(error) if error.kind() == io::ErrorKind::FileTooLarge => Err(small_file::too_large(limit)),
+        other => other,
+    };
+    text.with_context(unreadable)
 }
 
 fn read_template(path: &Path) -> anyhow::Result<String> {
-    let text = read_named("template", path)?;
-    let (shown, size) = (path.display(), text.len());
-    ensure!(size <= MAX_CONFIG_VALUE_LEN, "{shown} has {size} bytes, the limit is {MAX_CONFIG_VALUE_LEN}: shorten it");
-    Ok(text)
+    read_named("template", path, MAX_CONFIG_VALUE_LEN)
 }
 
 fn unreadable(directory: &Path) -> String {
@@ -234,15 +249,10 @@ fn read_text(what: &str, path: &Path) -> anyhow::Result<String> {
 
 fn read_from(what: &str, path: &Path, source: io::Result<impl Read>) -> anyhow::Result<String> {
     let shown = path.display();
-    let mut bytes = Vec::new();
-    source.and_then(|file| file.take(MAX_TEXT_LEN as u64 + 1).read_to_end(&mut bytes)).with_context(|| {
-        match path == Path::new(USUAL) && !path.exists() {
-            true => format!("cannot read {shown}: `picored init` writes it, or name another config with --config"),
-            false => format!("cannot read the {what} {shown}"),
-        }
-    })?;
-    if bytes.len() > MAX_TEXT_LEN {
-        bail!("the {what} {shown} is larger than {} KiB: is it the right file?", MAX_TEXT_LEN / 1024);
-    }
-    small_file::decode(&bytes).map_err(|cause| anyhow::anyhow!("the {what} {shown} {cause}"))
+    let unreadable = || match path == Path::new(USUAL) && !path.exists() {
+        true => format!("cannot read {shown}: `picored init` writes it, or name another config with --config"),
+        false => format!("cannot read the {what} {shown}"),
+    };
+    let bytes = source.and_then(|file| small_file::read_limited(file, MAX_TEXT_LEN)).with_context(unreadable)?;
+    Ok(small_file::decode(&bytes).with_context(unreadable)?.to_owned())
 }

@@ -272,3 +272,11 @@ fn the_manual_page_has_every_verb() {
     }
     assert!(!page.contains("COMPILE"), "an inner matter");
 }
+
+#[test]
+fn wrong_argument_stays_text() {
+    for words in [&["sta\rtus\u{202e}"][..], &["maintenance", "on", "--for", "1\rh\u{202e}"]] {
+        let said = complaint(2, words);
+        assert!(said.contains("\\r") && !said.contains(['\r', '\u{202e}']), "{said:?}");
+    }
+}

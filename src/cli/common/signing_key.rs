@@ -2,8 +2,8 @@
 //!
 //! The files have minisign's format, so either program can use the other's keys. Only the command line reads them.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, IsTerminal, Read, Write};
+use std::fs::{self, OpenOptions};
+use std::io::{self, IsTerminal, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
@@ -14,10 +14,11 @@ use minisign::{KeyPair, PublicKey, SecretKey};
 use zeroize::Zeroizing;
 
 use super::folder::make_folder_of;
+use crate::sys::small_file;
 
 /// The environment variable that replaces the password prompt.
 pub(in crate::cli) const PASSWORD_VARIABLE: &str = "PICORED_KEY_PASSWORD";
-const MAX_KEY_BYTES: u64 = 16 << 10;
+const MAX_KEY_BYTES: usize = 16 << 10;
 
 /// How a new key is protected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,9 +39,8 @@ impl SigningKey {
     /// Reads a key file, and asks for its password if it has one.
     pub(in crate::cli) fn open(path: &Path) -> anyhow::Result<Self> {
         let shown = path.display();
-        let mut text = Zeroizing::new(String::new());
-        let read = File::open(path).and_then(|file| file.take(MAX_KEY_BYTES).read_to_string(&mut text));
-        read.with_context(|| format!("cannot read the signing key {shown}"))?;
+        let text = small_file::read_text(path, MAX_KEY_BYTES).map(Zeroizing::new);
+        let text = text.with_context(|| format!("cannot read the signing key {shown}"))?;
         let bytes = text.lines().nth(1).and_then(|line| BASE64_STANDARD.decode(line.trim()).ok()).map(Zeroizing::new);
         let mut secret = bytes.and_then(|bytes| SecretKey::from_bytes(&bytes).ok()).with_context(|| {
             format!(

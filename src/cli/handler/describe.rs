@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, bail, ensure};
+use picored_core::config::MAX_TEXT_LEN;
 use picored_core::config::Source;
 use serde_json::Value;
 
@@ -70,14 +71,14 @@ pub(super) fn run(Args { program, description, out }: &Args) -> anyhow::Result<E
 
 /// The files that the `args` of a description name.
 pub(super) fn named_files(description: &Path) -> anyhow::Result<Vec<PathBuf>> {
-    let fields: Value = serde_json::from_str(&config_file::read_named("description", description)?)?;
+    let fields: Value = serde_json::from_str(&config_file::read_named("description", description, MAX_TEXT_LEN)?)?;
     let names = fields["args"].as_array().into_iter().flatten().filter_map(|argument| argument["file"].as_str());
     Ok(names.map(|name| description.with_file_name("").join(name)).collect())
 }
 
 /// Reads a description, and replaces each `{"file": PATH}` and `{"sdk": NAME}` in its `args` with the text of that file.
 fn read_with_files(description: &Path) -> anyhow::Result<String> {
-    let json = config_file::read_named("description", description)?;
+    let json = config_file::read_named("description", description, MAX_TEXT_LEN)?;
     // The check of the description reports malformed JSON, with its line.
     let Ok(mut fields) = serde_json::from_str::<Value>(&json) else { return Ok(json) };
     let Some(Value::Array(args)) = fields.get_mut("args") else { return Ok(json) };
@@ -92,7 +93,7 @@ fn read_with_files(description: &Path) -> anyhow::Result<String> {
             format!(r#"each of the `args` in {} must be a string, or {{"file": "PATH"}}"#, description.display())
         })?;
         let path = description.with_file_name("").join(name);
-        let text = config_file::read_named("script", &path)?;
+        let text = config_file::read_named("script", &path, MAX_TEXT_LEN)?;
         ensure!(!text.trim().is_empty(), "{} is empty: put the script into it", path.display());
         *argument = text.into();
     }

@@ -16,7 +16,7 @@ use crate::permissions::policy::quoted;
 /// The maximum number of arguments.
 const MAX_ARGUMENTS: usize = 64;
 /// The maximum size of all arguments together. An order must have room for those of two versions.
-const MAX_ARGUMENT_BYTES: usize = 16 << 10;
+pub const MAX_ARGUMENT_BYTES: usize = 16 << 10;
 
 /// The arguments that follow a program's name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

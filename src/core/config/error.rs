@@ -8,10 +8,13 @@ use std::ops::Range;
 
 use super::files::{ConfigFile, file_at};
 use crate::types::redact::{masked, without_passwords};
+use crate::types::text::is_invisible;
 use crate::types::text::printable;
 
 /// The maximum length of an excerpt, in characters.
 const MAX_EXCERPT: usize = 100;
+/// The maximum number of mistakes that are shown. A wrong file has one on each line, and locating one costs a pass over the text.
+pub(super) const MAX_ERRORS: usize = 100;
 /// The number of characters before the caret if an excerpt starts inside its line.
 const LEAD: usize = 30;
 
@@ -54,18 +57,23 @@ impl fmt::Display for ConfigError {
 
 /// Escapes special spaces and invisible characters. They come along with pasted text, and are then the mistake.
 fn visible(text: &str) -> String {
-    let is_hidden = |c: char| (c.is_whitespace() && !c.is_ascii()) || matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}');
-    printable(text).chars().map(|c| if is_hidden(c) { c.escape_unicode().to_string() } else { c.to_string() }).collect()
+    printable(text)
+        .chars()
+        .map(|c| if is_invisible(c) { c.escape_unicode().to_string() } else { c.to_string() })
+        .collect()
 }
 
-/// All mistakes of a config, sorted by place. There is at least one.
+/// The first mistakes of a config, sorted by place. There is at least one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ConfigErrors(Vec<ConfigError>);
+pub struct ConfigErrors {
+    first: Vec<ConfigError>,
+    has_more: bool,
+}
 
 impl ConfigErrors {
     /// The mistakes.
     pub fn iter(&self) -> std::slice::Iter<'_, ConfigError> {
-        self.0.iter()
+        self.first.iter()
     }
 }
 
@@ -84,6 +92,9 @@ impl fmt::Display for ConfigErrors {
                 f.write_str("\n\n")?;
             }
             error.fmt(f)?;
+        }
+        if self.has_more {
+            write!(f, "\n\nThese are only the first {MAX_ERRORS} mistakes.")?;
         }
         Ok(())
     }
@@ -171,7 +182,8 @@ impl Findings {
                 self.0.sort_by_key(|finding| finding.place.start);
                 // A key of a short section is read once for each grant that is derived from it.
                 self.0.dedup_by(|a, b| a.place == b.place && a.message == b.message);
-                Err(ConfigErrors(self.0.into_iter().map(locate).collect()))
+                let has_more = self.0.len() > MAX_ERRORS;
+                Err(ConfigErrors { first: self.0.into_iter().take(MAX_ERRORS).map(locate).collect(), has_more })
             }
         }
     }

@@ -50,7 +50,7 @@ pub use self::validate::{CASE_SECTIONS, DEFAULT_ADMIN_SOCKET, MAX_FLAP_HOLD, SEC
 pub use crate::types::pattern::{Pattern, matches};
 pub use address_source::{AddressSource, Reach};
 pub use advice::nearest;
-pub use arguments::Arguments;
+pub use arguments::{Arguments, MAX_ARGUMENT_BYTES};
 pub use check::{
     AuthFormat, Check, CheckAuth, CheckMethod, CheckProtocol, CheckTls, ClientCert, ExecCheck, HttpCheck, HttpOptions,
     ProxyProtocol, TcpCheck, Trust,

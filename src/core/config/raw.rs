@@ -3,13 +3,13 @@
 //! A table is opened with the list of its valid keys, so unknown keys are always found. These readers only know types.
 //! The rules are in `validate`, their only caller.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::advice::{self, all_meant, did_you_mean, meant};
-use super::error::{Findings, Reported, all};
+use super::error::{Findings, MAX_ERRORS, Reported, all};
 use super::files::shifted;
 use super::validate::SECTIONS;
 use crate::permissions::policy::quoted;
@@ -40,16 +40,23 @@ pub(super) fn document_at<'t>(
 ) -> Result<Spanned<DeTable<'t>>, Reported> {
     let (mut table, errors) = DeTable::parse_recoverable(text);
     table.get_mut().iter_mut().for_each(|(_, value)| normalize_line_ends(value, text));
-    // One mistake often causes others on its line, so only the first is reported.
-    let mut last_line = None;
     let mut outcome = Ok(table);
+    let mut lines: Vec<RangeInclusive<usize>> = Vec::new();
     for error in errors {
         let place = error.span().unwrap_or(text.len()..text.len());
-        let line = text.as_bytes()[..place.start.min(text.len())].iter().filter(|byte| **byte == b'\n').count();
-        if last_line.replace(line) == Some(line) {
+        let at = text.floor_char_boundary(place.start);
+        // One mistake often causes others on its line, so only the first is reported.
+        if lines.last().is_some_and(|line| line.contains(&at)) {
             continue;
         }
-        let (message, help) = syntax(error.message(), text.lines().nth(line).unwrap_or_default());
+        if lines.len() > MAX_ERRORS {
+            break;
+        }
+
+        let start = text[..at].rfind('\n').map_or(0, |newline| newline + 1);
+        let end = text[at..].find('\n').map_or(text.len(), |length| at + length);
+        lines.push(start..=end);
+        let (message, help) = syntax(error.message(), text[start..end].trim_end_matches('\r'));
         outcome = Err(findings.report(shifted(place, offset), message, help));
     }
     outcome

@@ -12,6 +12,7 @@ use picored_core::types::name::HandlerName;
 
 use crate::handler::compile::source::custom_section;
 use crate::handler::text::clean;
+use crate::sys::small_file;
 
 /// The built-in engine. Its pages are not read until a script is used.
 pub(crate) static ENGINE: &[u8] = include_bytes!("../builtin/script-engine.wasm");
@@ -23,7 +24,6 @@ pub(crate) const SECTION: &[u8] = b"\x0epicored:script";
 pub(crate) const MAX_SCRIPT_BYTES: usize = 16 << 20;
 const MAX_NAME_BYTES: usize = 255;
 
-const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 /// Programs that the `#!` line of a JavaScript file may name.
 const INTERPRETERS: [&str; 8] = ["bun", "deno", "js", "node", "nodejs", "picored", "qjs", "zx"];
 
@@ -33,14 +33,11 @@ pub enum NotAScript {
     /// It has nothing but white space.
     #[error("it is empty")]
     Empty,
-    /// It has a NUL, or starts with a control character.
+    /// It starts with a control character.
     #[error("it is not WebAssembly, and not text")]
     Binary,
-    /// It is text in UTF-16.
-    #[error("it is text in UTF-16; save it as UTF-8")]
-    Utf16,
     /// It is text in another encoding.
-    #[error("line {line} is not valid UTF-8; save it as UTF-8")]
+    #[error("{}", small_file::NotUtf8 { line: *.line })]
     Encoding {
         /// The first line with an invalid byte.
         line: usize,
@@ -71,20 +68,15 @@ pub fn is_script(bytes: &[u8]) -> bool {
 
 /// The text of a script file, without a byte order mark.
 pub(crate) fn decode(bytes: &[u8]) -> Result<&str, NotAScript> {
-    let text = bytes.strip_prefix(UTF8_BOM).unwrap_or(bytes);
-    match text {
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [1..0x7f, 0, 1..0x7f, 0, ..] | [0, 1..0x7f, 0, 1..0x7f, ..] => {
-            return Err(NotAScript::Utf16);
-        }
-        [first, ..] if text.contains(&0) || (first.is_ascii_control() && !first.is_ascii_whitespace()) => {
-            return Err(NotAScript::Binary);
-        }
-        _ if bytes.len() > MAX_SCRIPT_BYTES => return Err(NotAScript::TooLarge),
-        _ => {}
+    let text = small_file::without_bom(bytes);
+    if text.first().is_some_and(|first| first.is_ascii_control() && !first.is_ascii_whitespace()) {
+        return Err(NotAScript::Binary);
     }
-    let text = str::from_utf8(text).map_err(|error| NotAScript::Encoding {
-        line: text[..error.valid_up_to()].split(|byte| *byte == b'\n').count(),
-    })?;
+    if bytes.len() > MAX_SCRIPT_BYTES {
+        return Err(NotAScript::TooLarge);
+    }
+
+    let text = small_file::decode(text).map_err(|error| NotAScript::Encoding { line: error.line })?;
     match interpreter(text) {
         Some(program) if !INTERPRETERS.contains(&program) => {
             Err(NotAScript::Interpreter(clean(program, MAX_NAME_BYTES)))
@@ -170,10 +162,10 @@ mod tests {
             (b"\0asm\x0d\0\x01\0", NotAScript::Binary),
             (b"\x7fELF\x02", NotAScript::Binary),
             (b"\x1f\x8b\x08", NotAScript::Binary),
-            (b"PK\x03\x04\0", NotAScript::Binary),
-            (b"\xff\xfef\0", NotAScript::Utf16),
-            (b"\xfe\xff\0f", NotAScript::Utf16),
-            (b"f\0(\0)\0", NotAScript::Utf16),
+            (b"PK\x03\x04\0", NotAScript::Encoding { line: 1 }),
+            (b"\xff\xfef\0", NotAScript::Encoding { line: 1 }),
+            (b"\xfe\xff\0f", NotAScript::Encoding { line: 1 }),
+            (b"f\0(\0)\0", NotAScript::Encoding { line: 1 }),
             (b"f()\n// caf\xe9\n", NotAScript::Encoding { line: 2 }),
             (b"#!/bin/sh\necho", interpreter("sh")),
             (b"#! /usr/bin/env python3\n", interpreter("python3")),

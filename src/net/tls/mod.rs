@@ -186,7 +186,9 @@ pub(crate) fn trusting(pem: &[u8]) -> Result<Arc<Client>, String> {
         certificates.push(certificate);
     }
     if roots.is_empty() {
-        return Err("has no certificate; it should hold one or more, each from BEGIN CERTIFICATE to END".into());
+        return Err(
+            "has no certificate; it should hold one or more in UTF-8, each from BEGIN CERTIFICATE to END".into()
+        );
     }
     Client::new(Arc::new(Pinned::new(roots, &certificates)?))
 }

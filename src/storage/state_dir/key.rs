@@ -4,8 +4,8 @@
 //! Keys never appear in logs or error messages. The daemon reads them at startup and on each reload, and
 //! `picored check` verifies that it can.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write};
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
@@ -14,11 +14,14 @@ use base64::engine::general_purpose::STANDARD;
 use picored_core::protocol::keys::{ClusterKey, Keyring};
 use ring::rand::{SecureRandom, SystemRandom};
 
-use super::{FILE_LIMIT, damage, make_folder, replace};
+use super::{damage, make_folder, replace};
 use crate::storage::journal;
+use crate::sys::small_file;
 
 /// The node's own key, in the state directory.
 pub(super) const NODE_KEY: &str = "node.key";
+/// A file with two keys has 90 bytes.
+const MAX_FILE_BYTES: usize = 4 << 10;
 
 /// Why a key file cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -121,17 +124,15 @@ fn read_keys(path: &Path) -> Result<Vec<[u8; 32]>, KeyError> {
     if mode & 0o007 != 0 {
         return Err(KeyError::OpenToOthers { path: path.to_owned(), mode });
     }
-    let mut bytes = Vec::new();
-    File::open(path).and_then(|file| file.take(FILE_LIMIT).read_to_end(&mut bytes)).map_err(read)?;
-    if let Some(cause) = crate::sys::small_file::wrong_encoding(&bytes) {
-        return Err(content(format!("it {cause}")));
-    }
-    let bytes = crate::sys::small_file::without_bom(&bytes);
-    if bytes.trim_ascii().is_empty() {
+    let text = small_file::read_text(path, MAX_FILE_BYTES).map_err(|error| match error.kind() {
+        io::ErrorKind::InvalidData | io::ErrorKind::FileTooLarge => content(error.to_string()),
+        _ => read(error),
+    })?;
+    if text.trim().is_empty() {
         return Err(content("it is empty".into()));
     }
-    let lines = bytes.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).zip(1..);
-    let decode = |(line, number): (&[u8], usize)| {
+    let lines = text.lines().map(str::trim).zip(1..);
+    let decode = |(line, number): (&str, usize)| {
         let decoded = STANDARD.decode(line).map_err(|_| content(format!("line {number} is not base64")))?;
         <[u8; 32]>::try_from(decoded).map_err(|decoded| content(format!("line {number} has {} bytes", decoded.len())))
     };

@@ -62,7 +62,7 @@ async fn other_files_are_refused_without_compiling() {
     let utf16: Vec<u8> = "\u{feff}export default f".encode_utf16().flat_map(u16::to_le_bytes).collect();
     for (name, bytes, why) in [
         ("hook.ts", &b"export default (event: Event) => {}"[..], "`picored handler new --lang ts`"),
-        ("hook.js", &utf16, "UTF-16; save it as UTF-8"),
+        ("hook.js", &utf16, "line 1 is not UTF-8: save the file as UTF-8"),
         ("hook.js", b"\x7fELF\x02\x01", "not text"),
         ("hook.js", b"\n", "it is empty"),
     ] {

@@ -28,6 +28,20 @@ fn check_lists_what_is_read_overridden_and_ignored() {
 }
 
 #[test]
+fn only_drop_ins_count_towards_their_limit() {
+    let site = site_with_directory();
+    let config = site.config(&site.good());
+    let fill = |extension: &str| {
+        (0..300).for_each(|number| fs::write(site.at(&format!("picored.d/{number}.{extension}")), "").unwrap());
+    };
+
+    fill("toml~");
+    assert!(said(&["check", "--config", &config]).starts_with("ok: "));
+    fill("toml");
+    assert!(complaint(1, &["check", "--config", &config]).contains("more than 256 drop-ins"));
+}
+
+#[test]
 fn unusable_drop_in_is_an_error_that_names_it() {
     let site = site_with_directory();
     let (config, path) = (site.config(&site.good()), site.at("picored.d/a.toml"));
@@ -37,10 +51,10 @@ fn unusable_drop_in_is_an_error_that_names_it() {
     };
     for (bytes, reason) in [
         (b"\n[cluster]\nexpcet = 3".to_vec(), "a.toml, line 3, column 1: `expcet`"),
-        (vec![0xff, 1], "not UTF-8 text but binary"),
-        (b"\n# Z\xfcrich".to_vec(), "line 2 seems to be Latin-1"),
-        ("\u{feff}[node]".encode_utf16().flat_map(u16::to_be_bytes).collect(), "but UTF-16"),
-        ("[node]".encode_utf16().flat_map(u16::to_le_bytes).collect(), "but UTF-16"),
+        (vec![0xff, 1], "line 1 is not UTF-8"),
+        (b"\n# Z\xfcrich".to_vec(), "line 2 is not UTF-8"),
+        ("\u{feff}[node]".encode_utf16().flat_map(u16::to_be_bytes).collect(), "line 1 is not UTF-8"),
+        ("[node]".encode_utf16().flat_map(u16::to_le_bytes).collect(), "line 1 is not UTF-8"),
         (vec![b'#'; 256 << 10], "256 KiB together"),
     ] {
         fs::write(&path, bytes).unwrap();

@@ -15,10 +15,12 @@ use std::process::{Command, ExitCode, Stdio};
 use std::{env, fs, io};
 
 use anyhow::{Context, bail};
+use picored_core::config::MAX_TEXT_LEN;
 use picored_core::types::text::printable;
 
 use super::language::{Language, Tool};
 use crate::cli::common::output;
+use crate::sys::small_file;
 
 /// In a build command, the placeholder for the path of the component.
 const COMPONENT: &str = "{COMPONENT}";
@@ -138,7 +140,8 @@ struct Project {
 impl Project {
     fn open(language: Language, folder: PathBuf) -> anyhow::Result<Self> {
         let path = folder.join(language.manifest);
-        let manifest = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
+        let manifest =
+            small_file::read_text(&path, MAX_TEXT_LEN).with_context(|| format!("cannot read {}", path.display()))?;
         let name = name::in_manifest(&manifest).or_else(|| Some(folder.file_name()?.to_str()?.to_owned()));
         let name = name.with_context(|| format!("{} has no line with a name", path.display()))?;
         Ok(Self { language, name, manifest, folder })

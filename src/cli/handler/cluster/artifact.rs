@@ -1,7 +1,6 @@
 //! The component of a new order: fetched and described on the operator's machine, with its author's signatures.
 
 use std::fs;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
@@ -15,9 +14,10 @@ use crate::cli::common::interrupts::unless_interrupted;
 use crate::handler::{Description, MAX_COMPONENT_BYTES};
 use crate::operator::{Evidence, Target};
 use crate::registry;
+use crate::sys::small_file;
 
 /// The maximum size of a `.minisig` file.
-const MAX_SIGNATURE_BYTES: u64 = 4 << 10;
+const MAX_SIGNATURE_BYTES: usize = 4 << 10;
 
 /// How to reach a registry from a machine without a config.
 #[derive(Debug, Default, clap::Args)]
@@ -142,9 +142,9 @@ fn rules(reference: &Reference, config: Option<&Config>, flags: &RegistryArgs) -
 
 /// The signature that `minisign -S` wrote beside the file, if there is one.
 fn beside(component: &Path) -> anyhow::Result<Evidence> {
-    let (path, mut text) = (component.with_added_extension("minisig"), String::new());
-    match fs::File::open(&path).and_then(|file| file.take(MAX_SIGNATURE_BYTES).read_to_string(&mut text)) {
-        Ok(_) => Ok(Evidence::minisign(text)),
+    let path = component.with_added_extension("minisig");
+    match small_file::read_text(&path, MAX_SIGNATURE_BYTES) {
+        Ok(text) => Ok(Evidence::minisign(text)),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Evidence::default()),
         Err(error) => Err(error).with_context(|| format!("cannot read {}", path.display())),
     }

@@ -3,8 +3,6 @@
 //! A component gets the requests, values and tags that it needs, as narrowly as it describes them. It never gets a
 //! secret, a file or an action by asking: the operator has to name those.
 
-use std::fs::File;
-use std::io::Read;
 use std::path::PathBuf;
 
 use anyhow::{Context, anyhow, bail, ensure};
@@ -20,6 +18,7 @@ use super::review::gains;
 use crate::cli::common::output;
 use crate::handler::{Want, want_status};
 use crate::storage::config_file;
+use crate::sys::small_file;
 use crate::terminal::{Screen, Style};
 
 /// The flags that make a handler's section.
@@ -93,10 +92,9 @@ impl SectionArgs {
     /// The handler of `--section`, with the text of each file that its arguments name.
     pub(super) fn read_section(&self, name: &HandlerName) -> anyhow::Result<Option<Handler>> {
         let Some(path) = &self.section else { return Ok(None) };
-        let (shown, mut text) = (path.display(), String::new());
-        let read = File::open(path).and_then(|file| file.take(MAX_TEXT_LEN as u64 + 1).read_to_string(&mut text));
-        read.with_context(|| format!("cannot read the section {shown}"))?;
-        ensure!(text.len() <= MAX_TEXT_LEN, "{shown} is larger than {} KiB: is it the right file?", MAX_TEXT_LEN >> 10);
+        let shown = path.display();
+        let text =
+            small_file::read_text(path, MAX_TEXT_LEN).with_context(|| format!("cannot read the section {shown}"))?;
         let mut handler =
             Handler::parse_draft(&text).map_err(|it| anyhow!("the section {shown} cannot be used\n{it}"))?;
         config_file::read_arguments(&mut handler.args).map_err(|error| anyhow!("`args` in {shown}: {error}"))?;

@@ -27,7 +27,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use picored_core::config::{Check, Config, Handler, SecretSource};
+use picored_core::config::{AuthFormat, Check, CheckAuth, Config, Handler, SecretSource};
 use picored_core::permissions::policy::{AuthScheme, Grant, Target};
 use picored_core::types::name::SecretName;
 use tokio::sync::Semaphore;
@@ -132,7 +132,7 @@ impl Secrets {
         for app in &config.apps {
             let Check::Http(check) = &app.check else { continue };
             for auth in &check.options.auth {
-                if let Ok(entry) = Entry::read(&auth.secret, &auth.source, Format::Prefixed) {
+                if let Ok(entry) = Entry::read(&auth.secret, &auth.source, format_in_check(auth)) {
                     of_checks.insert(auth.secret.clone(), Mutex::new(entry));
                 }
             }
@@ -140,7 +140,13 @@ impl Secrets {
         Ok(Self::with_checks(entries, of_checks))
     }
 
-    /// Reads the `used` secrets of `sources`, for health checks and actions.
+    /// Reads the secrets of a health check.
+    pub(crate) fn read_for_check(auths: &[CheckAuth]) -> Result<Arc<Self>, Vec<SecretError>> {
+        let sources = auths.iter().map(|auth| (auth.secret.clone(), auth.source.clone())).collect();
+        read_entries(&sources, auths.iter().map(|auth| (&auth.secret, format_in_check(auth))).collect()).map(Self::of)
+    }
+
+    /// Reads the `used` secrets of `sources`, for actions.
     pub(crate) fn read_named(
         sources: &BTreeMap<SecretName, SecretSource>,
         used: BTreeSet<&SecretName>,
@@ -148,7 +154,7 @@ impl Secrets {
         read_entries(sources, used.into_iter().map(|name| (name, Format::Prefixed)).collect()).map(Self::of)
     }
 
-    /// Returns a warning for each secret whose file is world-readable.
+    /// Returns a warning for each secret whose file is world-readable, and for each token that seems to be copied wrongly.
     pub fn warnings(&self) -> Vec<String> {
         let warning = |(name, entry): (&SecretName, &Mutex<Entry>)| {
             let Place::File(path) = &lock(entry).place else { return None };
@@ -158,7 +164,15 @@ impl Secrets {
                 "every user of this machine can read the secret {name} (mode {mode:04o} of {path}): `chmod o= {path}`"
             ))
         };
-        self.entries.iter().filter_map(warning).collect()
+        let doubt = |(name, entry): (&SecretName, &Mutex<Entry>)| {
+            let entry = lock(entry);
+            let place = match &entry.place {
+                Place::File(path) => path.display().to_string(),
+                Place::Env(variable) => format!("the environment variable {variable}"),
+            };
+            Some(format!("the secret {name} in {place} {}: write only the token there", entry.value.doubt()?))
+        };
+        self.entries.iter().filter_map(warning).chain(self.entries.iter().filter_map(doubt)).collect()
     }
 
     /// Returns an error for each secret whose file cannot be read any more.
@@ -298,6 +312,10 @@ fn formats(handlers: &[Handler]) -> BTreeMap<&SecretName, Format> {
     let plain = grants().flat_map(Grant::secrets).map(|name| (name, Format::Plain));
     let in_headers =
         grants().flat_map(|grant| &grant.auth).filter(|auth| matches!(auth.scheme, AuthScheme::Header { .. }));
+    let tokens = grants()
+        .flat_map(|grant| &grant.auth)
+        .filter(|auth| matches!(auth.scheme, AuthScheme::Bearer | AuthScheme::Token));
+    let plain = plain.chain(tokens.map(|auth| (&auth.secret, Format::Token)));
     let plain = plain.chain(in_headers.map(|auth| (&auth.secret, Format::Prefixed)));
     let structured = grants().flat_map(|grant| &grant.auth).filter_map(|auth| match auth.scheme {
         AuthScheme::Ovh => Some((&auth.secret, Format::Ovh)),
@@ -309,6 +327,13 @@ fn formats(handlers: &[Handler]) -> BTreeMap<&SecretName, Format> {
     // A later entry replaces an earlier one.
     let plain = plain.chain(deferred.map(|auth| (&auth.secret, Format::Any)));
     plain.chain(structured).chain(tsig.map(|name| (name, Format::Tsig))).collect()
+}
+
+fn format_in_check(auth: &CheckAuth) -> Format {
+    match auth.format {
+        AuthFormat::Prefixed("") | AuthFormat::Basic(_) => Format::Prefixed,
+        AuthFormat::Prefixed(_) => Format::Token,
+    }
 }
 
 fn lock(entry: &Mutex<Entry>) -> MutexGuard<'_, Entry> {

@@ -11,12 +11,13 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use picored_core::types::name::SecretName;
+use picored_core::types::text::trim_invisible;
 use zeroize::Zeroizing;
 
 use super::redact::Needles;
@@ -34,6 +35,7 @@ pub const MAX_SECRET_BYTES: usize = 4096;
 const MAX_NAME_BYTES: usize = 24;
 /// A file modified less than this long before it was read could change again without a change in its timestamps.
 const MIN_STAMP_AGE: Duration = Duration::from_secs(2);
+const TOO_LONG: &str = "it is too long";
 
 /// Why a secret cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -105,6 +107,8 @@ pub enum SecretError {
 pub(super) enum Format {
     /// Any line of text.
     Plain,
+    /// What follows `Bearer` or `Token` in a header. Unlike a password, it never ends with an invisible character.
+    Token,
     /// A line that may have a prefix before the key, as in `GenieKey KEY` or `Token token=KEY`.
     Prefixed,
     /// OVH's three keys.
@@ -131,9 +135,7 @@ pub(super) struct Value(Zeroizing<Vec<u8>>, Format);
 impl Value {
     pub(super) fn new(name: &SecretName, place: String, bytes: &[u8], format: Format) -> Result<Self, SecretError> {
         let unusable = |advice: String| SecretError::Format { name: name.clone(), place: place.clone(), advice };
-        if let Some(cause) = small_file::wrong_encoding(bytes) {
-            return Err(unusable(format!("it {cause}")));
-        }
+        let text = small_file::decode(bytes).map_err(|error| unusable(error.to_string()))?;
         let format = match format {
             Format::Any if tsig::normalize(bytes).is_ok() => Format::Tsig,
             Format::Any if ovh::Keys::parse(bytes.trim_ascii()).is_some() => Format::Ovh,
@@ -142,20 +144,23 @@ impl Value {
         let key = match format {
             Format::Tsig => tsig::normalize(bytes).map(Some),
             Format::ServiceKey => service_key::normalize(bytes).map(Some),
-            Format::Plain | Format::Prefixed | Format::Ovh | Format::Any => Ok(None),
+            Format::Plain | Format::Token | Format::Prefixed | Format::Ovh | Format::Any => Ok(None),
         };
         let key = key.map_err(|advice| unusable(advice.to_owned()))?;
-        let value = key.as_ref().map_or(bytes.trim_ascii(), |line| line.as_bytes());
-        if format == Format::Ovh && ovh::Keys::parse(value).is_none() {
+        let value = match &key {
+            Some(line) => line.as_str(),
+            None if format == Format::Token => trim_invisible(text),
+            None => text.trim_ascii(),
+        };
+        if format == Format::Ovh && ovh::Keys::parse(value.as_bytes()).is_none() {
             return Err(unusable(format!("the scheme ovh needs all three keys in one line, as {}", ovh::FORM)));
         }
-        let reason = match std::str::from_utf8(value) {
-            Ok("") => "it is empty".to_owned(),
-            Ok(text) if text.contains(char::is_control) => "it has more than one line, or a control character".into(),
-            Ok(_) if value.len() < MIN_SECRET_BYTES => format!("it has only {} bytes", value.len()),
-            Ok(_) if value.len() > MAX_SECRET_BYTES => "it is too long".into(),
-            Ok(_) => return Ok(Self(Zeroizing::new(value.to_vec()), format)),
-            Err(_) => "it is not UTF-8".into(),
+        let reason = match value.len() {
+            0 => "it is empty".to_owned(),
+            _ if value.contains(char::is_control) => "it has more than one line, or a control character".into(),
+            size if size < MIN_SECRET_BYTES => format!("it has only {size} bytes"),
+            size if size > MAX_SECRET_BYTES => TOO_LONG.into(),
+            _ => return Ok(Self(Zeroizing::new(value.into()), format)),
         };
         Err(SecretError::Content { name: name.clone(), place, reason })
     }
@@ -164,18 +169,42 @@ impl Value {
         &self.0
     }
 
+    /// What a token seems to have brought along when it was copied. This is no error, because its server has the last word.
+    pub(super) fn doubt(&self) -> Option<&'static str> {
+        str::from_utf8(&self.0).ok().filter(|_| self.1 == Format::Token).and_then(doubt_about_token)
+    }
+
     /// The patterns to redact: the whole value, and its confidential parts, which are the last ones.
     pub(super) fn needles(&self) -> Needles {
         let parts = self.0.rsplit(|byte| *byte == b':').map(<[u8]>::trim_ascii);
         let confidential = match self.1 {
             Format::Plain => 0,
-            Format::Prefixed | Format::Any => return Needles::of_parts(keys(self.bytes()).chain([self.bytes()])),
+            Format::Token | Format::Prefixed | Format::Any => {
+                return Needles::of_parts(keys(self.bytes()).chain([self.bytes()]));
+            }
             Format::Tsig => 1,
             Format::Ovh => 2,
             Format::ServiceKey => return Needles::of_each(service_key::pem_lines(self.bytes())),
         };
         Needles::of_parts(parts.take(confidential).chain([self.bytes()]))
     }
+}
+
+fn doubt_about_token(token: &str) -> Option<&'static str> {
+    let first_word = token.split(' ').next().unwrap_or_default();
+    let (variable, value) = token.trim_start_matches("export ").split_once('=').unwrap_or_default();
+    // Base64 ends with `=`, and PagerDuty's tokens really begin with `token=`.
+    let is_variable = variable.chars().all(|c| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_');
+    if is_variable && value.starts_with(|c| c != '=') {
+        return Some("begins with the name of a variable");
+    }
+    if ["bearer", "token", "authorization:"].iter().any(|word| first_word.eq_ignore_ascii_case(word)) {
+        return Some("begins with a part of the header, which picored adds itself");
+    }
+    if token.starts_with(['"', '\'', '`']) {
+        return Some("is in quotes");
+    }
+    (!token.is_ascii()).then_some("has a character that is not ASCII, which may be invisible")
 }
 
 /// What a server may quote of a value with a prefix: all that follows the first word, the last word, and each part that
@@ -213,9 +242,13 @@ pub(super) fn from_file(name: &SecretName, path: &Path, format: Format) -> Resul
     }
     let file = File::open(path).map_err(read)?;
     let found = file.metadata().map_err(read)?;
-    // Allocate the full size up front, because reallocation would leave copies of the secret in memory.
-    let mut bytes = Zeroizing::new(Vec::with_capacity(2 * MAX_SECRET_BYTES));
-    file.take(2 * MAX_SECRET_BYTES as u64 - 1).read_to_end(&mut bytes).map_err(read)?;
+    let bytes = small_file::read_limited(file, 2 * MAX_SECRET_BYTES).map(Zeroizing::new);
+    let bytes = bytes.map_err(|error| match error.kind() {
+        io::ErrorKind::FileTooLarge => {
+            SecretError::Content { name: name.clone(), place: path.display().to_string(), reason: TOO_LONG.into() }
+        }
+        _ => read(error),
+    })?;
     let value = Value::new(name, path.display().to_string(), small_file::without_bom(&bytes), format)?;
     let age = found.modified().ok().and_then(|modified| SystemTime::now().duration_since(modified).ok());
     Ok((value, age.filter(|age| *age > MIN_STAMP_AGE).map(|_| Stamp::of(&found))))
@@ -238,6 +271,32 @@ pub(super) fn open_to_others(path: &Path) -> Option<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn value(text: &str, format: Format) -> Value {
+        Value::new(&"key".parse().unwrap(), String::new(), text.as_bytes(), format).unwrap()
+    }
+
+    #[test]
+    fn invisible_ends_are_dropped_from_a_token_but_not_from_a_password() {
+        let pasted = "\u{200b}abcKEY123456\u{a0}";
+        assert_eq!(value(pasted, Format::Token).bytes(), b"abcKEY123456");
+        assert_eq!(value(pasted, Format::Plain).bytes(), pasted.as_bytes());
+    }
+
+    #[test]
+    fn only_a_token_with_something_around_it_is_doubted() {
+        for text in
+            ["\"abcKEY123456\"", "CF_TOKEN=abcKEY12", "export A='abcKEY12'", "Bearer abcKEY12", "abc\u{200b}KEY123"]
+        {
+            assert!(value(text, Format::Token).doubt().is_some(), "{text}");
+            assert_eq!(value(text, Format::Plain).doubt(), None, "{text}");
+        }
+        for text in
+            ["abcKEY123456", "QUJDREVGRw==", "ABCDEF12345=", "token=abcKEY123456", "bearer_abcKEY12", "1|abc.KEY-12"]
+        {
+            assert_eq!(value(text, Format::Token).doubt(), None, "{text}");
+        }
+    }
 
     #[test]
     fn every_long_part_is_a_key_unless_it_is_a_name() {

@@ -272,3 +272,17 @@ fn no_error_prints_a_password() {
         assert!(!errors.contains("hunter") && errors.contains("***"), "{errors}");
     }
 }
+
+#[test]
+fn only_the_first_of_many_mistakes_are_shown() {
+    for separator in [" = ", " "] {
+        let errors = |count| {
+            let lines = String::from_iter((0..count).map(|number| format!("k{number}{separator}1\n")));
+            Config::parse(&format!("node.bind = '127.0.0.1:0'\nnode.name = 'a'\ncluster.name = 'a'\n{lines}"))
+                .unwrap_err()
+        };
+        assert_eq!(errors(5000).iter().count(), 100);
+        assert!(errors(101).to_string().ends_with("only the first 100 mistakes."));
+        assert!(!errors(100).to_string().contains("only the first"));
+    }
+}
