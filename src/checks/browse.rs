@@ -45,13 +45,14 @@ impl Prober {
         let route = Route {
             address,
             trust: request.trust,
+            header: None,
             is_within_site: &|host| request.names.iter().any(|name| name == host),
             cache_buster: request.cache_buster,
             kept_bytes: READ_BYTES,
             body_wait: None,
         };
         let first = self.fetch(app, &request_at(&url, address, request.trust), READ_BYTES).await.map_err(reply)?;
-        let Walk { url, answer, end } = self.walk(app, &route, url, first).await;
+        let Walk { url, answer, end, .. } = self.walk(app, &route, url, first).await;
 
         let place = match end {
             End::Page | End::TooManyRedirects => url.path().to_owned(),
@@ -90,4 +91,14 @@ pub(crate) fn title_text(body: &[u8]) -> String {
     let page = String::from_utf8_lossy(body);
     let (_attributes, text) = title(&page).and_then(|it| it.split_once('>')).unwrap_or_default();
     Vec::from_iter(text.split_whitespace()).join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn title_is_found_in_any_case_and_keeps_its_own() {
+        assert_eq!(title_text("<HTML><TITLE lang=de> Über\n uns </Title>".as_bytes()), "Über uns");
+    }
 }

@@ -25,9 +25,12 @@ pub(super) const READ_BYTES: usize = 16 * 1024;
 /// The `Host` of a request for the server's default site.
 const NO_NAME: &str = "127.0.0.1";
 
-/// The title of a page in lower case.
+/// What a page has between `<title` and `</title`, which may be in capitals.
 pub(super) fn title(page: &str) -> Option<&str> {
-    Some(page.split_once("<title")?.1.split_once("</title")?.0)
+    let lower = page.to_ascii_lowercase();
+    let start = lower.find("<title")? + "<title".len();
+    let length = lower[start..].find("</title")?;
+    Some(&page[start..start + length])
 }
 
 /// A response, and the request that got it.

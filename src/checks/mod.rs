@@ -13,6 +13,7 @@ mod connection;
 mod credentials;
 mod exec;
 mod http;
+pub(crate) mod look;
 mod request;
 mod site_redirect;
 mod tcp;

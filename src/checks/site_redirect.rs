@@ -238,8 +238,7 @@ mod tests {
 
     #[test]
     fn lasting_503_is_no_rate_limit() {
-        let answer =
-            Answer { status: 503, body: Vec::new(), redirect: None, is_from_nginx: true, verdict: Ok(()), end: None };
+        let answer = Answer { is_from_nginx: true, ..Answer::bare(503, Ok(())) };
         let pauses = [Some(Duration::from_secs(60)), Some(Duration::from_secs(70)), None];
         assert_eq!(pauses.map(|pause| may_be_rate_limit(&answer, pause)), [true, false, false]);
     }

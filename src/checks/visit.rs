@@ -198,6 +198,7 @@ impl Prober {
         let route = Route {
             address,
             trust: &site.trust,
+            header: None,
             is_within_site,
             cache_buster: None,
             kept_bytes: READ_BYTES,
@@ -253,7 +254,7 @@ impl Prober {
 
 /// Why a request has got no response.
 pub(super) struct NoResponse {
-    failure: Failure,
+    pub(super) failure: Failure,
     is_connected: bool,
 }
 
@@ -286,11 +287,16 @@ fn are_own(found: &[IpAddr], own: &[IpAddr], is_local: impl Fn(IpAddr) -> bool) 
 
 /// A GET of `url` that connects to `address`, and reads only the head of the response.
 pub(super) fn request_at(url: &Url, address: IpAddr, trust: &Trust) -> HttpCheck {
-    let mut target = url.clone();
-    target.set_ip_host(address).expect("an HTTP URL has a host");
+    let mut check = request_for(url, trust);
+    check.url.set_ip_host(address).expect("an HTTP URL has a host");
+    check
+}
+
+/// The same request, to any address of the URL's host.
+pub(super) fn request_for(url: &Url, trust: &Trust) -> HttpCheck {
     let server_name = url.host().filter(|_| url.scheme() == "https");
     HttpCheck {
-        url: target,
+        url: url.clone(),
         method: CheckMethod::Get,
         headers: vec![("host".into(), url[Position::BeforeHost..Position::AfterPort].into())],
         expect_status: Vec::new(),

@@ -1,4 +1,4 @@
-//! Follows a site's redirects at one address, as the browser of a visitor would. Test visits and drills call this.
+//! Follows a site's redirects at one address, as the browser of a visitor would. Test visits, drills and `init` call this.
 //!
 //! No name is resolved, and no request has a secret. A check has its own loop in `request`, because it carries secrets.
 
@@ -17,6 +17,8 @@ use super::visit::{NoResponse, request_at};
 pub(super) struct Route<'a> {
     pub(super) address: IpAddr,
     pub(super) trust: &'a Trust,
+    /// One header beside the usual ones.
+    pub(super) header: Option<(&'a str, &'a str)>,
     /// Whether a redirect to this host stays within the site.
     pub(super) is_within_site: &'a (dyn Fn(&str) -> bool + Sync),
     /// A query that no cache has seen.
@@ -31,6 +33,8 @@ pub(super) struct Route<'a> {
 pub(super) struct Walk {
     pub(super) url: Url,
     pub(super) answer: Answer,
+    /// The redirects that have led here.
+    pub(super) earlier: Vec<Answer>,
     pub(super) end: End,
 }
 
@@ -47,7 +51,7 @@ pub(super) enum End {
 impl Prober {
     /// Continues a visit whose request for `url` has got `answer`.
     pub(super) async fn walk(&self, app: &App, route: &Route<'_>, mut url: Url, mut answer: Answer) -> Walk {
-        let mut redirects = 0;
+        let mut earlier = Vec::new();
         let end = loop {
             let target = answer.redirect.as_ref().and_then(|redirect| url.join(&redirect.location).ok());
             let Some(mut next) = target else { break End::Page };
@@ -56,7 +60,7 @@ impl Prober {
             if !matches!(next.scheme(), "http" | "https") || !(route.is_within_site)(host) {
                 break End::OtherSite(host.to_owned());
             }
-            if redirects == MAX_REDIRECTS {
+            if earlier.len() == MAX_REDIRECTS {
                 break End::TooManyRedirects;
             }
 
@@ -65,14 +69,14 @@ impl Prober {
                 next.set_query(route.cache_buster);
             }
 
-            let request = request_at(&next, route.address, route.trust);
-            answer = match self.fetch_within(app, &request, route.kept_bytes, route.body_wait).await {
-                Ok(answer) => answer,
+            let mut request = request_at(&next, route.address, route.trust);
+            request.headers.extend(route.header.map(|(name, value)| (name.to_owned(), value.to_owned())));
+            match self.fetch_within(app, &request, route.kept_bytes, route.body_wait).await {
+                Ok(next) => earlier.push(std::mem::replace(&mut answer, next)),
                 Err(failure) => break End::Failed(failure),
-            };
+            }
             url = next;
-            redirects += 1;
         };
-        Walk { url, answer, end }
+        Walk { url, answer, earlier, end }
     }
 }

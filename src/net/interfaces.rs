@@ -1,6 +1,5 @@
 //! The addresses of this machine's network interfaces, and their changes, from the kernel's routing socket
-//! (`rtnetlink(7)`). Nothing is polled. `getifaddrs` would not tell temporary addresses from lasting ones, and the
-//! systemd unit of earlier releases hides `/proc/net`.
+//! (`rtnetlink(7)`). Nothing is polled. `getifaddrs` would not tell temporary addresses from lasting ones.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

@@ -31,7 +31,7 @@ pub(super) async fn exchange(
             body.send_data(grpc::request(service), true)?;
             let response = response.await?;
             let (status, verdict) = (response.status().as_u16(), grpc::evaluate(response, service).await);
-            return Ok(Answer { status, body: Vec::new(), redirect: None, is_from_nginx: false, verdict, end: None });
+            return Ok(Answer::bare(status, verdict));
         }
         let (head, body) = sender.send_request(head, true)?.0.await?.into_parts();
         let headers = Headers::of(&head.headers);

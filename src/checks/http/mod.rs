@@ -12,6 +12,7 @@ mod response;
 mod search;
 mod transport;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -106,10 +107,20 @@ pub(super) struct Answer {
     pub(super) redirect: Option<Redirect>,
     /// Whether its `Server` header names nginx.
     pub(super) is_from_nginx: bool,
+    /// Its headers about a rate limit, by their names in lower case.
+    pub(super) rate_limit: BTreeMap<String, String>,
     /// The check's verdict.
     pub(super) verdict: Result<(), String>,
     /// When the server's certificate expires, if that is relevant and soon.
     pub(super) end: Option<Wall>,
+}
+
+impl Answer {
+    /// An answer of which nothing else is known.
+    pub(super) fn bare(status: u16, verdict: Result<(), String>) -> Self {
+        let rate_limit = BTreeMap::new();
+        Self { status, body: Vec::new(), redirect: None, is_from_nginx: false, rate_limit, verdict, end: None }
+    }
 }
 
 /// The body of a response.
@@ -215,7 +226,7 @@ async fn evaluate(
     };
     let redirect = is_redirect.then_some(Redirect { status, location: headers.location });
     let is_from_nginx = matches!(headers.server.split('/').next(), Some("nginx" | "openresty"));
-    Answer { status, body: kept, redirect, is_from_nginx, verdict, end: None }
+    Answer { status, body: kept, redirect, is_from_nginx, rate_limit: headers.rate_limit, verdict, end: None }
 }
 
 /// Reads and searches the body until it is complete or [`MAX_BODY_BYTES`] have arrived. With `stream`, reads only until

@@ -9,6 +9,7 @@
 //!
 //! A body with neither a length nor chunks ends with its connection, so a check cannot tell whether it is complete.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use picored_core::config::CheckMethod;
@@ -54,6 +55,8 @@ pub(super) struct Headers {
     content_length: String,
     pub(super) content_type: String,
     pub(super) location: String,
+    /// Those about a rate limit, which have many names.
+    pub(super) rate_limit: BTreeMap<String, String>,
     pub(super) server: String,
     transfer_encoding: String,
 }
@@ -79,6 +82,9 @@ impl Headers {
             "location" => Some(&mut self.location),
             "server" => Some(&mut self.server),
             "transfer-encoding" => Some(&mut self.transfer_encoding),
+            name if name.contains("ratelimit") || name.contains("rate-limit") => {
+                Some(self.rate_limit.entry(name.to_owned()).or_default())
+            }
             _ => None,
         }
     }

@@ -9,10 +9,10 @@ use url::Url;
 
 use super::answers::{Answers, Check, is_url};
 use super::rate_limit::RateLimit;
-use super::request::{Request, Response};
 use super::site::SiteCheck;
 use super::trial;
 use crate::checks::browse::title_text;
+use crate::checks::look::{Request, Response};
 use crate::checks::welcome::is_welcome_page;
 use crate::sys::clock;
 
@@ -31,22 +31,22 @@ const SEE_SECRETS: &str = "see `picored help other-checks.secrets-and-client-cer
 /// Why the check is no good as it is.
 pub(super) fn run(answers: &mut Answers) -> Result<(), String> {
     let Some(check) = answers.check.clone() else { return Ok(()) };
-    let responses = responses(&check);
-    answers.timeout = timeout(responses.iter().map(|response| response.duration).sum());
+    let response = response(&check);
+    answers.timeout = response.as_ref().and_then(|response| timeout(response.duration));
 
     let Some(app) = answers.config()?.apps.pop() else { return Ok(()) };
     if let Err(why) = trial::check(&app) {
         return Err(match &check {
             Check::Site(site) => {
-                let advice = advice(site, responses.last(), &why.kind).map(|it| format!(". {it}")).unwrap_or_default();
+                let advice = advice(site, response.as_ref(), &why.kind).map(|it| format!(". {it}")).unwrap_or_default();
                 format!("the check fails now for {} at {}: {why}{advice}", site.url, site.address)
             }
             Check::Given(_) => format!("the check fails now: {why}"),
         });
     }
 
-    for response in &responses {
-        let limit = RateLimit::announced(&response.headers, clock::now().0 / 1000);
+    for headers in response.iter().flat_map(|response| &response.rate_limits) {
+        let limit = RateLimit::announced(headers, clock::now().0 / 1000);
         if let Some(RateLimit { requests, seconds }) = limit.filter(|limit| limit.is_too_low_for(app.interval)) {
             return Err(format!(
                 "{} has a rate limit of {requests} requests in {seconds} s, which the checks could use up: check a page \
@@ -57,19 +57,16 @@ pub(super) fn run(answers: &mut Answers) -> Result<(), String> {
     }
 
     match &check {
-        Check::Site(site) => reaches_application(site, responses.last()),
+        Check::Site(site) => reaches_application(site, response.as_ref()),
         Check::Given(_) => Ok(()),
     }
 }
 
-/// What the check's requests get now.
-fn responses(check: &Check) -> Vec<Response> {
+/// What the check gets now.
+fn response(check: &Check) -> Option<Response> {
     match check {
-        Check::Site(site) => site.responses(),
-        Check::Given(text) => {
-            let Some(url) = Url::parse(text).ok().filter(|_| is_url(text)) else { return Vec::new() };
-            Request { url: &url, address: None, header: None, verifies: false }.send().response.into_iter().collect()
-        }
+        Check::Site(site) => site.response(),
+        Check::Given(text) => trial::send(&Request::new(&Url::parse(text).ok().filter(|_| is_url(text))?, None)).ok(),
     }
 }
 
@@ -81,7 +78,7 @@ fn timeout(measured: Duration) -> Option<u64> {
 
 /// Fails if a check that passes may get its answer from something else than the application.
 fn reaches_application(site: &SiteCheck, last: Option<&Response>) -> Result<(), String> {
-    if let Some(target) = last.and_then(|response| response.redirect(&site.url)) {
+    if let Some(target) = last.and_then(|response| response.redirect.as_ref()) {
         return Err(format!(
             "the check only gets a redirect to {}, which may also come while the application is down: check a page that \
              needs no login, or {OWN_PORT}",

@@ -26,7 +26,6 @@ mod providers;
 mod questions;
 mod rate_limit;
 mod refusal;
-mod request;
 mod review;
 mod service;
 mod site;

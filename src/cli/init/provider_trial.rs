@@ -13,15 +13,18 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail, ensure};
+use picored_core::config::Trust;
 use picored_core::types::event::RunEnd;
+use picored_core::types::text::trim_invisible;
 use rustix::fs::{MemfdFlags, memfd_create};
 use url::Url;
 use zeroize::Zeroizing;
 
 use super::answers::{Answers, Check, UNNAMED_CHECK};
 use super::dns::{self, Dns};
-use super::request::Request;
+use super::trial;
 use super::zone::{Entry, Zone};
+use crate::checks::look::Request;
 use crate::cli::common::host::with_host;
 use crate::diagnostics::config_lint::scene;
 use crate::handler::{Host, MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError, Secrets};
@@ -84,14 +87,17 @@ pub(super) fn cloudflare_zone(dns: &Dns, zones: &[String], token: Option<&str>) 
             small_file::read(&dns.token_file).with_context(|| format!("cannot read {}", dns.token_file.display()))?
         }
     });
-    let bearer = Zeroizing::new(["Bearer ", std::str::from_utf8(&token)?.trim()].concat());
+    let token = trim_invisible(small_file::decode(&token)?);
+    ensure!(!token.contains(char::is_control), "the token has more than one line, or a control character");
+    let bearer = Zeroizing::new(["Bearer ", token].concat());
 
     for zone in zones {
         // Cloudflare names zones in Unicode.
         let unicode = url::quirks::domain_to_unicode(zone);
         let url = Url::parse_with_params(&format!("{}/zones", dns.api), [("name", &unicode)])?;
-        let request = Request { url: &url, address: None, header: Some(("Authorization", &bearer)), verifies: true };
-        let response = request.send().response.with_context(|| format!("cannot ask {}", dns.api))?;
+        let header = Some(("Authorization", bearer.as_str()));
+        let request = Request { header, trust: Trust::Platform, ..Request::new(&url, None) };
+        let response = trial::send(&request).with_context(|| format!("cannot ask {}", dns.api))?;
         ensure!(response.status == 200, "Cloudflare answers this token with status {}", response.status);
 
         let list: serde_json::Value = serde_json::from_slice(&response.body).context("the answer is not JSON")?;

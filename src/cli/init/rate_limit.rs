@@ -2,9 +2,8 @@
 //!
 //! There is no standard yet. This knows the usual `X-RateLimit-` headers, and the forms of the IETF's drafts.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
-
-use hyper::HeaderMap;
 
 /// The period of a limit that names none, as Laravel's.
 const USUAL_PERIOD: u64 = 60;
@@ -20,7 +19,7 @@ pub(super) struct RateLimit {
 
 impl RateLimit {
     /// The strictest limit in `headers`. `now` is the Unix time in seconds.
-    pub(super) fn announced(headers: &HeaderMap, now: u64) -> Option<Self> {
+    pub(super) fn announced(headers: &BTreeMap<String, String>, now: u64) -> Option<Self> {
         let policies = header(headers, "-policy").or(header(headers, "-limit")).unwrap_or_default();
         let policies = policies.split(',').filter_map(Self::of_policy);
         if let Some(strictest) = policies.min_by_key(|it| it.requests.saturating_mul(MAX_PERIOD) / it.seconds.max(1)) {
@@ -50,9 +49,9 @@ impl RateLimit {
     }
 }
 
-fn header<'a>(headers: &'a HeaderMap, suffix: &str) -> Option<&'a str> {
+fn header<'a>(headers: &'a BTreeMap<String, String>, suffix: &str) -> Option<&'a str> {
     let names = ["ratelimit", "x-ratelimit", "x-rate-limit"].map(|prefix| format!("{prefix}{suffix}"));
-    names.iter().find_map(|name| headers.get(name)?.to_str().ok())
+    names.iter().find_map(|name| headers.get(name)).map(String::as_str)
 }
 
 fn first_number(text: &str) -> Option<u64> {
@@ -83,9 +82,9 @@ mod tests {
             ("x-ratelimit-limit: many", None),
             ("server: nginx", None),
         ] {
-            let mut headers = HeaderMap::new();
+            let mut headers = BTreeMap::new();
             for (name, value) in lines.lines().filter_map(|line| line.split_once(": ")) {
-                headers.insert(name, value.parse().unwrap());
+                headers.insert(name.to_owned(), value.to_owned());
             }
 
             let limit = RateLimit::announced(&headers, 1_800_000_000);

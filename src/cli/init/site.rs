@@ -3,22 +3,20 @@
 //! The site's name is never resolved, because DNS may lead to another server. Each request goes to an address of this
 //! machine, with the name as its `Host`. The site may be down, so an error page still counts as a sign of it.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
-use std::time::Duration;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use picored_core::config::Trust;
 use picored_core::config::site_names::SiteNames;
-use picored_core::types::failure::{CertificateFault, Failure, FailureKind};
+use picored_core::types::failure::{CertificateFault, FailureKind};
 use picored_core::types::quoting::toml_string;
 use url::{Position, Url};
 
-use super::request::{Reply, Request, Response, authority};
+use super::trial;
 use crate::checks::browse::title_text;
+use crate::checks::look::{Request, Response};
 
 /// The addresses that mean "this server" in a config that is copied to others.
 pub(super) const LOOPBACK: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
-/// As many as a check follows.
-const MAX_REDIRECTS: usize = 5;
-const TIMEOUT: Duration = Duration::from_secs(2);
 /// The header by which a CDN says that its visitor has used HTTPS.
 const FORWARDED: (&str, &str) = ("X-Forwarded-Proto", "https");
 
@@ -58,7 +56,7 @@ impl SiteCheck {
         local.set_ip_host(self.address).expect("an HTTP URL has a host");
         let follow = if self.follows_redirects { ", follow_redirects = true" } else { "" };
         let skip = if self.skips_verification { ", tls_skip_verify = true" } else { "" };
-        let mut headers = format!("Host = {}", toml_string(authority(&self.url)));
+        let mut headers = format!("Host = {}", toml_string(&self.url[Position::BeforeHost..Position::AfterPort]));
         if self.is_forwarded {
             headers += &format!(", {} = {}", FORWARDED.0, toml_string(FORWARDED.1));
         }
@@ -78,23 +76,14 @@ impl SiteCheck {
         )
     }
 
-    /// Sends the first request, and accepts any certificate.
-    fn request(&self) -> Reply {
-        let header = self.is_forwarded.then_some(FORWARDED);
-        Request { url: &self.url, address: Some(self.address), header, verifies: false }.send()
+    /// The first request, which accepts any certificate.
+    fn request(&self) -> Request<'_> {
+        Request { header: self.is_forwarded.then_some(FORWARDED), ..Request::new(&self.url, Some(self.address)) }
     }
 
-    /// The responses to the first request, and to each redirect that the check follows.
-    pub(super) fn responses(&self) -> Vec<Response> {
-        let (mut hop, mut responses) = (self.clone(), Vec::new());
-        for _ in 0..=MAX_REDIRECTS {
-            let Ok(response) = hop.request().response else { break };
-            let next = response.redirect(&hop.url).filter(|_| self.follows_redirects);
-            responses.push(response);
-            let Some(next) = next else { break };
-            hop.url = next;
-        }
-        responses
+    /// What the check gets, after the redirects that it follows.
+    pub(super) fn response(&self) -> Option<Response> {
+        trial::send(&Request { follows: &|_| self.follows_redirects, ..self.request() }).ok()
     }
 
     /// Whether the check gets one page for any name over HTTP, while HTTPS has another.
@@ -122,26 +111,25 @@ impl SiteCheck {
         let mut url = self.url.join("/").ok()?;
         url.set_host(Some(name)).ok()?;
 
-        let last = Self { url, follows_redirects: true, ..self.clone() }.responses().pop()?;
+        let last = Self { url, follows_redirects: true, ..self.clone() }.response()?;
         Some((last.status, title_text(&last.body)))
     }
 
     /// Sets `skips_verification` if nothing else is known to be wrong with the certificate.
     fn with_trust(mut self) -> Self {
         if self.url.scheme() == "https" {
-            let verified = Request { url: &self.url, address: Some(self.address), header: None, verifies: true }.send();
+            let verified = trial::send(&Request { trust: Trust::Platform, ..self.request() });
             // The dates are verified before the issuer, and the name after it.
-            let failure = verified.response.err().and_then(|why| why.downcast::<Failure>().ok());
-            let kind = failure.map(|failure| failure.kind);
+            let kind = verified.err().map(|failure| failure.kind);
             let is_unknown =
                 matches!(kind, Some(FailureKind::Certificate { fault: CertificateFault::UnknownIssuer, .. }));
-            self.skips_verification = is_unknown && self.request().has_name;
+            self.skips_verification = is_unknown && trial::has_certificate(&self.url, self.address);
         }
         self
     }
 
     fn listens(&self) -> bool {
-        self.url.port_or_known_default().is_some_and(|port| listens(self.address, port))
+        self.url.port_or_known_default().is_some_and(|port| trial::listens(self.address, port))
     }
 
     fn evidence(&self) -> Evidence {
@@ -149,8 +137,8 @@ impl SiteCheck {
             return Evidence::None;
         }
 
-        let Reply { has_name, response } = self.request();
-        match (has_name, response.map(|response| response.status)) {
+        let status = trial::send(&self.request()).map(|response| response.status);
+        match (trial::has_certificate(&self.url, self.address), status) {
             (true, Ok(200..=399 | 401 | 403 | 429 | 500..=599)) => Evidence::Certified,
             (false, Ok(200..=399 | 401 | 403 | 429 | 500..=599)) => Evidence::Responds,
             // With 421, the server denies having the site.
@@ -278,33 +266,21 @@ impl Site {
     /// Moves the check to the scheme, name and port at which the site's redirects end. It keeps its path, since the
     /// target of a redirect may change with each release.
     fn after_redirects(&self, start: SiteCheck) -> SiteCheck {
-        let mut last = SiteCheck { follows_redirects: false, ..start.clone() };
-        for _ in 0..=MAX_REDIRECTS {
-            let Some(next) = last.request().response.ok().and_then(|response| response.redirect(&last.url)) else {
-                last.follows_redirects = true;
-                break;
-            };
-            if !matches!(next.scheme(), "http" | "https") || !next.domain().is_some_and(|it| covers(&self.names, it)) {
-                break;
-            }
-            let text = next.origin().ascii_serialization() + &next[Position::BeforePath..Position::AfterQuery];
-            let Ok(next) = Url::parse(&text) else { break };
-            last.url = next;
-        }
-        last.url.set_path(start.url.path());
-        last.url.set_query(start.url.query());
-        last
+        let request = Request { follows: &|host| covers(&self.names, host), ..start.request() };
+        let (end, follows_redirects) = match trial::send(&request) {
+            Ok(Response { redirect: Some(target), is_dead_end: true, .. }) => (target, true),
+            Ok(Response { url, redirect, .. }) => (url, redirect.is_none()),
+            Err(_) => (start.url.clone(), true),
+        };
+
+        let url = end.origin().ascii_serialization() + &start.url[Position::BeforePath..Position::AfterQuery];
+        SiteCheck { url: url.parse().expect("its parts come from URLs"), follows_redirects, ..start }
     }
 }
 
 /// Whether `host` is one of `names`, with or without `www.`, or matches a wildcard among them.
 pub(super) fn covers(names: &[String], host: &str) -> bool {
     SiteNames::from_iter(names).contains(host)
-}
-
-/// Whether this port accepts a connection.
-pub(super) fn listens(address: IpAddr, port: u16) -> bool {
-    TcpStream::connect_timeout(&SocketAddr::new(address, port), TIMEOUT).is_ok()
 }
 
 /// A site that no web server has.
@@ -316,7 +292,7 @@ fn unknown_site() -> Url {
 fn page(url: &Url, address: IpAddr, site: &Url) -> Option<(u16, Vec<u8>)> {
     let mut url = url.clone();
     url.set_host(site.host_str()).ok()?;
-    let response = Request { url: &url, address: Some(address), header: None, verifies: false }.send().response.ok()?;
+    let response = trial::send(&Request::new(&url, Some(address))).ok()?;
     Some((response.status, response.body))
 }
 

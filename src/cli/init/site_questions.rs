@@ -11,7 +11,7 @@ use super::answers::{self, Answers, Check, NONE, UNNAMED_CHECK, addresses, words
 use super::prompt::Question;
 use super::questions::{Questions, RECORD_QUESTION, joined};
 use super::site::{self, LOOPBACK, Site};
-use super::{check_trial, dns, own_address};
+use super::{check_trial, dns, own_address, trial};
 use crate::cli::common::quoting::shell_word;
 
 /// The endings of names that visitors on the internet cannot use.
@@ -157,7 +157,7 @@ impl Questions<'_> {
         let check = self.args.check.as_deref().unwrap_or_default();
         let port = answers::target(check).and_then(|url| url.port_or_known_default());
         let at_port = || -> Vec<_> {
-            addresses.iter().copied().filter(|it| port.is_some_and(|port| site::listens(*it, port))).collect()
+            addresses.iter().copied().filter(|it| port.is_some_and(|port| trial::listens(*it, port))).collect()
         };
         let found = if answers::is_url(check) { Vec::new() } else { at_port() };
         let found = if found.is_empty() { self.site(records).served_at(addresses) } else { found };

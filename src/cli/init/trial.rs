@@ -4,7 +4,7 @@
 //! later, so a trial never refuses an answer. It only reports.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,13 +13,15 @@ use picored_core::permissions::policy::{Host, Target, closed_range};
 use picored_core::types::certificate::Certificate;
 use picored_core::types::failure::Failure;
 use picored_core::types::quoting::toml_string;
+use url::Url;
 
 use crate::checks::Prober;
+use crate::checks::look::{self, Request, Response};
 use crate::cli::common::runtime::runtime;
 use crate::net::host;
 
-/// How long a name may take to be looked up, also if the first resolvers are silent.
-const LOOKUP: Duration = Duration::from_secs(15);
+/// The limit for a lookup or a request. It outlasts a slow page, or a silent first resolver.
+const TIMEOUT: Duration = Duration::from_secs(15);
 /// Ranges in which an API may be that is not on the internet.
 const INTERNAL: [&str; 4] = ["private", "unique local", "carrier-grade NAT", "loopback"];
 
@@ -39,10 +41,26 @@ pub(super) fn reach_seed(seed: &str) -> Result<(), String> {
     let Err(why) = reach(seed) else { return Ok(()) };
 
     let host = seed.rsplit_once(':').map_or(seed, |(host, _)| host);
-    if seed.parse::<std::net::SocketAddr>().is_err() && lookup(host).is_empty() {
+    if seed.parse::<SocketAddr>().is_err() && lookup(host).is_empty() {
         return Err(why);
     }
     Err(format!("{why}. Its firewall must let TCP and UDP through"))
+}
+
+/// What `request` gets now.
+pub(super) fn send(request: &Request<'_>) -> Result<Response, Failure> {
+    let app = App { timeout: TIMEOUT, ..app("ttl = \"1m\"").expect("the check is valid") };
+    probe(&app, async |prober| prober.look(&app, request).await)?
+}
+
+/// Whether `address` has a certificate for the name in `url`, whoever has issued it.
+pub(super) fn has_certificate(url: &Url, address: IpAddr) -> bool {
+    block_on(look::has_certificate(url, address, TIMEOUT)) == Ok(true)
+}
+
+/// Whether this port accepts a connection.
+pub(super) fn listens(address: IpAddr, port: u16) -> bool {
+    reach(&SocketAddr::new(address, port).to_string()).is_ok()
 }
 
 /// An application whose check has these keys.
@@ -63,11 +81,8 @@ pub(super) fn private_addresses(target: &Target) -> Vec<IpAddr> {
 
 /// The addresses of a host name, in order and each once. Empty if the lookup fails.
 pub(super) fn lookup(name: &str) -> Vec<IpAddr> {
-    let Ok(runtime) = runtime() else { return Vec::new() };
-    let found = runtime.block_on(async { tokio::time::timeout(LOOKUP, host::find(name)).await });
-    // Do not wait for a thread that is blocked on a silent resolver.
-    runtime.shutdown_background();
-    let Ok(Ok(found)) = found else { return Vec::new() };
+    let found = block_on(async { tokio::time::timeout(TIMEOUT, host::find(name)).await });
+    let Ok(Ok(Ok(found))) = found else { return Vec::new() };
     BTreeSet::from_iter(found).into_iter().collect()
 }
 
@@ -75,8 +90,12 @@ pub(super) fn lookup(name: &str) -> Vec<IpAddr> {
 fn probe<T>(app: &App, work: impl AsyncFnOnce(&Prober) -> T) -> Result<T, String> {
     let apps = std::slice::from_ref(app);
     let prober = Prober::new(apps, Arc::default()).map_err(|errors| errors[0].to_string())?;
+    block_on(work(&prober))
+}
+
+fn block_on<T>(work: impl Future<Output = T>) -> Result<T, String> {
     let runtime = runtime().map_err(|error| error.to_string())?;
-    let result = runtime.block_on(work(&prober));
+    let result = runtime.block_on(work);
     // Do not wait for a thread that is blocked on a silent resolver.
     runtime.shutdown_background();
     Ok(result)

@@ -16,11 +16,11 @@ use picored_core::config::Handler;
 use picored_core::permissions::policy::Host;
 use picored_core::types::failure::Failure;
 use picored_core::types::time::Wall;
-use rustls::client::Resumption;
-use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, DnsName, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::OnceCell;
@@ -172,6 +172,12 @@ pub(crate) async fn handshake<S: Stream>(
         .connect(name, stream)
         .await
         .map_err(|error| errors::of_handshake(&error, &wanted))
+}
+
+/// Whether the server's certificate has `name`, whoever has issued it.
+pub(crate) fn has_name<S>(stream: &TlsStream<S>, name: &ServerName<'_>) -> bool {
+    let Some([certificate, ..]) = stream.get_ref().1.peer_certificates() else { return false };
+    ParsedCertificate::try_from(certificate).is_ok_and(|parsed| verify_server_name(&parsed, name).is_ok())
 }
 
 /// Returns a config that trusts only the certificates in `pem`, either as CAs or as the server's own certificate. An
