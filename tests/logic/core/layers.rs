@@ -99,6 +99,15 @@ const COMMAND_LINE: &[Layer] = &[
     together("the whole command line", "mod help manual usage snapshots"),
 ];
 
+/// The rooms of `init`. What it writes depends on no probe, and no probe asks a question.
+const INIT: &[Layer] = &[
+    separate("answers, and the files that follow from them", "files"),
+    separate("flags, and probes of the outside", "args probes"),
+    separate("questions", "questions"),
+    separate("the steps after init", "next"),
+    separate("the verb", "mod"),
+];
+
 fn sources(path: &Path, found: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(path).unwrap() {
         let path = entry.unwrap().path();
@@ -225,6 +234,11 @@ fn the_dispatcher_keeps_its_layers() {
 #[test]
 fn the_command_line_keeps_its_layers() {
     check("../cli", "cli::", COMMAND_LINE);
+}
+
+#[test]
+fn init_keeps_its_layers() {
+    check("../cli/init", "cli::init::", INIT);
 }
 
 #[test]
