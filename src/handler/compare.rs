@@ -4,8 +4,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::handler::case::Case;
 use picored_core::config::Spoken;
-use picored_core::config::case::Case;
 use picored_core::types::event::RunEnd;
 use serde::Serialize;
 use serde_json::Value;
@@ -126,7 +126,7 @@ pub(crate) fn fits(pattern: &str, text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use picored_core::config::case::Cases;
+    use crate::handler::case::Cases;
 
     use super::*;
 

@@ -9,6 +9,7 @@
 //! | `guest` | all that a guest is given: the store, the linker, the capabilities, and the streams of a plain program |
 //! | `egress`, `memory` | all that leaves the machine, with the fence, secrets and stubs; the memory budget of all runs |
 //! | `bindings`, `compare`, `limits`, `text` | the contract's types, differences from a test case, limits, and clean text |
+//! | `case` | the format of test cases, and the grants of one |
 //!
 //! The driver calls [`Host::load`] for each handler of the config and [`Loaded::run`] for each delivery. Nothing here
 //! decides what is delivered when, and a guest can neither crash nor block the daemon.
@@ -16,6 +17,7 @@
 mod access;
 mod action_secrets;
 mod bindings;
+pub mod case;
 mod compare;
 pub mod compile;
 mod egress;

@@ -1,6 +1,5 @@
 //! Files: the state directory, the journal inside it, the config file, case files and the user's cache.
 
-pub(crate) mod case_file;
 pub(crate) mod config_file;
 pub mod journal;
 pub mod state_dir;

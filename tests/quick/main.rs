@@ -3,6 +3,7 @@
 //! They are one executable, because each one costs a link. A filter selects a folder: `cargo test --test quick docs::`.
 #![allow(clippy::unwrap_used, reason = "a test fails at an unexpected value")]
 
+mod cases;
 mod docs;
 mod end_to_end;
 mod promises;

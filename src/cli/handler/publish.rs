@@ -4,8 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use crate::handler::case::Case;
 use anyhow::{Context, bail};
-use picored_core::config::case::Case;
 use picored_core::config::{Arguments, Reference, Registry, Source};
 use picored_core::types::name::HandlerName;
 use serde::Serialize;

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use crate::handler::case::{Case, Cases};
 use anyhow::bail;
-use picored_core::config::case::{Case, Cases};
 use picored_core::config::{Handler, Source};
 use picored_core::types::text::printable;
 use serde::Serialize;
@@ -14,8 +14,8 @@ use super::component::{Component, parse, rules};
 use super::inspect::nothing_granted;
 use crate::cli::common::host::with_host;
 use crate::cli::common::output;
+use crate::handler::case;
 use crate::handler::{Difference, Verdict};
-use crate::storage::case_file;
 use crate::telemetry::log;
 
 /// Test a component with test cases
@@ -120,7 +120,7 @@ pub(super) fn must_pass(source: &Source, files: &[PathBuf]) -> anyhow::Result<Ve
 }
 
 fn read(files: &[PathBuf]) -> anyhow::Result<Vec<(&PathBuf, Cases)>> {
-    files.iter().map(|path| Ok((path, case_file::read(path)?))).collect()
+    files.iter().map(|path| Ok((path, case::file::read(path)?))).collect()
 }
 
 fn try_cases(source: &Source, files: &[(&PathBuf, Cases)], with_fields: bool) -> anyhow::Result<Report> {

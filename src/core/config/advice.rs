@@ -126,7 +126,7 @@ pub(super) fn inline_table(value: &DeValue<'_>) -> Option<String> {
 }
 
 /// A remedy for `word`, which is not in `known`: the most similar words, or all of them.
-pub(super) fn did_you_mean(word: &str, known: &[&str]) -> String {
+pub fn did_you_mean(word: &str, known: &[&str]) -> String {
     let ticked = |words: &[&str]| words.iter().map(|word| format!("`{word}`")).collect::<Vec<_>>();
     match &nearest(word, known)[..] {
         [] => format!("use one of: {}", ticked(known).join(", ")),

@@ -85,7 +85,7 @@ impl Arguments {
     }
 
     /// Reads the key `args` of `table`.
-    pub(super) fn parse(table: &Table<'_>, findings: &mut Findings) -> Result<Self, Reported> {
+    pub fn parse(table: &Table<'_>, findings: &mut Findings) -> Result<Self, Reported> {
         let Some(value) = table.get("args") else { return Ok(Self::default()) };
         let Some(items) = value.get_ref().as_array() else {
             let help = "write each argument in quotes, or name its file: args = [\"-c\", { file = \"alert.py\" }]";

@@ -104,10 +104,10 @@ impl std::error::Error for ConfigErrors {}
 
 /// Replaces a value whose mistake has been reported.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Reported(());
+pub struct Reported(());
 
 /// All values, or `Reported` if one has a mistake. All are read, even after a mistake.
-pub(super) fn all<T>(values: impl Iterator<Item = Result<T, Reported>>) -> Result<Vec<T>, Reported> {
+pub fn all<T>(values: impl Iterator<Item = Result<T, Reported>>) -> Result<Vec<T>, Reported> {
     let mut all = Ok(Vec::new());
     for value in values {
         match (value, &mut all) {
@@ -121,7 +121,7 @@ pub(super) fn all<T>(values: impl Iterator<Item = Result<T, Reported>>) -> Resul
 
 /// The mistakes found so far.
 #[derive(Debug, Default)]
-pub(super) struct Findings(Vec<Finding>);
+pub struct Findings(Vec<Finding>);
 
 #[derive(Debug)]
 struct Finding {
@@ -134,12 +134,7 @@ struct Finding {
 
 impl Findings {
     /// Reports a mistake. `place` is in bytes of the text.
-    pub(super) fn report(
-        &mut self,
-        place: Range<usize>,
-        message: impl Into<String>,
-        help: impl Into<String>,
-    ) -> Reported {
+    pub fn report(&mut self, place: Range<usize>, message: impl Into<String>, help: impl Into<String>) -> Reported {
         self.0.push(Finding { place, is_secret: false, message: message.into(), help: help.into() });
         Reported(())
     }
@@ -151,13 +146,13 @@ impl Findings {
     }
 
     /// For a value that is missing because of a mistake that was already reported.
-    pub(super) fn reported_before(&self) -> Reported {
+    pub fn reported_before(&self) -> Reported {
         debug_assert!(!self.0.is_empty(), "there is a mistake");
         Reported(())
     }
 
     /// The value, or all mistakes if there are any.
-    pub(super) fn finish<T>(self, text: &str, value: Result<T, Reported>) -> Result<T, ConfigErrors> {
+    pub fn finish<T>(self, text: &str, value: Result<T, Reported>) -> Result<T, ConfigErrors> {
         self.finish_with(value, |finding| finding.locate(text))
     }
 

@@ -22,7 +22,7 @@ impl MemoryLimit {
     }
 
     /// `None` unless the table raises the limit.
-    pub(super) fn read(table: &Table<'_>, findings: &mut Findings) -> Result<Option<Self>, Reported> {
+    pub fn read(table: &Table<'_>, findings: &mut Findings) -> Result<Option<Self>, Reported> {
         let Some(text) = table.text("memory_limit", findings)? else { return Ok(None) };
         let limit = text.get_ref().strip_suffix("MiB").and_then(|number| number.trim_end().parse().ok()).map(Self);
         let valid = limit.filter(|limit| (Self::MIN..=Self::MAX).contains(limit));

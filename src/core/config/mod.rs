@@ -8,7 +8,6 @@
 mod address_source;
 pub(crate) mod advice;
 mod arguments;
-pub mod case;
 mod check;
 mod described;
 pub mod diff;
@@ -21,6 +20,7 @@ mod managed;
 mod memory_limit;
 mod operator;
 mod raw;
+pub mod reader;
 mod reference;
 mod resolver;
 mod reviewed;
@@ -46,7 +46,7 @@ use crate::types::name::{
 use crate::types::status::PinStatus;
 use crate::types::tag::Tags;
 
-pub use self::validate::{CASE_SECTIONS, DEFAULT_ADMIN_SOCKET, MAX_FLAP_HOLD, SECTIONS, Spoken, parse_duration};
+pub use self::validate::{DEFAULT_ADMIN_SOCKET, MAX_FLAP_HOLD, SECTIONS, Spoken, parse_duration};
 pub use crate::types::pattern::{Pattern, matches};
 pub use address_source::{AddressSource, Reach};
 pub use advice::nearest;

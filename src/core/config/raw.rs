@@ -16,11 +16,11 @@ use crate::permissions::policy::quoted;
 use crate::types::quoting::toml_string;
 
 /// A text value and its place.
-pub(super) type Text<'t> = Spanned<&'t str>;
+pub type Text<'t> = Spanned<&'t str>;
 
 /// One table of the text.
 #[derive(Debug)]
-pub(super) struct Table<'t> {
+pub struct Table<'t> {
     title: &'static str,
     entries: &'t DeTable<'t>,
     place: Range<usize>,
@@ -28,7 +28,7 @@ pub(super) struct Table<'t> {
 }
 
 /// Reads `text` as TOML.
-pub(super) fn document<'t>(text: &'t str, findings: &mut Findings) -> Result<Spanned<DeTable<'t>>, Reported> {
+pub fn document<'t>(text: &'t str, findings: &mut Findings) -> Result<Spanned<DeTable<'t>>, Reported> {
     document_at(text, 0, findings)
 }
 
@@ -119,7 +119,7 @@ fn elsewhere(name: &str, keys: &[&str]) -> Option<String> {
 
 impl<'t> Table<'t> {
     /// The table of the whole text, called `title` in messages.
-    pub(super) fn root(
+    pub fn root(
         title: &'static str,
         document: &'t Spanned<DeTable<'t>>,
         keys: &[&str],
@@ -149,37 +149,37 @@ impl<'t> Table<'t> {
     }
 
     /// Whether all its keys are valid.
-    pub(super) fn all_known(&self) -> bool {
+    pub fn all_known(&self) -> bool {
         self.all_known
     }
 
     /// The table's name in messages.
-    pub(super) fn title(&self) -> &'static str {
+    pub fn title(&self) -> &'static str {
         self.title
     }
 
     /// The place of its header.
-    pub(super) fn place(&self) -> Range<usize> {
+    pub fn place(&self) -> Range<usize> {
         self.place.clone()
     }
 
     /// The place of the value at `key`, or of the header if there is none.
-    pub(super) fn place_of(&self, key: &str) -> Range<usize> {
+    pub fn place_of(&self, key: &str) -> Range<usize> {
         self.get(key).map_or_else(|| self.place(), Spanned::span)
     }
 
     /// All its keys and values.
-    pub(super) fn entries(&self) -> impl Iterator<Item = (Text<'t>, &'t Spanned<DeValue<'t>>)> + use<'t> {
+    pub fn entries(&self) -> impl Iterator<Item = (Text<'t>, &'t Spanned<DeValue<'t>>)> + use<'t> {
         self.entries.iter().map(|(key, value)| (Spanned::new(key.span(), key.get_ref().as_ref()), value))
     }
 
     /// The value at `key`, whatever its type.
-    pub(super) fn get(&self, key: &str) -> Option<&'t Spanned<DeValue<'t>>> {
+    pub fn get(&self, key: &str) -> Option<&'t Spanned<DeValue<'t>>> {
         self.entries.get(key)
     }
 
     /// Reports that `key` is missing.
-    pub(super) fn missing(&self, key: &str, example: &str, findings: &mut Findings) -> Reported {
+    pub fn missing(&self, key: &str, example: &str, findings: &mut Findings) -> Reported {
         findings.report(
             self.place(),
             format!("{} has no `{key}`", self.title),
@@ -188,12 +188,12 @@ impl<'t> Table<'t> {
     }
 
     /// The text at `key`.
-    pub(super) fn text(&self, key: &str, findings: &mut Findings) -> Result<Option<Text<'t>>, Reported> {
+    pub fn text(&self, key: &str, findings: &mut Findings) -> Result<Option<Text<'t>>, Reported> {
         self.get(key).map(|value| as_text(key, value, findings)).transpose()
     }
 
     /// The text at `key`, which is required. `example` is a value as the config writes it.
-    pub(super) fn required(&self, key: &str, example: &str, findings: &mut Findings) -> Result<Text<'t>, Reported> {
+    pub fn required(&self, key: &str, example: &str, findings: &mut Findings) -> Result<Text<'t>, Reported> {
         self.text(key, findings)?.ok_or_else(|| self.missing(key, example, findings))
     }
 
@@ -212,7 +212,7 @@ impl<'t> Table<'t> {
     }
 
     /// The `true` or `false` at `key`.
-    pub(super) fn truth(&self, key: &str, findings: &mut Findings) -> Result<Option<bool>, Reported> {
+    pub fn truth(&self, key: &str, findings: &mut Findings) -> Result<Option<bool>, Reported> {
         let Some(value) = self.get(key) else { return Ok(None) };
         value.get_ref().as_bool().map(Some).ok_or_else(|| {
             let truth = meant(value.get_ref()).as_deref().and_then(advice::truth);
@@ -222,12 +222,12 @@ impl<'t> Table<'t> {
     }
 
     /// The list of texts at `key`. If there is one text instead, the remedy splits it at commas and spaces.
-    pub(super) fn texts(&self, key: &str, findings: &mut Findings) -> Result<Option<Vec<Text<'t>>>, Reported> {
+    pub fn texts(&self, key: &str, findings: &mut Findings) -> Result<Option<Vec<Text<'t>>>, Reported> {
         self.list(key, &[',', ' '], findings)
     }
 
     /// The list of texts at `key`. A text may contain commas and spaces.
-    pub(super) fn phrases(&self, key: &str, findings: &mut Findings) -> Result<Option<Vec<Text<'t>>>, Reported> {
+    pub fn phrases(&self, key: &str, findings: &mut Findings) -> Result<Option<Vec<Text<'t>>>, Reported> {
         self.list(key, &[], findings)
     }
 
@@ -246,7 +246,7 @@ impl<'t> Table<'t> {
     }
 
     /// The table at `key`, called `title` in messages, with its valid keys; `None` allows any.
-    pub(super) fn table(
+    pub fn table(
         &self,
         key: &str,
         title: &'static str,
@@ -273,7 +273,7 @@ impl<'t> Table<'t> {
     }
 
     /// The list of tables at `key`, called `title` in messages, with their valid keys.
-    pub(super) fn tables(
+    pub fn tables(
         &self,
         key: &str,
         title: &'static str,
@@ -293,11 +293,7 @@ impl<'t> Table<'t> {
 }
 
 /// `value`, found at `key`, as text.
-pub(super) fn as_text<'t>(
-    key: &str,
-    value: &'t Spanned<DeValue<'t>>,
-    findings: &mut Findings,
-) -> Result<Text<'t>, Reported> {
+pub fn as_text<'t>(key: &str, value: &'t Spanned<DeValue<'t>>, findings: &mut Findings) -> Result<Text<'t>, Reported> {
     if let DeValue::String(text) = value.get_ref() {
         return Ok(Spanned::new(value.span(), text.as_ref()));
     }
@@ -310,7 +306,7 @@ pub(super) fn as_text<'t>(
 }
 
 /// A single value of any type as text; `None` for a list or a table.
-pub(super) fn as_scalar(value: &DeValue<'_>) -> Option<String> {
+pub fn as_scalar(value: &DeValue<'_>) -> Option<String> {
     match value {
         DeValue::String(text) => Some(text.as_ref().to_owned()),
         DeValue::Integer(number) => Some(number.to_string()),
@@ -322,7 +318,7 @@ pub(super) fn as_scalar(value: &DeValue<'_>) -> Option<String> {
 }
 
 /// Reports that the value of `key` must be `wanted`.
-pub(super) fn wrong_type(
+pub fn wrong_type(
     key: &str,
     value: &Spanned<DeValue<'_>>,
     wanted: &str,

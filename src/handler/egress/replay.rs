@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use crate::handler::case::DnsRecord;
 use bytes::Bytes;
 use http_body_util::Full;
-use picored_core::config::case::DnsRecord;
 
 use super::Kind;
 use super::traffic::{TracedAnswer, TracedRequest, Traffic};

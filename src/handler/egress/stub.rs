@@ -5,8 +5,8 @@
 use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 
+use crate::handler::case::Case;
 use picored_core::config::Handler;
-use picored_core::config::case::Case;
 use picored_core::protocol::node_state::ShortDigest;
 use picored_core::types::name::ActionName;
 use tokio::sync::Notify;

@@ -50,7 +50,7 @@ pub(super) fn comment(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use picored_core::config::case::Cases;
+    use crate::handler::case::Cases;
 
     use super::*;
 

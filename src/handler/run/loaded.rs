@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use picored_core::config::case::{Case, Exchange};
+use crate::handler::case::{Case, Exchange};
 use picored_core::config::{Handler, Source};
 use picored_core::permissions::lock;
 use picored_core::permissions::wants::{self, Named, Want, WantStatus};

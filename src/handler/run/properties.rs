@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io::{Read, Write};
 use std::os::fd::AsRawFd;
 
-use picored_core::config::case::Cases;
+use crate::handler::case::Cases;
 use picored_core::config::{Config, ConfigErrors, Handler, Source};
 use picored_core::types::digest::Digest;
 use picored_core::types::text::is_bidi_control;
@@ -159,7 +159,7 @@ pub(crate) fn cases(bytes: &[u8]) -> bool {
     for case in &cases {
         assert_eq!(cases.iter().filter(|other| other.name == case.name).count(), 1);
         case.snapshot();
-        SECTION.with(|section| section.for_case(case, &[("http", "GET {api}/zones/{zone}"), ("secret", "bearer")]));
+        SECTION.with(|section| case.section(section, &[("http", "GET {api}/zones/{zone}"), ("secret", "bearer")]));
     }
     true
 }

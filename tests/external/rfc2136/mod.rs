@@ -9,7 +9,7 @@ use std::fs;
 use std::process::Command;
 
 use picored::handler::Limits;
-use picored_core::config::case::Cases;
+use picored::handler::case::Cases;
 use picored_testkit::cases::cases_in;
 use picored_testkit::node::{Line, has_ended, program};
 use picored_testkit::site::{Setup, Site, free_address};

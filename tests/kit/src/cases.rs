@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use picored::handler::Loaded;
-use picored_core::config::case::Cases;
+use picored::handler::case::Cases;
 
 use crate::paths;
 

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use picored::handler::Loaded;
+use picored::handler::case::{Case, Reply};
 use picored_core::config::Handler;
-use picored_core::config::case::{Case, Reply};
 use picored_core::permissions::policy::AuthScheme;
 use picored_core::types::event::RunEnd;
 use serde_json::json;

@@ -78,6 +78,7 @@ const SHELL: &[Layer] = &[
 /// `egress` and `memory` import each other: a request counts its buffers in the run's share of the memory, and a run that
 /// waits for memory postpones the deadlines of its fence.
 const SANDBOX: &[Layer] = &[
+    separate("the format of test cases", "case"),
     separate("shared by all layers", "bindings compare limits text"),
     together("the way out, and the memory budget", "egress memory"),
     separate("all that a guest is given", "guest"),

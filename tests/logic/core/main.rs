@@ -2,8 +2,6 @@
 #![allow(clippy::unwrap_used, reason = "clippy knows tests, not the functions that they share")]
 
 mod approvals;
-mod case;
-mod case_cluster;
 mod config;
 mod encoded_slash;
 mod layers;

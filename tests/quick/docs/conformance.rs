@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use picored_core::config::case::Cases;
+use picored::handler::case::Cases;
 
 use super::assert_same;
 use super::pages::{page, rows, spans};

@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
-use picored_core::config::case::Cases;
+use picored::handler::case::Cases;
 use picored_core::config::{Config, Handler, Source};
 use serde_json::Value;
 

@@ -13,7 +13,8 @@ use std::fs;
 use std::process::Command;
 use std::time::Duration;
 
-use picored_core::config::{CASE_SECTIONS, SECTIONS, Spoken, parse_duration};
+use picored::handler::case::CASE_SECTIONS;
+use picored_core::config::{SECTIONS, Spoken, parse_duration};
 
 use crate::surface::{self, config_with};
 use pages::{Section, blocks, first_cells, page, pages, root, rows, sections, spans};

@@ -12,8 +12,8 @@ use picored::admin::{
     Beaten, Deliveries, Forgotten, HandlerChange, HandlerRun, Held, Leaving, Maintained, NodeStatus, Redelivered,
     Reloaded,
 };
+use picored::handler::case::Cases;
 use picored::telemetry::events::Happening;
-use picored_core::config::case::Cases;
 use picored_core::types::uptime::Report;
 use picored_testkit::fake_daemon;
 use picored_testkit::process::Process;

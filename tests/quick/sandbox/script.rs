@@ -4,9 +4,9 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
+use picored::handler::case::Cases;
 use picored::handler::{Host, Limits, Loaded, pack_script};
 use picored_core::config::Source;
-use picored_core::config::case::Cases;
 use picored_core::types::event::RunEnd;
 use picored_testkit::script_engine::{self, NODE_KEY};
 use picored_testkit::support::{done, event, fixture, guest, handler, host_with, run, snapshot};

@@ -7,8 +7,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use picored::handler::Limits;
+use picored::handler::case::Cases;
 use picored_core::config::Handler;
-use picored_core::config::case::Cases;
 use picored_testkit::support::{grant, handler, host_in};
 
 fn contract() -> PathBuf {

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use picored::handler::case::Cases;
 use picored::handler::{Limits, Loaded};
-use picored_core::config::case::Cases;
 use picored_testkit::script_engine;
 use picored_testkit::support::{event, handler, snapshot};
 

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use picored::apply::Client;
+use picored::handler::case::Cases;
 use picored::handler::{Host, Limits, Loaded, Managed, Secrets};
 use picored_core::config::Config;
-use picored_core::config::case::Cases;
 use picored_core::types::event::{RunEnd, StopReason};
 use picored_testkit::http::{Recorder, response};
 use picored_testkit::script_engine;

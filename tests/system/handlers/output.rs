@@ -1,7 +1,7 @@
 //! A handler reads the output of an action: the permission, the limit, redaction, dry runs and recordings.
 
 use picored::apply::{Client, ErrorKind};
-use picored_core::config::case::Cases;
+use picored::handler::case::Cases;
 use picored_testkit::support::{done, event, run, snapshot};
 
 use super::local::{Scene, WITH_SECRET};

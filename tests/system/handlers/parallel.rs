@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
+use picored::handler::case::Cases;
 use picored::handler::{HttpLimits, Limits};
 use picored_core::config::Handler;
-use picored_core::config::case::Cases;
 use picored_core::permissions::policy::Grant;
 use picored_core::types::event::{RunEnd, StopReason};
 use picored_testkit::http::read;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use picored::handler::case::Cases;
 use picored::handler::{Limits, Loaded};
 use picored_core::config::Handler;
-use picored_core::config::case::Cases;
 use picored_core::types::event::{EventKind, RunEnd};
 use picored_testkit::http::{Recorder, path, response};
 use picored_testkit::script_engine;

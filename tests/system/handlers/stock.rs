@@ -5,8 +5,8 @@ use std::fs;
 use std::time::Duration;
 
 use picored::handler::Limits;
+use picored::handler::case::Cases;
 use picored_core::config::Handler;
-use picored_core::config::case::Cases;
 use picored_testkit::cases::{cases_in, pass_all, sources};
 use picored_testkit::support::{fixture, guest, handler, host};
 

@@ -18,7 +18,7 @@ use self::watch::{Outputs, Stamps};
 use super::build;
 use super::language::Language;
 use crate::cli::common::output::print;
-use crate::storage::case_file;
+use crate::handler::case;
 
 /// How often the files are checked. A save counts once two checks agree, because editors write in several steps.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -145,7 +145,7 @@ impl<'a> Session<'a> {
         let mut inputs = self.case_files.clone();
         for file in &self.case_files {
             // `handler test` reports the mistakes.
-            _ = case_file::read_and_list(file, &mut inputs);
+            _ = case::file::read_and_list(file, &mut inputs);
         }
         // Inputs are only added: one that left the list would look like a removed file.
         self.case_inputs.extend(inputs);

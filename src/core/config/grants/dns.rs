@@ -1,7 +1,6 @@
 //! `[[handler.dns]]` and `[[operator.dns]]`: the names that may be changed by dynamic update, and with which key.
 
 use super::{Access, Field, Kind, Parent, Syntax, Writes, field};
-use crate::config::case::Case;
 use crate::config::error::{Findings, Reported, all};
 use crate::config::raw::Table;
 use crate::config::validate::at_most;
@@ -69,11 +68,6 @@ impl Kind for Dns {
             ("secret", "tsig") => Some(WantStatus::Granted),
             _ => None,
         }
-    }
-
-    fn stub(section: &Handler, case: &Case, wanted: &[&str]) -> Vec<DnsGrant> {
-        let wanted = wanted.iter().filter_map(|value| DnsGrant::wanted(value, &section.config).ok());
-        wanted.chain(case.dns_grants.iter().cloned()).collect()
     }
 
     fn writes(_: &DnsGrant) -> Writes {

@@ -3,7 +3,6 @@
 use std::str::FromStr;
 
 use super::{Access, Field, Kind, Parent, Syntax, Writes, field, fields};
-use crate::config::case::Case;
 use crate::config::error::{Findings, Reported, all};
 use crate::config::raw::Table;
 use crate::config::section::{list, string};
@@ -13,8 +12,8 @@ use crate::config::validate::secret::{Secrets, auth, proxy_login};
 use crate::config::validate::value::path;
 use crate::config::{Handler, MAX_GRANTS, NotDelegated, Operator, advice};
 use crate::permissions::policy::{
-    Auth, AuthScheme, Cidr, Grant, GrantAccess, GrantError, Host, HostHeader, HostPattern, Method, Origin, PathPrefix,
-    Proxy, Scheme, Target, TokenEndpoint, closed_range, quoted,
+    Auth, AuthScheme, Cidr, Grant, GrantAccess, GrantError, Host, HostPattern, Method, Origin, PathPrefix, Proxy,
+    Scheme, TokenEndpoint, closed_range, quoted,
 };
 use crate::permissions::wants::{self, WantStatus};
 
@@ -117,18 +116,6 @@ impl Kind for Http {
             "secret" => Some(wants::secret(value, section)),
             _ => None,
         }
-    }
-
-    fn stub(section: &Handler, case: &Case, wanted: &[&str]) -> Vec<Grant> {
-        let requests: Vec<Target> = case.http.iter().map(|exchange| exchange.target.clone()).collect();
-        // A want that is malformed, or that needs a value which this config lacks, grants nothing.
-        let wanted = wanted.iter().filter_map(|value| wants::granted(value, section, &requests).ok());
-        // As in a section with `provider`.
-        let wanted = wanted.map(|grant| Grant { allow_encoded_slash: true, ..grant });
-        // A case grants the `Host` headers that it expects.
-        let headers = case.http.iter().flat_map(|exchange| &exchange.headers).filter(|(name, _)| name == "host");
-        let hosts: Vec<HostHeader> = headers.filter_map(|(_, value)| value.parse().ok()).collect();
-        wanted.chain(case.grants.iter().cloned()).map(|grant| Grant { host_headers: hosts.clone(), ..grant }).collect()
     }
 
     fn writes(grant: &Grant) -> Writes {

@@ -11,7 +11,6 @@ mod names;
 
 pub(super) use self::dns::KEYS as DNS_KEYS;
 pub(super) use self::http::KEYS as HTTP_KEYS;
-use super::case::Case;
 use super::error::{Findings, Reported, all};
 use super::raw::Table;
 use super::validate::handler::Defined;
@@ -71,9 +70,6 @@ trait Kind {
 
     /// Whether `section` grants a want. `None` if the want is not about this kind.
     fn want_status(kind: &str, value: &str, section: &Handler) -> Option<WantStatus>;
-
-    /// The grants that replace those of `section` in a test case. `wants` has the values of the wants of this kind.
-    fn stub(section: &Handler, case: &Case, wants: &[&str]) -> Vec<Self::Grant>;
 
     /// Whether the grant lets a handler change anything outside the daemon.
     fn writes(grant: &Self::Grant) -> Writes;
@@ -183,22 +179,6 @@ impl Handler {
     pub fn with_delegations(mut self, operator: &Operator) -> Self {
         each_kind!(K => (K::GRANTED.set)(&mut self, delegated::<K>(operator).to_vec()));
         self
-    }
-
-    /// The section with which `case` runs a component that has these wants, each a kind and a value. A case grants what
-    /// the component asks for, so that its author learns what `describe` lacks.
-    #[must_use]
-    pub fn for_case(&self, case: &Case, wants: &[(&str, &str)]) -> Self {
-        let timeout = case.timeout.unwrap_or(self.timeout);
-        let memory_limit = case.memory_limit.or(self.memory_limit);
-        let args = if case.args.is_empty() { &self.args } else { &case.args }.clone();
-        let mut section = Self { config: case.config.clone(), timeout, memory_limit, args, ..self.clone() };
-        let values = |of: &str| wants.iter().filter(|(kind, _)| *kind == of).map(|(_, it)| *it).collect::<Vec<_>>();
-        each_kind!(K => {
-            let grants = K::stub(&section, case, &values(K::WANT));
-            (K::GRANTED.set)(&mut section, grants);
-        });
-        section
     }
 
     /// What its grants allow and those of `old` do not, one right in each line, with the most sensitive first.

@@ -2,13 +2,11 @@
 //!
 //! They print, compare and delegate alike, so each only implements `Names`.
 
-use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::str::FromStr;
 
 use super::{Access, Field, Kind, Parent, Syntax, Writes, field};
 use crate::config::advice::did_you_mean;
-use crate::config::case::Case;
 use crate::config::error::{Findings, Reported};
 use crate::config::raw::Table;
 use crate::config::validate::handler::{Defined, list, pattern};
@@ -38,8 +36,6 @@ pub(super) trait Names {
     fn not_delegated(_name: &Self::Name) -> Option<NotDelegated> {
         None
     }
-
-    fn in_case(section: &Handler, case: &Case, wants: &[&str]) -> Vec<Self::Name>;
 }
 
 impl<N: Names> Kind for N {
@@ -86,10 +82,6 @@ impl<N: Names> Kind for N {
         N::NAMED.permission(kind, value, section)
     }
 
-    fn stub(section: &Handler, case: &Case, wants: &[&str]) -> Vec<N::Name> {
-        N::in_case(section, case, wants)
-    }
-
     fn writes(_: &N::Name) -> Writes {
         N::WRITES
     }
@@ -109,11 +101,6 @@ impl Names for Tags {
     fn read(table: &Table<'_>, _: &Defined<'_>, findings: &mut Findings) -> Result<Vec<Pattern>, Reported> {
         list(table, Self::LIST, MAX_GRANTED, findings, |text, findings| pattern(Self::LIST, text, findings))
     }
-
-    /// The snapshot of a case is not filtered, so the list has no effect there.
-    fn in_case(section: &Handler, _: &Case, _: &[&str]) -> Vec<Pattern> {
-        section.tags.clone()
-    }
 }
 
 pub(super) struct Values;
@@ -129,10 +116,6 @@ impl Names for Values {
 
     fn read(table: &Table<'_>, _: &Defined<'_>, findings: &mut Findings) -> Result<Vec<ValueKey>, Reported> {
         list(table, Self::LIST, MAX_GRANTED, findings, |text, findings| parse_name(Self::LIST, text, findings))
-    }
-
-    fn in_case(_: &Handler, case: &Case, _: &[&str]) -> Vec<ValueKey> {
-        case.values.keys().cloned().collect()
     }
 }
 
@@ -155,10 +138,6 @@ impl Names for Files {
     fn not_delegated(name: &FileName) -> Option<NotDelegated> {
         Some(NotDelegated::File(name.clone()))
     }
-
-    fn in_case(_: &Handler, case: &Case, wants: &[&str]) -> Vec<FileName> {
-        granted_by_case(Self::NAMED, case, wants, &case.granted_files, case.files.iter().map(|file| &file.name))
-    }
 }
 
 pub(super) struct Actions;
@@ -179,10 +158,6 @@ impl Names for Actions {
 
     fn not_delegated(name: &ActionName) -> Option<NotDelegated> {
         Some(NotDelegated::Action(name.clone()))
-    }
-
-    fn in_case(_: &Handler, case: &Case, wants: &[&str]) -> Vec<ActionName> {
-        granted_by_case(Self::NAMED, case, wants, &case.granted_actions, case.actions.iter().map(|it| &it.name))
     }
 }
 
@@ -209,24 +184,4 @@ fn references<N: FromStr<Err = NameError>>(
         };
         Err(findings.report(text.span(), format!("there is no {kind} `{written}`"), help))
     })
-}
-
-/// The files or actions that a case grants: those that it lists, and those that the component asks for. If the
-/// component leaves the name to the operator, the `expected` ones are granted as well.
-fn granted_by_case<'c, N: FromStr + Ord + Clone + 'c>(
-    named: Named,
-    case: &Case,
-    wants: &[&str],
-    listed: &[N],
-    expected: impl Iterator<Item = &'c N> + Clone,
-) -> Vec<N> {
-    let mut names: BTreeSet<N> = listed.iter().cloned().collect();
-    for value in wants {
-        match named.wanted(value, &case.config) {
-            Ok(Some(name)) => names.extend(name.parse().ok()),
-            Ok(None) => names.extend(expected.clone().cloned()),
-            Err(_) => {}
-        }
-    }
-    names.into_iter().collect()
 }

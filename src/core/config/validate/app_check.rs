@@ -337,11 +337,7 @@ fn method(text: &Text<'_>, findings: &mut Findings) -> Result<CheckMethod, Repor
 }
 
 /// The headers at `key`, their names in lower case.
-pub(super) fn headers(
-    table: &Table<'_>,
-    key: &str,
-    findings: &mut Findings,
-) -> Result<Vec<(String, String)>, Reported> {
+pub fn headers(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Vec<(String, String)>, Reported> {
     let Some(table) = table.table(key, "`headers`", None, findings)? else { return Ok(Vec::new()) };
     let entries: Vec<_> = table.entries().collect();
     at_most(MAX_HEADERS, "`headers`", entries.iter().map(|(name, _)| name.span()), findings)?;

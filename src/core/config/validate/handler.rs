@@ -296,7 +296,8 @@ fn run_on(table: &Table<'_>, default: RunOn, on: &[EventKind], findings: &mut Fi
 
 /// What [`pairs`] does with a list.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Lists {
+pub enum Lists {
+    /// It is a mistake.
     Refused,
     /// It becomes the text of a JSON array of strings.
     AsJson,
@@ -315,7 +316,7 @@ fn json_array(items: &[Spanned<DeValue<'_>>]) -> Option<String> {
 }
 
 /// The section at `key`, called `title` in messages: any keys, each with its value as text.
-pub(super) fn pairs(
+pub fn pairs(
     table: &Table<'_>,
     key: &str,
     title: &'static str,
@@ -374,7 +375,6 @@ pub(in crate::config) fn part<T: FromStr<Err = GrantError>>(
 #[cfg(test)]
 mod tests {
     use crate::config::Handler;
-    use crate::config::case::Cases;
 
     fn setting(value: &str) -> Result<String, String> {
         let text = format!("[[handler]]\nname = \"a\"\nsource = \"file:/a.js\"\nconfig.urls = {value}");
@@ -387,12 +387,5 @@ mod tests {
         assert_eq!(setting("[]").unwrap(), "[]");
         assert!(setting("[[1]]").unwrap_err().contains("`urls` has a list or a table in its list"));
         assert!(setting(&format!("{:?}", ["x"; 3000])).unwrap_err().contains("the limit is 8192"));
-    }
-
-    #[test]
-    fn case_has_lists_like_a_config() {
-        let text = "config.a = [1]\n[[case]]\nname = \"x\"\nconfig.b = [2]\nexpect.retry = \"\"";
-        let config = Cases::parse(text).unwrap().cases.remove(0).config;
-        assert_eq!(config.values().collect::<Vec<_>>(), [r#"["1"]"#, r#"["2"]"#]);
     }
 }

@@ -237,12 +237,13 @@ fn content(table: &Table<'_>, findings: &mut Findings) -> Result<Content, Report
     }
 }
 
-pub(super) fn shapes(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Option<Vec<Shape>>, Reported> {
+/// The list of shapes at `key`.
+pub fn shapes(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Option<Vec<Shape>>, Reported> {
     table.phrases(key, findings)?.map(|texts| parse_shapes(key, &texts, findings)).transpose()
 }
 
 /// Reads a list with an entry for each argument: a shape, or a list of shapes.
-pub(super) fn argument_shapes(
+pub fn argument_shapes(
     table: &Table<'_>,
     key: &str,
     findings: &mut Findings,

@@ -5,13 +5,12 @@
 
 mod address_source;
 mod app;
-mod app_check;
-mod case;
+pub(super) mod app_check;
 mod check_options;
 mod command;
 mod exec_check;
 pub(super) mod handler;
-mod managed;
+pub(super) mod managed;
 mod notify;
 mod operator;
 mod record;
@@ -20,7 +19,7 @@ mod remedy;
 pub(super) mod secret;
 mod selection;
 mod short;
-mod tags;
+pub(super) mod tags;
 mod turns;
 pub(super) mod value;
 
@@ -30,8 +29,6 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub use self::case::CASE_SECTIONS;
-pub(super) use self::case::cases;
 pub(super) use self::handler::KEYS as HANDLER_KEYS;
 pub(super) use self::short::deferred_section;
 use self::tags::TagReader;
@@ -430,7 +427,7 @@ fn choice<T: Copy + Default, const N: usize>(
 }
 
 /// The value of `names` for `text`, found at `key`.
-fn one_of<T: Copy, const N: usize>(
+pub fn one_of<T: Copy, const N: usize>(
     key: &str,
     text: &Text<'_>,
     names: &[(&str, T); N],
@@ -558,7 +555,7 @@ fn at_most_or(
 }
 
 /// Reports names that `tables` have twice.
-fn unique(what: &str, tables: &[Table<'_>], findings: &mut Findings) {
+pub fn unique(what: &str, tables: &[Table<'_>], findings: &mut Findings) {
     let mut seen = BTreeMap::new();
     for table in tables {
         let Some(name) = table.get("name").and_then(|value| value.get_ref().as_str()) else { continue };

@@ -13,7 +13,7 @@ use crate::types::tag::{self, MAX_TAG_BYTES, MAX_TAGS, MAX_TEXT_LEN, Tags};
 
 /// Reads the `tags` of the sections of one config, and adds up their size.
 #[derive(Debug, Default)]
-pub(super) struct TagReader {
+pub struct TagReader {
     bytes: usize,
 }
 
@@ -32,7 +32,7 @@ impl TagReader {
     }
 
     /// The tags of `section`.
-    pub(super) fn read(&mut self, section: &Table<'_>, findings: &mut Findings) -> Result<Tags, Reported> {
+    pub fn read(&mut self, section: &Table<'_>, findings: &mut Findings) -> Result<Tags, Reported> {
         let Some(table) = section.table("tags", "`tags`", None, findings)? else { return Ok(Tags::new()) };
         let entries: Vec<_> = table.entries().collect();
         at_most(MAX_TAGS, "tags", entries.iter().map(|(key, _)| key.span()), findings)?;

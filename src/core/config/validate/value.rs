@@ -25,7 +25,7 @@ pub(super) const MAX_PATH: usize = 4095;
 const UNITS: [(&str, u64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
 
 /// The name at `key`.
-pub(super) fn name<T: FromStr<Err = NameError>>(
+pub fn name<T: FromStr<Err = NameError>>(
     table: &Table<'_>,
     key: &str,
     example: &str,
@@ -36,7 +36,7 @@ pub(super) fn name<T: FromStr<Err = NameError>>(
 }
 
 /// `text`, found at `key`, as a name.
-pub(in crate::config) fn parse_name<T: FromStr<Err = NameError>>(
+pub fn parse_name<T: FromStr<Err = NameError>>(
     key: &str,
     text: &Text<'_>,
     findings: &mut Findings,
@@ -48,7 +48,7 @@ pub(in crate::config) fn parse_name<T: FromStr<Err = NameError>>(
 }
 
 /// The duration at `key`, or `default`.
-pub(super) fn duration(
+pub fn duration(
     table: &Table<'_>,
     key: &str,
     default: Duration,
@@ -60,7 +60,7 @@ pub(super) fn duration(
 }
 
 /// The duration at `key`, which is required because no default suits everyone. `example` is used in messages.
-pub(super) fn required_duration(
+pub fn required_duration(
     table: &Table<'_>,
     key: &str,
     example: Duration,
@@ -142,7 +142,7 @@ impl fmt::Display for Spoken {
 }
 
 /// The count at `key`, or `default`.
-pub(super) fn count(
+pub fn count(
     table: &Table<'_>,
     key: &str,
     default: u32,

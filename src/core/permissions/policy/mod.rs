@@ -206,6 +206,6 @@ pub(crate) fn is_header_name(name: &str) -> bool {
 }
 
 /// `text` without passwords, escaped, and cut to the length that a reason may have.
-pub(crate) fn quoted(text: &str) -> String {
+pub fn quoted(text: &str) -> String {
     truncate(&printable(&without_passwords(text)), MAX_QUOTED)
 }

@@ -6,10 +6,10 @@
 
 use std::io;
 
+use crate::handler::case::DnsRecord;
 use hickory_proto::ProtoError;
 use hickory_proto::op::{Message, OpCode, ResponseCode};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
-use picored_core::config::case::DnsRecord;
 use picored_core::permissions::policy::{DnsGrant, DnsName, dropped_addresses};
 use ring::rand::{SystemRandom, generate};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

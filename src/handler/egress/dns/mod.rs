@@ -11,7 +11,7 @@ mod message;
 mod signature;
 pub(crate) mod transcript;
 
-use picored_core::config::case::DnsRecord;
+use crate::handler::case::DnsRecord;
 
 use self::error::Error;
 

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use picored_core::config::case::{Case, DnsExchange, DnsRecord, StubError};
+use crate::handler::case::{Case, DnsExchange, DnsRecord, StubError};
 use picored_core::types::dry_run::RecordedRequest;
 use serde_json::Value;
 use tokio::time::Instant;

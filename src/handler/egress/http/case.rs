@@ -4,10 +4,10 @@
 
 use std::time::Duration;
 
+use crate::handler::case::{Case, Exchange, NetworkError, Reply};
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::StatusCode;
-use picored_core::config::case::{Case, Exchange, NetworkError, Reply};
 use picored_core::permissions::policy::{Origin, Target};
 use serde_json::Value;
 
@@ -193,7 +193,7 @@ fn message(place: &str, expected: &Exchange, request: &Request) -> Vec<Differenc
 
 #[cfg(test)]
 mod tests {
-    use picored_core::config::case::Cases;
+    use crate::handler::case::Cases;
 
     use super::*;
 

@@ -6,9 +6,9 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crate::handler::case::Case;
 use bytes::Bytes;
 use http_body_util::Full;
-use picored_core::config::case::Case;
 use picored_core::permissions::policy::MAX_URL_LEN;
 use picored_core::types::dry_run::RecordedRequest;
 

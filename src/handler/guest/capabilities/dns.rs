@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use picored_core::config::case::DnsRecord;
+use crate::handler::case::DnsRecord;
 use picored_core::permissions::policy::{DnsGrant, check_dns};
 use tokio::task::JoinSet;
 use wasmtime::component::{HasSelf, Linker};

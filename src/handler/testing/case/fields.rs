@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use picored_core::config::case::{Case, Cases, Exchange};
+use crate::handler::case::{Case, Cases, Exchange};
 use serde_json::Value;
 
 use crate::handler::compare::Difference;

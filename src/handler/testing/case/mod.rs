@@ -8,7 +8,7 @@ mod replay;
 
 use std::sync::Arc;
 
-use picored_core::config::case::Case;
+use crate::handler::case::Case;
 
 use crate::handler::compare::{self, Difference};
 use crate::handler::egress::stub::Mode;
@@ -35,7 +35,7 @@ impl Loaded {
     pub async fn judge(self: &Arc<Self>, case: &Case) -> Verdict {
         let wants = self.wants_in(case);
         let wants: Vec<_> = wants.iter().map(|want| (want.kind.as_str(), want.value.as_str())).collect();
-        let section = Arc::new(self.handler().for_case(case, &wants));
+        let section = Arc::new(case.section(self.handler(), &wants));
         let mode = Mode::Case(Arc::new(case.clone()));
         let (end, report) = self.run_in(mode, section, case.event(), case.attempt, Arc::new(case.snapshot())).await;
         tracing::info!(target: "picored::guest", "ended as {}", compare::whole(&end));

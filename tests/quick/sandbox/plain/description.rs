@@ -3,9 +3,9 @@
 use std::fs;
 use std::time::Duration;
 
+use picored::handler::case::Cases;
 use picored::handler::{Limits, with_description};
 use picored_core::config::Handler;
-use picored_core::config::case::Cases;
 use picored_testkit::components::{ECHO_ARGUMENT, marked};
 use picored_testkit::support::{event, run, snapshot};
 

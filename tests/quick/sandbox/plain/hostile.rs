@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use picored::handler::Limits;
+use picored::handler::case::Cases;
 use picored_core::config::Handler;
-use picored_core::config::case::Cases;
 use picored_core::permissions::policy::AuthScheme;
 use picored_core::types::event::StopReason;
 use picored_testkit::http::{Recorder, response};

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use picored::handler::Limits;
+use picored::handler::case::Cases;
 use picored_core::config::Handler;
-use picored_core::config::case::Cases;
 use picored_core::types::event::{Event, RunEnd, StopReason};
 use picored_testkit::http::{Recorder, response};
 use picored_testkit::support::{done, event, grant, run, run_fixture, snapshot};

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use picored_core::config::case::{Case, ExpectedAction, ExpectedFile, StubError};
+use crate::handler::case::{Case, ExpectedAction, ExpectedFile, StubError};
 use picored_core::permissions::shape::Members;
 use serde_json::Value;
 

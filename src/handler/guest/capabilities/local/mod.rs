@@ -447,7 +447,7 @@ async fn in_task<T: Send + 'static>(
 
 #[cfg(test)]
 mod tests {
-    use picored_core::config::case::Cases;
+    use crate::handler::case::Cases;
 
     use super::*;
 

@@ -3,14 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::super::value;
 use super::MAX_DELAY;
 use super::local::stub_error;
-use crate::config::case::{DnsExchange, DnsRecord};
-use crate::config::error::{Findings, Reported, all};
-use crate::config::raw::{Table, Text};
-use crate::permissions::policy::{DnsGrant, quoted};
-use crate::permissions::wants;
+use crate::handler::case::{DnsExchange, DnsRecord};
+use picored_core::config::reader::{self, Findings, Reported, Table, Text, all};
+use picored_core::permissions::policy::{DnsGrant, quoted};
+use picored_core::permissions::wants;
 
 pub(super) const KEYS: [&str; 6] = ["request", "changes", "records", "error", "reason", "delay"];
 /// The start of a line of `grants` that is about DNS.
@@ -55,7 +53,7 @@ pub(super) fn exchange(
     let records = table.phrases("records", findings).map(Option::unwrap_or_default);
     let records = records.and_then(|texts| all(texts.iter().map(|text| record(text, findings))));
     let error = stub_error(table, &ERRORS, findings);
-    let delay = value::duration(table, "delay", Duration::ZERO, Duration::ZERO..=MAX_DELAY, findings);
+    let delay = reader::duration(table, "delay", Duration::ZERO, Duration::ZERO..=MAX_DELAY, findings);
     let request = request?;
     let unused = match request.get_ref().split_once(' ') {
         Some(("QUERY", _)) => "changes",

@@ -1,6 +1,6 @@
 //! The cluster that a case file gives its handler: the health of the servers, and the mistakes in it.
 
-use picored_core::config::case::Cases;
+use picored::handler::case::Cases;
 
 const WANTED: &str = "wanted = ['192.0.2.1']\nclaimed = ['192.0.2.2']";
 const CLUSTER: &str = "[case.cluster]\nnode = 'web1'\nmembers = [{ name = 'web1', address = '192.0.2.1' }]";

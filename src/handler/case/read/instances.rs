@@ -4,15 +4,12 @@
 
 use std::collections::BTreeMap;
 
-use super::super::tags::TagReader;
-use super::super::{one_of, value};
 use super::time;
-use crate::config::case::{NOON, ServerHealth};
-use crate::config::error::{Findings, Reported, all};
-use crate::config::raw::Table;
-use crate::types::instance::{Cause, Health, Instance};
-use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::{EndpointSet, Snapshot};
+use crate::handler::case::{NOON, ServerHealth};
+use picored_core::config::reader::{self, Findings, Reported, Table, TagReader, all, one_of};
+use picored_core::types::instance::{Cause, Health, Instance};
+use picored_core::types::name::{AppName, NodeName};
+use picored_core::types::snapshot::{EndpointSet, Snapshot};
 
 pub(super) const KEYS: [&str; 8] = ["member", "health", "published", "since", "reason", "cause", "cached_with", "tags"];
 
@@ -35,7 +32,7 @@ pub(super) fn add(snapshot: &mut Snapshot, apps: &[Table<'_>], findings: &mut Fi
     snapshot.derive_instances(NOON);
 
     for table in apps.iter().filter(|table| table.get("instances").is_some()) {
-        let name: AppName = value::name(table, "name", "\"www\"", findings)?;
+        let name: AppName = reader::name(table, "name", "\"www\"", findings)?;
         let instances = instances(table, snapshot.apps.get(&name), findings)?;
 
         // As in a real run, `apps` omits an application that has never had anything to publish.
@@ -62,7 +59,7 @@ fn instances(app: &Table<'_>, set: Option<&EndpointSet>, findings: &mut Findings
 }
 
 fn instance(table: &Table<'_>, set: Option<&EndpointSet>, findings: &mut Findings) -> Result<Instance, Reported> {
-    let member = value::name::<NodeName>(table, "member", "\"web1\"", findings);
+    let member = reader::name::<NodeName>(table, "member", "\"web1\"", findings);
     let published = table.truth("published", findings);
     let tags = TagReader::default().read(table, findings);
     let cause = cause(table, findings);
@@ -84,5 +81,5 @@ fn cause(table: &Table<'_>, findings: &mut Findings) -> Result<Option<Cause>, Re
 
 fn cached_with(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<NodeName>, Reported> {
     let texts = table.texts("cached_with", findings)?.unwrap_or_default();
-    all(texts.iter().map(|text| value::parse_name("cached_with", text, findings)))
+    all(texts.iter().map(|text| reader::parse_name("cached_with", text, findings)))
 }

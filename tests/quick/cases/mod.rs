@@ -1,12 +1,14 @@
 //! Case files: valid ones, and the place of each mistake.
 
+mod cluster;
+
 use std::time::Duration;
 
-use picored_core::config::case::{Cases, NetworkError};
+use picored::handler::case::{Cases, NetworkError};
 use picored_core::types::event::{EventKind, RunEnd, StopReason};
 
 /// Reads a case with these lines after its name.
-fn case(lines: &str) -> picored_core::config::case::Case {
+fn case(lines: &str) -> picored::handler::case::Case {
     let text = format!("[config]\na = \"1\"\nb = 2\n[[case]]\nname = \"x\"\n{lines}\n");
     Cases::parse(&text).unwrap_or_else(|errors| panic!("{text}\n{errors}")).cases.remove(0)
 }
@@ -135,4 +137,11 @@ fn each_mistake_has_its_place_and_a_remedy() {
         assert_eq!((error.line, error.column), place, "{text}\n{error}");
         assert!(error.message.contains(message) && !error.help.is_empty(), "{text}\n{error}");
     }
+}
+
+#[test]
+fn case_has_lists_like_a_config() {
+    let text = "config.a = [1]\n[[case]]\nname = \"x\"\nconfig.b = [2]\nexpect.retry = \"\"";
+    let config = Cases::parse(text).unwrap().cases.remove(0).config;
+    assert_eq!(config.values().collect::<Vec<_>>(), [r#"["1"]"#, r#"["2"]"#]);
 }

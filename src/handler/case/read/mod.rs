@@ -12,21 +12,19 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::super::case::{
+use crate::handler::case::{
     Answer, Case, Cases, DEFAULT_PORT, Exchange, NOON, NetworkError, ReadFile, Reply, default_app, server_name,
 };
-use super::super::error::{Findings, Reported, all};
-use super::super::raw::{Table, Text, as_text, document};
-use super::super::{Arguments, MemoryLimit};
-use super::app_check::headers;
-use super::handler::{Lists, pairs};
-use super::{one_of, unique, value};
-use crate::permissions::policy::{Grant, Method, Target, quoted};
-use crate::permissions::wants;
-use crate::types::digest::Digest;
-use crate::types::event::{Event, EventKind, RunEnd, StopReason};
-use crate::types::name::NodeName;
-use crate::types::time::Wall;
+use picored_core::config::reader::{
+    self, Findings, Lists, Reported, Table, Text, all, as_text, document, headers, one_of, pairs, unique,
+};
+use picored_core::config::{Arguments, MemoryLimit};
+use picored_core::permissions::policy::{Grant, Method, Target, quoted};
+use picored_core::permissions::wants;
+use picored_core::types::digest::Digest;
+use picored_core::types::event::{Event, EventKind, RunEnd, StopReason};
+use picored_core::types::name::NodeName;
+use picored_core::types::time::Wall;
 
 /// Every section of a file of cases with its keys; the first is the file itself.
 pub const CASE_SECTIONS: [(&str, &[&str]); 17] = [
@@ -107,11 +105,7 @@ const MAX_DELAY: Duration = Duration::from_secs(3600);
 const MAX_RETRY_DELAY: Duration = Duration::from_millis(u32::MAX as u64);
 
 /// Reads and checks the whole text.
-pub(in crate::config) fn cases(
-    text: &str,
-    read: &mut ReadFile<'_>,
-    findings: &mut Findings,
-) -> Result<Cases, Reported> {
+pub(super) fn cases(text: &str, read: &mut ReadFile<'_>, findings: &mut Findings) -> Result<Cases, Reported> {
     let document = document(text, findings)?;
     let root = Table::root("the case file", &document, &ROOT_KEYS, findings);
     let config = pairs(&root, "config", "[config]", Lists::AsJson, findings);
@@ -189,7 +183,7 @@ fn case(
     };
     let cluster = cluster::cluster(table, findings);
     let timeout =
-        table.get("timeout").map(|_| value::required_duration(table, "timeout", *TIMEOUTS.end(), TIMEOUTS, findings));
+        table.get("timeout").map(|_| reader::required_duration(table, "timeout", *TIMEOUTS.end(), TIMEOUTS, findings));
     let memory_limit = MemoryLimit::read(table, findings);
     let args = table.get("args").map_or_else(|| Ok(shared_args.clone()), |_| arguments(table, read, findings));
     own?;
@@ -248,7 +242,7 @@ fn event(case: &Table<'_>, findings: &mut Findings) -> Result<(Event, u32), Repo
         .unwrap_or_else(|| pairs(&table, "attributes", "`attributes`", Lists::Refused, findings).map(Vec::from_iter));
     let id = table.text("id", findings).map(|id| id.map_or(default.id, |id| id.into_inner().to_owned()));
     let time = time(&table, "time", findings);
-    let attempt = value::count(&table, "attempt", 1, 1..=u32::MAX, findings);
+    let attempt = reader::count(&table, "attempt", 1, 1..=u32::MAX, findings);
     Ok((Event { attributes: attributes?, ..Event::new(id?, kind?, app?, member?, time?) }, attempt?))
 }
 
@@ -260,12 +254,12 @@ fn time(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Wall, R
     })
 }
 
-fn optional_name<T: std::str::FromStr<Err = crate::types::name::NameError>>(
+fn optional_name<T: std::str::FromStr<Err = picored_core::types::name::NameError>>(
     table: &Table<'_>,
     key: &str,
     findings: &mut Findings,
 ) -> Result<Option<T>, Reported> {
-    table.text(key, findings)?.map(|text| value::parse_name(key, &text, findings)).transpose()
+    table.text(key, findings)?.map(|text| reader::parse_name(key, &text, findings)).transpose()
 }
 
 fn addresses(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Vec<IpAddr>, Reported> {
@@ -312,8 +306,8 @@ fn exchange(
         }
         reason => Ok(reason.map_or(DEFAULT_REASON, Text::into_inner).to_owned()),
     });
-    let delay = value::duration(table, "delay", Duration::ZERO, Duration::ZERO..=MAX_DELAY, findings);
-    let status = value::count(table, "status", 200, 200..=599, findings);
+    let delay = reader::duration(table, "delay", Duration::ZERO, Duration::ZERO..=MAX_DELAY, findings);
+    let status = reader::count(table, "status", 200, 200..=599, findings);
     let headers = any_headers(table, "headers", findings);
     let body = data::body(table, ["body", "body_file"], read, findings);
     let error = table.text("error", findings).and_then(|text| match text {
@@ -370,7 +364,7 @@ fn request_line(
         let message = format!("`{key}` is not METHOD URL: \"{}\"", quoted(written));
         return Err(findings.report(text.span(), message, FORM));
     };
-    let method = method.parse().map_err(|error: crate::permissions::policy::GrantError| {
+    let method = method.parse().map_err(|error: picored_core::permissions::policy::GrantError| {
         findings.report(text.span(), error.message, error.help)
     });
     let url = wants::filled(url, config);
@@ -430,7 +424,7 @@ fn end(table: &Table<'_>, findings: &mut Findings) -> Result<RunEnd, Reported> {
         }
         ["retry-after"] => {
             let range = Duration::ZERO..=MAX_RETRY_DELAY;
-            let wait = value::required_duration(table, "retry-after", Duration::from_secs(30), range, findings);
+            let wait = reader::required_duration(table, "retry-after", Duration::from_secs(30), range, findings);
             Ok(RunEnd::RetryAfter(wait?, text?))
         }
         ["stopped"] => {

@@ -4,28 +4,34 @@
 //! run, such as the event's id and time, and the members' names. `picored handler test` runs the cases; this module
 //! only reads them.
 
+pub(crate) mod file;
+mod grants;
+mod read;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use super::error::Findings;
-use super::{Action, ConfigErrors, ManagedFile, validate};
-use crate::permissions::policy::{DnsGrant, Grant, Method, Target};
-use crate::types::digest::Digest;
-use crate::types::event::{Event, EventKind, RunEnd};
-use crate::types::instance::{Health, Instance};
-use crate::types::name::{ActionName, AppName, FileName, NodeName, ValueKey};
-use crate::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot, Value};
-use crate::types::tag::Tags;
-use crate::types::time::Wall;
+use picored_core::config::reader::Findings;
+use picored_core::config::{Action, Arguments, ConfigErrors, ManagedFile, MemoryLimit};
+use picored_core::permissions::policy::{DnsGrant, Grant, Method, Target};
+use picored_core::types::digest::Digest;
+use picored_core::types::event::{Event, EventKind, RunEnd};
+use picored_core::types::instance::{Health, Instance};
+use picored_core::types::name::{ActionName, AppName, FileName, NodeName, ValueKey};
+use picored_core::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot, Value};
+use picored_core::types::tag::Tags;
+use picored_core::types::time::Wall;
+
+pub use self::read::CASE_SECTIONS;
 
 /// 2026-01-31T12:00:00Z, the time of the event unless the case sets one.
-pub(super) const NOON: Wall = Wall(1_769_860_800_000);
+const NOON: Wall = Wall(1_769_860_800_000);
 /// The port of the endpoints, unless the case sets one.
-pub(super) const DEFAULT_PORT: u16 = 80;
+const DEFAULT_PORT: u16 = 80;
 /// The revision of the snapshot and its set, and of a value unless the case sets one.
-pub(super) const FIRST_REVISION: &str = "revision-1";
+const FIRST_REVISION: &str = "revision-1";
 
 /// The maximum size of a case file, and of a body that it takes from another file.
 pub const MAX_FILE_BYTES: usize = 16 << 20;
@@ -54,9 +60,9 @@ pub struct Case {
     /// How long the run may take, if the case says so.
     pub timeout: Option<Duration>,
     /// The memory that the run may use, if the case raises it.
-    pub memory_limit: Option<super::MemoryLimit>,
+    pub memory_limit: Option<MemoryLimit>,
     /// The arguments of a plain program, with the texts of their files.
-    pub args: super::Arguments,
+    pub args: Arguments,
     /// The snapshot without its values, if the case has all of it instead of `wanted` and the like.
     pub cluster: Option<Snapshot>,
     /// The handler's config.
@@ -280,7 +286,7 @@ impl Cases {
     /// Like [`Cases::parse`], and gets each `body_file` and `sends_file` from `read`.
     pub fn parse_with_files(text: &str, read: &mut ReadFile<'_>) -> Result<Self, ConfigErrors> {
         let mut findings = Findings::default();
-        let cases = validate::cases(text, read, &mut findings);
+        let cases = read::cases(text, read, &mut findings);
         findings.finish(text, cases)
     }
 }
@@ -380,11 +386,11 @@ impl Case {
 }
 
 /// The application of an event if the case names none.
-pub(super) fn default_app() -> AppName {
+fn default_app() -> AppName {
     AppName::new("www").expect("it is a name")
 }
 
 /// The name of the member with this index: `web1`, `web2` and so on.
-pub(super) fn server_name(index: usize) -> NodeName {
+fn server_name(index: usize) -> NodeName {
     NodeName::new(&format!("web{}", index + 1)).expect("it is a name")
 }

@@ -1,12 +1,12 @@
-//! Reads a file of test cases, and the bodies that it names. The core validates the text.
+//! Reads a file of test cases, and the bodies that it names.
 
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use picored_core::config::case::{Cases, MAX_FILE_BYTES};
 
+use super::{Cases, MAX_FILE_BYTES};
 use crate::sys::small_file;
 
 /// All bodies that one case file takes from other files.

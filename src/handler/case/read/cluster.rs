@@ -3,16 +3,13 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use super::super::tags::TagReader;
-use super::super::{one_of, unique, value};
 use super::{addresses, instances, local};
-use crate::config::case::{DEFAULT_PORT, FIRST_REVISION};
-use crate::config::error::{Findings, Reported, all};
-use crate::config::raw::{Table, Text};
-use crate::permissions::policy::quoted;
-use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::{Departure, Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot, Unpublished};
-use crate::types::tag::Tags;
+use crate::handler::case::{DEFAULT_PORT, FIRST_REVISION};
+use picored_core::config::reader::{self, Findings, Reported, Table, TagReader, Text, all, one_of, unique};
+use picored_core::permissions::policy::quoted;
+use picored_core::types::name::{AppName, NodeName};
+use picored_core::types::snapshot::{Departure, Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot, Unpublished};
+use picored_core::types::tag::Tags;
 
 pub(super) const CLUSTER_KEYS: [&str; 4] = ["node", "revision", "members", "app"];
 pub(super) const MEMBER_KEYS: [&str; 5] = ["name", "status", "departure", "address", "tags"];
@@ -29,7 +26,7 @@ pub(super) fn cluster(case: &Table<'_>, findings: &mut Findings) -> Result<Optio
         let message = format!("[case.cluster] describes the whole cluster, so `{key}` cannot be set as well");
         return Err(findings.report(case.place_of(key), message, "leave one of them out"));
     }
-    let node = value::name::<NodeName>(&table, "node", "\"web1\"", findings);
+    let node = reader::name::<NodeName>(&table, "node", "\"web1\"", findings);
     let revision = revision(&table, findings);
     let members = table.tables("members", "[[case.cluster.members]]", &MEMBER_KEYS, findings).and_then(|tables| {
         unique("members", &tables, findings);
@@ -54,7 +51,7 @@ pub(super) fn cluster(case: &Table<'_>, findings: &mut Findings) -> Result<Optio
 
 fn member(table: &Table<'_>, findings: &mut Findings) -> Result<MemberInfo, Reported> {
     use MemberState::{Alive, Degraded, Down, Left, Suspect};
-    let name = value::name(table, "name", "\"web1\"", findings);
+    let name = reader::name(table, "name", "\"web1\"", findings);
     let states = [Alive, Degraded, Suspect, Down, Left].map(|state| (state.as_str(), state));
     let state = table.text("status", findings);
     let state = state.and_then(|text| text.map_or(Ok(Alive), |text| one_of("status", &text, &states, findings)));
@@ -74,7 +71,7 @@ fn app(
     app_tags: &mut BTreeMap<(AppName, NodeName), Tags>,
     findings: &mut Findings,
 ) -> Result<(AppName, EndpointSet), Reported> {
-    let name = value::name::<AppName>(table, "name", "\"www\"", findings);
+    let name = reader::name::<AppName>(table, "name", "\"www\"", findings);
     let (revision, claimed) = (revision(table, findings), addresses(table, "claimed", findings));
     let tables = table.tables("endpoints", "[[case.cluster.app.endpoints]]", &ENDPOINT_KEYS, findings)?;
     let read = all(tables.iter().map(|table| endpoint(table, findings)));
@@ -94,7 +91,7 @@ fn app(
 
 fn endpoint(table: &Table<'_>, findings: &mut Findings) -> Result<(Endpoint, Option<Unpublished>, Tags), Reported> {
     use Unpublished::{Failing, Maintenance, Standby, Stopped};
-    let (member, address) = (value::name(table, "member", "\"web1\"", findings), address(table, findings));
+    let (member, address) = (reader::name(table, "member", "\"web1\"", findings), address(table, findings));
     let (port, tags) = (local::port(table, DEFAULT_PORT, findings), TagReader::default().read(table, findings));
     let states = [None, Some(Standby), Some(Maintenance), Some(Failing), Some(Stopped)];
     let states = states.map(|state| (state.map_or("published", Unpublished::as_str), state));

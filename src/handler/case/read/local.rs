@@ -5,18 +5,15 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::super::managed::{argument_shapes, shapes};
-use super::super::tags::TagReader;
-use super::super::{one_of, value};
 use super::instances::server_health;
-use crate::config::advice::did_you_mean;
-use crate::config::case::{ExpectedAction, ExpectedFile, FIRST_REVISION, Server, StubError};
-use crate::config::error::{Findings, Reported, all};
-use crate::config::raw::{Table, Text, as_text};
-use crate::config::{Action, Command, Content, ManagedFile};
-use crate::types::name::{NameError, NodeName, ValueKey};
-use crate::types::snapshot::Value;
-use crate::types::tag::{self, MAX_TEXT_LEN, Tags};
+use crate::handler::case::{ExpectedAction, ExpectedFile, FIRST_REVISION, Server, StubError};
+use picored_core::config::reader::{
+    self, Findings, Reported, Table, TagReader, Text, all, argument_shapes, as_text, did_you_mean, one_of, shapes,
+};
+use picored_core::config::{Action, Command, Content, ManagedFile};
+use picored_core::types::name::{NameError, NodeName, ValueKey};
+use picored_core::types::snapshot::Value;
+use picored_core::types::tag::{self, MAX_TEXT_LEN, Tags};
 
 pub(super) const SERVER_KEYS: [&str; 6] = ["port", "tags", "app", "health", "since", "reason"];
 pub(super) const FILE_KEYS: [&str; 7] = ["name", "text", "lines", "allow_empty", "changed", "error", "reason"];
@@ -28,7 +25,7 @@ const ERRORS: [&str; 6] = ["shape", "check", "failed", "timeout", "denied", "lim
 
 /// The port at `port`, or `default`.
 pub(super) fn port(table: &Table<'_>, default: u16, findings: &mut Findings) -> Result<u16, Reported> {
-    let port = value::count(table, "port", default.into(), 0..=u16::MAX.into(), findings)?;
+    let port = reader::count(table, "port", default.into(), 0..=u16::MAX.into(), findings)?;
     Ok(u16::try_from(port).expect("it is in range"))
 }
 
@@ -41,7 +38,7 @@ pub(super) fn servers(
 ) -> Result<BTreeMap<NodeName, Server>, Reported> {
     let Some(parent) = case.table("servers", "`servers`", None, findings)? else { return Ok(BTreeMap::new()) };
     let servers = parent.entries().map(|(key, _)| {
-        let name: NodeName = value::parse_name("servers", &key, findings)?;
+        let name: NodeName = reader::parse_name("servers", &key, findings)?;
         if !known.contains(&name.as_str()) {
             let help = format!("add an address to `wanted`, or {}", did_you_mean(name.as_str(), known));
             return Err(findings.report(key.span(), format!("this case has no server `{name}`"), help));
@@ -62,7 +59,7 @@ pub(super) fn servers(
 pub(super) fn values(case: &Table<'_>, findings: &mut Findings) -> Result<BTreeMap<ValueKey, Option<Value>>, Reported> {
     let Some(parent) = case.table("values", "`values`", None, findings)? else { return Ok(BTreeMap::new()) };
     let values = parent.entries().map(|(key, written)| {
-        let key: ValueKey = value::parse_name("values", &key, findings)?;
+        let key: ValueKey = reader::parse_name("values", &key, findings)?;
         let (text, revision) = if written.get_ref().is_table() {
             let table = parent.table(key.as_str(), "a value", Some(&VALUE_KEYS), findings)?;
             let table = table.expect("its key was just read");
@@ -89,11 +86,11 @@ pub(super) fn names<N: FromStr<Err = NameError>>(
     findings: &mut Findings,
 ) -> Result<Vec<N>, Reported> {
     let texts = table.texts(key, findings)?.unwrap_or_default();
-    all(texts.iter().map(|text| value::parse_name(key, text, findings)))
+    all(texts.iter().map(|text| reader::parse_name(key, text, findings)))
 }
 
 pub(super) fn file(table: &Table<'_>, findings: &mut Findings) -> Result<ExpectedFile, Reported> {
-    let name = value::name(table, "name", "\"backends\"", findings);
+    let name = reader::name(table, "name", "\"backends\"", findings);
     let (text, lines) = (table.text("text", findings), shapes(table, "lines", findings));
     let (allow_empty, is_changed) = (table.truth("allow_empty", findings), table.truth("changed", findings));
     let error = stub_error(table, &ERRORS, findings);
@@ -116,7 +113,7 @@ pub(super) fn file(table: &Table<'_>, findings: &mut Findings) -> Result<Expecte
 }
 
 pub(super) fn action(table: &Table<'_>, findings: &mut Findings) -> Result<ExpectedAction, Reported> {
-    let name = value::name(table, "name", "\"deploy\"", findings);
+    let name = reader::name(table, "name", "\"deploy\"", findings);
     let (arguments, shapes) = (table.phrases("arguments", findings), argument_shapes(table, "shapes", findings));
     let error = stub_error(table, &ERRORS, findings);
     let output = table.text("output", findings);

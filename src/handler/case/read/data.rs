@@ -6,10 +6,9 @@ use data_encoding::HEXLOWER_PERMISSIVE;
 use toml::Spanned;
 use toml::de::DeValue;
 
-use crate::config::case::ReadFile;
-use crate::config::error::{Findings, Reported, all};
-use crate::config::raw::{Table, as_scalar, as_text, wrong_type};
-use crate::permissions::policy::quoted;
+use crate::handler::case::ReadFile;
+use picored_core::config::reader::{Findings, Reported, Table, all, as_scalar, as_text, wrong_type};
+use picored_core::permissions::policy::quoted;
 
 pub(super) const BYTES_KEYS: [&str; 1] = ["hex"];
 
