@@ -249,6 +249,8 @@ fn timestamp(text: &str) -> Option<SystemTime> {
 
 #[cfg(test)]
 mod tests {
+    use picored_core::types::time::Wall;
+
     use super::*;
 
     fn at(seconds: f64) -> SystemTime {

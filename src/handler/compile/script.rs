@@ -149,7 +149,7 @@ mod tests {
             ["f()", "\tf()\r\n", "#!/usr/bin/env node\nf()", "#!/usr/bin/env -S A=1 deno run\r\nf()", "'\x1b é'"]
         {
             assert_eq!(decode(text.as_bytes()), Ok(text));
-            assert_eq!(decode(&[UTF8_BOM, text.as_bytes()].concat()), Ok(text));
+            assert_eq!(decode(format!("\u{feff}{text}").as_bytes()), Ok(text));
         }
     }
 

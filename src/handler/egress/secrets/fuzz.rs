@@ -14,7 +14,7 @@ use serde_json::Value as Json;
 
 use super::compressed::Coding;
 use super::redact::Needles;
-use super::{Known, Secrets, auth, insert};
+use super::{Known, Secrets, insert};
 use crate::fuzzing::mutations::mutations;
 use crate::handler::egress::fields::{FORM_TYPE, Fields, Found};
 
