@@ -18,7 +18,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use serde::Serialize;
 use tokio::net::UnixStream;
 
-use super::Refusal;
+use super::ApiError;
 use super::commands::COMMAND_TIMEOUT;
 use super::permission::WritePermission;
 use super::routes::{Request, Route, routes};
@@ -52,7 +52,7 @@ pub(super) async fn serve(
     let timeout = Arc::new(OnceLock::new());
     let service = service_fn(|request| {
         let response = dispatch(request, sources.clone(), permission.clone(), timeout.clone());
-        async { Ok::<_, Infallible>(response.await.unwrap_or_else(|refusal| error_response(&refusal))) }
+        async { Ok::<_, Infallible>(response.await.unwrap_or_else(|error| error_response(&error))) }
     });
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -79,33 +79,33 @@ async fn dispatch(
     sources: Sources,
     permission: WritePermission,
     timeout: Arc<OnceLock<Timeout>>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     let (head, body) = request.into_parts();
     let (route, names) = Route::find(head.uri.path()).ok_or_else(|| {
         let paths = routes().map(|(_, path)| path).collect::<Vec<_>>().join(", ");
-        Refusal::new(StatusCode::NOT_FOUND, format!("there is no such path. Paths: {paths}"))
+        ApiError::new(StatusCode::NOT_FOUND, format!("there is no such path. Paths: {paths}"))
     })?;
     if head.method != route.method {
-        let refusal = Refusal::new(StatusCode::METHOD_NOT_ALLOWED, format!("use {} here", route.method));
-        let mut response = error_response(&refusal);
+        let error = ApiError::new(StatusCode::METHOD_NOT_ALLOWED, format!("use {} here", route.method));
+        let mut response = error_response(&error);
         response.headers_mut().insert(ALLOW, HeaderValue::from_static(route.method));
         return Ok(response);
     }
     if route.method != "GET"
-        && let Err(refusal) = permission
+        && let Err(error) = permission
     {
         if route.takes_upload {
             sources.commands.drain(body).await;
         }
-        return Err(refusal);
+        return Err(error);
     }
     let query = head.uri.query().unwrap_or_default().to_owned();
     (route.serve)(Request { names, query, body, sources, timeout }).await
 }
 
-fn error_response(refusal: &Refusal) -> Response {
-    let mut response = json(&BTreeMap::from([("error", &refusal.reason)]));
-    *response.status_mut() = refusal.code;
+fn error_response(error: &ApiError) -> Response {
+    let mut response = json(&BTreeMap::from([("error", &error.reason)]));
+    *response.status_mut() = error.code;
     response
 }
 

@@ -5,16 +5,16 @@
 use hyper::StatusCode;
 use tokio::net::UnixStream;
 
-use super::Refusal;
+use super::ApiError;
 
 /// `Ok` if a client may send commands, otherwise the refusal that its commands get.
-pub(super) type WritePermission = Result<(), Refusal>;
+pub(super) type WritePermission = Result<(), ApiError>;
 
 /// The permission of the process at the other end of `stream`.
 pub(super) fn of_peer(stream: &UnixStream) -> WritePermission {
     let peer = stream
         .peer_cred()
-        .map_err(|error| Refusal::new(StatusCode::FORBIDDEN, format!("cannot identify the client's user: {error}")))?;
+        .map_err(|error| ApiError::new(StatusCode::FORBIDDEN, format!("cannot identify the client's user: {error}")))?;
     of_user(peer.uid(), rustix::process::geteuid().as_raw())
 }
 
@@ -24,7 +24,7 @@ fn of_user(peer: u32, own: u32) -> WritePermission {
     }
     let reason =
         format!("user id {peer} may only read from this daemon: run this as root or as the daemon's user (id {own})");
-    Err(Refusal::new(StatusCode::FORBIDDEN, reason))
+    Err(ApiError::new(StatusCode::FORBIDDEN, reason))
 }
 
 #[cfg(test)]
@@ -36,8 +36,8 @@ mod tests {
         for (peer, own, allowed) in [(0, 0, true), (0, 7, true), (7, 7, true), (7, 0, false), (8, 7, false)] {
             assert_eq!(of_user(peer, own).is_ok(), allowed, "{peer} at {own}");
         }
-        let refusal = of_user(8, 7).unwrap_err();
-        assert_eq!(refusal.code, StatusCode::FORBIDDEN);
-        assert!(refusal.reason.contains("user id 8") && refusal.reason.contains("id 7"), "{}", refusal.reason);
+        let error = of_user(8, 7).unwrap_err();
+        assert_eq!(error.code, StatusCode::FORBIDDEN);
+        assert!(error.reason.contains("user id 8") && error.reason.contains("id 7"), "{}", error.reason);
     }
 }

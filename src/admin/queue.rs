@@ -6,7 +6,7 @@ use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use tokio::sync::mpsc;
 
-use super::{AnyCall, Refusal};
+use super::{AnyCall, ApiError};
 
 /// How many commands may wait for the driver.
 const MAX_QUEUED: usize = 4;
@@ -27,8 +27,8 @@ impl Commands {
     }
 
     /// Queues a command, waiting while the queue is full.
-    pub(super) async fn submit(&self, call: AnyCall) -> Result<(), Refusal> {
-        self.sender.send(call).await.map_err(|_| Refusal::stopping())
+    pub(super) async fn submit(&self, call: AnyCall) -> Result<(), ApiError> {
+        self.sender.send(call).await.map_err(|_| ApiError::stopping())
     }
 
     /// Reads and discards a refused upload, because a client that is still sending would not read the refusal.

@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use super::commands::Query;
 use super::connection::{Response, Timeout, json};
 use super::server::Sources;
-use super::{AnyCall, Body, Call, Command, HandlerCall, NodeCall, Refusal, RolloutCall, ValueCall, View, views};
+use super::{AnyCall, ApiError, Body, Call, Command, HandlerCall, NodeCall, RolloutCall, ValueCall, View, views};
 
 /// The method and path of every route.
 pub fn routes() -> impl Iterator<Item = (&'static str, &'static str)> {
@@ -33,7 +33,7 @@ pub(super) struct Request {
     pub(super) timeout: Arc<OnceLock<Timeout>>,
 }
 
-type Serve = fn(Request) -> Pin<Box<dyn Future<Output = Result<Response, Refusal>> + Send>>;
+type Serve = fn(Request) -> Pin<Box<dyn Future<Output = Result<Response, ApiError>> + Send>>;
 
 /// A path, the only method that it accepts, and the function that serves it.
 pub(super) struct Route {
@@ -66,19 +66,19 @@ impl Route {
     }
 }
 
-async fn serve_view<V: View>(Request { sources, .. }: Request) -> Result<Response, Refusal> {
+async fn serve_view<V: View>(Request { sources, .. }: Request) -> Result<Response, ApiError> {
     Ok(json(&V::from_status(sources.read_status().await?)))
 }
 
-async fn serve_command<C: Command>(request: Request) -> Result<Response, Refusal>
+async fn serve_command<C: Command>(request: Request) -> Result<Response, ApiError>
 where
     AnyCall: From<Call<C>>,
 {
     let Request { names, query, body, sources: Sources { commands, .. }, timeout } = request;
     let args = match C::parse(&names, &query) {
-        Err(refusal) if C::Body::IS_UPLOAD => {
+        Err(error) if C::Body::IS_UPLOAD => {
             commands.drain(body).await;
-            return Err(refusal);
+            return Err(error);
         }
         args => args,
     };
@@ -88,7 +88,7 @@ where
     let call = Call { args: args?, body, reply };
     timeout.get_or_init(|| Timeout::Command);
     commands.submit(call.into()).await?;
-    let response = result.await.map_err(|_| Refusal::stopping())??;
+    let response = result.await.map_err(|_| ApiError::stopping())??;
     // Going through `Value` sorts the keys.
     Ok(json(&serde_json::to_value(response).expect("responses serialize to JSON")))
 }

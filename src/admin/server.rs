@@ -19,7 +19,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::permission::{self, WritePermission};
-use super::{Commands, Refusal, connection};
+use super::{ApiError, Commands, connection};
 use crate::telemetry::events::Events;
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::status::StatusReader;
@@ -64,8 +64,8 @@ pub(super) struct Sources {
 }
 
 impl Sources {
-    pub(super) async fn read_status(&self) -> Result<Status, Refusal> {
-        self.status.read().await.ok_or_else(Refusal::stopping)
+    pub(super) async fn read_status(&self) -> Result<Status, ApiError> {
+        self.status.read().await.ok_or_else(ApiError::stopping)
     }
 }
 

@@ -127,7 +127,7 @@ async fn read_only_user_gets_403_on_every_write_route() {
     let fixture = Fixture::new();
     // With the queue closed, a command that got past the check would fail with 503 instead of hanging.
     let (_server, _) = fixture.serve_with(|server| {
-        server.write_permission = |_| Err(Refusal::new(StatusCode::FORBIDDEN, "read-only"));
+        server.write_permission = |_| Err(ApiError::new(StatusCode::FORBIDDEN, "read-only"));
     });
     assert!(routes().any(|(method, _)| method == "POST"));
     for (method, path) in routes() {
@@ -252,7 +252,7 @@ async fn command_and_upload_reach_the_driver_and_its_reply_reaches_the_client() 
         reply.send(Ok(change.clone())).unwrap();
         drop(sent);
         let reply = next_rollback(&mut calls).await;
-        reply.send(Err(Refusal::new(StatusCode::CONFLICT, "there is no version before"))).unwrap();
+        reply.send(Err(ApiError::new(StatusCode::CONFLICT, "there is no version before"))).unwrap();
         change
     };
     let caller = async {
@@ -345,9 +345,9 @@ async fn connections_without_a_request_time_out() {
 }
 
 /// All test clients run as the same user, so a client with a bound socket stands in for a read-only user.
-fn only_unbound_may_write(peer: &UnixStream) -> Result<(), Refusal> {
+fn only_unbound_may_write(peer: &UnixStream) -> Result<(), ApiError> {
     let is_nameless = peer.peer_addr().is_ok_and(|address| address.is_unnamed());
-    if is_nameless { Ok(()) } else { Err(Refusal::new(StatusCode::FORBIDDEN, "it has a name")) }
+    if is_nameless { Ok(()) } else { Err(ApiError::new(StatusCode::FORBIDDEN, "it has a name")) }
 }
 
 #[tokio::test]

@@ -14,7 +14,7 @@ use http_body_util::{BodyExt, Limited};
 use hyper::StatusCode;
 use hyper::body::Incoming;
 
-use super::{Commands, Refusal};
+use super::{ApiError, Commands};
 
 /// The request body that a command takes.
 pub trait Body: Debug + Send + Sized {
@@ -22,22 +22,22 @@ pub trait Body: Debug + Send + Sized {
     const IS_UPLOAD: bool;
 
     /// Reads the body.
-    fn receive(body: Incoming, commands: &Commands) -> impl Future<Output = Result<Self, Refusal>> + Send;
+    fn receive(body: Incoming, commands: &Commands) -> impl Future<Output = Result<Self, ApiError>> + Send;
 }
 
 impl Body for () {
     const IS_UPLOAD: bool = false;
 
-    async fn receive(body: Incoming, _: &Commands) -> Result<(), Refusal> {
+    async fn receive(body: Incoming, _: &Commands) -> Result<(), ApiError> {
         let empty = Limited::new(body, 0).collect().await;
-        empty.map(drop).map_err(|_| Refusal::bad_request("send no body with this request"))
+        empty.map(drop).map_err(|_| ApiError::bad_request("send no body with this request"))
     }
 }
 
 impl Body for Upload {
     const IS_UPLOAD: bool = true;
 
-    async fn receive(body: Incoming, commands: &Commands) -> Result<Self, Refusal> {
+    async fn receive(body: Incoming, commands: &Commands) -> Result<Self, ApiError> {
         Self::write(&commands.upload_dir, commands.max_upload_bytes, body).await
     }
 }
@@ -67,19 +67,19 @@ impl Upload {
     }
 
     /// Writes `body` to a new file in `directory`. Fails if it is too large, is interrupted, or cannot be written.
-    async fn write(directory: &Path, max_bytes: u64, mut body: Incoming) -> Result<Self, Refusal> {
+    async fn write(directory: &Path, max_bytes: u64, mut body: Incoming) -> Result<Self, ApiError> {
         let failed = |error: io::Error| {
             let reason = format!("cannot write to {}: {error}", directory.display());
-            Refusal::new(StatusCode::INSUFFICIENT_STORAGE, reason)
+            ApiError::new(StatusCode::INSUFFICIENT_STORAGE, reason)
         };
         let (upload, mut file) = Self::create(directory).map_err(failed)?;
         let mut remaining = max_bytes;
         while let Some(frame) = body.frame().await {
-            let frame = frame.map_err(|error| Refusal::bad_request(format!("the upload was interrupted: {error}")))?;
+            let frame = frame.map_err(|error| ApiError::bad_request(format!("the upload was interrupted: {error}")))?;
             let Some(bytes) = frame.data_ref() else { continue };
             remaining = remaining.checked_sub(bytes.len() as u64).ok_or_else(|| {
                 let reason = format!("the upload is too large: at most {} MiB are accepted", max_bytes >> 20);
-                Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, reason)
+                ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, reason)
             })?;
             // Writing a few KiB to the page cache is too quick to need a blocking thread.
             file.write_all(bytes).map_err(failed)?;

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use url::form_urlencoded;
 
-use super::Refusal;
+use super::ApiError;
 use super::connection::{Response, Timeout, response};
 use super::routes::{Request, Route};
 use super::server::MAX_EVENT_STREAMS;
@@ -128,14 +128,14 @@ impl View for Deliveries {
     }
 }
 
-async fn serve_metrics(Request { sources, .. }: Request) -> Result<Response, Refusal> {
+async fn serve_metrics(Request { sources, .. }: Request) -> Result<Response, ApiError> {
     let status = sources.read_status().await?;
     Ok(response(metrics::CONTENT, Either::Left(Full::from(sources.metrics.text(&status)))))
 }
 
-async fn serve_uptime(Request { query, sources, .. }: Request) -> Result<Response, Refusal> {
+async fn serve_uptime(Request { query, sources, .. }: Request) -> Result<Response, ApiError> {
     let report = sources.status.uptime(uptime_query(&query)?).await;
-    let report = report.map_err(|reason| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, reason))?;
+    let report = report.map_err(|reason| ApiError::new(StatusCode::SERVICE_UNAVAILABLE, reason))?;
     Ok(response(HeaderValue::from_static("application/json"), Either::Left(Full::from(report))))
 }
 
@@ -148,24 +148,24 @@ pub(super) fn uptime_target(Query { app, since }: &Query) -> String {
 }
 
 /// Parses `app=NAME` and `since=DURATION`, both optional.
-pub(crate) fn uptime_query(text: &str) -> Result<Query, Refusal> {
+pub(crate) fn uptime_query(text: &str) -> Result<Query, ApiError> {
     let mut query = Query { app: None, since: Duration::from_secs(30 * 86_400) };
     for (key, value) in form_urlencoded::parse(text.as_bytes()) {
         match (&*key, parse_duration(&value)) {
             ("app", _) => query.app = Some(value.into_owned()),
             ("since", Some(since)) => query.since = since,
-            ("since", None) => return Err(Refusal::bad_request("write `since` as a duration, such as 12h or 30d")),
-            _ => return Err(Refusal::bad_request("valid parameters: `app`, `since`")),
+            ("since", None) => return Err(ApiError::bad_request("write `since` as a duration, such as 12h or 30d")),
+            _ => return Err(ApiError::bad_request("valid parameters: `app`, `since`")),
         }
     }
     Ok(query)
 }
 
-async fn serve_events(Request { query, sources, timeout, .. }: Request) -> Result<Response, Refusal> {
+async fn serve_events(Request { query, sources, timeout, .. }: Request) -> Result<Response, ApiError> {
     let wanted = wanted_events(&query)?;
     let permit = wanted.follow.then(|| sources.event_streams.try_acquire_owned()).transpose().map_err(|_| {
         let reason = format!("too many event streams (limit {MAX_EVENT_STREAMS}): retry without `follow`");
-        Refusal::new(StatusCode::SERVICE_UNAVAILABLE, reason)
+        ApiError::new(StatusCode::SERVICE_UNAVAILABLE, reason)
     })?;
     if wanted.follow {
         timeout.get_or_init(|| Timeout::Never);
@@ -186,21 +186,21 @@ pub(super) fn events_target(wanted: &Wanted) -> String {
 }
 
 /// Parses `follow`, `since=TIME` and any number of `kind=KIND`, all optional.
-pub(crate) fn wanted_events(query: &str) -> Result<Wanted, Refusal> {
+pub(crate) fn wanted_events(query: &str) -> Result<Wanted, ApiError> {
     let mut wanted = Wanted::default();
     for (key, value) in form_urlencoded::parse(query.as_bytes()) {
         match &*key {
             "follow" => wanted.follow = true,
             "since" if !is_timestamp(&value) => {
-                return Err(Refusal::bad_request("write `since` as a time in UTC, such as 2026-01-31T12:00:00.000Z"));
+                return Err(ApiError::bad_request("write `since` as a time in UTC, such as 2026-01-31T12:00:00.000Z"));
             }
             "since" => wanted.since = Some(value.into_owned()),
             "kind" if events::kinds().all(|kind| kind != value) => {
                 let kinds = events::kinds().collect::<Vec<_>>().join(", ");
-                return Err(Refusal::bad_request(format!("there is no such kind of event. Kinds: {kinds}")));
+                return Err(ApiError::bad_request(format!("there is no such kind of event. Kinds: {kinds}")));
             }
             "kind" => wanted.kinds.push(value.into_owned()),
-            _ => return Err(Refusal::bad_request("valid parameters: `follow`, `since`, `kind`")),
+            _ => return Err(ApiError::bad_request("valid parameters: `follow`, `since`, `kind`")),
         }
     }
     Ok(wanted)

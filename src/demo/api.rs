@@ -32,18 +32,18 @@ pub async fn serve(listener: TcpListener, zone: Arc<Zone>, key: &str) -> io::Res
     let key: Arc<str> = key.into();
     crate::net::http::serve(&listener, move |request| {
         let (zone, key) = (Arc::clone(&zone), Arc::clone(&key));
-        async move { respond(request, &zone, &key).await.unwrap_or_else(Refusal::into_response) }
+        async move { respond(request, &zone, &key).await.unwrap_or_else(ApiError::into_response) }
     })
     .await
 }
 
 /// Why a request was not carried out.
-struct Refusal {
+struct ApiError {
     status: StatusCode,
     reason: String,
 }
 
-impl Refusal {
+impl ApiError {
     fn new(status: StatusCode, reason: impl Into<String>) -> Self {
         Self { status, reason: reason.into() }
     }
@@ -69,17 +69,17 @@ fn answer(status: StatusCode, body: &Value) -> Response<Full<Bytes>> {
     response
 }
 
-async fn respond(request: Request<Incoming>, zone: &Zone, key: &str) -> Result<Response<Full<Bytes>>, Refusal> {
+async fn respond(request: Request<Incoming>, zone: &Zone, key: &str) -> Result<Response<Full<Bytes>>, ApiError> {
     if request.headers().get("x-api-key").is_none_or(|given| given.as_bytes() != key.as_bytes()) {
-        return Err(Refusal::new(StatusCode::UNAUTHORIZED, "Unauthorized"));
+        return Err(ApiError::new(StatusCode::UNAUTHORIZED, "Unauthorized"));
     }
     let Some(id) = request.uri().path().strip_prefix(ZONES).filter(|id| !id.is_empty() && !id.contains('/')) else {
-        return Err(Refusal::new(StatusCode::NOT_FOUND, "Not Found"));
+        return Err(ApiError::new(StatusCode::NOT_FOUND, "Not Found"));
     };
     // PowerDNS takes a zone's id with and without its last dot.
     let named = absolute(id).or_else(|_| absolute(&format!("{id}.")));
     if named.as_ref() != Ok(zone.origin()) {
-        return Err(Refusal::new(StatusCode::NOT_FOUND, format!("Could not find domain '{id}'")));
+        return Err(ApiError::new(StatusCode::NOT_FOUND, format!("Could not find domain '{id}'")));
     }
     match *request.method() {
         Method::GET => Ok(answer(StatusCode::OK, &describe(zone, request.uri().query().unwrap_or_default())?)),
@@ -87,30 +87,30 @@ async fn respond(request: Request<Incoming>, zone: &Zone, key: &str) -> Result<R
             let body = Limited::new(request.into_body(), MAX_BODY_BYTES).collect().await.map_err(|error| {
                 let too_large = error.downcast_ref::<http_body_util::LengthLimitError>().is_some();
                 let status = if too_large { StatusCode::PAYLOAD_TOO_LARGE } else { StatusCode::BAD_REQUEST };
-                Refusal::new(status, format!("the body could not be read: {error}"))
+                ApiError::new(status, format!("the body could not be read: {error}"))
             })?;
-            zone.apply(&edits(&body.to_bytes())?).map_err(Refusal::unprocessable)?;
+            zone.apply(&edits(&body.to_bytes())?).map_err(ApiError::unprocessable)?;
             let mut response = Response::new(Full::default());
             *response.status_mut() = StatusCode::NO_CONTENT;
             Ok(response)
         }
-        _ => Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed")),
+        _ => Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed")),
     }
 }
 
 /// The zone as PowerDNS shows it, with the sets that `query` asks for.
-fn describe(zone: &Zone, query: &str) -> Result<Value, Refusal> {
+fn describe(zone: &Zone, query: &str) -> Result<Value, ApiError> {
     let (mut name, mut kind, mut with_sets) = (None, None, true);
     for (parameter, value) in form_urlencoded::parse(query.as_bytes()) {
         match &*parameter {
-            "rrset_name" => name = Some(absolute(&value).map_err(Refusal::unprocessable)?),
+            "rrset_name" => name = Some(absolute(&value).map_err(ApiError::unprocessable)?),
             "rrset_type" => kind = Some(value.to_ascii_uppercase()),
             "rrsets" => with_sets = value != "false",
             _ => {}
         }
     }
     if kind.is_some() && name.is_none() {
-        return Err(Refusal::unprocessable("rrset_type can only be used together with rrset_name"));
+        return Err(ApiError::unprocessable("rrset_type can only be used together with rrset_name"));
     }
     let contents = zone.subscribe().borrow().clone();
     let id = zone.origin().to_string();
@@ -171,33 +171,37 @@ struct PatchRecord {
     disabled: bool,
 }
 
-fn edits(body: &[u8]) -> Result<Vec<Edit>, Refusal> {
+fn edits(body: &[u8]) -> Result<Vec<Edit>, ApiError> {
     // Two steps, for two codes: 400 for invalid JSON, and 422 for JSON of the wrong shape.
     let value: Value = serde_json::from_slice(body)
-        .map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, format!("the body is not JSON: {error}")))?;
-    let patch: Patch = serde_json::from_value(value).map_err(Refusal::unprocessable)?;
+        .map_err(|error| ApiError::new(StatusCode::BAD_REQUEST, format!("the body is not JSON: {error}")))?;
+    let patch: Patch = serde_json::from_value(value).map_err(ApiError::unprocessable)?;
     patch.rrsets.into_iter().map(edit).collect()
 }
 
-fn edit(set: PatchSet) -> Result<Edit, Refusal> {
+fn edit(set: PatchSet) -> Result<Edit, ApiError> {
     let PatchSet { name, kind, changetype, ttl, records } = set;
     let set = match changetype.as_str() {
         "DELETE" => None,
         "REPLACE" => {
             let Some(records) = records else {
-                return Err(Refusal::unprocessable(format!("No change for RRset {name} IN {kind}: it has no records")));
+                return Err(ApiError::unprocessable(format!(
+                    "No change for RRset {name} IN {kind}: it has no records"
+                )));
             };
             // An empty set is deleted, so it needs no TTL.
             let ttl = match ttl {
                 None if !records.is_empty() => {
-                    return Err(Refusal::unprocessable(format!("RRset {name} IN {kind}: Key 'ttl' not present")));
+                    return Err(ApiError::unprocessable(format!("RRset {name} IN {kind}: Key 'ttl' not present")));
                 }
                 ttl => ttl.unwrap_or_default(),
             };
             let records = records.into_iter().map(|record| (record.content, record.disabled)).collect();
             Some(NewSet { ttl, records })
         }
-        _ => return Err(Refusal::unprocessable(format!("Changetype not understood: {changetype}: REPLACE or DELETE"))),
+        _ => {
+            return Err(ApiError::unprocessable(format!("Changetype not understood: {changetype}: REPLACE or DELETE")));
+        }
     };
     Ok(Edit { name, kind, set })
 }

@@ -11,7 +11,7 @@ use hyper::header::{ACCEPT, AUTHORIZATION, CONNECTION, CONTENT_LENGTH, CONTENT_T
 use hyper::{Method, Request, Response};
 use hyper_util::rt::TokioIo;
 use picored_core::config::Registry;
-use picored_core::permissions::policy::{Host, Refusal, Scheme, Target};
+use picored_core::permissions::policy::{Host, PolicyError, Scheme, Target};
 use picored_core::types::failure::{Failure, FailureKind};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -48,7 +48,7 @@ pub(super) fn tls_for(rules: &Registry) -> Result<Tls, RegistryError> {
 }
 
 /// Returns the origin of a URL. The path is not canonicalized, because object stores sign it.
-pub(super) fn origin(url: &Url) -> Result<Target, Refusal> {
+pub(super) fn origin(url: &Url) -> Result<Target, PolicyError> {
     Target::canonical(&url.origin().ascii_serialization())
 }
 

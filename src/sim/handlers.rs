@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use picored_core::config::{Defaults, Handler, Source};
-use picored_core::lifecycle::{Change, Refusal};
+use picored_core::lifecycle::{Change, RequestError};
 use picored_core::node::Invocation;
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{Event, EventKind, RunEnd};
@@ -122,7 +122,7 @@ pub struct Handlers {
     pub components: BTreeMap<usize, Component>,
     pub(crate) slots: BTreeMap<(usize, HandlerName), Slot>,
     /// The answers to operators' commands.
-    pub answers: Vec<Result<Change, Refusal>>,
+    pub answers: Vec<Result<Change, RequestError>>,
     /// Versions whose runs fail, and how.
     pub bad_versions: BTreeMap<Digest, RunEnd>,
     /// If set, those versions fail only on this kind of event.

@@ -268,7 +268,7 @@ mod tests {
     use std::fmt;
     use std::sync::{Arc, Mutex};
 
-    use picored_core::protocol::envelope::Refusal;
+    use picored_core::protocol::envelope::OpenError;
     use picored_core::types::name::HandlerName;
     use picored_core::types::time::Wall;
     use tracing::field::{Field, Visit};
@@ -313,7 +313,7 @@ mod tests {
         for notice in [
             Notice::UpgradeRefused { handler: handler.clone(), reason: "it is empty".into() },
             Notice::UpgradeHeld { handler, held: Box::default() },
-            Notice::Refused { refusal: Refusal::Replay, from, count: 1 },
+            Notice::Refused { refusal: OpenError::Replay, from, count: 1 },
             Notice::Rejoined { generation: 2 },
             Notice::Leader(Some(Box::default())),
             Notice::Leader(None),

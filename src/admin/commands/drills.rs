@@ -7,7 +7,7 @@ use picored_core::types::text::printable;
 use url::form_urlencoded;
 
 use super::{Command, Query, parse_value};
-use crate::admin::Refusal;
+use crate::admin::ApiError;
 
 /// Records the result of a drill for one of this node's applications.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ impl Command for RecordDrill {
         Vec::new()
     }
 
-    fn parse(_: &[String], query: &str) -> Result<Self, Refusal> {
+    fn parse(_: &[String], query: &str) -> Result<Self, ApiError> {
         let (mut app, mut result, mut reason) = (None, DrillResult::Untested, String::new());
         let (mut step, mut passed) = (None, Vec::new());
         for (key, value) in form_urlencoded::parse(query.as_bytes()) {
@@ -47,26 +47,26 @@ impl Command for RecordDrill {
                 "step" => step = Some(parse_step(&key, &value)?),
                 "passed" => passed.push(parse_step(&key, &value)?),
                 _ => {
-                    return Err(Refusal::bad_request(
+                    return Err(ApiError::bad_request(
                         "the parameters are `app`, `result`, `reason`, `step` and `passed`",
                     ));
                 }
             }
         }
 
-        let app = app.ok_or_else(|| Refusal::bad_request("`app` is needed"))?;
+        let app = app.ok_or_else(|| ApiError::bad_request("`app` is needed"))?;
         if !matches!(result, DrillResult::Passed | DrillResult::Partial | DrillResult::Refused | DrillResult::Failed) {
-            return Err(Refusal::bad_request("`result` must be passed, partial, refused or failed"));
+            return Err(ApiError::bad_request("`result` must be passed, partial, refused or failed"));
         }
         if step.is_some() && !matches!(result, DrillResult::Refused | DrillResult::Failed) {
-            return Err(Refusal::bad_request("`step` needs the result refused or failed"));
+            return Err(ApiError::bad_request("`step` needs the result refused or failed"));
         }
         Ok(Self { app, report: DrillReport { result, reason, step, passed } })
     }
 }
 
-fn parse_step(key: &str, value: &str) -> Result<DrillStep, Refusal> {
+fn parse_step(key: &str, value: &str) -> Result<DrillStep, ApiError> {
     DrillStep::ALL.into_iter().find(|step| step.as_str() == value).ok_or_else(|| {
-        Refusal::bad_request(format!("`{key}` must be one of {}", DrillStep::ALL.map(DrillStep::as_str).join(", ")))
+        ApiError::bad_request(format!("`{key}` must be one of {}", DrillStep::ALL.map(DrillStep::as_str).join(", ")))
     })
 }

@@ -13,7 +13,7 @@ use url::form_urlencoded;
 use super::recordings::{LastFailure, Record};
 use super::{AnyCall, Call, Command, Query, encode_flag, encode_optional, parse_name, parse_value};
 use crate::admin::routes::Route;
-use crate::admin::{Refusal, Upload};
+use crate::admin::{ApiError, Upload};
 pub use crate::registry::Provenance;
 
 command_list! {
@@ -58,7 +58,7 @@ impl Command for Run {
         vec![self.handler.to_string()]
     }
 
-    fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
+    fn parse(names: &[String], query: &str) -> Result<Self, ApiError> {
         let handler = parse_name("handler", &names[0])?;
         let mut run =
             Self { handler, event: EventKind::Reconcile, app: None, member: None, dry_run: false, replay: false };
@@ -70,7 +70,7 @@ impl Command for Run {
                 "dry-run" => run.dry_run = true,
                 "replay" => run.replay = true,
                 _ => {
-                    return Err(Refusal::bad_request(
+                    return Err(ApiError::bad_request(
                         "valid parameters: `event`, `app`, `member`, `dry-run`, `replay`",
                     ));
                 }
@@ -96,7 +96,7 @@ impl Command for TestNotice {
         vec![self.handler.to_string()]
     }
 
-    fn parse(names: &[String], _: &str) -> Result<Self, Refusal> {
+    fn parse(names: &[String], _: &str) -> Result<Self, ApiError> {
         Ok(Self { handler: parse_name("handler", &names[0])? })
     }
 }
@@ -165,7 +165,7 @@ impl Command for Upgrade {
         vec![self.handler.to_string()]
     }
 
-    fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
+    fn parse(names: &[String], query: &str) -> Result<Self, ApiError> {
         const MAX_BYTES: usize = 1024;
         let handler = parse_name("handler", &names[0])?;
         let (mut provenance, mut no_downgrade) = (Provenance::default(), false);
@@ -177,10 +177,10 @@ impl Command for Upgrade {
                     no_downgrade = true;
                     continue;
                 }
-                _ => return Err(Refusal::bad_request("valid parameters: `reference`, `signer`, `no-downgrade`")),
+                _ => return Err(ApiError::bad_request("valid parameters: `reference`, `signer`, `no-downgrade`")),
             };
             if value.is_empty() || value.len() > MAX_BYTES || value.chars().any(char::is_control) {
-                return Err(Refusal::bad_request(format!("`{key}` must be one line of 1 to {MAX_BYTES} bytes")));
+                return Err(ApiError::bad_request(format!("`{key}` must be one line of 1 to {MAX_BYTES} bytes")));
             }
             *field = Some(value.into_owned());
         }
@@ -230,9 +230,9 @@ pub struct Approve {
 
 impl Approve {
     /// Parses `version`. A prefix is refused because an author can craft two components whose digests share it.
-    pub fn digest(&self) -> Result<Digest, Refusal> {
+    pub fn digest(&self) -> Result<Digest, ApiError> {
         let reason = "name the component by its whole SHA-256: `picored handler list` shows the command";
-        self.version.parse().map_err(|_| Refusal::bad_request(reason))
+        self.version.parse().map_err(|_| ApiError::bad_request(reason))
     }
 }
 
@@ -246,7 +246,7 @@ impl Command for Approve {
         vec![self.handler.to_string()]
     }
 
-    fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
+    fn parse(names: &[String], query: &str) -> Result<Self, ApiError> {
         let version = query.strip_prefix("version=").unwrap_or_default().to_owned();
         Ok(Self { handler: parse_name("handler", &names[0])?, version })
     }
@@ -268,7 +268,7 @@ impl Command for Rollback {
         vec![self.handler.to_string()]
     }
 
-    fn parse(names: &[String], _: &str) -> Result<Self, Refusal> {
+    fn parse(names: &[String], _: &str) -> Result<Self, ApiError> {
         Ok(Self { handler: parse_name("handler", &names[0])? })
     }
 }
@@ -289,8 +289,8 @@ impl Command for Redeliver {
         self.delivery.to_string().split('/').map(str::to_owned).collect()
     }
 
-    fn parse(names: &[String], _: &str) -> Result<Self, Refusal> {
-        let not_found = |error: NoDeliveryId| Refusal::new(StatusCode::NOT_FOUND, error.to_string());
+    fn parse(names: &[String], _: &str) -> Result<Self, ApiError> {
+        let not_found = |error: NoDeliveryId| ApiError::new(StatusCode::NOT_FOUND, error.to_string());
         Ok(Self { delivery: names.join("/").parse().map_err(not_found)? })
     }
 }

@@ -5,7 +5,7 @@ use picored_core::types::name::{AppName, NodeName};
 use serde::{Deserialize, Serialize};
 
 use super::{Command, Query, parse_name};
-use crate::admin::Refusal;
+use crate::admin::ApiError;
 
 /// Asks whether this server is chosen for the jobs of an application.
 #[derive(Debug)]
@@ -23,7 +23,7 @@ impl Command for Chosen {
         vec![self.app.to_string()]
     }
 
-    fn parse(names: &[String], _: &str) -> Result<Self, Refusal> {
+    fn parse(names: &[String], _: &str) -> Result<Self, ApiError> {
         Ok(Self { app: parse_name("application", &names[0])? })
     }
 }

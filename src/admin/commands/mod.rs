@@ -14,7 +14,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
-use super::{Body, Refusal};
+use super::{ApiError, Body};
 
 /// Declares an enum with a variant for each command, and `ROUTES` with a route for each.
 macro_rules! command_list {
@@ -65,11 +65,11 @@ pub trait Command: Debug + Send + Sized + 'static {
     fn encode(&self, query: &mut Query) -> Vec<String>;
 
     /// For the server: the inverse of [`encode`](Self::encode). `names` has one value for each placeholder.
-    fn parse(names: &[String], query: &str) -> Result<Self, Refusal>;
+    fn parse(names: &[String], query: &str) -> Result<Self, ApiError>;
 }
 
 /// Where the driver sends the result of a command. Sending fails if the client has disconnected.
-pub type Reply<T> = oneshot::Sender<Result<T, Refusal>>;
+pub type Reply<T> = oneshot::Sender<Result<T, ApiError>>;
 
 /// A received command.
 #[derive(Debug)]
@@ -96,20 +96,20 @@ pub enum AnyCall {
 }
 
 /// Parses a name in the path. An invalid name cannot exist, so the status is 404.
-fn parse_name<T: FromStr<Err: Display>>(noun: &str, name: &str) -> Result<T, Refusal> {
-    name.parse().map_err(|error| Refusal::new(StatusCode::NOT_FOUND, format!("there is no such {noun}: {error}")))
+fn parse_name<T: FromStr<Err: Display>>(noun: &str, name: &str) -> Result<T, ApiError> {
+    name.parse().map_err(|error| ApiError::new(StatusCode::NOT_FOUND, format!("there is no such {noun}: {error}")))
 }
 
 /// Parses the value of the query parameter `key`.
-fn parse_value<T: FromStr<Err: Display>>(key: &str, value: &str) -> Result<T, Refusal> {
-    value.parse().map_err(|error| Refusal::bad_request(format!("`{key}`: {error}")))
+fn parse_value<T: FromStr<Err: Display>>(key: &str, value: &str) -> Result<T, ApiError> {
+    value.parse().map_err(|error| ApiError::bad_request(format!("`{key}`: {error}")))
 }
 
 /// Parses a query that is either empty or `flag`. Anything else is refused, so that a misspelled `dry-run` never
 /// becomes a real run.
-fn parse_only_flag(flag: &str, query: &str) -> Result<bool, Refusal> {
+fn parse_only_flag(flag: &str, query: &str) -> Result<bool, ApiError> {
     if !query.is_empty() && query != flag {
-        return Err(Refusal::bad_request(format!("the only valid parameter is `{flag}`")));
+        return Err(ApiError::bad_request(format!("the only valid parameter is `{flag}`")));
     }
     Ok(query == flag)
 }

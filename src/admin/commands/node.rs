@@ -14,7 +14,7 @@ use super::drills::RecordDrill;
 use super::jobs::Chosen;
 use super::turns::Turn;
 use super::{AnyCall, Call, Command, Query, encode_flag, encode_optional, parse_name, parse_only_flag, parse_value};
-use crate::admin::Refusal;
+use crate::admin::ApiError;
 use crate::admin::routes::Route;
 
 command_list! {
@@ -39,7 +39,7 @@ impl Command for Reload {
         Vec::new()
     }
 
-    fn parse(_: &[String], query: &str) -> Result<Self, Refusal> {
+    fn parse(_: &[String], query: &str) -> Result<Self, ApiError> {
         Ok(Self { dry_run: parse_only_flag("dry-run", query)? })
     }
 }
@@ -90,7 +90,7 @@ impl Command for Leave {
         Vec::new()
     }
 
-    fn parse(_: &[String], query: &str) -> Result<Self, Refusal> {
+    fn parse(_: &[String], query: &str) -> Result<Self, ApiError> {
         Ok(Self { now: parse_only_flag("now", query)? })
     }
 }
@@ -135,7 +135,7 @@ impl Command for Maintenance {
         Vec::new()
     }
 
-    fn parse(_: &[String], query: &str) -> Result<Self, Refusal> {
+    fn parse(_: &[String], query: &str) -> Result<Self, ApiError> {
         let (mut server, mut app, mut on, mut limit, mut note) = (None, None, None, None, None);
         for (key, value) in form_urlencoded::parse(query.as_bytes()) {
             match &*key {
@@ -146,13 +146,13 @@ impl Command for Maintenance {
                 "app" => app = Some(parse_value(&key, &value)?),
                 "for" => limit = Some(parse_limit(&value)?),
                 _ => {
-                    return Err(Refusal::bad_request(
+                    return Err(ApiError::bad_request(
                         "valid parameters: `on` or `off`, `app`, `for`, `server`, `note`",
                     ));
                 }
             }
         }
-        Ok(Self { server, note, app, on: on.ok_or_else(|| Refusal::bad_request("add `on` or `off`"))?, limit })
+        Ok(Self { server, note, app, on: on.ok_or_else(|| ApiError::bad_request("add `on` or `off`"))?, limit })
     }
 }
 
@@ -189,13 +189,13 @@ impl Command for Hold {
         vec![self.name.to_string()]
     }
 
-    fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
+    fn parse(names: &[String], query: &str) -> Result<Self, ApiError> {
         let name = parse_name("application or server", &names[0])?;
         let mut limit = None;
         for (key, value) in form_urlencoded::parse(query.as_bytes()) {
             match &*key {
                 "for" => limit = Some(parse_limit(&value)?),
-                _ => return Err(Refusal::bad_request("the only valid parameter is `for`")),
+                _ => return Err(ApiError::bad_request("the only valid parameter is `for`")),
             }
         }
         Ok(Self { name, limit })
@@ -218,7 +218,7 @@ impl Command for Release {
         vec![self.name.to_string()]
     }
 
-    fn parse(names: &[String], _: &str) -> Result<Self, Refusal> {
+    fn parse(names: &[String], _: &str) -> Result<Self, ApiError> {
         Ok(Self { name: parse_name("application or server", &names[0])? })
     }
 }
@@ -255,7 +255,7 @@ impl Command for Forget {
         vec![self.member.to_string()]
     }
 
-    fn parse(names: &[String], _: &str) -> Result<Self, Refusal> {
+    fn parse(names: &[String], _: &str) -> Result<Self, ApiError> {
         Ok(Self { member: parse_name("member", &names[0])? })
     }
 }
@@ -307,17 +307,17 @@ impl Command for Beat {
         vec![self.app.to_string()]
     }
 
-    fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
+    fn parse(names: &[String], query: &str) -> Result<Self, ApiError> {
         let mut beat = Self { app: parse_name("application", &names[0])?, fail: false, reason: None };
         for (key, value) in form_urlencoded::parse(query.as_bytes()) {
             match &*key {
                 "fail" => beat.fail = true,
                 "reason" => beat.reason = Some(Self::truncate(&value)),
-                _ => return Err(Refusal::bad_request("valid parameters: `fail`, `reason`")),
+                _ => return Err(ApiError::bad_request("valid parameters: `fail`, `reason`")),
             }
         }
         if beat.reason.is_some() && !beat.fail {
-            return Err(Refusal::bad_request("`reason` is valid only with `fail`"));
+            return Err(ApiError::bad_request("`reason` is valid only with `fail`"));
         }
         Ok(beat)
     }
@@ -337,6 +337,6 @@ fn encode_limit(query: &mut Query, limit: Option<Duration>) {
     encode_optional(query, "for", limit.map(|limit| limit.as_secs_f64().ceil()));
 }
 
-fn parse_limit(seconds: &str) -> Result<Duration, Refusal> {
-    seconds.parse().map(Duration::from_secs).map_err(|_| Refusal::bad_request("`for` must be a number of seconds"))
+fn parse_limit(seconds: &str) -> Result<Duration, ApiError> {
+    seconds.parse().map(Duration::from_secs).map_err(|_| ApiError::bad_request("`for` must be a number of seconds"))
 }

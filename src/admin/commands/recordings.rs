@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::handlers::{HandlerRun, Run};
 use super::{Command, Query, parse_name};
-use crate::admin::Refusal;
+use crate::admin::ApiError;
 
 /// Records a dry run. The response has it in [`HandlerRun::case`].
 #[derive(Debug)]
@@ -21,7 +21,7 @@ impl Command for Record {
         self.0.encode(query)
     }
 
-    fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
+    fn parse(names: &[String], query: &str) -> Result<Self, ApiError> {
         Ok(Self(Run { dry_run: true, ..Run::parse(names, query)? }))
     }
 }
@@ -42,7 +42,7 @@ impl Command for LastFailure {
         vec![self.handler.to_string()]
     }
 
-    fn parse(names: &[String], _: &str) -> Result<Self, Refusal> {
+    fn parse(names: &[String], _: &str) -> Result<Self, ApiError> {
         Ok(Self { handler: parse_name("handler", &names[0])? })
     }
 }

@@ -9,7 +9,7 @@ use url::form_urlencoded;
 
 use super::{AnyCall, Call, Command, Query, parse_name, parse_value};
 use crate::admin::routes::Route;
-use crate::admin::{Refusal, Upload};
+use crate::admin::{ApiError, Upload};
 
 command_list! {
     /// A received command for a rollout.
@@ -33,9 +33,9 @@ impl Command for ReadBase {
         vec![self.handler.to_string()]
     }
 
-    fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
+    fn parse(names: &[String], query: &str) -> Result<Self, ApiError> {
         if !query.is_empty() {
-            return Err(Refusal::bad_request("this route has no parameters"));
+            return Err(ApiError::bad_request("this route has no parameters"));
         }
         Ok(Self { handler: parse_name("handler", &names[0])? })
     }
@@ -108,12 +108,12 @@ impl Command for Submit {
         vec![self.handler.to_string()]
     }
 
-    fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
+    fn parse(names: &[String], query: &str) -> Result<Self, ApiError> {
         match &form_urlencoded::parse(query.as_bytes()).collect::<Vec<_>>()[..] {
             [(key, value)] if key == "order-bytes" => {
                 Ok(Self { handler: parse_name("handler", &names[0])?, order_bytes: parse_value(key, value)? })
             }
-            _ => Err(Refusal::bad_request("add `order-bytes=LENGTH`, and no other parameter")),
+            _ => Err(ApiError::bad_request("add `order-bytes=LENGTH`, and no other parameter")),
         }
     }
 }

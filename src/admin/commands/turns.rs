@@ -6,7 +6,7 @@ use picored_core::types::text::printable;
 use url::form_urlencoded;
 
 use super::{Command, Query, encode_flag, parse_value};
-use crate::admin::Refusal;
+use crate::admin::ApiError;
 
 /// Asks for this node's turn or reports on its work, and returns how far the turn has got.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ impl Command for Turn {
         Vec::new()
     }
 
-    fn parse(_: &[String], query: &str) -> Result<Self, Refusal> {
+    fn parse(_: &[String], query: &str) -> Result<Self, ApiError> {
         let (mut caller, mut job, mut is_reboot, mut step, mut reason) = (None, None, false, None, String::new());
         for (key, value) in form_urlencoded::parse(query.as_bytes()) {
             match &*key {
@@ -41,7 +41,7 @@ impl Command for Turn {
                 "step" => step = Some(value),
                 "reason" => reason = printable(&value).into_owned(),
                 _ => {
-                    return Err(Refusal::bad_request(
+                    return Err(ApiError::bad_request(
                         "the parameters are `caller`, `job`, `reboot`, `step` and `reason`",
                     ));
                 }
@@ -53,9 +53,9 @@ impl Command for Turn {
             Some("running") => TurnStep::Running,
             Some("succeeded") => TurnStep::Succeeded,
             Some("failed") => TurnStep::Failed(reason),
-            _ => return Err(Refusal::bad_request("`step` must be request, cancel, running, succeeded or failed")),
+            _ => return Err(ApiError::bad_request("`step` must be request, cancel, running, succeeded or failed")),
         };
-        let (caller, job) = caller.zip(job).ok_or_else(|| Refusal::bad_request("`caller` and `job` are needed"))?;
+        let (caller, job) = caller.zip(job).ok_or_else(|| ApiError::bad_request("`caller` and `job` are needed"))?;
         Ok(Self(TurnRequest { caller, job, is_reboot, step }))
     }
 }

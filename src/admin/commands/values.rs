@@ -7,7 +7,7 @@ use picored_core::types::value_status::{ValueResults, ValueStatus};
 use url::form_urlencoded;
 
 use super::{AnyCall, Call, Command, Query, encode_optional, parse_value};
-use crate::admin::Refusal;
+use crate::admin::ApiError;
 use crate::admin::routes::Route;
 
 command_list! {
@@ -37,13 +37,13 @@ impl Command for SetValue {
         vec![self.key.to_string()]
     }
 
-    fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
+    fn parse(names: &[String], query: &str) -> Result<Self, ApiError> {
         let (signature, others) = split_signature(query)?;
         match &others[..] {
             [(name, value)] if name == "value" => {
                 Ok(Self { key: parse_value("KEY", &names[0])?, value: parse_value(name, value)?, signature })
             }
-            _ => Err(Refusal::bad_request("add `value=TEXT`, and no other parameter but `signature`")),
+            _ => Err(ApiError::bad_request("add `value=TEXT`, and no other parameter but `signature`")),
         }
     }
 }
@@ -67,10 +67,10 @@ impl Command for UnsetValue {
         vec![self.key.to_string()]
     }
 
-    fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
+    fn parse(names: &[String], query: &str) -> Result<Self, ApiError> {
         let (signature, others) = split_signature(query)?;
         if !others.is_empty() {
-            return Err(Refusal::bad_request("this route has no parameters but `signature`"));
+            return Err(ApiError::bad_request("this route has no parameters but `signature`"));
         }
         Ok(Self { key: parse_value("KEY", &names[0])?, signature })
     }
@@ -92,7 +92,7 @@ impl Command for PollResults {
         vec![self.key.to_string()]
     }
 
-    fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
+    fn parse(names: &[String], query: &str) -> Result<Self, ApiError> {
         Ok(Self { key: parse_only_key(names, query)? })
     }
 }
@@ -100,15 +100,15 @@ impl Command for PollResults {
 type Parameters = Vec<(String, String)>;
 
 /// The parameter `signature`, and all others.
-fn split_signature(query: &str) -> Result<(Option<ValueSignature>, Parameters), Refusal> {
+fn split_signature(query: &str) -> Result<(Option<ValueSignature>, Parameters), ApiError> {
     let mut others: Parameters = form_urlencoded::parse(query.as_bytes()).into_owned().collect();
     let signature = others.iter().position(|(name, _)| name == "signature").map(|index| others.remove(index));
     Ok((signature.map(|(name, text)| parse_value(&name, &text)).transpose()?, others))
 }
 
-fn parse_only_key(names: &[String], query: &str) -> Result<ValueKey, Refusal> {
+fn parse_only_key(names: &[String], query: &str) -> Result<ValueKey, ApiError> {
     if !query.is_empty() {
-        return Err(Refusal::bad_request("this route has no parameters"));
+        return Err(ApiError::bad_request("this route has no parameters"));
     }
     parse_value("KEY", &names[0])
 }

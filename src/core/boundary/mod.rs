@@ -21,7 +21,7 @@ use self::rollout::{Task, TaskEnd};
 use self::visit::Visit;
 use crate::config::App;
 use crate::lifecycle;
-use crate::protocol::envelope::Refusal;
+use crate::protocol::envelope::OpenError;
 use crate::protocol::feed::StoredFeed;
 use crate::protocol::identity::Place;
 use crate::protocol::node_state::ShortDigest;
@@ -72,7 +72,7 @@ pub enum Input {
         /// The address at its other end.
         from: SocketAddr,
         /// The reason.
-        refusal: Refusal,
+        refusal: OpenError,
     },
     /// A connection that the node asked for is open.
     Connected {

@@ -8,7 +8,7 @@ use crate::cluster::app_health::AppCondition;
 use crate::cluster::dynamic_addresses::AddressChange;
 use crate::governor::Gate;
 use crate::lifecycle::Takeover;
-use crate::protocol::envelope::Refusal;
+use crate::protocol::envelope::OpenError;
 use crate::protocol::node_state::AppState;
 use crate::types::delivery::Delivery;
 use crate::types::digest::Digest;
@@ -216,7 +216,7 @@ pub enum Notice {
     /// Datagrams or frames were refused.
     Refused {
         /// The reason.
-        refusal: Refusal,
+        refusal: OpenError,
         /// The address of the last sender.
         from: SocketAddr,
         /// How many were refused in all for this reason.

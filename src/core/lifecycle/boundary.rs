@@ -110,7 +110,7 @@ pub enum Event {
         /// The task's number.
         number: u64,
         /// The version; `None` if the handler's file has not changed.
-        found: Result<Option<Candidate>, Refusal>,
+        found: Result<Option<Candidate>, RequestError>,
         /// What allows it to run.
         authority: Authority,
     },
@@ -176,7 +176,7 @@ pub enum Task {
     /// No version may run, for this reason.
     Stop(String),
     /// Answer a command.
-    Answer(Ticket, Result<Change, Refusal>),
+    Answer(Ticket, Result<Change, RequestError>),
     /// The last event has been dealt with, so its candidate is not needed any more.
     Release {
         /// Whether to remove the copies that the lock does not name.
@@ -208,7 +208,7 @@ pub struct Change {
 
 /// Why a request is not carried out.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum RequestError {
     /// The handler's state does not allow it.
     #[error("{0}")]
     Conflict(String),
@@ -223,7 +223,7 @@ pub enum Refusal {
     Fault(String),
 }
 
-impl Refusal {
+impl RequestError {
     /// The answer to a command for one server, if a signed order defines the handler.
     pub fn signed(handler: impl std::fmt::Display) -> Self {
         Self::Conflict(format!(

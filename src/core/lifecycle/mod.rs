@@ -18,7 +18,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 pub use self::boundary::{
-    Authority, Candidate, Change, Event, Origin, Pinning, Refusal, Request, Takeover, Task, Ticket,
+    Authority, Candidate, Change, Event, Origin, Pinning, Request, RequestError, Takeover, Task, Ticket,
 };
 pub(crate) use self::judge::PROVEN_AFTER;
 use self::judge::judge;
@@ -220,7 +220,7 @@ impl Lifecycle {
             }
             Event::Replaced { takeover: Takeover::Upgrade, found, authority } => {
                 self.interrupt();
-                self.on_prepared(cx, Request::ReadFile, found.map(Some).map_err(Refusal::Unfit), authority);
+                self.on_prepared(cx, Request::ReadFile, found.map(Some).map_err(RequestError::Unfit), authority);
             }
             Event::Replaced { takeover, found, authority } => {
                 self.interrupt();
@@ -300,7 +300,7 @@ impl Lifecycle {
             Some(_) if self.requests().any(|other| other.ticket().is_some()) => {
                 let reason =
                     format!("another upgrade or rollback of {} is under way: wait for its end", cx.handler.name);
-                answer(cx, &request, Err(Refusal::Conflict(reason)));
+                answer(cx, &request, Err(RequestError::Conflict(reason)));
             }
             None if self.queue.contains(&request) || request == Request::Load && self.is_loading() => {}
             _ => self.queue.push_back(request),
@@ -344,21 +344,21 @@ impl Lifecycle {
                     cx.start(Task::Prepare { number: *cx.last_task, origin });
                 }
                 Ok(None) => {}
-                Err(refusal) => answer(cx, &request, Err(refusal)),
+                Err(error) => answer(cx, &request, Err(error)),
             }
         }
     }
 
     /// Where the version for `request` is; `None` if there is nothing to do.
-    fn origin(&self, handler: &Handler, request: &Request) -> Result<Option<Origin>, Refusal> {
+    fn origin(&self, handler: &Handler, request: &Request) -> Result<Option<Origin>, RequestError> {
         let Handler { name, source, .. } = handler;
         Ok(Some(match request {
             Request::Load => return Ok(self.running().is_none().then_some(Origin::Section)),
-            _ if self.is_signed => return Err(Refusal::signed(name)),
+            _ if self.is_signed => return Err(RequestError::signed(name)),
             Request::ReadFile | Request::NewFile => Origin::File(self.file),
             Request::Upgrade(..) if handler.watch => {
                 let reason = format!("{name} runs what {source} holds, which is watched: put the component there");
-                return Err(Refusal::Conflict(reason));
+                return Err(RequestError::Conflict(reason));
             }
             Request::Upgrade(ticket, _) => Origin::Upload(*ticket),
             Request::Approve(_, version) => Origin::Held(*version),
@@ -377,7 +377,7 @@ impl Lifecycle {
         &mut self,
         cx: &mut Context<'_>,
         request: Request,
-        found: Result<Option<Candidate>, Refusal>,
+        found: Result<Option<Candidate>, RequestError>,
         authority: Authority,
     ) {
         match (found, authority) {
@@ -385,16 +385,16 @@ impl Lifecycle {
             (Ok(Some(candidate)), authority) if request == Request::Load => {
                 self.load(cx, Ok(candidate), authority, Takeover::Load);
             }
-            (Err(refusal), authority) if request == Request::Load => {
-                self.load(cx, Err(refusal.to_string()), authority, Takeover::Load);
+            (Err(error), authority) if request == Request::Load => {
+                self.load(cx, Err(error.to_string()), authority, Takeover::Load);
             }
             (Ok(Some(candidate)), Authority::Lock(Ok(mut locked))) => {
                 let plan = self.plan(cx, request, candidate, &mut locked);
                 self.store(cx, plan, locked);
             }
-            (Err(refusal), _) => self.refuse(cx, &request, refusal),
+            (Err(error), _) => self.refuse(cx, &request, error),
             (_, Authority::Lock(Err(error))) => self.refuse(cx, &request, lock_error(&error)),
-            (_, Authority::Order) => self.refuse(cx, &request, Refusal::signed(&cx.handler.name)),
+            (_, Authority::Order) => self.refuse(cx, &request, RequestError::signed(&cx.handler.name)),
         }
     }
 
@@ -454,7 +454,7 @@ impl Lifecycle {
             self.enqueue(cx, Request::ReadFile);
         }
         let unsaved = error.map(|error| {
-            Refusal::Disk(format!(
+            RequestError::Disk(format!(
                 "the version before runs again, but only until a restart, because the lock cannot be written: {error}. \
                  Repair that, and repeat the command"
             ))
@@ -489,23 +489,23 @@ impl Lifecycle {
     }
 
     /// Ends a request, and leaves the running version in place.
-    fn refuse(&mut self, cx: &mut Context<'_>, request: &Request, refusal: Refusal) {
+    fn refuse(&mut self, cx: &mut Context<'_>, request: &Request, error: RequestError) {
         self.revision += 1;
         self.record_failed_revert(request);
         if !matches!(request, Request::Rollback(_)) {
-            cx.out.push(Output::Refused(refusal.to_string()));
+            cx.out.push(Output::Refused(error.to_string()));
         }
-        answer(cx, request, Err(refusal));
+        answer(cx, request, Err(error));
         cx.start(Task::Release { tidy: true });
     }
 }
 
-fn answer(cx: &mut Context<'_>, request: &Request, result: Result<Change, Refusal>) {
+fn answer(cx: &mut Context<'_>, request: &Request, result: Result<Change, RequestError>) {
     if let Some(ticket) = request.ticket() {
         cx.start(Task::Answer(ticket, result));
     }
 }
 
-fn lock_error(error: &str) -> Refusal {
-    Refusal::Disk(format!("the lock cannot be written, so the old version stays: {error}"))
+fn lock_error(error: &str) -> RequestError {
+    RequestError::Disk(format!("the lock cannot be written, so the old version stays: {error}"))
 }

@@ -159,7 +159,7 @@ impl World {
     }
 
     /// What the shell finds at `origin`.
-    fn find(&mut self, handler: &Handler, origin: Origin) -> Result<Option<Candidate>, Refusal> {
+    fn find(&mut self, handler: &Handler, origin: Origin) -> Result<Option<Candidate>, RequestError> {
         let (sha256, file) = (|pin: &Pin| pin.sha256, version(self.file));
         let found = match origin {
             Origin::Section if self.is_signed => Some(version(ORDERED)),
@@ -173,7 +173,7 @@ impl World {
             Origin::Kept => self.kept,
         };
         self.offered = found;
-        let mut candidate = Candidate::unpinned(found.ok_or_else(|| Refusal::Conflict("there is none".into()))?);
+        let mut candidate = Candidate::unpinned(found.ok_or_else(|| RequestError::Conflict("there is none".into()))?);
         candidate.pin.asks.extend((found == Some(version(GREEDY))).then(|| "http GET /".into()));
         candidate.is_pinned = !handler.watch && !self.is_signed;
         candidate.file = matches!(origin, Origin::Section | Origin::File(_) | Origin::Upload(_)).then_some(file);

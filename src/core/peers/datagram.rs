@@ -13,7 +13,7 @@ use super::Peers;
 use crate::boundary::effect::Effect;
 use crate::boundary::{Notice, Output};
 use crate::cluster::known::Known;
-use crate::protocol::envelope::{Cluster, MAX_DATAGRAM, Refusal};
+use crate::protocol::envelope::{Cluster, MAX_DATAGRAM, OpenError};
 use crate::protocol::keys::Keyring;
 use crate::protocol::message::Message;
 use crate::protocol::replay::{Boot, Opened};
@@ -72,7 +72,7 @@ impl Peers {
         }
     }
 
-    pub(crate) fn refuse(&mut self, now: Instant, from: SocketAddr, refusal: Refusal) {
+    pub(crate) fn refuse(&mut self, now: Instant, from: SocketAddr, refusal: OpenError) {
         let count = self.count(refusal.as_str());
         self.record_refused(now, from, refusal);
         let told = self.refusals_told.get(&refusal);
@@ -148,7 +148,7 @@ impl Peers {
         match message {
             Message::Gossip(data) => match known.membership.handle_data(now.at, &data) {
                 Ok(identity) => self.contacts.record_advertised(sender, identity.address),
-                Err(_) => self.refuse(now.at, from.peer(), Refusal::Malformed),
+                Err(_) => self.refuse(now.at, from.peer(), OpenError::Malformed),
             },
             Message::Hello { nonce, identity } => {
                 if identity.name == *sender {
@@ -235,7 +235,7 @@ impl Peers {
         if Message::is_later(payload) {
             self.count("later");
         } else if !Message::is_retired(payload) {
-            self.refuse(now, from.peer(), Refusal::Malformed);
+            self.refuse(now, from.peer(), OpenError::Malformed);
         }
     }
 

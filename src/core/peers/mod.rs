@@ -40,7 +40,7 @@ use crate::boundary::effect::Outbox;
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::Seed;
-use crate::protocol::envelope::{Cluster, Refusal, Sealer};
+use crate::protocol::envelope::{Cluster, OpenError, Sealer};
 use crate::protocol::identity::{Identity, Place};
 use crate::protocol::replay::Contacts;
 use crate::types::name::NodeName;
@@ -67,7 +67,7 @@ pub(crate) struct Peers {
     /// How many datagrams and frames had which fate.
     datagrams: BTreeMap<&'static str, u64>,
     /// When refusals for each reason were last reported.
-    refusals_told: HashMap<Refusal, Instant>,
+    refusals_told: HashMap<OpenError, Instant>,
     rng: StdRng,
     pub(crate) out: Outbox,
 }

@@ -26,7 +26,7 @@ use super::stream::About;
 use crate::boundary::effect::Effect;
 use crate::boundary::{Notice, Output};
 use crate::cluster::known::Known;
-use crate::protocol::envelope::{self, Refusal, Sealer};
+use crate::protocol::envelope::{self, OpenError, Sealer};
 use crate::protocol::identity::{ABSURD, Identity};
 use crate::protocol::message::Message;
 use crate::protocol::node_state::RENEWALS;
@@ -216,11 +216,11 @@ impl Peers {
         known: &Known,
         now: Now,
         from: Route,
-        refusal: Refusal,
+        refusal: OpenError,
         data: &[u8],
     ) -> bool {
         self.refuse(now.at, from.peer(), refusal);
-        if !matches!(refusal, Refusal::Stale | Refusal::Replay) || known.is_leaving || self.is_old_news(now.at) {
+        if !matches!(refusal, OpenError::Stale | OpenError::Replay) || known.is_leaving || self.is_old_news(now.at) {
             return false;
         }
         let opened = self.contacts.open_outdated(&self.keys, data, envelope::MAX_FRAME);

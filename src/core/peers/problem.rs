@@ -14,7 +14,7 @@ use super::reachability::Seed;
 use super::stream::Unanswered;
 use crate::boundary::Notice;
 use crate::cluster::known::Known;
-use crate::protocol::envelope::Refusal;
+use crate::protocol::envelope::OpenError;
 use crate::protocol::node_state::ShortDigest;
 use crate::types::name::HandlerName;
 use crate::types::status::{ProblemKind, ProblemStatus};
@@ -72,10 +72,10 @@ impl Subject {
 }
 
 /// How another node differs if its messages are refused for this reason, and what to do.
-const fn differs(refusal: Refusal) -> (&'static str, &'static str) {
+const fn differs(refusal: OpenError) -> (&'static str, &'static str) {
     match refusal {
-        Refusal::Cluster => ("another cluster.name", "Make cluster.name the same on both"),
-        Refusal::Version => ("another release of picored", "Install the same release on both"),
+        OpenError::Cluster => ("another cluster.name", "Make cluster.name the same on both"),
+        OpenError::Version => ("another release of picored", "Install the same release on both"),
         _ => ("another cluster key", "Copy the file of cluster.key_file from one server to the other"),
     }
 }

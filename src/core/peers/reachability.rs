@@ -14,7 +14,7 @@ use rand::RngExt;
 use super::Peers;
 use super::stream::{About, Unanswered};
 use crate::cluster::known::Known;
-use crate::protocol::envelope::Refusal;
+use crate::protocol::envelope::OpenError;
 use crate::protocol::identity::Identity;
 use crate::protocol::message::Message;
 use crate::protocol::route::{Connection, Route};
@@ -51,7 +51,7 @@ pub(crate) struct Seed {
     /// Whether the seed ever answered a greeting.
     has_answered: bool,
     /// Why this node refuses the seed's datagrams.
-    pub(super) refused: Option<Refusal>,
+    pub(super) refused: Option<OpenError>,
     /// How the last connection to the seed ended.
     pub(super) by_stream: Option<Unanswered>,
 }
@@ -78,7 +78,7 @@ struct Told {
 #[derive(Debug)]
 struct Stranger {
     from: IpAddr,
-    refusal: Refusal,
+    refusal: OpenError,
     last: Instant,
 }
 
@@ -106,7 +106,7 @@ impl State {
     }
 
     /// The address of a node whose datagrams are refused now, and the reason.
-    pub(super) fn stranger(&self, now: Instant) -> Option<(IpAddr, Refusal)> {
+    pub(super) fn stranger(&self, now: Instant) -> Option<(IpAddr, OpenError)> {
         let stranger = self.stranger.as_ref().filter(|stranger| now.since(stranger.last) < FORGET);
         stranger.map(|stranger| (stranger.from, stranger.refusal))
     }
@@ -122,8 +122,8 @@ impl Peers {
 
     /// Records that something from `from` was refused. This node does not answer it, and remembers one stranger at
     /// most.
-    pub(super) fn record_refused(&mut self, now: Instant, from: SocketAddr, refusal: Refusal) {
-        if !matches!(refusal, Refusal::Cluster | Refusal::Key | Refusal::Version) {
+    pub(super) fn record_refused(&mut self, now: Instant, from: SocketAddr, refusal: OpenError) {
+        if !matches!(refusal, OpenError::Cluster | OpenError::Key | OpenError::Version) {
             return;
         }
         if self.exchange.is_seed(&from) {

@@ -48,7 +48,7 @@ pub fn overhead(name: &NodeName) -> usize {
 
 /// Why a datagram was refused. Each reason is counted under its word.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, thiserror::Error)]
-pub enum Refusal {
+pub enum OpenError {
     /// Shorter than an envelope, or larger than [`MAX_DATAGRAM`] or the limit of a frame.
     #[error("length: picored never sends datagrams or frames of this length")]
     Length,
@@ -84,7 +84,7 @@ pub enum Refusal {
     Silent,
 }
 
-impl Refusal {
+impl OpenError {
     /// The word under which it is counted.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -125,32 +125,32 @@ impl Cluster {
     }
 
     /// Reads the header of a datagram, which is not encrypted. Nothing in it is proven yet.
-    pub fn read<'a>(&'a self, datagram: &'a [u8]) -> Result<Envelope<'a>, Refusal> {
+    pub fn read<'a>(&'a self, datagram: &'a [u8]) -> Result<Envelope<'a>, OpenError> {
         self.read_within(datagram, MAX_DATAGRAM)
     }
 
     /// The same for a datagram or frame of at most `at_most` bytes.
-    pub fn read_within<'a>(&'a self, datagram: &'a [u8], at_most: usize) -> Result<Envelope<'a>, Refusal> {
+    pub fn read_within<'a>(&'a self, datagram: &'a [u8], at_most: usize) -> Result<Envelope<'a>, OpenError> {
         if datagram.first().is_some_and(|version| !UNDERSTOOD.contains(version)) {
-            return Err(Refusal::Version);
+            return Err(OpenError::Version);
         }
-        let name_len = usize::from(*datagram.get(FIXED - 1).ok_or(Refusal::Length)?);
+        let name_len = usize::from(*datagram.get(FIXED - 1).ok_or(OpenError::Length)?);
         if name_len == 0 || name_len > MAX_LEN {
-            return Err(Refusal::Name);
+            return Err(OpenError::Name);
         }
         let header_len = FIXED + name_len;
         if datagram.len() < header_len + TAG || datagram.len() > at_most {
-            return Err(Refusal::Length);
+            return Err(OpenError::Length);
         }
         let (header, sealed) = datagram.split_at(header_len);
         if header[1..5] != self.tag {
-            return Err(Refusal::Cluster);
+            return Err(OpenError::Cluster);
         }
-        let key = self.keys.find(Fingerprint(header[5..9].try_into().expect("four bytes"))).ok_or(Refusal::Key)?;
+        let key = self.keys.find(Fingerprint(header[5..9].try_into().expect("four bytes"))).ok_or(OpenError::Key)?;
         let sender = std::str::from_utf8(&header[FIXED..]).ok().and_then(|name| NodeName::new(name).ok());
         Ok(Envelope {
             version: header[0],
-            sender: sender.ok_or(Refusal::Name)?,
+            sender: sender.ok_or(OpenError::Name)?,
             boot: u64::from_be_bytes(header[9..17].try_into().expect("eight bytes")),
             counter: u64::from_be_bytes(header[17..25].try_into().expect("eight bytes")),
             cluster: &self.name,
@@ -191,7 +191,7 @@ impl Envelope<'_> {
 
     /// Opens the envelope with `cached`, the key of the sender's previous one in this boot. If the sender has changed to
     /// another cluster key, and the seal is valid, `cached` is replaced.
-    pub fn open_cached(&self, cached: &mut BootKey) -> Result<Vec<u8>, Refusal> {
+    pub fn open_cached(&self, cached: &mut BootKey) -> Result<Vec<u8>, OpenError> {
         if self.has_source_of(cached) {
             return self.open(cached);
         }
@@ -200,12 +200,12 @@ impl Envelope<'_> {
     }
 
     /// Checks the seal with the sender's key and returns the payload.
-    pub fn open(&self, key: &BootKey) -> Result<Vec<u8>, Refusal> {
+    pub fn open(&self, key: &BootKey) -> Result<Vec<u8>, OpenError> {
         let mut buffer = self.sealed.to_vec();
         let plain = key
             .cipher
             .open_in_place(nonce(self.counter), Aad::from(self.header), &mut buffer)
-            .map_err(|_| Refusal::Forged)?
+            .map_err(|_| OpenError::Forged)?
             .len();
         buffer.truncate(plain);
         Ok(buffer)
@@ -363,14 +363,14 @@ mod tests {
     fn refusals_say_what_is_wrong() {
         let ours = cluster("example", 1);
         let from = |cluster: &Cluster| Sealer::new(cluster, &name("web1"), 7).seal(b"x");
-        assert_eq!(ours.read(&from(&cluster("other", 1))).unwrap_err(), Refusal::Cluster);
-        assert_eq!(ours.read(&from(&cluster("example", 2))).unwrap_err(), Refusal::Key);
-        assert_eq!(ours.read(b"").unwrap_err(), Refusal::Length);
-        assert_eq!(ours.read(b"GET / HTTP/1.1").unwrap_err(), Refusal::Version);
-        assert_eq!(ours.read(&[VERSION; 20]).unwrap_err(), Refusal::Length);
+        assert_eq!(ours.read(&from(&cluster("other", 1))).unwrap_err(), OpenError::Cluster);
+        assert_eq!(ours.read(&from(&cluster("example", 2))).unwrap_err(), OpenError::Key);
+        assert_eq!(ours.read(b"").unwrap_err(), OpenError::Length);
+        assert_eq!(ours.read(b"GET / HTTP/1.1").unwrap_err(), OpenError::Version);
+        assert_eq!(ours.read(&[VERSION; 20]).unwrap_err(), OpenError::Length);
         let mut long = from(&ours);
         long.resize(MAX_DATAGRAM + 1, 0);
-        assert_eq!(ours.read(&long).unwrap_err(), Refusal::Length);
+        assert_eq!(ours.read(&long).unwrap_err(), OpenError::Length);
     }
 
     #[test]
@@ -378,8 +378,8 @@ mod tests {
         let ours = cluster("example", 1);
         let datagram = Sealer::new(&ours, &name("web1"), 7).seal(b"x");
         let envelope = ours.read(&datagram).unwrap();
-        assert_eq!(envelope.open(&ours.boot_key(&name("web1"), 8)).unwrap_err(), Refusal::Forged);
-        assert_eq!(envelope.open(&ours.boot_key(&name("web2"), 7)).unwrap_err(), Refusal::Forged);
+        assert_eq!(envelope.open(&ours.boot_key(&name("web1"), 8)).unwrap_err(), OpenError::Forged);
+        assert_eq!(envelope.open(&ours.boot_key(&name("web2"), 7)).unwrap_err(), OpenError::Forged);
     }
 
     #[test]

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use crate::protocol::envelope::{BootKey, Cluster, Refusal, Window};
+use crate::protocol::envelope::{BootKey, Cluster, OpenError, Window};
 use crate::protocol::route::Route;
 use crate::types::name::NodeName;
 use crate::types::time::Instant;
@@ -99,16 +99,16 @@ impl Contacts {
         from: Route,
         sealed: &[u8],
         at_most: usize,
-    ) -> Result<Opened, Refusal> {
+    ) -> Result<Opened, OpenError> {
         let envelope = cluster.read_within(sealed, at_most)?;
         let (name, boot, counter) = (envelope.sender.clone(), envelope.boot, envelope.counter);
         if let Some(contact) = self.known.get_mut(&name) {
             if boot < contact.boot {
-                return Err(Refusal::Stale);
+                return Err(OpenError::Stale);
             }
             if boot == contact.boot {
                 if !contact.window.is_new(counter) {
-                    return Err(Refusal::Replay);
+                    return Err(OpenError::Replay);
                 }
                 let payload = envelope.open_cached(&mut contact.key)?;
                 if contact.window.is_newest(counter)
@@ -129,7 +129,7 @@ impl Contacts {
         let id = (name, boot);
         if let Some(stranger) = self.strangers.get_mut(&id) {
             if !stranger.window.is_new(counter) {
-                return Err(Refusal::Replay);
+                return Err(OpenError::Replay);
             }
             let payload = envelope.open_cached(&mut stranger.key)?;
             stranger.window.mark(counter);
@@ -138,7 +138,7 @@ impl Contacts {
         let key = envelope.boot_key();
         let payload = envelope.open(&key)?;
         if !self.has_room(now, &id) {
-            return Err(Refusal::Crowded);
+            return Err(OpenError::Crowded);
         }
         let mut window = Window::default();
         window.mark(counter);
@@ -334,7 +334,7 @@ mod tests {
         fn sealer(&self, boot: u64) -> Sealer {
             Sealer::new(&self.cluster, &name(), boot)
         }
-        fn open(&mut self, datagram: &[u8]) -> Result<Opened, Refusal> {
+        fn open(&mut self, datagram: &[u8]) -> Result<Opened, OpenError> {
             self.contacts.open(&self.cluster, self.now, from(), datagram, MAX_DATAGRAM)
         }
         fn keep(&mut self, boot: u64, payload: &[u8]) -> Option<u64> {
@@ -369,7 +369,7 @@ mod tests {
         let mut sealer = scene.meet(5);
         let datagram = sealer.seal(b"x");
         assert_eq!(scene.open(&datagram), Ok(Opened::Confirmed(name(), b"x".to_vec())));
-        assert_eq!(scene.open(&datagram), Err(Refusal::Replay));
+        assert_eq!(scene.open(&datagram), Err(OpenError::Replay));
         assert_eq!(scene.contacts.known(&name()), Some((5, from().dialable())));
     }
 
@@ -383,21 +383,21 @@ mod tests {
         scene.open(&seen).unwrap();
         sealer.rekey(&with(new.clone().into()));
         let fresh = sealer.seal(b"new");
-        assert_eq!(scene.open(&fresh), Err(Refusal::Key));
+        assert_eq!(scene.open(&fresh), Err(OpenError::Key));
 
         scene.cluster = with(Keyring::pair(old, new.clone()).unwrap());
         assert_eq!(scene.open(&fresh), Ok(Opened::Confirmed(name(), b"new".to_vec())));
         assert_eq!(scene.open(&delayed), Ok(Opened::Confirmed(name(), b"old".to_vec())));
         for replayed in [&seen, &fresh, &delayed] {
-            assert_eq!(scene.open(replayed), Err(Refusal::Replay));
+            assert_eq!(scene.open(replayed), Err(OpenError::Replay));
             assert!(scene.contacts.open_outdated(&scene.cluster, replayed, MAX_DATAGRAM).is_some());
         }
 
         // The contact's cached key is the old one at this point.
         scene.cluster = with(new.into());
-        assert_eq!(scene.open(&too_late), Err(Refusal::Key));
+        assert_eq!(scene.open(&too_late), Err(OpenError::Key));
         assert!(scene.contacts.open_outdated(&scene.cluster, &seen, MAX_DATAGRAM).is_none());
-        assert_eq!(scene.open(&fresh), Err(Refusal::Replay));
+        assert_eq!(scene.open(&fresh), Err(OpenError::Replay));
         assert!(scene.open(&sealer.seal(b"new")).is_ok());
     }
 
@@ -418,7 +418,7 @@ mod tests {
         let mut scene = scene();
         let recording = scene.sealer(4).seal(b"old");
         scene.meet(5);
-        assert_eq!(scene.open(&recording), Err(Refusal::Stale));
+        assert_eq!(scene.open(&recording), Err(OpenError::Stale));
     }
 
     #[test]
@@ -459,7 +459,7 @@ mod tests {
         assert!(scene.answer(6, nonce));
         scene.contacts.confirm(&(name(), 6), from()).unwrap();
         let late = old.seal(b"z");
-        assert_eq!(scene.open(&late), Err(Refusal::Stale));
+        assert_eq!(scene.open(&late), Err(OpenError::Stale));
     }
 
     #[test]
@@ -493,7 +493,7 @@ mod tests {
         for i in 0..MAX_STRANGERS {
             stranger(&mut scene, i).unwrap();
         }
-        assert_eq!(stranger(&mut scene, 9999), Err(Refusal::Crowded));
+        assert_eq!(stranger(&mut scene, 9999), Err(OpenError::Crowded));
         scene.now = scene.now + FORGET_STRANGER;
         assert!(stranger(&mut scene, 9999).is_ok());
     }
@@ -505,7 +505,7 @@ mod tests {
         let copied = sealer.seal(b"x");
         scene.open(&copied).unwrap();
         let question = |scene: &mut Scene, sealed: &[u8]| {
-            assert_eq!(scene.open(sealed), Err(Refusal::Replay));
+            assert_eq!(scene.open(sealed), Err(OpenError::Replay));
             let (id, _) = scene.contacts.open_outdated(&scene.cluster, sealed, MAX_DATAGRAM).unwrap();
             scene.contacts.question_outdated(scene.now, &id, &mut scene.rng).unwrap()
         };

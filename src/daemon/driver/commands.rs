@@ -17,7 +17,7 @@ use picored_core::types::value_status::ValueStatus;
 
 use super::Driver;
 use super::reload::Request;
-use crate::admin::{self, AnyCall, Call, HandlerCall, NodeCall, Refusal, Reply, ValueCall};
+use crate::admin::{self, AnyCall, ApiError, Call, HandlerCall, NodeCall, Reply, ValueCall};
 use crate::telemetry::notices;
 
 impl Driver {
@@ -66,7 +66,7 @@ impl Driver {
                     None,
                     reply,
                 ),
-                Err(refusal) => drop(reply.send(Err(refusal))),
+                Err(error) => drop(reply.send(Err(error))),
             },
             HandlerCall::Rollback(Call { args, reply, .. }) => {
                 self.command_version(args.handler, lifecycle::Request::Rollback, None, reply);
@@ -85,7 +85,7 @@ impl Driver {
                 self.write_value(&args.key, None, args.signature.as_ref(), reply);
             }
             ValueCall::PollResults(Call { args, reply, .. }) => {
-                let unknown = || Refusal::new(StatusCode::NOT_FOUND, format!("{} is not set", args.key));
+                let unknown = || ApiError::new(StatusCode::NOT_FOUND, format!("{} is not set", args.key));
                 let _ = reply.send(self.node.value_results(self.clock.now(), &args.key).ok_or_else(unknown));
             }
         }
@@ -99,7 +99,7 @@ impl Driver {
         reply: Reply<ValueStatus>,
     ) {
         let done = self.node.write_signed_value(self.clock.now(), key, text, signature);
-        let refused = |error: ValueError| Refusal::new(StatusCode::CONFLICT, error.to_string());
+        let refused = |error: ValueError| ApiError::new(StatusCode::CONFLICT, error.to_string());
         self.reply_when_persisted(done.map_err(refused), reply);
     }
 
@@ -118,7 +118,7 @@ impl Driver {
     fn test_notice(&mut self, handler: HandlerName, reply: Reply<admin::HandlerRun>) {
         let prepared = self.node.test_notice(self.clock.now(), &handler).map_err(|error| not_run(&error));
         let prepared = prepared.and_then(|run| {
-            let conflict = |reason: String| Refusal::new(StatusCode::CONFLICT, reason);
+            let conflict = |reason: String| ApiError::new(StatusCode::CONFLICT, reason);
             let loaded = self.handlers.current(&handler);
             let loaded = loaded.ok_or_else(|| conflict(format!("{handler} is not ready: see `picored status`")))?;
             if !loaded.description().is_notifier {
@@ -131,7 +131,7 @@ impl Driver {
         });
         let ((event, snapshot), loaded, place) = match prepared {
             Ok(prepared) => prepared,
-            Err(refusal) => return drop(reply.send(Err(refusal))),
+            Err(error) => return drop(reply.send(Err(error))),
         };
         tokio::spawn(async move {
             let (_place, begun, kind) = (place, tokio::time::Instant::now(), event.kind.to_string());
@@ -161,7 +161,7 @@ impl Driver {
     fn forget(&mut self, member: &NodeName, reply: Reply<admin::Forgotten>) {
         let done = self.node.forget(self.clock.now(), member);
         let done = done.map(|()| admin::Forgotten { member: member.to_string() });
-        let _ = reply.send(done.map_err(|error| Refusal::new(StatusCode::CONFLICT, error.to_string())));
+        let _ = reply.send(done.map_err(|error| ApiError::new(StatusCode::CONFLICT, error.to_string())));
     }
 
     /// Records the health that an application reports with `picored beat`.
@@ -173,7 +173,7 @@ impl Driver {
                 BeatError::NoSuchApp(_) => StatusCode::NOT_FOUND,
                 BeatError::IsChecked(_) => StatusCode::CONFLICT,
             };
-            Refusal::new(code, error.to_string())
+            ApiError::new(code, error.to_string())
         };
         let _ = reply.send(done.map_err(refused));
     }
@@ -239,7 +239,7 @@ impl Driver {
 
     /// Replies once the node's state is persisted, so that a confirmed command survives a restart. Does not block the
     /// loop.
-    pub(super) fn reply_when_persisted<T: Send + 'static>(&mut self, result: Result<T, Refusal>, reply: Reply<T>) {
+    pub(super) fn reply_when_persisted<T: Send + 'static>(&mut self, result: Result<T, ApiError>, reply: Reply<T>) {
         self.do_outputs();
         let written = self.state.written();
         tokio::spawn(async move {
@@ -248,7 +248,7 @@ impl Driver {
                           repair the disk, then repeat the command";
             let _ = reply.send(result.and_then(|response| match is_persisted {
                 true => Ok(response),
-                false => Err(Refusal::new(StatusCode::INSUFFICIENT_STORAGE, reason)),
+                false => Err(ApiError::new(StatusCode::INSUFFICIENT_STORAGE, reason)),
             }));
         });
     }
@@ -274,14 +274,14 @@ impl Driver {
         let (handler, kind, app) = (&run.handler, run.event, run.app.as_ref());
         let prepared = self.node.dry_run(self.clock.now(), handler, run.manual_event(), app);
         let prepared = prepared.map_err(|error| not_run(&error)).and_then(|(event, snapshot)| {
-            let conflict = |reason: &str| Refusal::new(StatusCode::CONFLICT, reason);
+            let conflict = |reason: &str| ApiError::new(StatusCode::CONFLICT, reason);
             let loaded = self.handlers.current(handler).ok_or_else(|| conflict("the handler is not ready"))?;
             let place = self.dry_runs.clone().try_acquire_owned();
             Ok((event, snapshot, place.map_err(|_| conflict("another dry run is under way"))?, loaded))
         });
         let (event, snapshot, place, loaded) = match prepared {
             Ok(prepared) => prepared,
-            Err(refusal) => return drop(reply.send(Err(refusal))),
+            Err(error) => return drop(reply.send(Err(error))),
         };
         let handler = handler.clone();
         tokio::spawn(async move {
@@ -309,7 +309,7 @@ impl Driver {
     }
 }
 
-fn held(done: Result<Vec<Held>, HoldError>) -> Result<Vec<admin::Held>, Refusal> {
+fn held(done: Result<Vec<Held>, HoldError>) -> Result<Vec<admin::Held>, ApiError> {
     let response = |held: Vec<Held>| {
         let held = held.into_iter();
         held.map(|(name, until)| admin::Held::new(&name, until)).collect::<Vec<_>>()
@@ -319,12 +319,12 @@ fn held(done: Result<Vec<Held>, HoldError>) -> Result<Vec<admin::Held>, Refusal>
             HoldError::Unknown(_) | HoldError::NotHeld(_) => StatusCode::NOT_FOUND,
             HoldError::TooMany | HoldError::HeldElsewhere { .. } => StatusCode::CONFLICT,
         };
-        Refusal::new(code, error.to_string())
+        ApiError::new(code, error.to_string())
     };
     done.map(response).map_err(refused)
 }
 
-fn not_run(error: &ManualError) -> Refusal {
+fn not_run(error: &ManualError) -> ApiError {
     let code = match error {
         ManualError::NoHandler(_) | ManualError::NoApp(..) | ManualError::NoMember(_) | ManualError::NotDead(_) => {
             StatusCode::NOT_FOUND
@@ -332,7 +332,7 @@ fn not_run(error: &ManualError) -> Refusal {
         ManualError::WhichApp(_) => StatusCode::BAD_REQUEST,
         _ => StatusCode::CONFLICT,
     };
-    Refusal::new(code, error.to_string())
+    ApiError::new(code, error.to_string())
 }
 
 /// Describes the end of a run for the reply.

@@ -10,7 +10,7 @@ use picored_core::types::name::HandlerName;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::task::spawn_blocking;
 
-use crate::admin::{RecordedFailure, Refusal, Reply};
+use crate::admin::{ApiError, RecordedFailure, Reply};
 use crate::handler::Recording;
 use crate::storage::state_dir::Recordings;
 
@@ -47,7 +47,7 @@ impl Failures {
             let name = handler.clone();
             let _ = reply.send(match this.on_disk(move |recordings| recordings.read(&name)).await {
                 Ok(Some(case)) => Ok(RecordedFailure { handler: handler.to_string(), case }),
-                Ok(None) => Err(Refusal::new(
+                Ok(None) => Err(ApiError::new(
                     StatusCode::NOT_FOUND,
                     format!(
                         "this server has no recording of a failed run of {handler}: ask the server that ran it, which \
@@ -56,7 +56,7 @@ impl Failures {
                 )),
                 Err(error) => {
                     let reason = format!("cannot read the recording of {handler}: {error}");
-                    Err(Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, reason))
+                    Err(ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, reason))
                 }
             });
         });

@@ -25,10 +25,10 @@ use super::deliveries::LogEvent;
 use super::rehearsal::Rehearsal;
 use super::rollout::Sections;
 use super::runs::Runs;
-use super::slot::{Command, Slot, refusal};
+use super::slot::{Command, Slot, api_error};
 use super::versions::{self, Found};
 use super::{Driver, Report};
-use crate::admin::{HandlerChange, Provenance, Refusal, Reply, Upload};
+use crate::admin::{ApiError, HandlerChange, Provenance, Reply, Upload};
 use crate::handler::{Host, Loaded};
 use crate::storage::state_dir::StateDir;
 use crate::telemetry::metrics::Metrics;
@@ -104,10 +104,12 @@ impl Handlers {
                     versions::of_previous(host, components, config, running, origin).await.map(Some)
                 }
                 (.., Some(upload)) => versions::of_upload(host, components, config, running, upload).await.map(Some),
-                (_, Some(signed), _) => signed.load(&host, None).await.map(Some).map_err(lifecycle::Refusal::Unfit),
+                (_, Some(signed), _) => {
+                    signed.load(&host, None).await.map(Some).map_err(lifecycle::RequestError::Unfit)
+                }
                 _ => {
                     let found = versions::of_config(&host, &components, &config, None).await;
-                    found.map(Some).map_err(lifecycle::Refusal::Unfit)
+                    found.map(Some).map_err(lifecycle::RequestError::Unfit)
                 }
             };
 
@@ -153,7 +155,7 @@ impl Handlers {
         let mut slot = self.slots.remove(name)?;
         self.host.delete_storage(name);
         for Command { reply, .. } in std::mem::take(&mut slot.commands).into_values() {
-            let _ = reply.send(Err(Refusal::new(StatusCode::CONFLICT, reason)));
+            let _ = reply.send(Err(ApiError::new(StatusCode::CONFLICT, reason)));
         }
         Some(slot)
     }
@@ -201,13 +203,13 @@ impl Driver {
         let Handlers { slots, sections, last_ticket, .. } = &mut self.handlers;
         let Some(slot) = slots.get_mut(&name) else {
             let reason = format!("this server has no handler {name}; if its config has one now, run `picored reload`");
-            let removed = sections.overrides(&name).then(|| refusal(lifecycle::Refusal::signed(&name)));
-            return drop(reply.send(Err(removed.unwrap_or_else(|| Refusal::new(StatusCode::NOT_FOUND, reason)))));
+            let removed = sections.overrides(&name).then(|| api_error(lifecycle::RequestError::signed(&name)));
+            return drop(reply.send(Err(removed.unwrap_or_else(|| ApiError::new(StatusCode::NOT_FOUND, reason)))));
         };
         *last_ticket += 1;
         let request = request(*last_ticket);
-        if let Err(refusal) = slot.check_signature(self.reload.config(), &request) {
-            return drop(reply.send(Err(refusal)));
+        if let Err(error) = slot.check_signature(self.reload.config(), &request) {
+            return drop(reply.send(Err(error)));
         }
         slot.commands.insert(*last_ticket, Command { upload: upload.map(Arc::new), reply });
         self.handlers.host.retry_compilations();
@@ -218,7 +220,7 @@ impl Driver {
         &mut self,
         name: HandlerName,
         number: u64,
-        found: Result<Option<Found>, lifecycle::Refusal>,
+        found: Result<Option<Found>, lifecycle::RequestError>,
     ) {
         let Some(slot) = self.handlers.slots.get_mut(&name) else { return };
         let found = found.map(|found| found.map(|found| slot.offer(found)));

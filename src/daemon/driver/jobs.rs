@@ -5,13 +5,13 @@ use picored_core::node::JobVerdict;
 use picored_core::types::name::AppName;
 
 use super::Driver;
-use crate::admin::{Choice, Refusal, Reply};
+use crate::admin::{ApiError, Choice, Reply};
 
 impl Driver {
     pub(super) fn ask_chosen(&mut self, app: AppName, reply: Reply<Choice>) {
         match self.node.ask_chosen(self.clock.now(), &app) {
             Ok(id) => drop(self.job_callers.insert(id, (app, reply))),
-            Err(error) => drop(reply.send(Err(Refusal::new(StatusCode::NOT_FOUND, error.to_string())))),
+            Err(error) => drop(reply.send(Err(ApiError::new(StatusCode::NOT_FOUND, error.to_string())))),
         }
     }
 

@@ -9,7 +9,7 @@ use picored_core::types::name::NodeName;
 use picored_core::types::text::list;
 
 use super::Driver;
-use crate::admin::Refusal;
+use crate::admin::ApiError;
 use crate::storage::state_dir::cluster_keys;
 
 /// How many servers a message names.
@@ -23,7 +23,7 @@ impl Driver {
     ///
     /// # Errors
     /// If the change would cut this node off from a live member.
-    pub(super) fn plan_keys(&self, keys: &Keyring, plan: &mut Plan) -> Result<Option<String>, Refusal> {
+    pub(super) fn plan_keys(&self, keys: &Keyring, plan: &mut Plan) -> Result<Option<String>, ApiError> {
         let new = keys.fingerprints();
         if new == self.node.keys() {
             return Ok(None);
@@ -40,7 +40,7 @@ impl Driver {
                 self.key_difference(new),
                 names(&cut_off)
             );
-            return Err(Refusal::new(StatusCode::CONFLICT, reason));
+            return Err(ApiError::new(StatusCode::CONFLICT, reason));
         }
         Ok((!locked_out.is_empty()).then(|| {
             format!(

@@ -115,7 +115,7 @@ enum Report {
     /// An input for the node.
     Node(Input),
     /// A handler's new version, if there is one.
-    Prepared { handler: HandlerName, number: u64, found: Result<Option<Found>, lifecycle::Refusal> },
+    Prepared { handler: HandlerName, number: u64, found: Result<Option<Found>, lifecycle::RequestError> },
     /// The end of a run, with the guest's log.
     Ran { id: DeliveryId, input: Input, log: Vec<String>, calls: Vec<ShortDigest> },
     /// The requests of a version that its grants would refuse.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use picored_core::config::{Config, Handler};
-use picored_core::lifecycle::{Origin, Refusal};
+use picored_core::lifecycle::{Origin, RequestError};
 use picored_core::permissions::lock::{Consent, Locked, Pin};
 use picored_core::types::event::Event;
 use picored_core::types::snapshot::Snapshot;
@@ -56,7 +56,7 @@ impl Rehearsal {
     }
 
     /// Adds the results to `found`, or refuses it if it fails where the running version does not.
-    pub(super) async fn check(&self, mut found: Found) -> Result<Found, Refusal> {
+    pub(super) async fn check(&self, mut found: Found) -> Result<Found, RequestError> {
         if found.loaded.digest() == self.baseline.running.digest() || !self.is_approved(&found) {
             return Ok(found);
         }
@@ -65,7 +65,7 @@ impl Rehearsal {
             found.trials.push(self.preflight(&found.loaded).await);
         }
         if self.baseline.running.needs_rehearsal() {
-            found.trials.push(self.baseline.rehearse(&found.loaded).await.map_err(Refusal::Unfit)?);
+            found.trials.push(self.baseline.rehearse(&found.loaded).await.map_err(RequestError::Unfit)?);
         }
         Ok(found)
     }

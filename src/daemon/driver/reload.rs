@@ -27,7 +27,7 @@ use super::rehearsal::Baseline;
 use super::rollout::{Audit, Sections};
 use super::versions::{self, Found};
 use super::{Driver, config_file, preview};
-use crate::admin::{Refusal, Reloaded, Reply};
+use crate::admin::{ApiError, Reloaded, Reply};
 use crate::apply::Client;
 use crate::checks::Prober;
 use crate::diagnostics::config_lint::{self, named_files};
@@ -58,7 +58,7 @@ pub(super) struct Reload {
 
 /// A reload that is under way, and its requests.
 struct Attempt {
-    task: JoinHandle<Result<Prepared, Refusal>>,
+    task: JoinHandle<Result<Prepared, ApiError>>,
     requests: Vec<Request>,
     /// The generation of the rollouts when it started.
     rollouts: u64,
@@ -112,7 +112,7 @@ impl Reload {
     }
 
     /// Waits for the result of the reload in progress, or forever if there is none. Cancel safe.
-    pub(super) async fn prepared(&mut self) -> Result<Prepared, Refusal> {
+    pub(super) async fn prepared(&mut self) -> Result<Prepared, ApiError> {
         match &mut self.current {
             Some(attempt) => (&mut attempt.task).await.unwrap_or_else(|fault| Err(internal(&fault.to_string()))),
             None => std::future::pending().await,
@@ -129,7 +129,7 @@ impl Driver {
             None if waiting.iter().any(|other| other.reply.is_none()) => {}
             Some(reply) if waiting.len() >= WAITING => {
                 let reason = format!("{WAITING} others wait for a reload: try again");
-                let _ = reply.send(Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, reason)));
+                let _ = reply.send(Err(ApiError::new(StatusCode::SERVICE_UNAVAILABLE, reason)));
             }
             _ => waiting.push(request),
         }
@@ -175,7 +175,7 @@ impl Driver {
     }
 
     /// Applies the prepared config if that was requested, and answers all requests.
-    pub(super) fn take_in(&mut self, prepared: Result<Prepared, Refusal>) {
+    pub(super) fn take_in(&mut self, prepared: Result<Prepared, ApiError>) {
         let Some(Attempt { requests, rollouts, revisions, .. }) = self.reload.current.take() else { return };
         let (mut found, now) = (prepared.iter().flat_map(|prepared| prepared.found.keys()), self.revisions());
         if rollouts != self.rollouts.generation() || found.any(|name| revisions.get(name) != now.get(name)) {
@@ -191,13 +191,13 @@ impl Driver {
         match &prepared {
             Ok(_) if tries.is_empty() => {}
             Ok(prepared) => self.answer_dry_runs(tries, prepared),
-            Err(refusal) => answer(tries, &Err(refusal.clone())),
+            Err(error) => answer(tries, &Err(error.clone())),
         }
         if !orders.is_empty() {
             let done = prepared.and_then(|prepared| self.apply(prepared));
             notices::reloaded(
                 &self.reload.path,
-                done.as_ref().map(|done| &done.plan).map_err(|refusal| refusal.reason.as_str()),
+                done.as_ref().map(|done| &done.plan).map_err(|error| error.reason.as_str()),
             );
             for warning in done.iter().flat_map(|done| &done.warnings) {
                 tracing::warn!(target: "picored::node", "{warning}");
@@ -234,8 +234,8 @@ impl Driver {
     fn apply(
         &mut self,
         Prepared { plan, config, audit, prober, tls, secrets, keys, found, warnings, templates: _ }: Prepared,
-    ) -> Result<Reloaded, Refusal> {
-        let conflict = |reason: String| Refusal::new(StatusCode::CONFLICT, format!("nothing was changed: {reason}"));
+    ) -> Result<Reloaded, ApiError> {
+        let conflict = |reason: String| ApiError::new(StatusCode::CONFLICT, format!("nothing was changed: {reason}"));
         if plan.needs_restart() {
             let keys = plan.restart.join(", ");
             return Err(conflict(format!("a running server cannot change {keys}: restart it, or undo that change")));
@@ -325,15 +325,15 @@ fn ignored_changes(old: &Config, new: &Config, sections: &Sections) -> BTreeSet<
     written.chain(removed).map(warning).collect()
 }
 
-fn answer(requests: Vec<Request>, done: &Result<Reloaded, Refusal>) {
+fn answer(requests: Vec<Request>, done: &Result<Reloaded, ApiError>) {
     for reply in requests.into_iter().filter_map(|request| request.reply) {
         // The caller may be gone.
         let _ = reply.send(done.clone());
     }
 }
 
-fn internal(fault: &str) -> Refusal {
-    Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, fault)
+fn internal(fault: &str) -> ApiError {
+    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, fault)
 }
 
 /// Reads the file and loads its new handlers. Changes nothing that is in force.
@@ -344,8 +344,8 @@ async fn prepare(
     (old_file, old_sections, orders): (Arc<Config>, Sections, Store),
     mut standing: BTreeMap<HandlerName, Standing>,
     (apps, size): (BTreeSet<AppName>, usize),
-) -> Result<Prepared, Refusal> {
-    let unusable = |reason: String| Refusal::new(StatusCode::UNPROCESSABLE_ENTITY, reason);
+) -> Result<Prepared, ApiError> {
+    let unusable = |reason: String| ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, reason);
     let files = SignedFiles::new(&state_dir);
     let client = Client::new(path.clone(), state_dir.clone());
     let read = tokio::task::spawn_blocking(move || {

@@ -26,7 +26,7 @@ use tokio::time::Instant;
 use super::rollout::Signed;
 use super::versions::{self, Found};
 use super::{Report, watch};
-use crate::admin::{HandlerChange, Provenance, Refusal, Reply, Trial, Upload};
+use crate::admin::{ApiError, HandlerChange, Provenance, Reply, Trial, Upload};
 use crate::handler::{Loaded, want_status_with};
 use crate::storage::state_dir::Components;
 
@@ -102,7 +102,7 @@ impl Slot {
     }
 
     /// Refuses to approve a component that arrived before `config` required a signature of it.
-    pub(super) fn check_signature(&self, config: &Config, request: &lifecycle::Request) -> Result<(), Refusal> {
+    pub(super) fn check_signature(&self, config: &Config, request: &lifecycle::Request) -> Result<(), ApiError> {
         let lifecycle::Request::Approve(_, digest) = *request else { return Ok(()) };
         let held = self.locked().ok().and_then(|locked| locked.held).filter(|held| held.sha256 == digest);
         let origin = held.map(|Pin { reference, signer, .. }| PinStatus { reference, signer });
@@ -115,7 +115,7 @@ impl Slot {
                      {name} {reference}`",
                     digest.short()
                 );
-                Err(Refusal::new(StatusCode::CONFLICT, reason))
+                Err(ApiError::new(StatusCode::CONFLICT, reason))
             }
             _ => Ok(()),
         }
@@ -169,7 +169,7 @@ impl Slot {
         }
     }
 
-    pub(super) fn answer(&mut self, ticket: Ticket, result: Result<Change, lifecycle::Refusal>) {
+    pub(super) fn answer(&mut self, ticket: Ticket, result: Result<Change, lifecycle::RequestError>) {
         let Some(Command { reply, .. }) = self.commands.remove(&ticket) else { return };
         let has_switched = result.as_ref().is_ok_and(|change| change.version != change.before);
         let trials = if has_switched { std::mem::take(&mut self.trials) } else { Vec::new() };
@@ -182,7 +182,7 @@ impl Slot {
             held: is_held.then(|| self.held(&self.locked().ok()?)).flatten(),
         };
         // The caller may be gone.
-        let _ = reply.send(result.map(change).map_err(refusal));
+        let _ = reply.send(result.map(change).map_err(api_error));
     }
 
     fn held(&self, locked: &Locked) -> Option<HeldStatus> {
@@ -241,11 +241,11 @@ impl Slot {
     }
 }
 
-pub(super) fn refusal(refusal: lifecycle::Refusal) -> Refusal {
-    match refusal {
-        lifecycle::Refusal::Conflict(reason) => Refusal::new(StatusCode::CONFLICT, reason),
-        lifecycle::Refusal::Unfit(reason) => Refusal::new(StatusCode::UNPROCESSABLE_ENTITY, reason),
-        lifecycle::Refusal::Disk(reason) => Refusal::new(StatusCode::INSUFFICIENT_STORAGE, reason),
-        lifecycle::Refusal::Fault(reason) => Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, reason),
+pub(super) fn api_error(error: lifecycle::RequestError) -> ApiError {
+    match error {
+        lifecycle::RequestError::Conflict(reason) => ApiError::new(StatusCode::CONFLICT, reason),
+        lifecycle::RequestError::Unfit(reason) => ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, reason),
+        lifecycle::RequestError::Disk(reason) => ApiError::new(StatusCode::INSUFFICIENT_STORAGE, reason),
+        lifecycle::RequestError::Fault(reason) => ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, reason),
     }
 }

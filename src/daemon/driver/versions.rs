@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use picored_core::config::{Handler, Source};
-use picored_core::lifecycle::{Origin, Refusal};
+use picored_core::lifecycle::{Origin, RequestError};
 use picored_core::permissions::approval;
 use picored_core::permissions::lock::{Locked, Pin, needs_pin};
 use picored_core::types::digest::Digest;
@@ -284,24 +284,24 @@ pub(super) async fn of_upload(
     config: Handler,
     before: Option<Arc<Loaded>>,
     sent: Arc<(Upload, Provenance)>,
-) -> Result<Found, Refusal> {
+) -> Result<Found, RequestError> {
     const NAME: &str = "the component";
     let (source, provenance) = (config.source.clone(), sent.1.clone());
     let kept = run_blocking(move || {
         let upload = &sent.0;
         let sent = Source::File(upload.path().to_owned());
-        handler::digest(&sent).map_err(|error| Refusal::Unfit(error_text(&error, &sent, NAME)))?;
-        let digest = keep(&components, upload.path()).map_err(Refusal::Disk)?;
+        handler::digest(&sent).map_err(|error| RequestError::Unfit(error_text(&error, &sent, NAME)))?;
+        let digest = keep(&components, upload.path()).map_err(RequestError::Disk)?;
         let held = handler::digest(&source).ok();
         Ok((digest, Source::File(components.path(&digest)), held))
     });
-    let (digest, place, source) = kept.await.map_err(Refusal::Fault)??;
+    let (digest, place, source) = kept.await.map_err(RequestError::Fault)??;
     let loaded = match before {
         Some(before) if before.digest() == digest => before,
         before => {
             let origin = origin(&config, provenance.reference.as_deref());
             let loaded = host.load_copy(&at(&config, &place), &origin, before).await;
-            loaded.map_err(|error| Refusal::Unfit(error_text(&error, &place, NAME)))?
+            loaded.map_err(|error| RequestError::Unfit(error_text(&error, &place, NAME)))?
         }
     };
     // The built-in component is not pinned, so that the next release of picored replaces it.
@@ -317,12 +317,12 @@ pub(super) async fn of_held(
     config: Handler,
     before: Option<Arc<Loaded>>,
     version: Digest,
-) -> Result<Found, Refusal> {
+) -> Result<Found, RequestError> {
     let held = locked(&components, &config).await?.and_then(|locked| locked.held);
     let Some(held) = held.filter(|held| held.sha256 == version) else {
         let reason =
             format!("no component {version} of {} waits to be approved: see `picored handler list`", config.name);
-        return Err(Refusal::Conflict(reason));
+        return Err(RequestError::Conflict(reason));
     };
     // An older release has not shown whether it asks for incidents, so the approval does not cover that.
     of_pin(&host, components, &config, before, Pin { records_incidents: true, ..held }).await
@@ -335,13 +335,14 @@ pub(super) async fn of_previous(
     config: Handler,
     before: Option<Arc<Loaded>>,
     origin: Origin,
-) -> Result<Found, Refusal> {
+) -> Result<Found, RequestError> {
     let locked = locked(&components, &config).await?.unwrap_or_default();
     let pin = if origin == Origin::Earlier { locked.earlier_pin().cloned() } else { locked.before };
     match pin {
         Some(pin) => of_pin(&host, components, &config, before, pin).await,
         None if locked.pinned.is_some() && !needs_pin(&config) => {
-            let loaded = host.load_after(&config, before).await.map_err(|error| Refusal::Unfit(error.to_string()))?;
+            let loaded =
+                host.load_after(&config, before).await.map_err(|error| RequestError::Unfit(error.to_string()))?;
             Ok(Found::unpinned(loaded))
         }
         _ => {
@@ -350,16 +351,16 @@ pub(super) async fn of_previous(
                 "there is nothing to go back to: no previous version is stored. `picored handler upgrade {name} FILE` \
                  installs any other"
             );
-            Err(Refusal::Conflict(reason))
+            Err(RequestError::Conflict(reason))
         }
     }
 }
 
 /// The handler's present entry in the lock.
-async fn locked(components: &Components, config: &Handler) -> Result<Option<Locked>, Refusal> {
+async fn locked(components: &Components, config: &Handler) -> Result<Option<Locked>, RequestError> {
     let components = components.clone();
-    let locked = run_blocking(move || components.locked()).await.map_err(Refusal::Fault)?;
-    Ok(locked.map_err(|error| Refusal::Fault(error.to_string()))?.filter(|locked| locked.is_of(config)))
+    let locked = run_blocking(move || components.locked()).await.map_err(RequestError::Fault)?;
+    Ok(locked.map_err(|error| RequestError::Fault(error.to_string()))?.filter(|locked| locked.is_of(config)))
 }
 
 /// Loads the component that a pin names.
@@ -369,12 +370,12 @@ async fn of_pin(
     config: &Handler,
     before: Option<Arc<Loaded>>,
     pin: Pin,
-) -> Result<Found, Refusal> {
+) -> Result<Found, RequestError> {
     let looked = run_blocking(move || intact(&components, &pin).map(|place| (place, pin)));
-    let (place, pin) = looked.await.map_err(Refusal::Fault)?.map_err(Refusal::Unfit)?;
+    let (place, pin) = looked.await.map_err(RequestError::Fault)?.map_err(RequestError::Unfit)?;
     let loaded = host.load_copy(&at(config, &place), &origin(config, pin.reference.as_deref()), before).await;
-    let loaded = loaded.map_err(|error| Refusal::Unfit(error_text(&error, &place, "the component")))?;
-    check_pin(&pin, &loaded).map_err(Refusal::Unfit)?;
+    let loaded = loaded.map_err(|error| RequestError::Unfit(error_text(&error, &place, "the component")))?;
+    check_pin(&pin, &loaded).map_err(RequestError::Unfit)?;
     Ok(Found { pin: Some(pin), ..Found::unpinned(loaded) })
 }
 
@@ -385,10 +386,10 @@ pub(super) async fn of_file(
     config: Handler,
     before: Option<Arc<Loaded>>,
     known: Option<Digest>,
-) -> Result<Option<Found>, Refusal> {
+) -> Result<Option<Found>, RequestError> {
     let source = config.source.clone();
-    let digest = run_blocking(move || handler::digest(&source)).await.map_err(Refusal::Fault)?;
-    if known == Some(digest.map_err(|error| Refusal::Unfit(error.to_string()))?) {
+    let digest = run_blocking(move || handler::digest(&source)).await.map_err(RequestError::Fault)?;
+    if known == Some(digest.map_err(|error| RequestError::Unfit(error.to_string()))?) {
         return Ok(None);
     }
     let place = match &config.source {
@@ -396,12 +397,12 @@ pub(super) async fn of_file(
             let path = path.clone();
             let kept =
                 run_blocking(move || keep(&components, &path).map(|digest| Source::File(components.path(&digest))));
-            kept.await.map_err(Refusal::Fault)?.map_err(Refusal::Fault)?
+            kept.await.map_err(RequestError::Fault)?.map_err(RequestError::Fault)?
         }
         source => source.clone(),
     };
     let loaded = host.load_copy(&at(&config, &place), &config.source, before).await;
-    let loaded = loaded.map_err(|error| Refusal::Unfit(error_text(&error, &place, &config.source.to_string())))?;
+    let loaded = loaded.map_err(|error| RequestError::Unfit(error_text(&error, &place, &config.source.to_string())))?;
     let pin = needs_pin(&config).then(|| pin(&loaded, Provenance::default()));
     let source = Some(loaded.digest());
     Ok(Some(Found { pin, source, ..Found::unpinned(loaded) }))

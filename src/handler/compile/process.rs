@@ -174,7 +174,7 @@ pub fn child_main() -> ExitCode {
     let confined = confine().map_err(|error| format!("cannot set resource limits: {error}").into());
     match confined.and_then(|()| precompile()) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(Refusal(code, message)) => {
+        Err(Exit(code, message)) => {
             eprintln!("{}", message.replace('\n', "; "));
             code
         }
@@ -182,9 +182,9 @@ pub fn child_main() -> ExitCode {
 }
 
 /// The exit code and the message of a compiler that fails.
-struct Refusal(ExitCode, String);
+struct Exit(ExitCode, String);
 
-impl From<String> for Refusal {
+impl From<String> for Exit {
     fn from(message: String) -> Self {
         Self(ExitCode::FAILURE, message)
     }
@@ -208,7 +208,7 @@ fn confine() -> rustix::io::Result<()> {
     Ok(())
 }
 
-fn precompile() -> Result<(), Refusal> {
+fn precompile() -> Result<(), Exit> {
     let mut component = Vec::new();
     std::io::stdin()
         .lock()
@@ -222,7 +222,7 @@ fn precompile() -> Result<(), Refusal> {
     let layout = if std::env::var_os(COMPACT_LAYOUT).is_some() { Layout::Compact } else { Layout::Reserved };
     let engine = engine::with_layout(layout).map_err(|error| format!("{error:#}"))?;
     let code = if wasmparser::Parser::is_core_wasm(&component) {
-        module_check::check(&engine, &component).map_err(|why| Refusal(EXIT_UNFIT.into(), why))?;
+        module_check::check(&engine, &component).map_err(|why| Exit(EXIT_UNFIT.into(), why))?;
         engine.precompile_module(&component)
     } else {
         engine.precompile_component(&component)

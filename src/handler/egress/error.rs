@@ -1,6 +1,6 @@
 //! The errors that a guest gets for a call to the outside.
 
-use picored_core::permissions::policy::{Refusal, RefusalKind};
+use picored_core::permissions::policy::{PolicyError, PolicyErrorKind};
 
 /// Why a call to the outside failed.
 #[derive(Debug, thiserror::Error)]
@@ -39,9 +39,9 @@ pub(crate) enum Kind {
 impl Kind {
     pub(crate) const fn as_str(self) -> &'static str {
         match self {
-            Self::Denied => RefusalKind::Denied.as_str(),
-            Self::Invalid => RefusalKind::Invalid.as_str(),
-            Self::Resolve => RefusalKind::Resolve.as_str(),
+            Self::Denied => PolicyErrorKind::Denied.as_str(),
+            Self::Invalid => PolicyErrorKind::Invalid.as_str(),
+            Self::Resolve => PolicyErrorKind::Resolve.as_str(),
             Self::Connect => "connect",
             Self::Tls => "tls",
             Self::Timeout => "timeout",
@@ -56,13 +56,13 @@ impl Kind {
     }
 }
 
-impl From<Refusal> for EgressError {
-    fn from(refusal: Refusal) -> Self {
-        let kind = match refusal.kind {
-            RefusalKind::Denied => Kind::Denied,
-            RefusalKind::Invalid => Kind::Invalid,
-            RefusalKind::Resolve => Kind::Resolve,
+impl From<PolicyError> for EgressError {
+    fn from(error: PolicyError) -> Self {
+        let kind = match error.kind {
+            PolicyErrorKind::Denied => Kind::Denied,
+            PolicyErrorKind::Invalid => Kind::Invalid,
+            PolicyErrorKind::Resolve => Kind::Resolve,
         };
-        kind.because(refusal.reason)
+        kind.because(error.reason)
     }
 }

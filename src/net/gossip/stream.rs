@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use picored_core::node::Input;
-use picored_core::protocol::envelope::{MAX_DATAGRAM, MAX_FRAME, Refusal};
+use picored_core::protocol::envelope::{MAX_DATAGRAM, MAX_FRAME, OpenError};
 use picored_core::protocol::route::Connection;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -222,7 +222,7 @@ async fn accept(listener: TcpListener, events: mpsc::Sender<Event>) {
             let Ok(peer) = stream.peer_addr() else { return };
             let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
             let refusal = match guests.seat(peer.ip()) {
-                None => Some(Refusal::Crowded),
+                None => Some(OpenError::Crowded),
                 Some(_seat) => receive(stream, Connection::Accepted(number), peer, &events).await,
             };
             if let Some(refusal) = refusal {
@@ -241,14 +241,14 @@ async fn receive(
     connection: Connection,
     peer: SocketAddr,
     events: &mpsc::Sender<Event>,
-) -> Option<Refusal> {
+) -> Option<OpenError> {
     let mut reader = Reader::default();
     let data = match timeout(FIRST_FRAME, reader.next(&mut stream, MAX_DATAGRAM)).await {
         Ok(Ok(Some(data))) => data,
-        Ok(Err(Broken::Length)) => return Some(Refusal::Length),
+        Ok(Err(Broken::Length)) => return Some(OpenError::Length),
         // The peer only tested whether the port is open, as `picored init` does.
         Ok(Ok(None)) => return None,
-        Ok(Err(Broken::Failed)) | Err(_) => return Some(Refusal::Silent),
+        Ok(Err(Broken::Failed)) | Err(_) => return Some(OpenError::Silent),
     };
     let (orders, wanted) = mpsc::channel(ORDERS);
     // The driver outlives this task.
@@ -276,7 +276,7 @@ impl Talk {
         mut stream: TcpStream,
         mut reader: Reader,
         mut wanted: mpsc::Receiver<Order>,
-    ) -> Option<Refusal> {
+    ) -> Option<OpenError> {
         // Each frame waits for an answer.
         let _ = stream.set_nodelay(true);
         let (mut from, mut to) = stream.split();
@@ -307,7 +307,7 @@ impl Talk {
                             let input = Input::Frame { connection: self.connection, from: self.peer, data };
                             let _ = self.events.send(Event::Input(input)).await;
                         }
-                        Err(Broken::Length) => return Some(Refusal::Length),
+                        Err(Broken::Length) => return Some(OpenError::Length),
                         Ok(None) | Err(Broken::Failed) => return None,
                     }
                 }

@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use picored_core::node::{Input, Output};
-use picored_core::protocol::envelope::{MAX_DATAGRAM, MAX_FRAME, Refusal};
+use picored_core::protocol::envelope::{MAX_DATAGRAM, MAX_FRAME, OpenError};
 use picored_core::protocol::route::Connection;
 use picored_core::types::time::Instant;
 
@@ -223,7 +223,7 @@ impl Simulation {
         let is_dialer = end == DIALER;
         if data.len() > at_most {
             if !is_dialer {
-                self.hand(machine, Input::FrameRefused { from: caller, refusal: Refusal::Length });
+                self.hand(machine, Input::FrameRefused { from: caller, refusal: OpenError::Length });
             }
             return self.disconnect(id, true);
         }

@@ -1,6 +1,6 @@
 //! The driver's part in the life cycle of handlers. Compiling takes no time, and only upgrades are pinned.
 
-use picored_core::lifecycle::{Authority, Candidate, Event, Origin, Refusal, Request, Takeover, Task};
+use picored_core::lifecycle::{Authority, Candidate, Event, Origin, Request, RequestError, Takeover, Task};
 use picored_core::node::Input;
 use picored_core::permissions::lock::{Consent, Locked};
 use picored_core::types::digest::Digest;
@@ -96,9 +96,11 @@ impl Simulation {
             (Origin::Kept, ..) => Ok((self.slot(machine, handler).kept.expect("a version was kept"), false)),
             (_, Some(mark), ..) => Ok((version(mark), false)),
             (_, _, Some(pin), _) => Ok((pin.sha256, true)),
-            (Origin::Before, ..) if pinned.is_none() => Err(Refusal::Conflict("there is nothing to go back to".into())),
+            (Origin::Before, ..) if pinned.is_none() => {
+                Err(RequestError::Conflict("there is nothing to go back to".into()))
+            }
             (.., Component::Marked(mark)) => Ok((version(mark), false)),
-            (.., Component::Broken) => Err(Refusal::Unfit("broken".into())),
+            (.., Component::Broken) => Err(RequestError::Unfit("broken".into())),
             (.., Component::Hanging) => return self.slot(machine, handler).hanging = Some(number),
         };
         let found = found.map(|(version, is_pinned)| Some(self.offer(machine, handler, version, is_pinned)));

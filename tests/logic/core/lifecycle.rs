@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use picored_core::config::{Config, Defaults, Handler};
 use picored_core::lifecycle::{
-    Authority, Candidate, Change, Context, Event, Lifecycle, Origin, Output, Pinning, Refusal, Request, Run, Takeover,
-    Task,
+    Authority, Candidate, Change, Context, Event, Lifecycle, Origin, Output, Pinning, Request, RequestError, Run,
+    Takeover, Task,
 };
 use picored_core::permissions::lock::{Consent, Locked, Pin};
 use picored_core::permissions::wants::Want;
@@ -27,7 +27,7 @@ struct Shell {
     /// Where the version is that the life cycle waits for.
     awaited: Option<Origin>,
     pinning: Option<Pinning>,
-    answer: Option<Result<Change, Refusal>>,
+    answer: Option<Result<Change, RequestError>>,
 }
 
 impl Shell {
@@ -79,7 +79,7 @@ impl Shell {
         Authority::Lock(Ok(self.lock.clone()))
     }
 
-    fn prepared(&mut self, found: Result<Candidate, Refusal>, authority: Authority) {
+    fn prepared(&mut self, found: Result<Candidate, RequestError>, authority: Authority) {
         self.awaited.take().expect("the life cycle waits for a version");
         self.send(Event::Prepared { number: self.last_task, found: found.map(Some), authority });
     }
@@ -156,7 +156,7 @@ fn no_version_takes_over_while_the_lock_cannot_be_read() {
     shell.send(Event::Request(UPGRADE));
     shell.prepared(Ok(component(2)), unreadable);
     assert_eq!(shell.marks(), (Some(1), None));
-    assert!(matches!(shell.answer, Some(Err(Refusal::Disk(_)))), "{:?}", shell.answer);
+    assert!(matches!(shell.answer, Some(Err(RequestError::Disk(_)))), "{:?}", shell.answer);
 }
 
 #[test]
@@ -166,7 +166,7 @@ fn upgrade_is_refused_if_a_signed_order_has_arrived_during_its_compilation() {
     shell.prepared(Ok(component(2)), Authority::Order);
 
     assert_eq!(shell.marks(), (Some(1), None));
-    assert_eq!(shell.answer, Some(Err(Refusal::signed("h"))));
+    assert_eq!(shell.answer, Some(Err(RequestError::signed("h"))));
 }
 
 #[test]
@@ -248,7 +248,7 @@ fn fallback_that_cannot_be_loaded_is_tried_only_once() {
     let mut shell = Shell::running();
     shell.install(UPGRADE, component(2));
     shell.trap();
-    shell.prepared(Err(Refusal::Unfit("its copy is gone".into())), shell.authority());
+    shell.prepared(Err(RequestError::Unfit("its copy is gone".into())), shell.authority());
 
     shell.trap();
     assert_eq!((shell.marks(), shell.awaited), ((Some(2), None), None));

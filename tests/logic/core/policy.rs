@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use picored_core::config::Config;
 use picored_core::permissions::policy::{
-    Cidr, Grant, Host, Method, Origin, PathPrefix, RefusalKind, Target, allowed_addresses, check, check_with_host,
+    Cidr, Grant, Host, Method, Origin, PathPrefix, PolicyErrorKind, Target, allowed_addresses, check, check_with_host,
     closed_range, forbidden_request_header, path_with_secret, same_header,
 };
 
@@ -134,7 +134,7 @@ fn grants_match_only_their_own_requests() {
         let target = Target::canonical(url).unwrap();
         match (check(&grants, method, &target), expected) {
             (Ok(found), Some(index)) => assert_eq!(found, &grants[*index], "{method} {url}"),
-            (Err(refusal), None) => assert_eq!(refusal.kind, RefusalKind::Denied, "{method} {url}"),
+            (Err(refusal), None) => assert_eq!(refusal.kind, PolicyErrorKind::Denied, "{method} {url}"),
             (other, _) => panic!("{method} {url}: {other:?}"),
         }
     }
@@ -194,7 +194,7 @@ fn methods_are_upper_case_tokens_and_never_connect_or_trace() {
         check(&all, method, &target).unwrap();
     }
     for method in ["", "get", "Get", "GET ", " GET", "GET\r\nX: y", "G\0ET", "GÉT", "*", "-GET", "CONNECT", "TRACE"] {
-        assert_eq!(check(&all, method, &target).unwrap_err().kind, RefusalKind::Invalid, "{method:?}");
+        assert_eq!(check(&all, method, &target).unwrap_err().kind, PolicyErrorKind::Invalid, "{method:?}");
         assert!(method.parse::<Method>().is_err(), "{method:?}");
     }
     for method in ["connect", "Trace"] {
@@ -365,7 +365,7 @@ fn closed_addresses_are_dropped_unless_their_very_range_is_granted() {
         let address: IpAddr = address.parse().unwrap();
         assert_eq!(closed_range(address), Some(*range), "{address}");
         let refusal = allowed_addresses(&name, &[address]).unwrap_err();
-        assert_eq!(refusal.kind, RefusalKind::Resolve);
+        assert_eq!(refusal.kind, PolicyErrorKind::Resolve);
         assert!(refusal.reason.contains(&format!("{address} ({range})")), "{refusal}");
         // Every other address of the table stays closed under the grant that the refusal advises.
         let advised = refusal.reason.split('"').nth(1).unwrap();
@@ -416,7 +416,7 @@ fn mixed_answers_keep_their_allowed_part_in_order() {
     let mixed = ["127.0.0.1", "8.8.8.8", "::1", "1.1.1.1"].map(address);
     assert_eq!(allowed_addresses(&plain, &mixed), Ok(vec![address("8.8.8.8"), address("1.1.1.1")]));
     let refusal = allowed_addresses(&plain, &[]).unwrap_err();
-    assert_eq!(refusal.kind, RefusalKind::Resolve);
+    assert_eq!(refusal.kind, PolicyErrorKind::Resolve);
     assert!(refusal.reason.contains("http://a.example has no address"), "{refusal}");
     let many: Vec<IpAddr> = (1..=9).map(|last| IpAddr::from([10, 0, 0, last])).collect();
     let reason = allowed_addresses(&plain, &many).unwrap_err().reason;

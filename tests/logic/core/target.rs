@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use picored_core::permissions::policy::{Host, MAX_URL_LEN, RefusalKind, Target, check};
+use picored_core::permissions::policy::{Host, MAX_URL_LEN, PolicyErrorKind, Target, check};
 
 /// URLs as written, and the form that is sent.
 const CANONICAL: &[(&str, &str)] = &[
@@ -181,7 +181,7 @@ fn ambiguous_urls_are_refused() {
         match Target::canonical(written) {
             Ok(target) => panic!("{written:?} became {target}"),
             Err(refusal) => {
-                assert_eq!(refusal.kind, RefusalKind::Invalid, "{written:?}");
+                assert_eq!(refusal.kind, PolicyErrorKind::Invalid, "{written:?}");
                 assert!(refusal.reason.contains(reason), "{written:?}: {refusal}");
                 assert!(!refusal.reason.contains(char::is_control), "{written:?}: {refusal:?}");
             }

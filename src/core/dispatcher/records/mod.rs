@@ -17,8 +17,8 @@ mod names;
 mod publishers;
 mod receipt;
 mod recheck;
-mod refusals;
 mod reports;
+mod retries;
 mod role;
 mod served;
 mod shares;
@@ -184,7 +184,7 @@ pub(crate) struct RecordStore {
     drafts: BTreeMap<DeliveryId, Receipt>,
     late_writes: late_writes::LateWrites,
     rechecks: recheck::Rechecks,
-    refusals: refusals::Refusals,
+    retries: retries::Retries,
     exposures: exposure::Exposures,
     cached_answers: cached::CachedAnswers,
     served: Served,
@@ -195,7 +195,7 @@ pub(crate) struct RecordStore {
 impl RecordStore {
     pub(super) fn follow_config(&mut self, known: &Known) {
         self.ignored.retain(|name| known.settings.handlers.iter().any(|handler| handler.name == *name));
-        self.refusals.follow_config(known);
+        self.retries.follow_config(known);
     }
 
     pub(crate) const fn served(&self) -> &Served {
@@ -221,7 +221,7 @@ impl RecordStore {
             .poll_timeout()
             .into_iter()
             .chain(self.rechecks.poll_timeout())
-            .chain(self.refusals.poll_timeout())
+            .chain(self.retries.poll_timeout())
             .min()
     }
 
@@ -233,7 +233,7 @@ impl RecordStore {
         is_own: impl Fn(&ScopeKey) -> bool,
     ) -> Vec<ScopeKey> {
         let mut due = self.late_writes.take_due(known, now);
-        due.extend(self.refusals.take_due(now));
+        due.extend(self.retries.take_due(now));
         due.retain(&is_own);
         due.extend(self.rechecks.take_due(now, is_own));
 

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::{FieldPlace, Origin, Refusal, Target, fields_overlap};
+use super::{FieldPlace, Origin, PolicyError, Target, fields_overlap};
 use crate::types::name::SecretName;
 
 /// The text in a component's URL, and in a grant's `paths`, that the secret replaces.
@@ -265,10 +265,10 @@ pub fn same_header(a: &str, b: &str) -> bool {
 ///
 /// # Errors
 /// `Invalid` if the path does not have the placeholder exactly once.
-pub fn path_with_secret(target: &Target, secret: &[u8]) -> Result<String, Refusal> {
+pub fn path_with_secret(target: &Target, secret: &[u8]) -> Result<String, PolicyError> {
     let count = target.path().matches(CANONICAL_PLACEHOLDER).count();
     if count != 1 {
-        return Err(Refusal::invalid(format!(
+        return Err(PolicyError::invalid(format!(
             "the path has {PLACEHOLDER} {count} times, but its grant needs it exactly once"
         )));
     }

@@ -8,7 +8,7 @@ use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;
 
-use super::{Cidr, Grant, GrantError, Host, Refusal, RefusalKind, Target, domain, host_name_problem, quoted};
+use super::{Cidr, Grant, GrantError, Host, PolicyError, PolicyErrorKind, Target, domain, host_name_problem, quoted};
 use crate::permissions::wants;
 use crate::types::name::SecretName;
 
@@ -168,7 +168,7 @@ impl DnsGrant {
     ///
     /// # Errors
     /// `Resolve` if none is left.
-    pub fn allowed_addresses(&self, resolved: &[IpAddr]) -> Result<Vec<IpAddr>, Refusal> {
+    pub fn allowed_addresses(&self, resolved: &[IpAddr]) -> Result<Vec<IpAddr>, PolicyError> {
         super::filter_addresses(&self.server, &self.allow_private, resolved)
     }
 
@@ -206,9 +206,9 @@ impl fmt::Display for DnsGrant {
 ///
 /// # Errors
 /// `Denied`, with the config lines that would allow it.
-pub fn check_dns<'g>(grants: &'g [DnsGrant], needed: &DnsGrant) -> Result<&'g DnsGrant, Refusal> {
-    grants.iter().find(|grant| grant.covers(needed)).ok_or_else(|| Refusal {
-        kind: RefusalKind::Denied,
+pub fn check_dns<'g>(grants: &'g [DnsGrant], needed: &DnsGrant) -> Result<&'g DnsGrant, PolicyError> {
+    grants.iter().find(|grant| grant.covers(needed)).ok_or_else(|| PolicyError {
+        kind: PolicyErrorKind::Denied,
         reason: format!(
             "no grant allows this DNS name; to allow it add [[handler.dns]] {}",
             needed.entries().join(", ")
@@ -266,7 +266,7 @@ mod tests {
             "ns example.org a.www.example.org",
             "ns example.org www mail",
         ] {
-            assert_eq!(check_dns(&grants, &grant(needed)).unwrap_err().kind, RefusalKind::Denied, "{needed}");
+            assert_eq!(check_dns(&grants, &grant(needed)).unwrap_err().kind, PolicyErrorKind::Denied, "{needed}");
         }
     }
 }

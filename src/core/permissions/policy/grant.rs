@@ -303,7 +303,7 @@ impl FromStr for Origin {
         }
         let target = match Target::canonical(&format!("{scheme}://{host}")) {
             Ok(target) => target,
-            Err(refusal) => return wrong(refusal.reason, FORM),
+            Err(error) => return wrong(error.reason, FORM),
         };
         let host = match (below, target.host().clone()) {
             (None, host) => HostPattern::Exact(host),

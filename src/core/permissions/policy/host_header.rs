@@ -6,7 +6,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::{Grant, GrantError, Host, Refusal, Target, check, quoted};
+use super::{Grant, GrantError, Host, PolicyError, Target, check, quoted};
 
 /// The value of a `Host` header in canonical form: a host, with a port if one was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,13 +51,13 @@ pub fn check_with_host<'g>(
     method: &str,
     target: &Target,
     value: &str,
-) -> Result<(&'g Grant, HostHeader), Refusal> {
+) -> Result<(&'g Grant, HostHeader), PolicyError> {
     let origin = &check(grants, method, target)?.origin;
-    let header: HostHeader = value.parse().map_err(|error: GrantError| Refusal::invalid(error.to_string()))?;
+    let header: HostHeader = value.parse().map_err(|error: GrantError| PolicyError::invalid(error.to_string()))?;
     let mut listing = grants.iter().filter(|grant| grant.host_headers.contains(&header));
     match listing.find(|grant| method.parse().is_ok_and(|method| grant.allows(&method, target))) {
         Some(grant) => Ok((grant, header)),
-        None => Err(Refusal::invalid(format!(
+        None => Err(PolicyError::invalid(format!(
             "the header \"host\" is the host's to set; to allow this value add host_headers = [\"{header}\"] to the \
              grant for {origin}"
         ))),

@@ -51,22 +51,22 @@ const MAX_NAMED: usize = 4;
 /// Why a request is not sent.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
-pub struct Refusal {
-    /// The kind of refusal. Its name is the `kind` of the contract's `http.error`.
-    pub kind: RefusalKind,
+pub struct PolicyError {
+    /// The kind of error. Its name is the `kind` of the contract's `http.error`.
+    pub kind: PolicyErrorKind,
     /// One line for the operator, with a limited length and no control characters.
     pub reason: String,
 }
 
-impl Refusal {
+impl PolicyError {
     pub(crate) fn invalid(reason: impl Into<String>) -> Self {
-        Self { kind: RefusalKind::Invalid, reason: reason.into() }
+        Self { kind: PolicyErrorKind::Invalid, reason: reason.into() }
     }
 }
 
-/// The kinds of refusals.
+/// The kinds of errors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum RefusalKind {
+pub enum PolicyErrorKind {
     /// No grant allows it.
     Denied,
     /// The request is malformed, or could be read in more than one way.
@@ -75,7 +75,7 @@ pub enum RefusalKind {
     Resolve,
 }
 
-impl RefusalKind {
+impl PolicyErrorKind {
     /// The kind's name in the contract.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -86,7 +86,7 @@ impl RefusalKind {
     }
 }
 
-impl fmt::Display for RefusalKind {
+impl fmt::Display for PolicyErrorKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.as_str())
     }
@@ -95,8 +95,8 @@ impl fmt::Display for RefusalKind {
 /// The first of `grants` that allows `method` on `target`. The caller checks their required fields.
 ///
 /// `Invalid` if `method` is not valid (see [`Method`]), else `Denied` with the config lines that would allow it.
-pub fn check<'g>(grants: &'g [Grant], method: &str, target: &Target) -> Result<&'g Grant, Refusal> {
-    let method: Method = method.parse().map_err(|error: GrantError| Refusal::invalid(error.to_string()))?;
+pub fn check<'g>(grants: &'g [Grant], method: &str, target: &Target) -> Result<&'g Grant, PolicyError> {
+    let method: Method = method.parse().map_err(|error: GrantError| PolicyError::invalid(error.to_string()))?;
     grants.iter().find(|grant| grant.allows(&method, target)).ok_or_else(|| {
         let (scheme, host, port) = (target.scheme(), target.host(), target.port());
         let path = quoted(target.path());
@@ -104,8 +104,8 @@ pub fn check<'g>(grants: &'g [Grant], method: &str, target: &Target) -> Result<&
             Some(near) => format!("allow_encoded_slash = true to the grant for {}", near.origin),
             None => Grant::for_request(method.clone(), target).in_one_line(),
         };
-        Refusal {
-            kind: RefusalKind::Denied,
+        PolicyError {
+            kind: PolicyErrorKind::Denied,
             reason: format!("no grant allows {method} {scheme}://{host}:{port}{path}; to allow it add {grant}"),
         }
     })
@@ -119,7 +119,7 @@ pub fn check<'g>(grants: &'g [Grant], method: &str, target: &Target) -> Result<&
 /// private networks are not this server's.
 ///
 /// `Resolve`, with the dropped addresses and their ranges, if none is left.
-pub fn allowed_addresses(grant: &Grant, resolved: &[IpAddr]) -> Result<Vec<IpAddr>, Refusal> {
+pub fn allowed_addresses(grant: &Grant, resolved: &[IpAddr]) -> Result<Vec<IpAddr>, PolicyError> {
     filter_addresses(&grant.origin, &grant.allow_private, resolved)
 }
 
@@ -134,7 +134,7 @@ fn filter_addresses(
     server: &dyn fmt::Display,
     allow_private: &[Cidr],
     resolved: &[IpAddr],
-) -> Result<Vec<IpAddr>, Refusal> {
+) -> Result<Vec<IpAddr>, PolicyError> {
     let allowed: Vec<IpAddr> = resolved.iter().copied().filter(|address| is_open(*address, allow_private)).collect();
     if !allowed.is_empty() {
         return Ok(allowed);
@@ -143,7 +143,7 @@ fn filter_addresses(
         Some(dropped) => format!("no address of the host is allowed: {dropped}"),
         None => format!("the host of the grant for {server} has no address"),
     };
-    Err(Refusal { kind: RefusalKind::Resolve, reason })
+    Err(PolicyError { kind: PolicyErrorKind::Resolve, reason })
 }
 
 /// Names the `resolved` addresses that are not `allowed`, and how the grant for `server` can open them. `None` if the

@@ -83,7 +83,7 @@ impl FromStr for Proxy {
             ));
         }
         let target = Target::canonical(&format!("http://{authority}"));
-        let target = target.map_err(|refusal| GrantError::new(refusal.reason, FORM))?;
+        let target = target.map_err(|error| GrantError::new(error.reason, FORM))?;
         Ok(Self { host: target.host().clone(), port: target.port(), login: None })
     }
 }

@@ -10,7 +10,7 @@ use std::net::IpAddr;
 
 use url::Url;
 
-use super::{Refusal, quoted};
+use super::{PolicyError, quoted};
 
 /// The maximum length of a URL, in bytes.
 pub const MAX_URL_LEN: usize = 8192;
@@ -86,8 +86,8 @@ impl Target {
     /// no fragment.
     ///
     /// `Invalid` if it is not such a URL, is longer than [`MAX_URL_LEN`], or could be read in more than one way.
-    pub fn canonical(url: &str) -> Result<Self, Refusal> {
-        let refuse = |why: &str| Err(Refusal::invalid(format!("the URL `{}` is refused: {why}", quoted(url))));
+    pub fn canonical(url: &str) -> Result<Self, PolicyError> {
+        let refuse = |why: &str| Err(PolicyError::invalid(format!("the URL `{}` is refused: {why}", quoted(url))));
         if url.len() > MAX_URL_LEN {
             return refuse(&format!("it has {} bytes, the limit is {MAX_URL_LEN}", url.len()));
         }

@@ -228,7 +228,7 @@ impl Asked {
         }
         let origin = format!("{scheme}://{authority}").parse();
         let origin = origin.map_err(|error: GrantError| unknown(error.to_string()))?;
-        let target = Target::canonical(&format!("http://host{path}")).map_err(|refusal| unknown(refusal.reason))?;
+        let target = Target::canonical(&format!("http://host{path}")).map_err(|error| unknown(error.reason))?;
         Ok(Self { method, origin, target })
     }
 

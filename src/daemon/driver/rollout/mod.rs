@@ -26,7 +26,7 @@ use self::operations::{Context, Credentials, Staged};
 pub(super) use self::sections::Signed;
 pub use self::sections::{Audit, Sections};
 use super::{Driver, reload};
-use crate::admin::{Call, ReadBase, Refusal, Reply, RolloutBase, RolloutCall, Submit};
+use crate::admin::{ApiError, Call, ReadBase, Reply, RolloutBase, RolloutCall, Submit};
 use crate::handler::Loaded;
 use crate::storage::state_dir::SignedFiles;
 
@@ -49,7 +49,7 @@ enum Queued {
 #[expect(clippy::large_enum_variant, reason = "it is always boxed")]
 pub(super) enum Ended {
     Task(TaskEnd),
-    Accepted(Result<(Digest, Terms), Refusal>, Reply<RolloutStatus>),
+    Accepted(Result<(Digest, Terms), ApiError>, Reply<RolloutStatus>),
     Prepared(HandlerName, Version, Result<(Staged, Credentials), OperationEnd>),
     /// The files that were not needed when the operation started.
     Listed(BTreeSet<Digest>),
@@ -105,7 +105,7 @@ impl Rollouts {
 fn discard(ended: Ended) -> Box<Ended> {
     if let Ended::Accepted(_, reply) = ended {
         let reason = "the server has just reloaded its config: nothing was changed, run the command again";
-        let _ = reply.send(Err(Refusal::new(StatusCode::CONFLICT, reason)));
+        let _ = reply.send(Err(ApiError::new(StatusCode::CONFLICT, reason)));
     }
     Box::new(Ended::Nothing)
 }
@@ -122,7 +122,7 @@ impl Driver {
             RolloutCall::ReadBase(call) => self.read_base(call),
             RolloutCall::Submit(Call { reply, .. }) if submitted >= MAX_SUBMITTED => {
                 let reason = format!("too many orders wait on this server (limit {MAX_SUBMITTED}): try again");
-                let _ = reply.send(Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, reason)));
+                let _ = reply.send(Err(ApiError::new(StatusCode::SERVICE_UNAVAILABLE, reason)));
             }
             RolloutCall::Submit(call) => self.rollouts.queue.push_back(Queued::Submit(call)),
         }
@@ -308,8 +308,8 @@ impl Driver {
         self.node.handle(self.clock.now(), Input::Rollout(Box::new(end)));
     }
 
-    fn submit(&mut self, order: Digest, terms: Terms) -> Result<RolloutStatus, Refusal> {
-        let conflict = |reason: String| Refusal::new(StatusCode::CONFLICT, reason);
+    fn submit(&mut self, order: Digest, terms: Terms) -> Result<RolloutStatus, ApiError> {
+        let conflict = |reason: String| ApiError::new(StatusCode::CONFLICT, reason);
         self.node.submit_order(self.clock.now(), order, terms).map_err(|error| conflict(error.to_string()))?;
         let status = self.node.status().rollouts.into_iter().find(|rollout| rollout.order == order);
         status.ok_or_else(|| conflict("a newer order has replaced this one".into()))

@@ -19,7 +19,7 @@ use picored_core::types::snapshot::Snapshot;
 
 use super::super::versions::{self, Found};
 use super::sections::{self, Signed, refused};
-use crate::admin::{Refusal, RolloutBase, Submit, Upload};
+use crate::admin::{ApiError, RolloutBase, Submit, Upload};
 use crate::diagnostics::config_lint::unshared_output;
 use crate::handler::{Host, Loaded, Rehearsed, Secrets};
 use crate::net::tls::Tls;
@@ -67,11 +67,11 @@ impl Context {
     }
 
     /// Stores an operator's order and its component, if this node would run them. Blocks.
-    pub(super) fn accept(&self, args: &Submit, upload: &Upload) -> Result<(Digest, Terms), Refusal> {
-        let invalid = |reason: String| Refusal::new(StatusCode::UNPROCESSABLE_ENTITY, reason);
+    pub(super) fn accept(&self, args: &Submit, upload: &Upload) -> Result<(Digest, Terms), ApiError> {
+        let invalid = |reason: String| ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, reason);
         let disk = |error| {
             let reason = format!("{}. Free disk space, or run the command on another server", self.disk_error(&error));
-            Refusal::new(StatusCode::INSUFFICIENT_STORAGE, reason)
+            ApiError::new(StatusCode::INSUFFICIENT_STORAGE, reason)
         };
         let length = usize::try_from(args.order_bytes).unwrap_or(usize::MAX);
         if length > MAX_ORDER_BYTES {
@@ -187,10 +187,10 @@ impl Context {
         handler: &HandlerName,
         order: Option<Digest>,
         base: RolloutBase,
-    ) -> Result<RolloutBase, Refusal> {
+    ) -> Result<RolloutBase, ApiError> {
         let order = order.map(|order| self.files().read(&order, 0, MAX_ORDER_BYTES)).transpose().map_err(|error| {
             let reason = format!("cannot read the order in force ({error}): run the command on another server");
-            Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, reason)
+            ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, reason)
         })?;
         let components = self.components(handler);
         let held = components.locked().ok().flatten().and_then(|locked| locked.held);

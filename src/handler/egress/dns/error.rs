@@ -1,7 +1,7 @@
 //! The errors of `picored:dns`, and what an operator can do about each answer of a server.
 
 use hickory_proto::op::{OpCode, ResponseCode};
-use picored_core::permissions::policy::{DnsGrant, Refusal};
+use picored_core::permissions::policy::{DnsGrant, PolicyError};
 
 use super::signature::{FUDGE, Rejection};
 pub(crate) use crate::handler::bindings::picored::dns::update::Error;
@@ -15,9 +15,9 @@ impl From<EgressError> for Error {
     }
 }
 
-impl From<Refusal> for Error {
-    fn from(refusal: Refusal) -> Self {
-        EgressError::from(refusal).into()
+impl From<PolicyError> for Error {
+    fn from(error: PolicyError) -> Self {
+        EgressError::from(error).into()
     }
 }
 

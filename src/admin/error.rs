@@ -4,15 +4,15 @@ use hyper::StatusCode;
 
 /// Why a request was refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
+pub struct ApiError {
     /// The HTTP status.
     pub code: StatusCode,
     /// What is wrong and how to fix it.
     pub reason: String,
 }
 
-impl Refusal {
-    /// A refusal with any status.
+impl ApiError {
+    /// An error with any status.
     pub fn new(code: StatusCode, reason: impl Into<String>) -> Self {
         Self { code, reason: reason.into() }
     }

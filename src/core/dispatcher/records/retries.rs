@@ -22,9 +22,9 @@ use crate::types::time::Instant;
 
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
 
-/// The refusals of one change.
+/// The retries of one change.
 #[derive(Debug)]
-struct Refusal {
+struct Retry {
     scope: Scope,
     /// The revision of the refused set.
     revision: String,
@@ -36,19 +36,19 @@ struct Refusal {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Refusals(BTreeMap<ScopeKey, Refusal>);
+pub(super) struct Retries(BTreeMap<ScopeKey, Retry>);
 
-impl Refusals {
+impl Retries {
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        self.0.values().filter_map(|refusal| refusal.retry_at).min()
+        self.0.values().filter_map(|retry| retry.retry_at).min()
     }
 
     /// The scopes whose pause has just ended.
     pub(super) fn take_due(&mut self, now: Instant) -> Vec<ScopeKey> {
         let mut due = Vec::new();
-        for (key, refusal) in &mut self.0 {
-            if refusal.retry_at.is_some_and(|at| at <= now) {
-                refusal.retry_at = None;
+        for (key, retry) in &mut self.0 {
+            if retry.retry_at.is_some_and(|at| at <= now) {
+                retry.retry_at = None;
                 due.push(key.clone());
             }
         }
@@ -63,28 +63,28 @@ impl Refusals {
 impl RecordStore {
     /// Whether this node was refused in `key`, its pause lasts, and no run has succeeded since.
     pub(super) fn is_paused(&self, known: &Known, now: Instant, key: &ScopeKey) -> bool {
-        let Some(refusal) = self.refusals.0.get(key) else { return false };
-        let confirmed = known.receipts.get(&refusal.scope).map(|receipt| receipt.epoch);
-        now < refusal.paused_until && confirmed == refusal.confirmed && self.failure(known, &refusal.scope).is_some()
+        let Some(retry) = self.retries.0.get(key) else { return false };
+        let confirmed = known.receipts.get(&retry.scope).map(|receipt| receipt.epoch);
+        now < retry.paused_until && confirmed == retry.confirmed && self.failure(known, &retry.scope).is_some()
     }
 
     /// Whether a run in `key` would only repeat a refused one before the end of the pause.
     pub(crate) fn repeats_refusal(&self, cx: Context<'_>, key: &ScopeKey) -> bool {
-        let Some(refusal) = self.refusals.0.get(key) else { return false };
-        let wanted = cx.facts.governor.wanted(&refusal.scope.1).unwrap_or_default();
-        self.is_paused(cx.known, cx.now.at, key) && refusal.revision == rendezvous::revision(wanted)
+        let Some(retry) = self.retries.0.get(key) else { return false };
+        let wanted = cx.facts.governor.wanted(&retry.scope.1).unwrap_or_default();
+        self.is_paused(cx.known, cx.now.at, key) && retry.revision == rendezvous::revision(wanted)
     }
 
     /// Plans a reconcile for the end of the pause.
     pub(crate) fn postpone(&mut self, key: &ScopeKey) {
-        if let Some(refusal) = self.refusals.0.get_mut(key) {
-            refusal.retry_at = Some(refusal.paused_until);
+        if let Some(retry) = self.retries.0.get_mut(key) {
+            retry.retry_at = Some(retry.paused_until);
         }
     }
 
-    /// Forgets the refusals of `handler`, because it has another version or config.
+    /// Forgets the retries of `handler`, because it has another version or config.
     pub(crate) fn forget_refusals(&mut self, handler: &HandlerName) {
-        self.refusals.0.retain(|key, _| key.handler != *handler);
+        self.retries.0.retain(|key, _| key.handler != *handler);
     }
 
     /// Plans another try if the run that was to publish `draft` has been refused.
@@ -97,15 +97,15 @@ impl RecordStore {
         end: &RunEnd,
     ) {
         let Some(handler) = known.handler(key) else { return };
-        let Refusals(refusals) = &mut self.refusals;
+        let Retries(retries) = &mut self.retries;
 
         match end {
             RunEnd::Done { .. } => {
-                refusals.remove(key);
+                retries.remove(key);
             }
             RunEnd::Permanent(_) => {
                 let confirmed = known.receipts.get(&draft.scope()).map(|receipt| receipt.epoch);
-                let pause = match refusals.get(key) {
+                let pause = match retries.get(key) {
                     Some(last) if last.revision == draft.revision && last.confirmed == confirmed => {
                         last.pause.saturating_mul(2)
                     }
@@ -115,7 +115,7 @@ impl RecordStore {
                 let paused_until = now + pause.min(handler.reconcile_every);
                 let retry_at = (handler.is_stock_dns() && pause < handler.reconcile_every).then_some(paused_until);
                 let (scope, revision) = (draft.scope(), draft.revision.clone());
-                refusals.insert(key.clone(), Refusal { scope, revision, confirmed, pause, paused_until, retry_at });
+                retries.insert(key.clone(), Retry { scope, revision, confirmed, pause, paused_until, retry_at });
             }
             // The ledger retries these.
             RunEnd::Retry(_) | RunEnd::RetryAfter(..) | RunEnd::Stopped(..) => {}
