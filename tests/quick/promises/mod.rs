@@ -1,5 +1,5 @@
-//! What was released stays: `released.txt` lists what configs, scripts and dashboards rely on, and today's program takes
-//! and answers all of it. More may come, nothing may go.
+//! What follows the manual of the last release keeps working: `released.txt` lists what configs, scripts and dashboards rely
+//! on, and today's program takes and answers all of it.
 
 use std::collections::BTreeSet;
 use std::fs;
