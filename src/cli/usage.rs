@@ -139,7 +139,7 @@ fn remedy(words: &[OsString], error: &clap::Error) -> Option<String> {
     if let Some(long) = stray.strip_prefix("--").filter(|_| is_verb(words, &["maintenance"])) {
         let parent = maintenance_command();
         if parent.find_subcommand(words.get(2)?).is_none() {
-            return Some(format!("{stray} goes after `on`, `off` or `run`"));
+            return Some("flags go after `on`, `off` or `run`".to_owned());
         }
 
         let owners = parent.get_subcommands().filter(|verb| verb.get_arguments().any(|it| it.get_long() == Some(long)));

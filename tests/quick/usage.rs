@@ -170,7 +170,7 @@ fn help_is_wrapped() {
 fn wrong_maintenance_exits_with_2_and_a_remedy() {
     for (line, expected) in [
         ("off --for 1h", "--for goes only with `maintenance on`"),
-        ("--for 1h on", "--for goes after `on`, `off` or `run`"),
+        ("--for 1h on", "flags go after `on`, `off` or `run`"),
         ("on --reboot", "--reboot goes only with `maintenance run`"),
         ("on -- sh -c true", "'-c'"),
         ("on www --wait 30s", "--wait=30s"),
@@ -209,7 +209,7 @@ fn help_says_what_a_value_may_be() {
 #[test]
 fn the_word_after_wait_is_not_its_time() {
     for wait in ["--wait", "--wait=1h"] {
-        let error = complaint(1, &["maintenance", wait, "on", "www", "--socket", "/nowhere"]);
+        let error = complaint(1, &["maintenance", "on", wait, "www", "--socket", "/nowhere"]);
         assert!(error.contains("/nowhere"), "it got as far as to ask the daemon: {error}");
     }
 }

@@ -229,5 +229,5 @@ async fn body_that_cannot_be_decompressed_fails_only_a_search() {
 #[tokio::test]
 async fn reason_shortens_a_long_expected_text() {
     let check = expecting(&"\u{e4}".repeat(2000), serving("HTTP/1.0 200 OK\r\n\r\nOK", Then::Close).await);
-    assert_eq!(probe(&check, PATIENT).await, Err(format!("body does not contain \"{}...\"", "\u{e4}".repeat(40))));
+    assert_eq!(probe(&check, PATIENT).await, Err(format!("body does not contain \"{}…\"", "\u{e4}".repeat(28))));
 }

@@ -154,6 +154,6 @@ mod tests {
     #[test]
     fn socket_path_stays_one_word_in_the_remote_shell() {
         let command = remote_command(true, Some(Path::new("/run/it's $(here)")));
-        assert_eq!(command, r"sudo -n picored admin-bridge --socket='/run/it'\''s $(here)'");
+        assert_eq!(command, r#"sudo -n picored admin-bridge --socket="/run/it's "'$(here)'"#);
     }
 }

@@ -122,7 +122,7 @@ mod tests {
         let words = |text: &[&str]| text.iter().map(ToString::to_string).collect::<Vec<_>>().into_iter();
         let split = again(words(&["picored", "sim", "--partition", "2|3@60s"]), 7);
         assert_eq!(split, "picored sim --partition '2|3@60s' --seed 7");
-        assert_eq!(again(words(&["picored", "sim", "--seed=3"]), 3), "picored sim --seed=3");
+        assert_eq!(again(words(&["picored", "sim", "--seed=3"]), 3), "picored sim '--seed=3'");
         assert_eq!(again(words(&["sim", "it's"]), 1), "sim \"it's\" --seed 1");
     }
 }

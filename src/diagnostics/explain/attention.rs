@@ -483,7 +483,7 @@ mod tests {
     #[test]
     fn expiring_certificate_is_reported_with_date_and_impact() {
         let (host, until) = ("www.example.org".to_owned(), "2026-02-09T00:00:00.000Z".to_owned());
-        let of_app = CertificateStatus { node: String::new(), app: Some("www".into()), handler: None, host, until };
+        let of_app = CertificateStatus { node: "web1".into(), app: Some("www".into()), handler: None, host, until };
         let of_other = CertificateStatus { node: "web2".into(), ..of_app.clone() };
         let of_handler = CertificateStatus { app: None, handler: Some("dns".into()), ..of_app.clone() };
         let status = Status { certificates: vec![of_app, of_other, of_handler], ..site() };

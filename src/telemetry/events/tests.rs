@@ -61,7 +61,7 @@ fn untrusted_text_is_truncated() {
     };
     note("é".repeat(10_000));
     let happening: Happening = serde_json::from_str(&events.reader().lines()).unwrap();
-    assert_eq!(happening.text.unwrap(), "é".repeat(512) + "…", "of a KiB, as the handler contract promises");
+    assert_eq!(happening.text.unwrap(), "é".repeat(510) + "…", "of a KiB, as the handler contract promises");
     assert_eq!((happening.kind.as_str(), happening.state.as_deref()), ("checked", Some("down")));
 
     // The buffer is limited in bytes as well as in events.

@@ -133,7 +133,9 @@ fn every_choice_of_the_config_is_in_its_row() {
 fn messages_cite_only_pages_that_the_program_has() {
     let sources = pages::files(&["rs"]).into_iter().filter(|path| path.starts_with(root().join("src")));
     let mut cited = 0;
-    for path in sources.chain(pages::files(&["wit", "toml", "service"])) {
+    // A frozen contract is never edited, and the program does not ship it.
+    let others = pages::files(&["wit", "toml", "service"]).into_iter();
+    for path in sources.chain(others.filter(|path| !path.starts_with(root().join("wit/frozen")))) {
         let text = fs::read_to_string(&path).unwrap();
         for topic in text.split("`picored help ").skip(1).filter_map(|rest| Some(rest.split_once('`')?.0)) {
             // With a placeholder, it is code that makes such a command.

@@ -54,10 +54,7 @@ async fn environment_has_the_main_fields_and_nothing_else() {
     let section = Handler { config: [("api-url".into(), "x".into())].into(), ..program.section() };
     let expected =
         ["EVENT=app-down", "APP=web", "MEMBER=b", "MESSAGE=", "NODE=a", "ADDRESSES=192.0.2.1", "CONFIG_API_URL=x"];
-    assert_eq!(
-        done(run(&program.load(section).await).await),
-        expected.map(|it| format!("PICORED_{it}\\u{{0}}")).concat()
-    );
+    assert_eq!(done(run(&program.load(section).await).await), expected.map(|it| format!("PICORED_{it}\\0")).concat());
 
     let (loaded, mut one_app) = (program.load(program.section()).await, snapshot());
     Arc::make_mut(&mut one_app).apps.remove("none");
