@@ -42,7 +42,7 @@ fn the_baseline_fails_where_it_is_known_to_and_the_text_says_how_to_see_it_again
         !text.contains("declared down     0 live nodes") && text.contains("What led to the first mistake:"),
         "{text}"
     );
-    assert!(text.contains("sim --loss 10% --hours 2 --seed 1 --baseline foca\n"), "{text}");
+    assert!(text.contains("sim --loss '10%' --hours 2 --seed 1 --baseline foca\n"), "{text}");
     assert_eq!(figures(&["--hours", "0.01", "--baseline", "foca"])["detect_p50_s"], Value::Null);
 }
 

@@ -133,7 +133,7 @@ fn template_file_is_needed_by_check_but_not_by_the_privileged_part() {
     assert!(code == 1 && said.contains("`template_file` of handler t: cannot read the template $D/a.j2"), "{said}");
     assert_eq!(host.ok(&super::put("a", "x")), true);
     fs::write(host.path("a.j2"), "x".repeat(8193)).unwrap();
-    assert!(check(&host, &[]).1.contains("$D/a.j2 has 8193 bytes, the limit is 8192"));
+    assert!(check(&host, &[]).1.contains("$D/a.j2: it is larger than 8 KiB"));
 }
 
 #[test]
