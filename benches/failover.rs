@@ -10,8 +10,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
 use clap::Parser;
+use picored::sys::random;
 use picored_testkit::cluster::{Cluster, local_addresses, name};
-use ring::rand::{SecureRandom, SystemRandom};
 
 const NODES: usize = 3;
 const MEDIAN_WANTED: f64 = 5.5;
@@ -45,7 +45,8 @@ fn main() -> anyhow::Result<ExitCode> {
     let mut all = Vec::new();
     for round in 1..=args.rounds {
         cluster.wait_until_whole()?;
-        let [victim, delay] = [random()?, random()?];
+        let [victim, delay] =
+            [random::bytes(), random::bytes()].map(|it| f64::from(u32::from_ne_bytes(it)) / 2_f64.powi(32));
         std::thread::sleep(PROBE_PERIOD.mul_f64(delay));
         cluster.skip_lines();
         let victim = (victim * NODES as f64) as usize;
@@ -73,13 +74,6 @@ fn main() -> anyhow::Result<ExitCode> {
     }
     eprintln!("above {MEDIAN_WANTED} s in the median or {LARGEST_WANTED} s in a round");
     Ok(ExitCode::FAILURE)
-}
-
-/// A random number from 0 to 1.
-fn random() -> anyhow::Result<f64> {
-    let mut bytes = [0; 4];
-    SystemRandom::new().fill(&mut bytes).map_err(|_| anyhow::anyhow!("cannot get random bytes from the system"))?;
-    Ok(f64::from(u32::from_le_bytes(bytes)) / 2_f64.powi(32))
 }
 
 /// The time of day in a log line's timestamp `2026-01-31T12:00:00.000000Z`, in seconds.

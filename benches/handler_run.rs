@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use http_body_util::BodyExt;
 use picored::handler::{Host, HostConfig, Limits, Loaded, Secrets};
-use picored_core::config::{Config, Handler, RunOn, Source};
+use picored_core::config::{Config, Handler, Source};
 use picored_core::types::event::{Event, EventKind, RunEnd};
 use picored_core::types::name::{AppName, HandlerName, NodeName};
 use picored_core::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot};
@@ -185,30 +185,7 @@ async fn run(handler: &Arc<Loaded>, snapshot: &Arc<Snapshot>) -> Duration {
 
 fn fixture() -> Handler {
     let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("handlers-wasm/dist/fixtures/ok.wasm");
-    Handler {
-        name: HandlerName::new("ok").expect("a name"),
-        source: Source::File(fixture),
-        on: vec![EventKind::Reconcile],
-        apps: Vec::new(),
-        watch: false,
-        run_on: RunOn::default(),
-        reconcile_every: Duration::from_secs(60),
-        timeout: Duration::from_secs(30),
-        config: BTreeMap::new(),
-        http: Vec::new(),
-        dns: Vec::new(),
-        tags: Vec::new(),
-        values: Vec::new(),
-        files: Vec::new(),
-        actions: Vec::new(),
-        memory_limit: None,
-        args: Default::default(),
-        publishes: None,
-        dry_run: false,
-        notify_after: Duration::ZERO,
-        notify_ignore: Vec::new(),
-        derived: Default::default(),
-    }
+    Handler::new(HandlerName::new("ok").expect("a name"), Source::File(fixture))
 }
 
 fn snapshot(apps: BTreeMap<AppName, EndpointSet>) -> Arc<Snapshot> {

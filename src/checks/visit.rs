@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use picored_core::boundary::visit::{Question, Site, Visit};
 use picored_core::config::site_names::SiteNames;
-use picored_core::config::{App, CheckMethod, CheckTls, HttpCheck, HttpOptions, Reach, Trust};
+use picored_core::config::{App, CheckTls, HttpCheck, HttpOptions, Reach, Trust};
 use picored_core::permissions::policy::closed_range;
 use picored_core::types::failure::{CertificateFault, Failure, FailureKind};
 use picored_core::types::visit::{AddressResult, Finding, Grade, Page, Reply};
@@ -296,14 +296,12 @@ pub(super) fn request_at(url: &Url, address: IpAddr, trust: &Trust) -> HttpCheck
 pub(super) fn request_for(url: &Url, trust: &Trust) -> HttpCheck {
     let server_name = url.host().filter(|_| url.scheme() == "https");
     HttpCheck {
-        url: url.clone(),
-        method: CheckMethod::Get,
         headers: vec![("host".into(), url[Position::BeforeHost..Position::AfterPort].into())],
         expect_status: Vec::new(),
-        expect_body: None,
         stream: true,
         tls: server_name.map(|name| CheckTls { server_name: name.to_owned(), trust: trust.clone() }),
         options: Box::new(HttpOptions { redirects: Some(trust.clone()), ..HttpOptions::default() }),
+        ..HttpCheck::get(url.clone())
     }
 }
 

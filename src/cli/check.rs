@@ -17,6 +17,7 @@ use super::common::output;
 use crate::apply;
 use crate::checks::Prober;
 use crate::diagnostics::config_lint::{named_files, pager};
+use crate::diagnostics::explain::plural;
 use crate::handler::{self, Secrets};
 use crate::net::tls::Tls;
 use crate::storage::config_file::{self, DropIns, Sources};
@@ -266,14 +267,13 @@ fn surroundings(config: &Config, warnings: &mut Vec<String>) -> Vec<String> {
 }
 
 fn summary(config: &Config) -> String {
-    let count = |number: usize, noun: &str| format!("{number} {noun}{}", if number == 1 { "" } else { "s" });
     let mut summary = format!(
         "ok: node {} of cluster {}, {}, {}, {}\n",
         config.node.name,
         config.cluster.name,
-        count(config.cluster.seeds.len(), "seed"),
-        count(config.apps.len(), "app"),
-        count(config.handlers.len(), "handler"),
+        plural(config.cluster.seeds.len(), "seed"),
+        plural(config.apps.len(), "app"),
+        plural(config.handlers.len(), "handler"),
     );
     summary.extend(config.apps.iter().filter_map(pace));
     let observed = |app: &App| format!("app {}: only observed here, as it has no `publish` and `check`\n", app.name);

@@ -13,7 +13,6 @@ use picored_core::node::TurnRequest;
 use picored_core::types::digest::Digest;
 use picored_core::types::status::{Status, TurnPhase, TurnProgress, TurnStep, TurnWork, all, state};
 use picored_core::types::text::printable;
-use ring::rand::SystemRandom;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 
@@ -23,6 +22,7 @@ use super::common::output;
 use crate::admin::Turn;
 use crate::admin::client::{self, ClientError};
 use crate::sys::ancestors;
+use crate::sys::random;
 
 /// How often the daemon is asked. After a few seconds without a request, it assumes that this process has ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -113,9 +113,8 @@ pub(super) async fn run(
     let status = client::status(&socket).await?.status;
     warn_of_dry_runs(&status);
     let (server, is_nested) = (status.node.clone(), running_work(&status).is_some_and(is_within));
-    let random = ring::rand::generate(&SystemRandom::new()).ok().context("the system gives no random numbers")?;
     let request = TurnRequest {
-        caller: u64::from_ne_bytes(random.expose()),
+        caller: u64::from_ne_bytes(random::bytes()),
         job: job(command),
         is_reboot,
         step: TurnStep::Request,

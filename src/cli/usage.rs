@@ -153,7 +153,7 @@ fn remedy(words: &[OsString], error: &clap::Error) -> Option<String> {
     if !is_verb(words, &["maintenance", "run"]) || stray.starts_with('-') || words.contains(&"--".into()) {
         return None;
     }
-    let mut line: Vec<_> = words[3..].iter().map(|word| shell_word(word)).collect();
+    let mut line: Vec<_> = words[3..].iter().map(shell_word).collect();
     line.insert(words[3..].iter().position(|word| *word == *stray)?, "--".to_owned());
     Some(format!("put `--` before the command: picored maintenance run {}", line.join(" ")))
 }

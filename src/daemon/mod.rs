@@ -13,7 +13,6 @@ use std::time::Duration;
 use picored_core::config::{Config, DEFAULT_ADMIN_SOCKET, Handler};
 use picored_core::node::{Node, Settings, Stored};
 use picored_core::types::text::printable;
-use ring::rand::{SecureRandom, SystemRandom};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -28,6 +27,7 @@ use crate::net::tls::Tls;
 use crate::net::{http, interfaces};
 use crate::storage::state_dir::{self, SignedFiles, StateDir, files};
 use crate::sys::children;
+use crate::sys::random;
 use crate::sys::signals::Signals;
 use crate::sys::systemd::Service;
 use crate::sys::uptime::boot_id;
@@ -155,8 +155,6 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         make_own_folder(&node.admin_socket);
     }
     let server = admin::Server::bind(&node.admin_socket)?;
-    let mut random = [0; 32];
-    SystemRandom::new().fill(&mut random).map_err(|_| anyhow::anyhow!("the system gives no random numbers"))?;
     let clock = Clock::new();
     let (maintenance, holds) = (state.maintenance(), state.holds());
     let stored = Stored {
@@ -199,7 +197,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         apps: apps.clone(),
         observed: config.observed.clone(),
         handlers: sections.apply_to(&config.handlers),
-        random,
+        random: random::bytes(),
     };
     let mut core = Node::new(clock.now(), settings, stored)?;
     core.restore_orders(clock.now(), orders, trust);

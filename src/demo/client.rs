@@ -16,10 +16,11 @@ use http_body_util::{BodyExt, Empty, Limited};
 use hyper::Request;
 use hyper::header::HOST;
 use hyper_util::rt::TokioIo;
-use ring::rand::{SecureRandom, SystemRandom};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+
+use crate::sys::random;
 
 /// From the start of one request to the start of the next.
 const EVERY: Duration = Duration::from_millis(50);
@@ -104,7 +105,7 @@ pub async fn visit_repeatedly(
     loop {
         ticks.tick().await;
         // With one draw for both, they choose different servers only while the records differ.
-        let draw = random_u16()?;
+        let draw = u16::from_ne_bytes(random::bytes());
         let (managed, fixed) = tokio::join!(visit_by_name(&visit, draw), visit_one_of(&visit, &fixed_record, draw));
         tally.send_modify(|tally| {
             tally.count(start.elapsed(), managed.is_ok());
@@ -118,7 +119,7 @@ pub async fn visit_repeatedly(
 /// # Errors
 /// If DNS or the site does not answer in time, or answers with an error.
 pub async fn visit_once(visit: &Visit) -> anyhow::Result<String> {
-    visit_by_name(visit, random_u16()?).await
+    visit_by_name(visit, u16::from_ne_bytes(random::bytes())).await
 }
 
 async fn visit_by_name(visit: &Visit, draw: u16) -> anyhow::Result<String> {
@@ -139,7 +140,7 @@ async fn visit_one_of(visit: &Visit, addresses: &BTreeSet<IpAddr>, draw: u16) ->
 pub async fn resolve(dns: SocketAddr, name: &Name) -> anyhow::Result<Vec<IpAddr>> {
     let query = Query::query(name.clone(), RecordType::A);
     let mut question = Message::query();
-    question.metadata.id = random_u16()?;
+    question.metadata.id = u16::from_ne_bytes(random::bytes());
     question.add_query(query.clone());
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await?;
     socket.connect(dns).await?;
@@ -171,12 +172,6 @@ async fn fetch(address: SocketAddr, name: &Name) -> anyhow::Result<String> {
         page = exchange => page,
         Err(error) = connection => Err(error.into()),
     }
-}
-
-fn random_u16() -> anyhow::Result<u16> {
-    let mut bytes = [0; 2];
-    SystemRandom::new().fill(&mut bytes).map_err(|_| anyhow::anyhow!("cannot get random bytes from the system"))?;
-    Ok(u16::from_be_bytes(bytes))
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::logs::Logs;
+use crate::sys::children::die_with_parent;
 
 /// Longer lines are split.
 const MAX_LINE_BYTES: u64 = 64 * 1024;
@@ -47,7 +48,7 @@ impl Process {
         command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         // A group of its own: Ctrl-C in the terminal reaches the demo alone, which then ends its processes in order.
         command.process_group(0).kill_on_drop(true);
-        die_with_parent(&mut command);
+        die_with_parent(command.as_std_mut());
         let mut child = command.spawn().with_context(|| format!("{} cannot be started", program.display()))?;
         let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed())).context("the new process has no id")?;
         let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
@@ -86,22 +87,6 @@ impl Drop for Process {
     fn drop(&mut self) {
         self.kill_group();
     }
-}
-
-/// Has the kernel kill the process when its parent exits for any reason.
-#[allow(unsafe_code)]
-fn die_with_parent(command: &mut Command) {
-    let parent = rustix::process::getpid();
-    let set_signal = move || {
-        rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
-        // The parent may have exited before the signal was set.
-        match rustix::process::getppid() {
-            Some(now) if now == parent => Ok(()),
-            _ => Err(std::io::ErrorKind::BrokenPipe.into()),
-        }
-    };
-    // SAFETY: `set_signal` runs between fork and exec; it makes two system calls, takes no lock and allocates nothing.
-    unsafe { command.pre_exec(set_signal) };
 }
 
 async fn copy_lines(stream: Option<impl AsyncRead + Unpin>, process: &str, logs: &watch::Sender<Logs>) {

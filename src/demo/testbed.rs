@@ -14,7 +14,6 @@ use std::time::SystemTime;
 use anyhow::{Context, bail};
 use data_encoding::HEXLOWER;
 use hickory_proto::rr::LowerName;
-use ring::rand::{SecureRandom, SystemRandom};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -29,6 +28,7 @@ use super::zone::{Contents, Zone, absolute};
 use super::{api, dns};
 use crate::admin::{Reload, client};
 use crate::storage::state_dir;
+use crate::sys::random;
 
 /// The zone.
 pub const ZONE: &str = "demo.example.";
@@ -85,7 +85,7 @@ impl Testbed {
     /// # Errors
     /// If a folder, file or socket cannot be made.
     pub async fn set_up(servers: u8) -> anyhow::Result<Self> {
-        let scratch = Scratch::new(&random_hex::<4>()?, "web1.sock")?;
+        let scratch = Scratch::new(&HEXLOWER.encode(&random::bytes::<4>()), "web1.sock")?;
         let logs = watch::Sender::new(Logs::default());
         let hosts: Vec<_> = (0..servers).map(host).collect();
         let ports = Ports::reserve(&hosts)?;
@@ -102,12 +102,12 @@ impl Testbed {
         let zone = Arc::new(Zone::new(ZONE, dns.ip())?);
         let api_listener = tokio::net::TcpListener::bind(local).await.context("the DNS server's API cannot listen")?;
         let api = api_listener.local_addr()?;
-        let api_key = random_hex::<16>()?;
+        let api_key = HEXLOWER.encode(&random::bytes::<16>());
 
         let key_file = scratch.path().join("cluster.key");
         state_dir::create_key_file(&key_file, &state_dir::new_key()).context("the cluster's key cannot be written")?;
         write_private(&scratch.path().join(API_KEY_FILE), api_key.as_bytes())?;
-        write_private(&scratch.path().join(TOKEN_FILE), random_hex::<16>()?.as_bytes())?;
+        write_private(&scratch.path().join(TOKEN_FILE), HEXLOWER.encode(&random::bytes::<16>()).as_bytes())?;
         let chat = Chat::start().await.context("the chat cannot listen")?;
 
         let code = CodeCache::create(scratch.path().join("cache")).context("cannot make the cache's folder")?;
@@ -339,12 +339,6 @@ async fn pausable<T>(work: impl Future<Output = T>, mut is_paused: watch::Receiv
 /// The address of the site at `index`.
 fn host(index: u8) -> Ipv4Addr {
     Ipv4Addr::new(127, 0, 0, FIRST_HOST + index)
-}
-
-fn random_hex<const BYTES: usize>() -> anyhow::Result<String> {
-    let mut bytes = [0; BYTES];
-    SystemRandom::new().fill(&mut bytes).map_err(|_| anyhow::anyhow!("cannot get random bytes from the system"))?;
-    Ok(HEXLOWER.encode(&bytes))
 }
 
 fn write_private(path: &std::path::Path, bytes: &[u8]) -> anyhow::Result<()> {

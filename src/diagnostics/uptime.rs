@@ -150,7 +150,7 @@ mod tests {
 
     use super::*;
 
-    /// The table for an answer that has only the keys of 0.5.0, and this `range`.
+    /// The table for one server, and a site with this `range`.
     fn table_with(range: &Value) -> String {
         let server = json!({ "name": "web1", "uptime": 0.5, "seen_ms": 80_000, "failed_ms": 0, "planned_ms": 40_000 });
         let site = json!({ "uptime": 0.9, "seen_ms": 80_000, "failed_ms": 0, "planned_ms": 8000, "range": range });

@@ -4,11 +4,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::handler::case::Case;
 use picored_core::config::Spoken;
 use picored_core::types::event::RunEnd;
 use serde::Serialize;
 use serde_json::Value;
+
+use crate::handler::case::Case;
 
 /// Stands for a missing value.
 pub(crate) const NOTHING: &str = "nothing";

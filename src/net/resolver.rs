@@ -10,11 +10,11 @@ use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::{Name, RData, RecordType};
 use picored_core::config::Resolver;
 use picored_core::types::lookup::LookupResult;
-use ring::rand::SystemRandom;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 
 use super::resolv_conf::ResolvConf;
+use crate::sys::random;
 
 /// The time limit for one name server.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -100,8 +100,7 @@ async fn ask(server: SocketAddr, name: &str, kind: RecordType) -> Option<Address
 
 /// Returns the query and its response.
 async fn exchange(server: SocketAddr, name: &str, kind: RecordType) -> Option<(Message, Message)> {
-    let id: [u8; 4] = ring::rand::generate(&SystemRandom::new()).ok()?.expose();
-    let mut query = Message::new(u16::from_be_bytes([id[0], id[1]]), MessageType::Query, OpCode::Query);
+    let mut query = Message::new(u16::from_ne_bytes(random::bytes()), MessageType::Query, OpCode::Query);
     query.metadata.recursion_desired = true;
     query.add_query(Query::query(Name::from_labels(name.split('.').map(str::as_bytes)).ok()?, kind));
     let bytes = query.to_vec().ok()?;

@@ -4,15 +4,15 @@
 //! what `[[registry]]` requires: see [`component`].
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 
 use picored_core::config::{Config, ConfigErrors, Handler, NotDelegated, Signers, Source};
 use picored_core::types::digest::Digest;
-use ring::digest::{Context, SHA256};
 
 use super::Target;
 use crate::registry::{Keys, Provenance};
+use crate::sys::hash::sha256;
 
 /// Why this node does not run a signed section. The messages have one line.
 #[derive(Debug, thiserror::Error)]
@@ -71,7 +71,7 @@ pub fn section(target: &Target, config: &Config) -> Result<Handler, AdmitError> 
 pub fn component(target: &Target, config: &Config, file: &Path) -> Result<Provenance, AdmitError> {
     let handler = Handler::parse_section(&target.section)?;
     let signed = target.digest.ok_or(AdmitError::Source)?;
-    let found = sha256(file)?;
+    let found = sha256(File::open(file)?, io::sink())?;
     if found != signed {
         return Err(AdmitError::Altered { signed, found });
     }
@@ -93,14 +93,4 @@ pub fn component(target: &Target, config: &Config, file: &Path) -> Result<Proven
         }
     };
     Ok(Provenance { reference: target.reference.clone().or_else(|| Some(handler.source.to_string())), signer })
-}
-
-fn sha256(path: &Path) -> io::Result<Digest> {
-    let (mut file, mut context, mut chunk) = (File::open(path)?, Context::new(&SHA256), [0; 8 << 10]);
-    loop {
-        match file.read(&mut chunk)? {
-            0 => return Ok(Digest::new(context.finish().as_ref().try_into().expect("SHA-256 has 32 bytes"))),
-            count => context.update(&chunk[..count]),
-        }
-    }
 }

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use minisign_verify::{PublicKey, Signature};
 use picored_core::config::{Reference, Registry};
 use picored_core::types::digest::Digest;
-use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 
 use super::client::Client;
@@ -66,7 +65,7 @@ struct Blob {
 impl Blob {
     fn new(media_type: &'static str, bytes: impl Into<Bytes>) -> Self {
         let bytes = bytes.into();
-        let digest = Digest::new(digest(&SHA256, &bytes).as_ref().try_into().expect("SHA-256 has 32 bytes"));
+        let digest = Digest::of(&bytes);
         Self { media_type, bytes, digest }
     }
 

@@ -17,7 +17,6 @@ use picored_core::protocol::envelope::ClusterKey;
 use picored_core::types::address::{InterfaceAddress, Lifetime};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::{AppName, ClusterName, HandlerName, NodeName};
-use picored_core::types::tag::Tags;
 
 use crate::handlers::Role;
 use crate::provider::RUN_TIMEOUT;
@@ -95,46 +94,20 @@ pub fn published(machine: usize, index: usize) -> [IpAddr; 2] {
 impl Template {
     /// A website: one application, and one handler that keeps its DNS record.
     pub fn website() -> Self {
-        let name = |text| AppName::new(text).expect("a name");
         let app = App {
-            name: name("www"),
             publish: vec![published(0, 0)[0]],
-            publish_from: Vec::new(),
-            check: Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: 80 }),
-            interval: Duration::from_secs(5),
-            timeout: Duration::from_secs(2),
-            retry_interval: None,
-            rise: 2,
-            fall: 3,
-            observe: None,
-            port: None,
-            tags: Tags::new(),
-            selection: Default::default(),
+            ..App::new(
+                AppName::new("www").expect("a name"),
+                Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: 80 }),
+            )
         };
         let api = Target::canonical("https://dns.example.org/zones").expect("a URL");
         let handler = Handler {
-            name: HandlerName::new("dns").expect("a name"),
-            source: Source::Builtin("dns-powerdns".into()),
-            on: EventKind::ALL.to_vec(),
             apps: vec![Pattern::new("www")],
-            run_on: RunOn::One,
-            watch: false,
-            reconcile_every: Duration::from_secs(300),
             timeout: RUN_TIMEOUT,
             config: BTreeMap::from([("record".into(), "www.example.org".into())]),
             http: vec![Grant::for_request("PATCH".parse().expect("a method"), &api)],
-            dns: Vec::new(),
-            tags: Vec::new(),
-            values: Vec::new(),
-            files: Vec::new(),
-            actions: Vec::new(),
-            memory_limit: None,
-            args: Default::default(),
-            publishes: None,
-            dry_run: false,
-            notify_after: Duration::ZERO,
-            notify_ignore: Vec::new(),
-            derived: Default::default(),
+            ..Handler::new(HandlerName::new("dns").expect("a name"), Source::Builtin("dns-powerdns".into()))
         };
         Self {
             cluster: ClusterName::new("simulated").expect("a name"),

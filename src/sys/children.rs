@@ -7,9 +7,11 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use rustix::process::{Pid, WaitId, WaitIdOptions, child_subreaper, waitid};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, child_subreaper, waitid};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
 
@@ -112,4 +114,20 @@ fn ended() -> Option<Pid> {
     let done = unsafe { libc::waitid(libc::P_ALL, 0, &raw mut info, look) };
     // SAFETY: after a successful `waitid`, `info` has the process id, which is 0 if there is none.
     (done == 0).then(|| unsafe { info.si_pid() }).and_then(Pid::from_raw)
+}
+
+/// Has the kernel kill the process when the thread that has started it ends for any reason.
+#[allow(unsafe_code)]
+pub fn die_with_parent(command: &mut Command) {
+    let parent = rustix::process::getpid();
+    let set_signal = move || {
+        rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
+        // The parent may have exited before the signal was set.
+        match rustix::process::getppid() {
+            Some(now) if now == parent => Ok(()),
+            _ => Err(io::ErrorKind::BrokenPipe.into()),
+        }
+    };
+    // SAFETY: `set_signal` runs between fork and exec; it makes two system calls, takes no lock and allocates nothing.
+    unsafe { command.pre_exec(set_signal) };
 }

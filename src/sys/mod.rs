@@ -3,11 +3,13 @@
 pub(crate) mod accounts;
 pub(crate) mod ancestors;
 pub(crate) mod available_memory;
-pub(crate) mod children;
+pub mod children;
 pub(crate) mod clock;
 pub(crate) mod file_stamp;
+pub(crate) mod hash;
 pub mod memory;
 pub(crate) mod oom;
+pub mod random;
 pub(crate) mod replace;
 pub(crate) mod shell;
 pub(crate) mod signals;

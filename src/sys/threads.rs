@@ -1,9 +1,14 @@
-//! Bounds the blocking threads that one user of them can hold. Used for name lookups and for redacting large bodies.
+//! Runs work on blocking threads. Name lookups and the redaction of large bodies can hold only a few of them.
 
 use std::io;
 use std::sync::Arc;
 
 use tokio::sync::Semaphore;
+
+/// Runs `work`, which reads files, on a blocking thread.
+pub(crate) async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, String> {
+    tokio::task::spawn_blocking(work).await.map_err(|fault| fault.to_string())
+}
 
 /// Runs `work` on a blocking thread while it holds one of `permits`. A resolver call cannot be cancelled, so an
 /// abandoned one keeps its permit until it returns. A name whose servers hang therefore cannot use up the threads that

@@ -55,8 +55,7 @@ async fn kills_and_a_revoked_token_are_reported_truthfully() {
     let watched = dns.clone();
     listener.serve(move |stream| chat(stream, watched.clone(), sender.clone()));
     let set_token = |text: &str| {
-        fs::write(site.path("new"), text).unwrap();
-        fs::set_permissions(site.path("new"), fs::Permissions::from_mode(0o600)).unwrap();
+        site.write_private("new", text);
         fs::rename(site.path("new"), &token).unwrap();
     };
     set_token(KEY);

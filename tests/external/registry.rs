@@ -14,9 +14,10 @@ use http_body_util::{BodyExt, Full};
 use hyper::header::LOCATION;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use picored::sys::children::die_with_parent;
 use picored_testkit::components::{marked, version};
 use picored_testkit::handler_command::{handler, refused, runs};
-use picored_testkit::process::{Process, die_with_test};
+use picored_testkit::process::Process;
 use picored_testkit::site::{Site, fixture};
 use rustix::process::Signal;
 use rustls::pki_types::CertificateDer;
@@ -60,7 +61,7 @@ impl Registry {
         fs::write(&path, config.to_string()).unwrap();
         let mut command = Command::new(PROGRAM);
         command.arg("serve").arg(&path).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-        die_with_test(&mut command);
+        die_with_parent(&mut command);
         let mut process = Process::new(command.spawn().expect(NEEDED));
         let mut log = BufReader::new(process.stderr.take().unwrap()).lines().map_while(Result::ok);
         let port = log.by_ref().find_map(|line| {

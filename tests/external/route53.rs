@@ -15,7 +15,7 @@ use picored_core::types::event::RunEnd;
 use picored_testkit::http::read;
 use picored_testkit::powerdns::own_addresses;
 use picored_testkit::process::Process;
-use picored_testkit::support::{cluster, grant, guest, handler, host_with_secret, run_in};
+use picored_testkit::support::{cluster, grant, guest, handler, host_with_secret, outcome, run_in};
 use picored_testkit::tcp::Listener;
 use picored_testkit::wait::{found, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -94,10 +94,7 @@ impl Scene {
 
     /// Runs once. What it says, after whether it changed something.
     async fn publish(&self, wanted: &[&str]) -> (bool, String) {
-        match run_in(&self.loaded, cluster(wanted, &OURS)).await {
-            RunEnd::Done { changed, text, .. } => (changed, text),
-            other => panic!("{other:?}"),
-        }
+        outcome(run_in(&self.loaded, cluster(wanted, &OURS)).await)
     }
 }
 

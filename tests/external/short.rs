@@ -12,9 +12,8 @@ use crate::trio::Trio;
 async fn short_sections_keep_the_record_and_notify_each_service() {
     let (trio, services) = (Trio::new(90).await, Recorder::start(|_| response(202, "", "")));
     let url = services.origin();
-    let (api, key, token) = (trio.dns.origin(), trio.site.path("token"), trio.site.path("chat-token"));
-    fs::write(&token, "123:chat-token\n").unwrap();
-    fs::set_permissions(&token, Permissions::from_mode(0o600)).unwrap();
+    let (api, key) = (trio.dns.origin(), trio.site.path("token"));
+    let token = trio.site.write_private("chat-token", "123:chat-token\n");
     let dns = format!(
         "provider = \"powerdns\"\napi = {api:?}\nzone = \"example.org\"\nrecord = \"www\"\ntoken_file = {key:?}\n\
          [governor]\nflap_hold = \"0s\""

@@ -29,8 +29,7 @@ impl Trio {
     /// The nodes gossip at `127.0.SUBNET.1` to `.3`. Give each test its own subnet.
     pub(crate) async fn new(subnet: u8) -> Self {
         let (site, dns) = (Site::new().on_lan(), Server::start(Kind::Debian).await);
-        fs::write(site.path("token"), KEY).unwrap();
-        fs::set_permissions(site.path("token"), Permissions::from_mode(0o600)).unwrap();
+        site.write_private("token", KEY);
         let addresses = [1, 2, 3].map(|number| free_address(&format!("127.0.{subnet}.{number}")));
         let websites = vec![Website::switched().await, Website::switched().await, Website::switched().await];
         Self { site, dns, addresses, websites }

@@ -70,16 +70,7 @@ pub(crate) fn without_holds() -> Template {
 /// A website whose servers probe each other from outside.
 pub(crate) fn with_observers() -> Template {
     let mut template = Template::website();
-    let check = HttpCheck {
-        url: "http://www.example.org/".parse().unwrap(),
-        method: CheckMethod::Get,
-        headers: Vec::new(),
-        expect_status: vec![(200, 399)],
-        expect_body: None,
-        stream: false,
-        tls: None,
-        options: Box::default(),
-    };
+    let check = HttpCheck::get("http://www.example.org/".parse().unwrap());
     template.apps[0].observe = Some(Observe { observers: 3, check });
     template
 }

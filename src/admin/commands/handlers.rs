@@ -126,13 +126,10 @@ pub struct HandlerRun {
     /// The requests that a dry run sent or would have sent, in order. Empty for a real run.
     pub requests: Vec<RecordedRequest>,
     /// The files and actions that a dry run would have written and run, in order. Empty for a real run.
-    #[serde(default)]
     pub calls: Vec<RecordedCall>,
     /// What the handler logged and printed, each line after its level.
-    #[serde(default)]
     pub log: Vec<String>,
     /// The warning of a run that succeeded.
-    #[serde(default)]
     pub warning: Option<String>,
     /// The run as a case file, in the response to [`Record`].
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -53,7 +53,6 @@ pub struct Reloaded {
     #[serde(flatten)]
     pub plan: Plan,
     /// Settings that cannot work, each with a remedy. They do not stop the reload.
-    #[serde(default)]
     pub warnings: Vec<String>,
     /// In a dry run: the files that new or changed templates would give.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -58,24 +58,18 @@ pub struct RolloutBase {
     /// Whether that order was rolled back, so that its fallback runs instead of its target.
     pub is_rolled_back: bool,
     /// Whether a newer order is staged or was refused. Its signature can be used until a still newer one is in force.
-    #[serde(default)]
     pub has_newer_order: bool,
     /// Whether the version that runs is not proven, so that the next one inherits its fallback.
-    #[serde(default)]
     pub passes_fallback_on: bool,
     /// The actions with `share_output = true` in this node's config.
-    #[serde(default)]
     pub shared_output: SharedOutput,
     /// Whether the handler cannot be loaded, or its latest runs have failed.
-    #[serde(default)]
     pub is_failing: bool,
     /// Whether this node has no answers from a majority, so that all of this may be outdated.
-    #[serde(default)]
     pub lacks_majority: bool,
     /// The config's own section for the handler, in TOML.
     pub section: Option<String>,
     /// The section in force, in TOML: signed or not, with its derived grants, and the daemon's copy as `source`.
-    #[serde(default)]
     pub running_section: Option<String>,
     /// The version that the running component declares.
     pub version: Option<String>,
@@ -84,7 +78,6 @@ pub struct RolloutBase {
     /// Where that component came from.
     pub held_reference: Option<String>,
     /// What it says about its role.
-    #[serde(default)]
     pub held_attributes: Option<Reviewed>,
 }
 

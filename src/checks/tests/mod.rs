@@ -13,15 +13,14 @@ mod web_server;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use picored_core::config::{CheckMethod, TcpCheck};
+use picored_testkit::http::Recorder;
 use picored_testkit::needs::has_ipv6;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
-
-use picored_core::config::{CheckMethod, TcpCheck};
-use picored_core::types::tag::Tags;
 
 use super::connection::dial;
 use super::http::MAX_BODY_BYTES;
@@ -54,16 +53,7 @@ fn closed_port() -> (SocketAddr, TcpSocket) {
 }
 
 pub(super) fn check(address: SocketAddr) -> HttpCheck {
-    HttpCheck {
-        url: format!("http://{address}/health?deep=1").parse().unwrap(),
-        method: CheckMethod::Get,
-        headers: Vec::new(),
-        expect_status: vec![(200, 399)],
-        expect_body: None,
-        stream: false,
-        tls: None,
-        options: Box::default(),
-    }
+    HttpCheck::get(format!("http://{address}/health?deep=1").parse().unwrap())
 }
 
 /// The check with these keys, in a config with these `secrets`.
@@ -88,22 +78,12 @@ async fn probe_tcp(host: &str, port: u16, limit: Duration) -> Result<(), String>
     Prober::new(&[], Arc::default()).unwrap().probe(&app).await
 }
 
+fn checking(server: &Recorder, keys: &str) -> App {
+    app(Check::Http(configured(&format!("http = '{}', {keys}", server.origin()), "")), PATIENT)
+}
+
 pub(super) fn app(check: Check, timeout: Duration) -> App {
-    App {
-        name: AppName::new("www").unwrap(),
-        publish: vec![],
-        publish_from: Vec::new(),
-        check,
-        interval: Duration::from_secs(5),
-        timeout,
-        retry_interval: None,
-        rise: 2,
-        fall: 3,
-        observe: None,
-        port: None,
-        tags: Tags::new(),
-        selection: Default::default(),
-    }
+    App { timeout, ..App::new(AppName::new("www").unwrap(), check) }
 }
 
 /// Serves one connection: reads the request head, sends `answer`, and then repeats `again`, if given, until the client

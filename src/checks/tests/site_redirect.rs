@@ -9,7 +9,7 @@ use picored_testkit::http::{Recorder, path, response};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 
-use super::{PATIENT, SHORT, app, closed_port, configured, read_head, stepping_prober};
+use super::{PATIENT, SHORT, app, checking, closed_port, configured, read_head, stepping_prober};
 use crate::checks::Prober;
 use crate::checks::answered::HAS_ANSWERED;
 
@@ -17,10 +17,6 @@ const HOST: &str = "headers = { Host = 'www.example.org' }";
 
 fn redirecting(location: String) -> Recorder {
     Recorder::start(move |_| response(308, &format!("location: {location}\r\n"), ""))
-}
-
-fn checking(server: &Recorder, keys: &str) -> App {
-    app(Check::Http(configured(&format!("http = '{}', {keys}", server.origin()), "")), PATIENT)
 }
 
 /// The verdict of a check with these `keys`, if it is redirected to a page of `host` that has this `status`.

@@ -4,14 +4,10 @@ use picored_core::config::{App, Check};
 use picored_core::types::visit::Finding;
 use picored_testkit::http::{Recorder, response};
 
-use super::{PATIENT, app, closed_port, configured, stepping_prober};
+use super::{PATIENT, app, checking, closed_port, configured, stepping_prober};
 use crate::checks::Prober;
 
 const NAME: &str = "www.example.org";
-
-fn checking(server: &Recorder, keys: &str) -> App {
-    app(Check::Http(configured(&format!("http = '{}', {keys}", server.origin()), "")), PATIENT)
-}
 
 fn site_prober(ports: &[u16]) -> Prober {
     stepping_prober(&[]).for_site(vec![NAME.into()], ports.to_vec())

@@ -40,7 +40,6 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use picored_core::config::Config;
 use picored_core::types::status::{DrillResult, Protection, Status, state};
-use ring::rand::SystemRandom;
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::command::Commands;
@@ -240,8 +239,4 @@ async fn confirm(report: &Report) -> Result<(), Abort> {
         Ok(Some(Ok(answer))) if matches!(answer.trim().to_lowercase().as_str(), "y" | "yes") => Ok(()),
         _ => Err(Abort::Interrupted),
     }
-}
-
-fn random() -> u64 {
-    u64::from_ne_bytes(ring::rand::generate(&SystemRandom::new()).expect("Linux gives random numbers").expose())
 }

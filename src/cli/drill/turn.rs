@@ -6,10 +6,11 @@ use picored_core::node::TurnRequest;
 use picored_core::types::status::{TurnProgress, TurnStep};
 use tokio::sync::watch;
 
+use super::POLL_INTERVAL;
 use super::report::Abort;
-use super::{POLL_INTERVAL, random};
 use crate::admin;
 use crate::admin::client::{self, ClientError};
+use crate::sys::random;
 
 pub(super) struct Turn {
     /// The step that ends the turn, once it is known.
@@ -20,7 +21,7 @@ pub(super) struct Turn {
 
 /// Fails unless this user may command the daemon. Cancelling a turn that nobody has requested changes nothing.
 pub(super) async fn check_permission(socket: &Path) -> Result<(), ClientError> {
-    send(socket, random(), TurnStep::Cancel).await.map(drop)
+    send(socket, u64::from_ne_bytes(random::bytes()), TurnStep::Cancel).await.map(drop)
 }
 
 async fn send(socket: &Path, caller: u64, step: TurnStep) -> Result<TurnProgress, ClientError> {
@@ -79,7 +80,7 @@ impl Turn {
 
 /// Sends one request at a time, so that none can overtake the last step. Returns when the turn is over.
 async fn repeat(socket: PathBuf, last_step: watch::Receiver<Option<TurnStep>>, progress: watch::Sender<TurnProgress>) {
-    let caller = random();
+    let caller = u64::from_ne_bytes(random::bytes());
     loop {
         let usual = if *progress.borrow() == TurnProgress::Granted { TurnStep::Running } else { TurnStep::Request };
         let step = last_step.borrow().clone().unwrap_or(usual);

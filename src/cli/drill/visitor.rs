@@ -17,10 +17,10 @@ use tokio::time::sleep;
 use url::Url;
 
 use super::plan::{Plan, Site};
-use super::random;
 use super::report::Abort;
 use crate::checks::Prober;
 use crate::checks::browse::{Page, PageRequest};
+use crate::sys::random;
 
 /// The pause between two rounds of visits while this server is out.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
@@ -188,7 +188,7 @@ impl Visitor {
     }
 
     pub(super) async fn visit(&self, app: &App, request: &Request) -> Seen {
-        let token = format!("picored-drill-{}", random());
+        let token = format!("picored-drill-{}", u64::from_ne_bytes(random::bytes()));
         let url = match &request.entrance {
             Entrance::Home(url) => url.clone(),
             Entrance::Missing(url) => url.join(&token).expect("the token is a valid path"),

@@ -4,7 +4,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use crate::handler::case::Case;
 use anyhow::{Context, bail};
 use picored_core::config::{Arguments, Reference, Registry, Source};
 use picored_core::types::name::HandlerName;
@@ -17,6 +16,7 @@ use crate::cli::common::folder::temporary_folder;
 use crate::cli::common::interrupts::unless_interrupted;
 use crate::cli::common::output;
 use crate::cli::common::signing_key::SigningKey;
+use crate::handler::case::Case;
 use crate::handler::{Anatomy, Description, anatomy, is_script, with_arguments};
 use crate::registry::{self, Artifact, Content, Minisig, Pushed};
 use crate::storage::config_file;

@@ -12,6 +12,7 @@ use picored_core::permissions::wants::{Named, WantStatus, auth_lines, granted};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::HandlerName;
 use picored_core::types::quoting::is_bare_key;
+use picored_core::types::quoting::toml_list;
 use picored_core::types::text::printable;
 
 use super::inspect::of_section;
@@ -35,12 +36,12 @@ const OPEN_OUTLINE: &str =
 pub(super) fn granting(name: &HandlerName, source: &str, said: &Description, config: &Config) -> String {
     let of_kind = |kind: &'static str| said.wants.iter().filter(move |want| want.kind == kind);
     let mut text = format!("[[handler]]\nname = \"{name}\"\nsource = \"{source}\"\n");
-    let events: Vec<String> = of_kind("event")
+    let events: Vec<_> = of_kind("event")
         .filter(|want| EventKind::ALL.iter().any(|kind| kind.fits(&want.value)))
-        .map(|want| format!("\"{}\"", want.value))
+        .map(|want| &want.value)
         .collect();
     if !events.is_empty() {
-        let _ = writeln!(text, "on = [{}]", events.join(", "));
+        let _ = writeln!(text, "on = {}", toml_list(events));
     }
     let end_of_head = text.len();
     let records = if said.is_notifier { "" } else { ", and may write the DNS record of each" };

@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use crate::handler::case::{Case, Cases};
 use anyhow::bail;
 use picored_core::config::{Handler, Source};
 use picored_core::types::text::printable;
@@ -15,6 +14,7 @@ use super::inspect::nothing_granted;
 use crate::cli::common::host::with_host;
 use crate::cli::common::output;
 use crate::handler::case;
+use crate::handler::case::{Case, Cases};
 use crate::handler::{Difference, Verdict};
 use crate::telemetry::log;
 

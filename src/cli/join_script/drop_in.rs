@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{bail, ensure};
 use picored_core::config::{App, Check, CheckProtocol, Config, ConfigFile, MAX_SEEDS};
+use picored_core::types::quoting::toml_list;
 use picored_core::types::quoting::toml_string;
 use picored_core::types::standby::{PAGES_APP, PRIMARY_SUFFIX};
 
@@ -102,7 +103,7 @@ pub(super) fn text(
         );
     } else {
         let seeds = [own.to_string()].into_iter().chain(others).take(MAX_SEEDS);
-        lines.push(format!("\n[cluster]\nseeds = {}", list(seeds)));
+        lines.push(format!("\n[cluster]\nseeds = {}", toml_list(seeds)));
     }
 
     let apps: Vec<_> = here.apps.iter().filter(|app| is_shared(&["app", app.name.as_str(), "name"])).collect();
@@ -129,7 +130,7 @@ pub(super) fn text(
         }
 
         let published = publish(args, app, own.ip())?;
-        lines.push(format!("{heading}\npublish = {}", list(&published)));
+        lines.push(format!("{heading}\npublish = {}", toml_list(&published)));
         let Some((kind, old)) = own_check(here, app) else { continue };
         let sets_it =
             |file: &ConfigFile| file.keys().iter().any(|key| key[..] == ["app", app.name.as_str(), "check", kind]);
@@ -206,15 +207,10 @@ fn publish(args: &Args, app: &App, own: IpAddr) -> anyhow::Result<Vec<String>> {
         }
         None => bail!(
             "this server publishes {} for {1}: name the new server's addresses with --publish {1}=ADDRESS",
-            list(&app.publish),
+            toml_list(&app.publish),
             app.name
         ),
     }
-}
-
-/// A TOML list of addresses or host names, which need no escapes.
-fn list(items: impl IntoIterator<Item = impl std::fmt::Display>) -> String {
-    format!("[{}]", items.into_iter().map(|item| format!("\"{item}\"")).collect::<Vec<_>>().join(", "))
 }
 
 /// Warnings about settings of the new server, `there`, that still have an address of this one.

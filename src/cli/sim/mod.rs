@@ -14,13 +14,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use anyhow::{anyhow, bail};
+use anyhow::bail;
 use picored_core::config::Spoken;
 use picored_sim::{Conditions, Fault, Progress, Scenario, ScenarioError, System, Template};
-use ring::rand::SecureRandom;
 
 use self::fault::{MAX_HOURS, MIN_HOURS, parse_hours};
 use super::common::output;
+use crate::sys::random;
 
 /// At most this many nodes are simulated, because each of them holds a view of all.
 const MAX_NODES: u16 = 1000;
@@ -93,7 +93,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         Some(path) => Template::of(&crate::storage::config_file::read(path)?),
         None => Template::website(),
     };
-    let seed = args.seed.map_or_else(drawn, Ok)?;
+    let seed = args.seed.unwrap_or_else(drawn);
     let faults = [&args.kill, &args.pause, &args.slow, &args.partition].into_iter().flatten().cloned();
     let scenario = Scenario {
         seed,
@@ -128,11 +128,8 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
 }
 
 /// A different seed each time, short enough to be typed.
-fn drawn() -> anyhow::Result<u64> {
-    let mut bytes = [0; 4];
-    let filled = ring::rand::SystemRandom::new().fill(&mut bytes);
-    filled.map_err(|_| anyhow!("the system gives no random number: choose one with --seed"))?;
-    Ok(u32::from_be_bytes(bytes).into())
+fn drawn() -> u64 {
+    u32::from_ne_bytes(random::bytes()).into()
 }
 
 fn whole_seconds(duration: Duration) -> Duration {

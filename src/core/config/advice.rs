@@ -6,7 +6,7 @@
 use toml::de::DeValue;
 
 use super::raw::as_scalar;
-use crate::types::quoting::{toml_key, toml_string};
+use crate::types::quoting::{toml_key, toml_list, toml_string};
 use crate::types::redact::has_password;
 
 /// The maximum length of a value that a remedy repeats, in bytes.
@@ -15,11 +15,6 @@ const MAX_REPEATED: usize = 160;
 /// Whether a remedy may repeat `text`, whole or in parts.
 pub(super) fn is_repeatable(text: &str) -> bool {
     text.len() <= MAX_REPEATED && !text.contains(|c: char| c.is_control() && c != '\t') && !has_password(text)
-}
-
-/// `items` as a TOML list of strings.
-pub(super) fn list<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
-    format!("[{}]", items.into_iter().map(toml_string).collect::<Vec<_>>().join(", "))
 }
 
 /// Suggests the first of `candidates` that `is_valid`.
@@ -108,7 +103,7 @@ pub(super) fn with_quotes(line: &str) -> Option<String> {
     const CURLY: [char; 6] = ['“', '”', '„', '‘', '’', '`'];
     let value = match value.strip_prefix('[').and_then(|inside| inside.strip_suffix(']')) {
         Some(inside) => {
-            list(inside.split(',').map(|item| item.trim().trim_matches(CURLY)).filter(|item| !item.is_empty()))
+            toml_list(inside.split(',').map(|item| item.trim().trim_matches(CURLY)).filter(|item| !item.is_empty()))
         }
         None => truth(value).map_or_else(|| toml_string(value.trim_matches(CURLY)), |truth| truth.to_string()),
     };

@@ -86,6 +86,20 @@ impl HttpCheck {
     /// The default of `expect_status`.
     pub const GOOD_STATUS: (u16, u16) = (200, 399);
 
+    /// A GET request without TLS or options, which expects the default statuses.
+    pub fn get(url: Url) -> Self {
+        Self {
+            url,
+            method: CheckMethod::Get,
+            headers: Vec::new(),
+            expect_status: vec![Self::GOOD_STATUS],
+            expect_body: None,
+            stream: false,
+            tls: None,
+            options: Box::default(),
+        }
+    }
+
     /// The host in a redirect's `location`, if it is known to be another site than the check's own and the published
     /// `names`. A leading `www` makes no difference.
     pub fn other_site(&self, location: &str, names: &[String]) -> Option<String> {

@@ -6,6 +6,7 @@
 use super::{Handler, Source};
 use crate::permissions::wants::{Need, Want};
 use crate::types::event::EventKind;
+use crate::types::quoting::toml_list;
 
 /// Where a handler's `on` comes from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,10 +39,9 @@ impl Handler {
             return None;
         }
 
-        let names: Vec<_> = self.wanted_events(wants)?.iter().map(|kind| format!("\"{kind}\"")).collect();
+        let on = toml_list(self.wanted_events(wants)?);
         Some(format!(
-            "gets all events, also those that it does not ask for, because its section has no `on`. Add: on = [{}]",
-            names.join(", ")
+            "gets all events, also those that it does not ask for, because its section has no `on`. Add: on = {on}"
         ))
     }
 

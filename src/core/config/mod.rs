@@ -367,6 +367,30 @@ pub struct App {
 }
 
 impl App {
+    const INTERVAL: Duration = Duration::from_secs(5);
+    const TIMEOUT: Duration = Duration::from_secs(2);
+    const RISE: u32 = 2;
+    const FALL: u32 = 3;
+
+    /// An application that publishes nothing, and has the default timing.
+    pub fn new(name: AppName, check: Check) -> Self {
+        Self {
+            name,
+            publish: Vec::new(),
+            publish_from: Vec::new(),
+            check,
+            interval: Self::INTERVAL,
+            timeout: Self::TIMEOUT,
+            retry_interval: None,
+            rise: Self::RISE,
+            fall: Self::FALL,
+            observe: None,
+            port: None,
+            tags: Tags::new(),
+            selection: Selection::default(),
+        }
+    }
+
     /// Whether its section has neither `publish` nor `check`, so that it runs only on other nodes.
     pub(crate) fn is_only_observed(&self) -> bool {
         self.publish.is_empty() && self.publish_from.is_empty()
@@ -452,6 +476,36 @@ pub struct Handler {
 }
 
 impl Handler {
+    const RECONCILE_EVERY: Duration = Duration::from_secs(300);
+
+    /// A handler that gets all events, and has no grants.
+    pub fn new(name: HandlerName, source: Source) -> Self {
+        Self {
+            name,
+            source,
+            watch: false,
+            on: EventKind::ALL.to_vec(),
+            apps: Vec::new(),
+            run_on: RunOn::default(),
+            reconcile_every: Self::RECONCILE_EVERY,
+            timeout: described::DEFAULT_TIMEOUT,
+            memory_limit: None,
+            args: Arguments::default(),
+            config: BTreeMap::new(),
+            http: Vec::new(),
+            dns: Vec::new(),
+            tags: Vec::new(),
+            values: Vec::new(),
+            files: Vec::new(),
+            actions: Vec::new(),
+            publishes: None,
+            dry_run: false,
+            notify_after: Duration::ZERO,
+            notify_ignore: Vec::new(),
+            derived: Derived::default(),
+        }
+    }
+
     /// Whether `other` is this section with another source.
     pub fn differs_only_in_source(&self, other: &Self) -> bool {
         self.source != other.source && *self == Self { source: self.source.clone(), ..other.clone() }

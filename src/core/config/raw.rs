@@ -13,6 +13,7 @@ use super::error::{Findings, MAX_ERRORS, Reported, all};
 use super::files::shifted;
 use super::validate::SECTIONS;
 use crate::permissions::policy::quoted;
+use crate::types::quoting::toml_list;
 use crate::types::quoting::toml_string;
 
 /// A text value and its place.
@@ -236,7 +237,7 @@ impl<'t> Table<'t> {
         let Some(list) = value.get_ref().as_array() else {
             let help = match meant(value.get_ref()) {
                 Some(text) => {
-                    format!("write {key} = {}", advice::list(text.split(separators).filter(|it| !it.is_empty())))
+                    format!("write {key} = {}", toml_list(text.split(separators).filter(|it| !it.is_empty())))
                 }
                 None => "put the entries in square brackets, each in quotes, with commas between them".to_owned(),
             };

@@ -21,7 +21,6 @@ use crate::types::dirty::Dirty;
 use crate::types::failure::Failure;
 use crate::types::name::AppName;
 use crate::types::status::WitnessStatus;
-use crate::types::tag::Tags;
 use crate::types::time::Instant;
 
 /// How often the witness is asked when it has just become needed.
@@ -55,19 +54,11 @@ impl Witness {
         Self {
             health: Health::new(now, &check),
             app: App {
-                name: AppName::new("witness").expect("letters"),
-                publish: Vec::new(),
-                publish_from: Vec::new(),
-                check,
                 interval: AT_REST,
                 timeout: TIMEOUT,
-                retry_interval: None,
                 rise: 1,
                 fall: FALL,
-                observe: None,
-                port: None,
-                tags: Tags::new(),
-                selection: Default::default(),
+                ..App::new(AppName::new("witness").expect("letters"), check)
             },
             asked: now,
             needed_since: None,

@@ -324,8 +324,7 @@ impl Gap<'_> {
             }
             Self::FewObservers(_) => {
                 "Set `observers = 2` or more, and `observe`, in this [[app]] on three servers. On a server without the \
-                 site, leave out `publish` and `check`; it counts once all servers have picored 0.6.0 or later. Or remove \
-                 `observers` and `observe`."
+                 site, leave out `publish` and `check`. Or remove `observers` and `observe`."
                     .to_owned()
             }
             _ => String::new(),

@@ -9,6 +9,11 @@ pub fn toml_string(text: &str) -> String {
     TomlStringBuilder::new(text).as_basic().to_toml_value()
 }
 
+/// `items` as a TOML list of strings, on one line.
+pub fn toml_list(items: impl IntoIterator<Item = impl ToString>) -> String {
+    format!("[{}]", Vec::from_iter(items.into_iter().map(|item| toml_string(&item.to_string()))).join(", "))
+}
+
 /// `name` as a TOML key, which has quotes only if it needs them.
 pub fn toml_key(name: &str) -> String {
     if is_bare_key(name) { name.to_owned() } else { toml_string(name) }

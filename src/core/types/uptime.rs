@@ -116,10 +116,10 @@ pub struct Uptime {
     pub name: String,
     /// The share of the seen time that neither failures nor planned work have cost, from 0 to 1.
     pub uptime: f64,
-    /// For a server: [`Times::availability`]. Daemons before 0.6.0 do not report it.
+    /// For a server: [`Times::availability`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub availability: Option<f64>,
-    /// For a site: its uptime with the unknown time included. Daemons before 0.6.0 do not report it.
+    /// For a site: its uptime with the unknown time included.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub range: Option<Bounds>,
     /// The times that it follows from.

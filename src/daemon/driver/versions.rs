@@ -19,6 +19,7 @@ use picored_core::types::role::PUBLISHES;
 use crate::admin::{Provenance, Trial, Upload};
 use crate::handler::{self, Description, Host, LoadError, Loaded, MAX_COMPONENT_BYTES};
 use crate::storage::state_dir::Components;
+use crate::sys::threads::run_blocking;
 
 /// A version that may run.
 pub(super) struct Found {
@@ -422,9 +423,4 @@ fn origin(config: &Handler, reference: Option<&str>) -> Source {
 /// Why a component cannot run. The text has the `name` that the operator knows, not the path of the copy.
 fn error_text(error: &LoadError, place: &Source, name: &str) -> String {
     error.to_string().replace(&place.to_string(), name)
-}
-
-/// Runs `work`, which reads files, on a blocking thread.
-async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, String> {
-    tokio::task::spawn_blocking(work).await.map_err(|fault| fault.to_string())
 }

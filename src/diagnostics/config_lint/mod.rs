@@ -123,21 +123,7 @@ async fn witness(config: &Config) -> Option<String> {
     let check = config.cluster.witness.clone()?;
     let host = if check.host.contains(':') { format!("[{}]", check.host) } else { check.host.clone() };
     let place = format!("{host}:{}", check.port);
-    let app = App {
-        name: AppName::new("witness").ok()?,
-        publish: Vec::new(),
-        publish_from: Vec::new(),
-        check: Check::Tcp(check),
-        interval: TIMEOUT,
-        timeout: TIMEOUT,
-        retry_interval: None,
-        rise: 1,
-        fall: 1,
-        observe: None,
-        port: None,
-        tags: Tags::new(),
-        selection: Default::default(),
-    };
+    let app = App { timeout: TIMEOUT, ..App::new(AppName::new("witness").ok()?, Check::Tcp(check)) };
     let prober = Prober::new(std::slice::from_ref(&app), Arc::default()).ok()?;
     let why = prober.reach(&app).await.err()?;
     Some(format!(

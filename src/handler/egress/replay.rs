@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use crate::handler::case::DnsRecord;
 use bytes::Bytes;
 use http_body_util::Full;
 
 use super::Kind;
 use super::traffic::{TracedAnswer, TracedRequest, Traffic};
+use crate::handler::case::DnsRecord;
 
 /// What a rehearsal has shown.
 #[derive(Clone, Debug, PartialEq, Eq)]

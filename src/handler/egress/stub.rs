@@ -5,13 +5,13 @@
 use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 
-use crate::handler::case::Case;
 use picored_core::config::Handler;
 use picored_core::protocol::node_state::ShortDigest;
 use picored_core::types::name::ActionName;
 use tokio::sync::Notify;
 
 use super::replay::Replay;
+use crate::handler::case::Case;
 
 /// The purpose of a run.
 #[derive(Clone)]

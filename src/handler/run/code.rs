@@ -23,6 +23,7 @@ use crate::handler::guest::plain::{self, Command};
 use crate::handler::guest::store::State;
 use crate::handler::run::shared::Shared;
 use crate::handler::text::{SHORT, clean};
+use crate::sys::threads::run_blocking;
 
 /// Linked code, by the way in which it gets an event.
 #[derive(Clone)]
@@ -75,7 +76,8 @@ impl Code {
         if let Some(code) = host.codes.get(&digest) {
             return Ok(code);
         }
-        let cached = blocking(move || shared.cache.find(&digest)).await.map_err(|fault| code_error(handler, fault))?;
+        let cached =
+            run_blocking(move || shared.cache.find(&digest)).await.map_err(|fault| code_error(handler, fault))?;
         if let Some(entry) = cached {
             return Ok(Self::share(host, digest, entry));
         }
@@ -232,7 +234,7 @@ async fn compiled(
     tracing::info!(target: "picored::handler::loaded", handler = handler.name.as_str(), seconds = started.elapsed().as_secs_f64(), "handler compiled");
     let (shared, digest) = (host.clone(), wasm.digest);
     let in_use: Vec<_> = host.codes.live().keys().copied().collect();
-    let kept = blocking(move || shared.cache.keep(&digest, code, &in_use)).await.map_err(failed)?;
+    let kept = run_blocking(move || shared.cache.keep(&digest, code, &in_use)).await.map_err(failed)?;
     kept.map_err(|error| failed(error.to_string()))
 }
 
@@ -263,11 +265,6 @@ pub(crate) fn link(host: &Shared, handler: &Handler, compiled: &Compiled) -> Res
         source_text: handler.source.to_string(),
         why: clean(&format!("{error:#}"), SHORT),
     })
-}
-
-/// Runs `work`, which reads files, on a blocking thread.
-pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, String> {
-    tokio::task::spawn_blocking(work).await.map_err(|fault| fault.to_string())
 }
 
 /// Returns free memory to the system once no code is mapped.

@@ -6,7 +6,6 @@ use std::borrow::Cow;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::handler::case::{Case, Exchange};
 use picored_core::config::{Handler, Source};
 use picored_core::permissions::lock;
 use picored_core::permissions::wants::{self, Named, Want, WantStatus};
@@ -17,6 +16,7 @@ use picored_core::types::snapshot::Snapshot;
 use picored_core::types::status::MissingAsk;
 use wasmtime::component::Component;
 
+use crate::handler::case::{Case, Exchange};
 use crate::handler::compile::cache::Compiled;
 use crate::handler::compile::error::LoadError;
 use crate::handler::compile::queue::Priority;
@@ -32,7 +32,7 @@ use crate::handler::guest::link;
 use crate::handler::guest::plain;
 use crate::handler::guest::report::{Recorded, Report};
 use crate::handler::run::call::{Guest, Stop, contained};
-use crate::handler::run::code::{self, Code, Pre, blocking};
+use crate::handler::run::code::{self, Code, Pre};
 use crate::handler::run::description::section::{self, Described};
 use crate::handler::run::description::{Description, accept, describe};
 use crate::handler::run::dry_run;
@@ -42,6 +42,7 @@ use crate::handler::run::script::{INTERFACE, Script, is_engine};
 use crate::handler::run::shared::Shared;
 use crate::handler::text::{SHORT, clean};
 use crate::net::lookup::Lookups;
+use crate::sys::threads::run_blocking;
 
 /// A handler that can be run.
 pub struct Loaded {
@@ -100,7 +101,7 @@ impl Loaded {
         let handler = Arc::new(handler.clone());
         let (shared, section, origin) = (host.clone(), handler.clone(), origin.clone());
         let (program, Described { said, args }) =
-            blocking(move || Program::read(&shared, &section, &origin)).await.unwrap_or_else(|fault| {
+            run_blocking(move || Program::read(&shared, &section, &origin)).await.unwrap_or_else(|fault| {
                 Err(LoadError::Read { source_text: handler.source.to_string(), error: std::io::Error::other(fault) })
             })?;
         let code = Code::of(&host, &handler, &program.wasm, priority).await?;

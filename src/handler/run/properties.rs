@@ -8,13 +8,13 @@ use std::fs::File;
 use std::io::{Read, Write};
 use std::os::fd::AsRawFd;
 
-use crate::handler::case::Cases;
 use picored_core::config::{Config, ConfigErrors, Handler, Source};
 use picored_core::types::digest::Digest;
 use picored_core::types::text::is_bidi_control;
 use rustix::fs::{MemfdFlags, memfd_create};
 use wasmparser::{BinaryReader, Parser, Validator};
 
+use crate::handler::case::Cases;
 use crate::handler::compile::source::{CUSTOM, Contents, custom_section};
 use crate::handler::compile::{proposals, script, size_check};
 use crate::handler::guest::capabilities::want_status;

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,7 +16,8 @@ use picored_core::config::Handler;
 use picored_core::permissions::lock::{Locked, needs_pin};
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
-use ring::digest::{Context, SHA256};
+
+use crate::sys::hash::sha256;
 
 /// The lock's name.
 pub(super) const LOCK: &str = "picored.lock";
@@ -142,20 +143,12 @@ impl Components {
 }
 
 /// Copies and hashes.
-fn copy(mut from: impl Read, to: &Path) -> io::Result<Digest> {
+fn copy(from: impl Read, to: &Path) -> io::Result<Digest> {
     // A draft left by a crash is overwritten.
-    let mut copy = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(to)?;
-    let (mut context, mut chunk) = (Context::new(&SHA256), vec![0; 64 << 10]);
-    loop {
-        let count = from.read(&mut chunk)?;
-        if count == 0 {
-            break;
-        }
-        context.update(&chunk[..count]);
-        copy.write_all(&chunk[..count])?;
-    }
+    let copy = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(to)?;
+    let digest = sha256(from, &copy)?;
     copy.sync_all()?;
-    Ok(Digest::new(context.finish().as_ref().try_into().expect("SHA-256 has 32 bytes")))
+    Ok(digest)
 }
 
 /// Removes all other handlers from the lock, and then all copies that it no longer names.

@@ -12,10 +12,10 @@ use std::path::{Path, PathBuf};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use picored_core::protocol::keys::{ClusterKey, Keyring};
-use ring::rand::{SecureRandom, SystemRandom};
 
 use super::{damage, make_folder, replace};
 use crate::storage::journal;
+use crate::sys::random;
 use crate::sys::small_file;
 
 /// The node's own key, in the state directory.
@@ -72,9 +72,7 @@ fn remedy(error: &io::Error) -> &'static str {
 
 /// Generates a key with the system's random number generator.
 pub fn new_key() -> [u8; 32] {
-    let mut key = [0; 32];
-    SystemRandom::new().fill(&mut key).expect("the system gives randomness");
-    key
+    random::bytes()
 }
 
 /// Encodes the key as in a key file, without the newline.

@@ -5,15 +5,15 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io::{self, Seek, SeekFrom};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use picored_core::boundary::rollout::Store;
 use picored_core::types::digest::Digest;
-use ring::digest::{Context, SHA256};
 
 use super::{StateDir, files};
+use crate::sys::hash::sha256;
 
 const FOLDER: &str = "signed";
 /// The extension of a file that is being fetched.
@@ -65,8 +65,8 @@ impl SignedFiles {
     /// Completes a file after its last part. Returns false, and discards it, if it has another digest.
     pub fn complete(&self, file: &Digest) -> io::Result<bool> {
         let partial = self.path(file).with_extension(PARTIAL);
-        let mut written = File::open(&partial)?;
-        if sha256(&mut written)? != *file {
+        let written = File::open(&partial)?;
+        if sha256(&written, io::sink())? != *file {
             return fs::remove_file(partial).map(|()| false);
         }
         written.sync_all()?;
@@ -108,16 +108,6 @@ impl SignedFiles {
         DirBuilder::new().recursive(true).mode(0o700).create(&self.folder)?;
         let path = self.path(file).with_extension(PARTIAL);
         OpenOptions::new().write(true).create(true).truncate(truncate).mode(0o600).open(path)
-    }
-}
-
-fn sha256(file: &mut File) -> io::Result<Digest> {
-    let (mut context, mut chunk) = (Context::new(&SHA256), vec![0; 64 << 10]);
-    loop {
-        match file.read(&mut chunk)? {
-            0 => return Ok(Digest::new(context.finish().as_ref().try_into().expect("SHA-256 has 32 bytes"))),
-            count => context.update(&chunk[..count]),
-        }
     }
 }
 

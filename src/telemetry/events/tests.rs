@@ -1,7 +1,8 @@
-use super::*;
 use picored_core::cluster::app_health::AppCondition;
 use picored_core::governor::Gate;
 use picored_core::types::name::{AppName, NodeName};
+
+use super::*;
 
 fn held(events: &Events, app: &str) {
     let (app, member) = (AppName::new(app).unwrap(), NodeName::new("web1").unwrap());

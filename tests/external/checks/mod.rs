@@ -8,9 +8,7 @@ use std::process::Command;
 use picored::checks::Mistake;
 use picored_testkit::site::{Site, free_address};
 
-use self::servers::{
-    CA, SECRET, assert_verdicts, client_certificate, config, grpc, haproxy, nginx, prober, write_private,
-};
+use self::servers::{CA, SECRET, assert_verdicts, client_certificate, config, grpc, haproxy, nginx, prober};
 use crate::trio::{QUICK, Trio};
 
 const BASIC: &str = "auth = { scheme = 'basic', user = 'probe', secret = 'key' }";
@@ -23,7 +21,7 @@ fn trusted() -> String {
 
 /// nginx's directives that demand [`BASIC`]. Only its content phase is protected, so `return` cannot serve the page.
 fn protected(site: &Site) -> String {
-    let users = write_private(site, "users", &format!("probe:{{PLAIN}}{SECRET}\n"));
+    let users = site.write_private("users", &format!("probe:{{PLAIN}}{SECRET}\n"));
     format!("auth_basic site; auth_basic_user_file {users:?}; stub_status;")
 }
 
@@ -134,7 +132,7 @@ async fn nginx_gets_secrets_only_at_the_origin_of_the_check() {
     let redacted = format!("http://[secret].test:{}/basic", web.port());
     assert_eq!(prober.diagnose(&app).await, Some(Mistake::DeadEnd(redacted)));
     let (prober, app) = self::prober(&site, &format!("http = 'http://{web}/basic', {BASIC}"));
-    write_private(&site, "secret", "rotated-too-early");
+    site.write_private("secret", "rotated-too-early");
     assert_eq!(prober.probe(&app).await, Err("status 401".into()), "the file is read again");
 }
 
@@ -145,8 +143,8 @@ async fn haproxy_gets_a_proxy_header_then_a_client_certificate_then_http2() {
     let ((certificate, key), (new_certificate, new_key)) =
         (client_certificate(&site, "old"), client_certificate(&site, "new"));
     let read = |paths: [&std::path::Path; 2]| paths.map(|path| fs::read_to_string(path).unwrap()).concat();
-    let clients = write_private(&site, "clients.pem", &read([&certificate, &new_certificate]));
-    let bundle = write_private(&site, "bundle.pem", &read([&new_key, &new_certificate]));
+    let clients = site.write_private("clients.pem", &read([&certificate, &new_certificate]));
+    let bundle = site.write_private("bundle.pem", &read([&new_key, &new_certificate]));
     let tls = format!("accept-proxy ssl crt {:?} alpn h2,http/1.1 ca-file {clients:?} verify", site.path("server.pem"));
     let frontend = format!(
         "frontend web\nbind {secure} {tls} required\nbind {other} {tls} optional\n\
@@ -232,7 +230,7 @@ fn picored_check_explains_unusable_sockets_and_certificates() {
         (format!("{https}, client_cert = {key:?}"), false, "has no certificate in PEM format"),
         (format!("{https}, client_cert = {certificate:?}, client_key = {other_key:?}"), false, "does not belong to"),
     ] {
-        let path = write_private(&site, "picored.toml", &config(&site, &keys));
+        let path = site.write_private("picored.toml", &config(&site, &keys));
         let output =
             Command::new(env!("CARGO_BIN_EXE_picored")).args(["check", "--config"]).arg(path).output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
@@ -245,7 +243,7 @@ async fn three_nodes_follow_their_checks_into_powerdns_and_show_no_secret() {
     let trio = Trio::new(75).await;
     let site = &trio.site;
     let [web, plain, secure] = [(); 3].map(|()| free_address("127.0.76.1"));
-    let (socket, page) = (site.path("web.sock"), write_private(site, "page", "Welcome"));
+    let (socket, page) = (site.path("web.sock"), site.write_private("page", "Welcome"));
     let (certificate, key) = client_certificate(site, "probe");
     let servers = format!(
         "server {{ listen unix:{} proxy_protocol; location /basic {{ {} }}
@@ -269,7 +267,7 @@ async fn three_nodes_follow_their_checks_into_powerdns_and_show_no_secret() {
         ),
         format!("grpc = '{plain}', service = 'private', {BEARER}"),
     ];
-    let secret = write_private(site, "secret", SECRET);
+    let secret = site.write_private("secret", SECRET);
     let start = |(index, check): (usize, &String)| {
         let app = format!("[[app]]\nname = 'www'\npublish = ['192.0.2.{}']\ncheck = {{ {check} }}\n{QUICK}", index + 1);
         let setup = trio.bare(index).in_cluster(&format!("[secrets.key]\nfile = {secret:?}\n{app}"));

@@ -49,14 +49,6 @@ server.start()
 server.wait_for_termination()
 "#;
 
-/// Writes a file that only its owner can read.
-pub(super) fn write_private(site: &Site, name: &str, text: &str) -> PathBuf {
-    let path = site.path(name);
-    fs::write(&path, text).unwrap();
-    fs::set_permissions(&path, Permissions::from_mode(0o600)).unwrap();
-    path
-}
-
 /// Creates the self-signed `NAME.crt` and `NAME.key`.
 pub(super) fn client_certificate(site: &Site, name: &str) -> (PathBuf, PathBuf) {
     let (certificate, key) = (site.path(&format!("{name}.crt")), site.path(&format!("{name}.key")));
@@ -86,7 +78,7 @@ pub(super) async fn nginx(site: &Site, name: &str, servers: &str, last: SocketAd
          http {{ access_log off; {} ssl_certificate {CERTIFICATE}; ssl_certificate_key {KEY};\n{servers}\n}}",
         temporary.concat()
     );
-    let config = write_private(site, &format!("{name}.conf"), &config);
+    let config = site.write_private(&format!("{name}.conf"), &config);
     let program = start(site, name, Command::new("/usr/sbin/nginx").arg("-c").arg(config), &[last]).await;
     // nginx writes this file once all its sockets listen.
     let is_ready = found(async || Path::new(&format!("{own}.pid")).exists().then_some(()));
@@ -96,9 +88,9 @@ pub(super) async fn nginx(site: &Site, name: &str, servers: &str, last: SocketAd
 
 /// Starts HAProxy with these frontends. `site.path("server.pem")` is its certificate.
 pub(super) async fn haproxy(site: &Site, frontends: &str, addresses: &[SocketAddr]) -> Program {
-    write_private(site, "server.pem", &[CERTIFICATE, KEY].map(|path| fs::read_to_string(path).unwrap()).concat());
+    site.write_private("server.pem", &[CERTIFICATE, KEY].map(|path| fs::read_to_string(path).unwrap()).concat());
     let config = format!("global\nmaxconn 64\nnbthread 1\ndefaults\nmode http\ntimeout client 3m\n{frontends}\n");
-    let config = write_private(site, "haproxy.cfg", &config);
+    let config = site.write_private("haproxy.cfg", &config);
     start(site, "haproxy", Command::new("/usr/sbin/haproxy").args(["-db", "-f"]).arg(config), addresses).await
 }
 
@@ -114,7 +106,7 @@ pub(super) async fn grpc(site: &Site, plain: SocketAddr, secure: SocketAddr, cli
 /// The text of a config with one application, whose check has these keys. The secret `key` is [`SECRET`], and `wrong`
 /// is another one.
 pub(super) fn config(site: &Site, keys: &str) -> String {
-    let (key, wrong) = (write_private(site, "secret", SECRET), write_private(site, "wrong", "not-the-secret"));
+    let (key, wrong) = (site.write_private("secret", SECRET), site.write_private("wrong", "not-the-secret"));
     format!(
         "[node]\nname = 'a'\nbind = '127.0.0.1:7946'\nstate_dir = {:?}\n[cluster]\nname = 'b'\n\
          [secrets]\nkey = {{ file = {key:?} }}\nwrong = {{ file = {wrong:?} }}\n\

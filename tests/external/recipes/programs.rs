@@ -6,7 +6,8 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use picored_testkit::process::{Process, die_with_test};
+use picored::sys::children::die_with_parent;
+use picored_testkit::process::Process;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -18,7 +19,7 @@ impl Program {
     pub(crate) fn start(command: &mut Command, log: &Path) -> Self {
         let log = File::options().create(true).append(true).open(log).unwrap();
         command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).process_group(0);
-        die_with_test(command);
+        die_with_parent(command);
         Self(command.spawn().map(Process::new).unwrap_or_else(|error| panic!("{command:?}: {error}")))
     }
 

@@ -9,7 +9,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 
-use picored_testkit::process::{Process, die_with_test};
+use picored::sys::children::die_with_parent;
+use picored_testkit::process::Process;
 use picored_testkit::site::free_address;
 use picored_testkit::wait::{found, until};
 use tempfile::TempDir;
@@ -57,7 +58,7 @@ impl Primary {
         };
         let (mut command, log) = (Command::new(program), File::create(folder.path().join("log")).unwrap());
         command.args(arguments).arg(folder.path().join("config")).stdout(log.try_clone().unwrap()).stderr(log);
-        die_with_test(&mut command);
+        die_with_parent(&mut command);
         let server = Self { kind, address, _process: Process::new(command.spawn().expect(NEEDED)), folder };
         let is_ready = found(async || server.dig(&["example.org", "SOA"]).await.filter(|lines| !lines.is_empty()));
         until("the zone is loaded", || server.log(), is_ready).await;

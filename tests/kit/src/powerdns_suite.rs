@@ -18,7 +18,7 @@ use tokio::sync::OnceCell;
 use crate::cases::{cases, pass};
 use crate::paths;
 use crate::powerdns::{KEY, Kind, NAME, Server, ZONES};
-use crate::support::{addresses, cluster, grant, guest, handler, host_with_secret, run_in as run};
+use crate::support::{addresses, cluster, grant, guest, handler, host_with_secret, outcome, permanent, run_in as run};
 
 /// What is tried.
 #[derive(Clone, Copy, Debug)]
@@ -171,13 +171,6 @@ pub async fn what_would_allow_a_refused_call_is_told_whole(component: Component)
     assert!(text.ends_with(advice), "{text}");
 }
 
-fn permanent(end: RunEnd) -> String {
-    match end {
-        RunEnd::Permanent(text) => text,
-        other => panic!("not for good: {other:?}"),
-    }
-}
-
 /// The zone behind its API, and the handler that writes it.
 pub struct Scene {
     pub server: Server,
@@ -193,10 +186,7 @@ impl Scene {
 
     /// Runs once; whether it says that it changed something, and what it says.
     pub async fn publish(&self, wanted: &[&str], claimed: &[&str]) -> (bool, String) {
-        match run(&self.loaded, cluster(wanted, claimed)).await {
-            RunEnd::Done { changed, text, .. } => (changed, text),
-            other => panic!("{other:?}"),
-        }
+        outcome(run(&self.loaded, cluster(wanted, claimed)).await)
     }
 }
 

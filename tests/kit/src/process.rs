@@ -10,6 +10,7 @@ use std::process::{Child, Command};
 use std::sync::Mutex;
 use std::thread::{self, ThreadId};
 
+use picored::sys::children::die_with_parent;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, WaitIdStatus, kill_process, waitid};
 
 static WATCHED: Mutex<Vec<(ThreadId, u32)>> = Mutex::new(Vec::new());
@@ -89,29 +90,13 @@ pub(crate) fn failure(ignored: Option<u32>) -> Option<String> {
     })
 }
 
-/// Makes the kernel kill the process when the test's thread ends, for whatever reason.
-#[allow(unsafe_code)]
-pub fn die_with_test(command: &mut Command) {
-    let test = rustix::process::getpid();
-    let tie = move || {
-        rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
-        // The test may have ended before this setting was made.
-        match rustix::process::getppid() {
-            Some(now) if now == test => Ok(()),
-            _ => Err(std::io::ErrorKind::BrokenPipe.into()),
-        }
-    };
-    // SAFETY: `tie` runs between fork and exec; it makes two system calls, takes no lock and allocates nothing.
-    unsafe { command.pre_exec(tie) };
-}
-
-/// Like [`die_with_test`], and starts the process in a session of its own, as a service manager does.
+/// Like [`die_with_parent`], and starts the process in a session of its own, as a service manager does.
 ///
 /// With autogroups, Linux shares the CPU equally between sessions. Otherwise a node's compiler, which has the lowest
 /// priority during an upgrade, would get almost no time while other tests compute.
 #[allow(unsafe_code)]
 pub fn isolate(command: &mut Command) {
-    die_with_test(command);
+    die_with_parent(command);
     // SAFETY: this runs between fork and exec; it makes one system call, takes no lock and allocates nothing.
     unsafe { command.pre_exec(|| Ok(rustix::process::setsid().map(drop)?)) };
 }

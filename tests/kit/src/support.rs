@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use picored::handler::{Host, HostConfig, Limits, Loaded, Secrets};
-use picored_core::config::{Handler, RunOn, SecretSource, Source};
+use picored_core::config::{Handler, SecretSource, Source};
 use picored_core::permissions::policy::{Auth, AuthScheme, Grant};
 use picored_core::types::event::{Event, EventKind, RunEnd};
 use picored_core::types::instance::{Health, Instance};
@@ -86,28 +86,9 @@ pub fn host(limits: Limits) -> Host {
 /// A handler of that file, which has no grants.
 pub fn handler(source: PathBuf) -> Handler {
     Handler {
-        name: HandlerName::new("tested").unwrap(),
-        source: Source::File(source),
-        on: EventKind::ALL.to_vec(),
-        apps: Vec::new(),
-        watch: false,
-        run_on: RunOn::default(),
         reconcile_every: Duration::from_secs(60),
         timeout: CEILING,
-        config: BTreeMap::new(),
-        http: Vec::new(),
-        dns: Vec::new(),
-        tags: Vec::new(),
-        values: Vec::new(),
-        files: Vec::new(),
-        actions: Vec::new(),
-        memory_limit: None,
-        args: Default::default(),
-        publishes: None,
-        dry_run: false,
-        notify_after: Duration::ZERO,
-        notify_ignore: Vec::new(),
-        derived: Default::default(),
+        ..Handler::new(HandlerName::new("tested").unwrap(), Source::File(source))
     }
 }
 
@@ -212,8 +193,21 @@ pub async fn run_fixture(name: &str, config: &[(&str, &str)], grants: Vec<Grant>
 
 /// The text of a run that worked.
 pub fn done(end: RunEnd) -> String {
+    outcome(end).1
+}
+
+/// Whether a run that has worked says that it changed something, and its text.
+pub fn outcome(end: RunEnd) -> (bool, String) {
     match end {
-        RunEnd::Done { text, .. } => text,
+        RunEnd::Done { changed, text, .. } => (changed, text),
         other => panic!("the run should have worked: {other:?}"),
+    }
+}
+
+/// The text of a run that has failed for good.
+pub fn permanent(end: RunEnd) -> String {
+    match end {
+        RunEnd::Permanent(text) => text,
+        other => panic!("not for good: {other:?}"),
     }
 }

@@ -7,15 +7,14 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use picored_core::config::{App, Check, GovernorRules, Handler, Profile, RunOn, Seed, Source, TcpCheck, TwoNode};
+use picored_core::config::{App, Check, GovernorRules, Handler, Profile, Seed, Source, TcpCheck, TwoNode};
 use picored_core::lifecycle::{Authority, Candidate, Event, Task};
 use picored_core::node::{Input, Node, Output, Settings};
 use picored_core::protocol::envelope::{Cluster, ClusterKey, MAX_FRAME, Sealer};
 use picored_core::protocol::message::Message;
 use picored_core::types::digest;
-use picored_core::types::event::{EventKind, RunEnd};
+use picored_core::types::event::RunEnd;
 use picored_core::types::name::{AppName, ClusterName, HandlerName, NodeName};
-use picored_core::types::tag::Tags;
 use picored_core::types::time::{Instant, Now, Wall};
 
 use crate::allocator::peak_of;
@@ -36,43 +35,14 @@ pub(crate) fn address(port: u16) -> SocketAddr {
 
 fn settings(text: &str, port: u16) -> Settings {
     let app = App {
-        name: AppName::new("www").unwrap(),
         publish: vec![[192, 0, 2, 1].into()],
-        publish_from: Vec::new(),
-        check: Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: 80 }),
-        interval: Duration::from_secs(5),
-        timeout: Duration::from_secs(2),
-        retry_interval: None,
         rise: 1,
         fall: 1,
-        observe: None,
-        port: None,
-        tags: Tags::new(),
-        selection: Default::default(),
+        ..App::new(AppName::new("www").unwrap(), Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: 80 }))
     };
     let handler = Handler {
-        name: HandlerName::new("dns").unwrap(),
-        source: Source::Builtin("dns-powerdns".into()),
-        watch: false,
-        on: EventKind::ALL.to_vec(),
-        apps: Vec::new(),
-        run_on: RunOn::One,
-        reconcile_every: Duration::from_secs(300),
         timeout: Duration::from_secs(10),
-        config: BTreeMap::new(),
-        http: Vec::new(),
-        dns: Vec::new(),
-        tags: Vec::new(),
-        values: Vec::new(),
-        files: Vec::new(),
-        actions: Vec::new(),
-        memory_limit: None,
-        args: Default::default(),
-        publishes: None,
-        dry_run: false,
-        notify_after: Duration::ZERO,
-        notify_ignore: Vec::new(),
-        derived: Default::default(),
+        ..Handler::new(HandlerName::new("dns").unwrap(), Source::Builtin("dns-powerdns".into()))
     };
     Settings {
         name: name(text),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use picored_core::config::{Check, CheckMethod, CheckTls, HttpCheck, Trust};
+use picored_core::config::{Check, CheckTls, HttpCheck, Trust};
 use picored_core::node::Input;
 use picored_core::types::certificate::Certificate;
 
@@ -10,16 +10,7 @@ use crate::incidents::Change;
 use crate::net::{Net, names, seeds, www};
 
 const HTTPS: Change = |_, settings| {
-    let mut check = HttpCheck {
-        url: "https://www.example.org/".parse().unwrap(),
-        tls: None,
-        method: CheckMethod::Get,
-        headers: Vec::new(),
-        expect_status: vec![(200, 399)],
-        expect_body: None,
-        stream: false,
-        options: Box::default(),
-    };
+    let mut check = HttpCheck::get("https://www.example.org/".parse().unwrap());
     check.tls = Some(CheckTls { server_name: check.url.host().unwrap().to_owned(), trust: Trust::Platform });
     settings.apps[0].check = Check::Http(check);
 };

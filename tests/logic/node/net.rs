@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-use picored_core::config::{CheckMethod, Handler, HttpCheck, Observe, Source, TcpCheck};
+use picored_core::config::{Handler, HttpCheck, Observe, Source, TcpCheck};
 use picored_core::node::{Invocation, Maintenance, ManualError, NoSuchApp, Node, Notice, Settings};
 use picored_core::protocol::message::MaintenanceOrder;
 use picored_core::types::delivery::ScopeKey;
@@ -88,16 +88,7 @@ impl Net {
 
     /// Gives each application this many observers.
     pub(crate) fn set_observers(&mut self, observers: u8) {
-        let check = HttpCheck {
-            url: "http://www.example.org/".parse().unwrap(),
-            method: CheckMethod::Get,
-            headers: Vec::new(),
-            expect_status: vec![(200, 399)],
-            expect_body: None,
-            stream: false,
-            tls: None,
-            options: Box::default(),
-        };
+        let check = HttpCheck::get("http://www.example.org/".parse().unwrap());
         self.configure(|it| it.apps[0].observe = (observers > 0).then_some(Observe { observers, check }));
     }
 

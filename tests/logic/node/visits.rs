@@ -42,16 +42,7 @@ fn dual_stack(template: &mut Template) {
 }
 
 fn http(url: &str) -> Check {
-    Check::Http(HttpCheck {
-        url: url.parse().unwrap(),
-        method: Default::default(),
-        headers: Vec::new(),
-        expect_status: vec![(200, 399)],
-        expect_body: None,
-        stream: false,
-        tls: None,
-        options: Box::default(),
-    })
+    Check::Http(HttpCheck::get(url.parse().unwrap()))
 }
 
 fn other_page(digest: u64) -> Finding {

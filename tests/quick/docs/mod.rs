@@ -13,11 +13,11 @@ use std::fs;
 use std::process::Command;
 use std::time::Duration;
 
+use pages::{Section, blocks, first_cells, page, pages, root, rows, sections, spans};
 use picored::handler::case::CASE_SECTIONS;
 use picored_core::config::{SECTIONS, Spoken, parse_duration};
 
 use crate::surface::{self, config_with};
-use pages::{Section, blocks, first_cells, page, pages, root, rows, sections, spans};
 
 /// Fails with what is missing on either side.
 fn assert_same(page: &str, what: &str, documented: &BTreeSet<String>, real: &BTreeSet<String>) {

@@ -21,7 +21,7 @@ use rustix::process::Signal;
 /// The allowed growth of memory under attack, in bytes.
 const MORE: u64 = 4 << 20;
 
-async fn anonymous(node: &Node<'_>) -> u64 {
+pub(super) async fn anonymous(node: &Node<'_>) -> u64 {
     client::status(node.socket()).await.unwrap().anonymous_bytes.unwrap()
 }
 

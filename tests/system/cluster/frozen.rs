@@ -14,7 +14,7 @@ use picored_testkit::support::{handler, host_with};
 use picored_testkit::website::Website;
 use picored_testkit::{paths, warm_cache};
 
-use super::record::{APP, KEY, provider, secret};
+use super::record::{APP, KEY, provider};
 
 const FROZEN: [&str; 3] = [
     "tests/fixtures/contracts/0.1.0/rust.wasm",
@@ -39,7 +39,7 @@ async fn frozen_dns_handlers_are_publishers_and_fail_over() {
              methods = ['GET', 'PATCH']\nallow_private = ['127.0.0.1/32']\nauth = {{ header = 'X-API-Key', secret = 'pdns' }}"
         );
         if records.is_empty() {
-            keys += &format!("\n[secrets]\npdns = {{ file = {:?} }}", secret(&site, "pdns.key", KEY));
+            keys += &format!("\n[secrets]\npdns = {{ file = {:?} }}", site.write_private("pdns.key", KEY));
         }
         setup = setup.handler(&name, &file, &keys);
         records.push(absolute(&record).unwrap());

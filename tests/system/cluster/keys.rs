@@ -14,7 +14,7 @@ use picored_testkit::wait::found;
 use picored_testkit::website::Website;
 use rustix::process::Signal;
 
-use super::record::{self, APP, RECORD, handlers, provider, secret};
+use super::record::{self, APP, RECORD, handlers, provider};
 
 const NEW: [u8; 32] = [8; 32];
 const NAMES: [&str; 5] = ["n1", "n2", "n3", "n4", "n5"];
@@ -42,13 +42,13 @@ async fn rotating_the_key_of_five_nodes_never_changes_dns() {
     let server = dns::Server::bind(SocketAddr::from(([127, 0, 0, 1], 0))).await.unwrap();
     let (resolver, name) = (server.address(), absolute(RECORD).unwrap());
     tokio::spawn(server.serve(zone.clone()));
-    let token = secret(&site, "pdns.key", record::KEY);
+    let token = site.write_private("pdns.key", record::KEY);
     let (website, _is_up) = Website::switched().await;
     let addresses = [1, 2, 3, 4, 5].map(|number| free_address(&format!("127.0.49.{number}")));
     let setups: Vec<_> = (0..5)
         .map(|index| {
             let mut setup = site.setup(NAMES[index], addresses[index]).seed(addresses[0]);
-            setup.key = Some(secret(&site, &format!("key{index}"), &key_file(&[OLD])));
+            setup.key = Some(site.write_private(&format!("key{index}"), &key_file(&[OLD])));
             handlers(setup.app(&website, &format!("192.0.2.{}", index + 1), APP), &url, &token, 30, "ok")
         })
         .collect();

@@ -68,20 +68,12 @@ pub(crate) async fn provider() -> (Arc<Zone>, String) {
     (zone, url)
 }
 
-/// Writes a secret into a file.
-pub(crate) fn secret(site: &Site, name: &str, key: &str) -> PathBuf {
-    let path = site.path(name);
-    fs::write(&path, key).unwrap();
-    fs::set_permissions(&path, Permissions::from_mode(0o600)).unwrap();
-    path
-}
-
 /// `PICORED_STAGGER` sets the seconds between two starts. By default, each node starts as soon as the one before is up.
 #[tokio::test]
 async fn a_staggered_cold_start_never_publishes_only_the_first_node() {
     let site = Site::new();
     let (zone, url) = provider().await;
-    let key = secret(&site, "pdns.key", KEY);
+    let key = site.write_private("pdns.key", KEY);
     let name = absolute(RECORD).unwrap();
     let stagger = std::env::var("PICORED_STAGGER").ok().map(|text| Duration::from_secs(text.parse().unwrap()));
     let addresses = [1, 2, 3].map(|number| free_address(&format!("127.0.8.{number}")));
@@ -125,7 +117,7 @@ async fn a_staggered_cold_start_never_publishes_only_the_first_node() {
 async fn a_leaving_node_waits_until_it_is_out_of_the_record() {
     let site = Site::new();
     let (zone, url) = provider().await;
-    let key = secret(&site, "pdns.key", KEY);
+    let key = site.write_private("pdns.key", KEY);
     let (mut running, mut seed) = (Vec::new(), None);
     for number in 1..=3 {
         let (website, _) = Website::switched().await;
@@ -202,7 +194,7 @@ async fn another_node_writes_the_record_if_the_provider_refuses_one() {
         if let Some(seed) = seed {
             setup = setup.seed(seed);
         }
-        let key = secret(&site, &format!("{name}.key"), KEY);
+        let key = site.write_private(&format!("{name}.key"), KEY);
         let node = site.start(&handlers(setup, &url, &key, 30, "ok"));
         seed = Some(node.address().await);
         running.push((node, website, is_up));
@@ -218,7 +210,7 @@ async fn another_node_writes_the_record_if_the_provider_refuses_one() {
     // Only the leader tries to write, and any node can win the first election.
     let leader = running[0].0.shows("three voters", |status| status.leader.clone().filter(|it| it.voters.len() == 3));
     let refused = leader.await.name;
-    secret(&site, &format!("{refused}.key"), "the-key-of-last-year");
+    site.write_private(&format!("{refused}.key"), "the-key-of-last-year");
 
     let unhealthy = names.iter().position(|name| *name != refused).unwrap();
     running[unhealthy].2.store(false, Ordering::SeqCst);
@@ -251,7 +243,7 @@ async fn another_node_writes_the_record_if_the_provider_refuses_one() {
 async fn a_node_with_another_config_never_writes_the_record() {
     let site = Site::new();
     let (zone, url) = provider().await;
-    let key = secret(&site, "pdns.key", KEY);
+    let key = site.write_private("pdns.key", KEY);
     let name = absolute(RECORD).unwrap();
     // All TTLs that the record ever had.
     let (seen, ttls) = watch::channel(BTreeSet::new());
@@ -314,7 +306,7 @@ async fn a_node_with_another_config_never_writes_the_record() {
 #[tokio::test]
 async fn a_dead_leader_leaves_dns_although_all_disks_are_full() {
     let (site, (zone, url), (website, _is_up)) = (Site::new(), provider().await, Website::switched().await);
-    let key = secret(&site, "pdns.key", KEY);
+    let key = site.write_private("pdns.key", KEY);
     let addresses = [1, 2, 3].map(|number| free_address(&format!("127.0.8.{number}")));
     let setups = [0, 1, 2].map(|index| {
         let setup = site.setup(&format!("n{index}"), addresses[index]).seed(addresses[(index + 1) % 3]);

@@ -22,7 +22,7 @@ use picored_testkit::warm_cache;
 use picored_testkit::website::{Answer, Website};
 use serde_json::Value;
 
-use super::record::{KEY, RECORD, provider, secret};
+use super::record::{KEY, RECORD, provider};
 
 const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/released");
 /// An event that does not come: a handler does what it owes, and nothing else.
@@ -164,7 +164,7 @@ async fn restarted(
          auth = {{ header = \"X-API-Key\", secret = \"pdns\" }}\n[secrets]\npdns = {{ file = {:?} }}\n\
          [operator]\nkeys = [\"{operator_key}\"]\nsigned_values = [\"release\"]",
         grant(api),
-        secret(site, "pdns.key", KEY)
+        site.write_private("pdns.key", KEY)
     );
     let chat = format!("config = {{ service = \"ntfy\", url = \"{url}/chat\" }}\n{}", grant(&url));
     let setup = site
@@ -368,7 +368,7 @@ async fn state_directory_of_0_7_0_opens_whole() {
     let site = Site::new();
     let dns = format!(
         "provider = \"powerdns\"\napi = \"http://127.0.0.1:9\"\nzone = \"example.org\"\nrecord = \"www\"\ntoken_file = {:?}",
-        secret(&site, "pdns.key", KEY)
+        site.write_private("pdns.key", KEY)
     );
     let check = r#"{ http = "http://127.0.0.1:9/", headers = { Host = "www.example.org" }, follow_redirects = true }"#;
     let setup = site.setup("web1", "127.0.0.1:0").app_checked(check, APP).short_handler(&dns);

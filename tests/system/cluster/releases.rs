@@ -16,7 +16,7 @@ use picored_testkit::wait::found;
 use picored_testkit::website::Website;
 use rustix::process::Signal;
 
-use super::record::{APP, KEY, RECORD, provider, secret};
+use super::record::{APP, KEY, RECORD, provider};
 use super::upgrade::stop;
 
 #[tokio::test]
@@ -76,7 +76,7 @@ async fn replacing_each_process_in_turn_removes_no_address() {
          [[handler.http]]\nallow = \"{api}\"\nmethods = [\"GET\", \"PATCH\"]\nallow_private = [\"127.0.0.1/32\"]\n\
          auth = {{ header = \"X-API-Key\", secret = \"pdns\" }}\n[secrets]\npdns = {{ file = {:?} }}\n\
          [governor]\nflap_hold = \"0s\"\n",
-        secret(&site, "pdns.key", KEY)
+        site.write_private("pdns.key", KEY)
     );
     let ((website, _is_up), (last_website, is_last_up)) = (Website::switched().await, Website::switched().await);
     let addresses = NAMES.map(|_| free_address("127.0.0.1"));

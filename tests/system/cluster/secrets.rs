@@ -224,8 +224,7 @@ fn files(folder: &Path, found: &mut Vec<(String, String)>) {
 async fn a_handler_that_tries_to_leak_secrets_leaks_none() {
     let site = Site::new();
     for case in &CASES {
-        fs::write(site.path(case.name), format!("{}\n", case.value)).unwrap();
-        fs::set_permissions(site.path(case.name), PermissionsExt::from_mode(0o600)).unwrap();
+        site.write_private(case.name, &format!("{}\n", case.value));
     }
     let mut told = Vec::new();
     for format in ["json", "text"] {

@@ -73,9 +73,7 @@ async fn leave_now_warns_while_dns_updates_fail() {
 #[tokio::test]
 async fn unreadable_secret_needs_attention_until_it_is_back() {
     let site = Site::new();
-    let (secret, aside) = (site.path("token"), site.path("aside"));
-    fs::write(&secret, "a-token-for-the-test").unwrap();
-    fs::set_permissions(&secret, fs::Permissions::from_mode(0o600)).unwrap();
+    let (secret, aside) = (site.write_private("token", "a-token-for-the-test"), site.path("aside"));
     let auth =
         format!("auth = {{ scheme = \"bearer\", secret = \"token\" }}\n[secrets]\ntoken = {{ file = {secret:?} }}");
     let node = site.start(&site.setup("solo", "127.0.0.1:0").handler(

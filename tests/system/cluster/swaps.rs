@@ -17,6 +17,7 @@ use picored_testkit::warm_cache::precompile;
 use picored_testkit::website::{Answer, Website};
 use rustix::process::Signal;
 
+use super::connections::anonymous;
 use super::upgrade::{rollback, upgrade};
 
 const HANDLERS: [&str; 3] = ["left", "middle", "right"];
@@ -62,10 +63,6 @@ async fn is_at_rest(node: &Node<'_>, websites: &[(Website, Arc<AtomicUsize>)]) -
 
 async fn pending(node: &Node<'_>) -> usize {
     node.status().await.handlers.iter().map(|handler| handler.pending).sum()
-}
-
-async fn anonymous(node: &Node<'_>) -> u64 {
-    client::status(node.socket()).await.unwrap().anonymous_bytes.unwrap()
 }
 
 #[tokio::test]

@@ -9,7 +9,9 @@ use picored::handler::Loaded;
 use picored_core::config::Handler;
 use picored_core::permissions::policy::AuthScheme;
 use picored_core::types::event::RunEnd;
-use picored_testkit::support::{addresses, cluster, event, grant, guest, handler, host_with_secret, run_in};
+use picored_testkit::support::{
+    addresses, cluster, event, grant, guest, handler, host_with_secret, outcome, permanent, run_in,
+};
 
 use super::cloudflare::{Cloudflare, Record, TOKEN, ZONE_ID};
 
@@ -50,18 +52,12 @@ impl Scene {
 
     /// Runs once; whether it says that it changed something, and what it says.
     async fn publish(&self, wanted: &[&str]) -> (bool, String) {
-        match self.run(wanted).await {
-            RunEnd::Done { changed, text, .. } => (changed, text),
-            other => panic!("{other:?}"),
-        }
+        outcome(self.run(wanted).await)
     }
 
     /// Runs once; what it says is wrong for good.
     async fn refused(&self, wanted: &[&str]) -> String {
-        match self.run(wanted).await {
-            RunEnd::Permanent(text) => text,
-            other => panic!("{other:?}"),
-        }
+        permanent(self.run(wanted).await)
     }
 
     /// Runs once; why it is to be tried again.

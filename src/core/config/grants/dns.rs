@@ -6,9 +6,10 @@ use crate::config::raw::Table;
 use crate::config::validate::at_most;
 use crate::config::validate::handler::{Defined, list, part};
 use crate::config::validate::secret::{Secrets, secret};
-use crate::config::{Handler, MAX_GRANTS, NotDelegated, Operator, advice};
+use crate::config::{Handler, MAX_GRANTS, NotDelegated, Operator};
 use crate::permissions::policy::{Cidr, DnsGrant, DnsName, Host, MAX_DNS_NAMES, check_dns, closed_range};
 use crate::permissions::wants::{self, WantStatus};
+use crate::types::quoting::toml_list;
 
 pub(in crate::config) const KEYS: [&str; 5] = ["server", "zone", "names", "secret", "allow_private"];
 
@@ -129,8 +130,7 @@ fn parse_grant(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings
         let message = format!("this grant can never match: {address} ({range}) is closed to handlers");
         let ranges: Vec<String> =
             grant.allow_private.iter().chain([&Cidr::single(address)]).map(Cidr::to_string).collect();
-        let help =
-            format!("open it for this grant: allow_private = {}", advice::list(ranges.iter().map(String::as_str)));
+        let help = format!("open it for this grant: allow_private = {}", toml_list(&ranges));
         return Err(findings.report(table.place_of("server"), message, help));
     }
     Ok(grant)

@@ -10,12 +10,13 @@ use crate::config::validate::at_most;
 use crate::config::validate::handler::{Defined, part};
 use crate::config::validate::secret::{Secrets, auth, proxy_login};
 use crate::config::validate::value::path;
-use crate::config::{Handler, MAX_GRANTS, NotDelegated, Operator, advice};
+use crate::config::{Handler, MAX_GRANTS, NotDelegated, Operator};
 use crate::permissions::policy::{
     Auth, AuthScheme, Cidr, Grant, GrantAccess, GrantError, Host, HostPattern, Method, Origin, PathPrefix, Proxy,
     Scheme, TokenEndpoint, closed_range, quoted,
 };
 use crate::permissions::wants::{self, WantStatus};
+use crate::types::quoting::toml_list;
 
 pub(in crate::config) const KEYS: [&str; 14] = [
     "allow",
@@ -224,8 +225,7 @@ fn parse_grant(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings
             let message = format!("this grant can never match: {address} ({range}) is closed to handlers");
             let ranges: Vec<String> =
                 grant.allow_private.iter().chain([&Cidr::single(address)]).map(Cidr::to_string).collect();
-            let help =
-                format!("open it for this grant: allow_private = {}", advice::list(ranges.iter().map(String::as_str)));
+            let help = format!("open it for this grant: allow_private = {}", toml_list(&ranges));
             return Err(findings.report(table.place_of(key), message, help));
         }
     }

@@ -93,9 +93,9 @@ fn app(
     let millis = Duration::from_millis;
     let name = name(table, "name", "\"www\"", findings);
     let check = (!only_observes(table)).then(|| app_check::check(table, secrets, findings));
-    let interval = duration(table, "interval", seconds(5), millis(100)..=seconds(3600), findings);
+    let interval = duration(table, "interval", App::INTERVAL, millis(100)..=seconds(3600), findings);
     // The timeout may be longer than the interval: checks of one app never overlap, so the next one then starts late.
-    let timeout = duration(table, "timeout", seconds(2), millis(50)..=seconds(60), findings);
+    let timeout = duration(table, "timeout", App::TIMEOUT, millis(50)..=seconds(60), findings);
     let retry_interval = match (table.get("retry_interval"), &interval, &timeout) {
         (Some(_), Ok(interval), Ok(timeout)) => {
             let range = millis(50)..=*interval;
@@ -105,8 +105,8 @@ fn app(
     };
     let speaks_itself = matches!(check, Some(Ok(Check::Ttl(_))));
     // A single beat counts, because the next one may be far off.
-    let rise = count(table, "rise", if speaks_itself { 1 } else { 2 }, 1..=100, findings);
-    let fall = count(table, "fall", 3, 1..=100, findings);
+    let rise = count(table, "rise", if speaks_itself { 1 } else { App::RISE }, 1..=100, findings);
+    let fall = count(table, "fall", App::FALL, 1..=100, findings);
     let observe = observe(table, matches!(&check, Some(Ok(Check::Http(check))) if check.stream), findings);
     let port = port(table, findings);
     let own_tags = tags.read(table, findings);

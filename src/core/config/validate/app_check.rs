@@ -262,13 +262,9 @@ fn request(
 fn get(url: Url, headers: Vec<(String, String)>, trust: Trust, options: HttpOptions) -> HttpCheck {
     HttpCheck {
         tls: (url.scheme() == "https").then(|| CheckTls { server_name: server_name(&url, &headers), trust }),
-        url,
-        method: CheckMethod::Get,
         headers,
-        expect_status: vec![HttpCheck::GOOD_STATUS],
-        expect_body: None,
-        stream: false,
         options: Box::new(options),
+        ..HttpCheck::get(url)
     }
 }
 

@@ -92,7 +92,8 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
         on.as_deref().unwrap_or(&EventKind::ALL),
         findings,
     );
-    let reconcile_every = duration(table, "reconcile_every", seconds(300), seconds(10)..=seconds(86_400), findings);
+    let reconcile_every =
+        duration(table, "reconcile_every", Handler::RECONCILE_EVERY, seconds(10)..=seconds(86_400), findings);
     let limits = Duration::from_millis(100)..=seconds(600);
     let stock_timeout = source.as_ref().ok().and_then(Defaults::of_stock).and_then(|defaults| defaults.timeout);
     let timeout = duration(table, "timeout", stock_timeout.unwrap_or(DEFAULT_TIMEOUT), limits, findings);
@@ -157,30 +158,7 @@ fn template_file(
 
 /// A handler without grants, whose other fields are placeholders.
 fn blank() -> Handler {
-    Handler {
-        name: HandlerName::new("blank").expect("the name is valid"),
-        source: Source::Builtin(String::new()),
-        watch: false,
-        on: Vec::new(),
-        apps: Vec::new(),
-        run_on: RunOn::default(),
-        reconcile_every: Duration::ZERO,
-        timeout: Duration::ZERO,
-        memory_limit: None,
-        args: Arguments::default(),
-        config: BTreeMap::new(),
-        http: Vec::new(),
-        dns: Vec::new(),
-        tags: Vec::new(),
-        values: Vec::new(),
-        files: Vec::new(),
-        actions: Vec::new(),
-        publishes: None,
-        dry_run: false,
-        notify_after: Duration::ZERO,
-        notify_ignore: Vec::new(),
-        derived: Derived::default(),
-    }
+    Handler::new(HandlerName::new("blank").expect("the name is valid"), Source::Builtin(String::new()))
 }
 
 fn source(text: &Text<'_>, findings: &mut Findings) -> Result<Source, Reported> {

@@ -6,10 +6,11 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::super::Reference;
-use super::super::advice::{UrlParts, is_http, is_repeatable, list, respell};
+use super::super::advice::{UrlParts, is_http, is_repeatable, respell};
 use super::value::{Spoken, is_resolvable, parse_duration};
 use crate::permissions::policy::{Origin, PLACEHOLDER, PathPrefix, Proxy, Target, port_slip};
 use crate::types::name::NodeName;
+use crate::types::quoting::toml_list;
 use crate::types::quoting::toml_string;
 use crate::types::redact::has_password;
 
@@ -204,12 +205,14 @@ pub(super) fn command_line(key: &str, written: &str) -> String {
             "command" => {
                 "there is no shell: put this line into a script, and write command = [\"/PATH/TO/SCRIPT\"]".into()
             }
-            _ => format!("there is no shell unless you name one: {key} = {}", list(["/bin/sh", "-c", written])),
+            _ => format!("there is no shell unless you name one: {key} = {}", toml_list(["/bin/sh", "-c", written])),
         },
-        Some(program) if is_repeatable(written) && program.starts_with('/') => format!("write {key} = {}", list(words)),
+        Some(program) if is_repeatable(written) && program.starts_with('/') => {
+            format!("write {key} = {}", toml_list(words))
+        }
         Some(program) if is_repeatable(written) => {
             let path = format!("/PATH/TO/{}", program.trim_start_matches("./"));
-            let command = list([path.as_str()].into_iter().chain(words[1..].iter().copied()));
+            let command = toml_list([path.as_str()].into_iter().chain(words[1..].iter().copied()));
             format!("write {key} = {command}; `command -v {program}` prints the full path")
         }
         _ => format!(
@@ -241,7 +244,7 @@ pub(super) fn grant_part(key: &str, written: &str) -> Option<String> {
             let origin: Origin = format!("{}://{authority}", scheme.unwrap_or("https")).parse().ok()?;
             let mut help = format!("write \"{origin}\"");
             if key == "allow" && is_path(path) {
-                help = format!("write allow = \"{origin}\" and paths = {}", list([path]));
+                help = format!("write allow = \"{origin}\" and paths = {}", toml_list([path]));
             }
             if let Some(advice) = placeholder(path).filter(|_| key == "allow") {
                 help = format!("write allow = \"{origin}\", and move the path to `paths`; {advice}");

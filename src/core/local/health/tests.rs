@@ -1,28 +1,14 @@
 //! Tests when an application is checked, and which results change its state.
 
-use super::*;
-use crate::config::TcpCheck;
-use crate::types::name::AppName;
-use crate::types::tag::Tags;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
+use super::*;
+use crate::config::TcpCheck;
+use crate::types::name::AppName;
+
 fn app() -> App {
-    App {
-        name: AppName::new("www").unwrap(),
-        publish: vec![],
-        publish_from: Vec::new(),
-        check: Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: 80 }),
-        interval: Duration::from_secs(5),
-        timeout: Duration::from_secs(2),
-        retry_interval: None,
-        rise: 2,
-        fall: 3,
-        observe: None,
-        port: None,
-        tags: Tags::new(),
-        selection: Default::default(),
-    }
+    App::new(AppName::new("www").unwrap(), Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: 80 }))
 }
 
 /// Runs checks on a virtual clock until `until_ms`. `answer` gets the start of each check, and returns whether it

@@ -11,6 +11,7 @@ use std::str::FromStr;
 use super::{Cidr, Grant, GrantError, Host, PolicyError, PolicyErrorKind, Target, domain, host_name_problem, quoted};
 use crate::permissions::wants;
 use crate::types::name::SecretName;
+use crate::types::quoting::toml_list;
 
 /// The maximum number of names in a grant.
 pub const MAX_DNS_NAMES: usize = 32;
@@ -179,17 +180,14 @@ impl DnsGrant {
 
     /// The grant's keys and values as the config writes them, with `NAME` for a missing secret. No value needs escapes.
     pub fn entries(&self) -> Vec<String> {
-        fn list(items: &[impl fmt::Display]) -> String {
-            items.iter().map(|item| format!("\"{item}\"")).collect::<Vec<_>>().join(", ")
-        }
         let mut entries = vec![
             format!("server = \"{}\"", self.server),
             format!("zone = \"{}\"", self.zone),
-            format!("names = [{}]", list(&self.names)),
+            format!("names = {}", toml_list(&self.names)),
             format!("secret = \"{}\"", self.secret.as_ref().map_or("NAME", SecretName::as_str)),
         ];
         if !self.allow_private.is_empty() {
-            entries.push(format!("allow_private = [{}]", list(&self.allow_private)));
+            entries.push(format!("allow_private = {}", toml_list(&self.allow_private)));
         }
         entries
     }

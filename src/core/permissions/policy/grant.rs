@@ -15,8 +15,8 @@ use super::{
     Auth, CANONICAL_PLACEHOLDER, Cidr, Host, HostHeader, MAX_QUOTED, PLACEHOLDER, Proxy, RequiredField, Scheme, Target,
     TokenEndpoint, closed_range, domain, quoted,
 };
-
 use crate::types::name::SecretName;
+use crate::types::quoting::toml_list;
 
 /// A mistake in a part of a grant.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -138,19 +138,16 @@ impl Grant {
 
     /// The grant's keys and values as the config writes them, in order.
     fn entries(&self) -> Vec<String> {
-        fn list(items: &[impl fmt::Display]) -> String {
-            items.iter().map(|item| format!("\"{item}\"")).collect::<Vec<_>>().join(", ")
-        }
         let mut entries = vec![
             format!("allow = \"{}\"", self.origin),
-            format!("methods = [{}]", list(&self.methods)),
-            format!("paths = [{}]", list(&self.paths)),
+            format!("methods = {}", toml_list(&self.methods)),
+            format!("paths = {}", toml_list(&self.paths)),
         ];
         if self.allow_encoded_slash {
             entries.push("allow_encoded_slash = true".to_owned());
         }
         if !self.allow_private.is_empty() {
-            entries.push(format!("allow_private = [{}]", list(&self.allow_private)));
+            entries.push(format!("allow_private = {}", toml_list(&self.allow_private)));
         }
         entries
     }

@@ -21,6 +21,7 @@ use crate::permissions::policy::{
 };
 use crate::types::event::EventKind;
 use crate::types::quoting::is_bare_key;
+use crate::types::quoting::toml_list;
 
 /// Whether an ask is granted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -148,8 +149,7 @@ pub fn event(pattern: &str, handler: &Handler) -> WantStatus {
         return WantStatus::Granted;
     }
     let known = handler.on.iter().filter(|kind| !kind.fits(pattern)).map(|kind| kind.as_str());
-    let list: Vec<String> = known.chain([pattern]).map(|kind| format!("\"{kind}\"")).collect();
-    WantStatus::Missing(format!("on = [{}]", list.join(", ")))
+    WantStatus::Missing(format!("on = {}", toml_list(known.chain([pattern]))))
 }
 
 /// The narrowest grant for an `http` ask, as an operator would write it who knows which `requests` will come. The

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use super::{WantStatus, filled, unfilled};
 use crate::config::{Handler, matches};
 use crate::types::name::{NameError, TagKey};
+use crate::types::quoting::toml_list;
 
 /// A kind of want that is granted by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,9 +79,7 @@ impl Named {
     /// The line of the handler's section that would also grant `name`, which must be a valid name.
     pub fn line(self, name: &str, handler: &Handler) -> String {
         let granted = self.granted(handler);
-        let names: Vec<String> =
-            granted.iter().map(String::as_str).chain([name]).map(|it| format!("\"{it}\"")).collect();
-        format!("{}s = [{}]", self.as_str(), names.join(", "))
+        format!("{}s = {}", self.as_str(), toml_list(granted.iter().map(String::as_str).chain([name])))
     }
 
     /// The header of the section that defines `name`, for the kinds that have one.

@@ -19,52 +19,40 @@ pub struct HandlerStatus {
     pub watched: bool,
     /// `pinned`: that component and no other runs; `builtin`: the program's own; `unpinned`: whatever the watched file
     /// holds. Empty before anything could be loaded.
-    #[serde(default)]
     pub pin: String,
     /// Where the pinned component came from, and its signer.
-    #[serde(default)]
     pub pinned: Option<PinStatus>,
     /// The component that waits for `picored handler approve`.
-    #[serde(default)]
     pub held: Option<HeldStatus>,
     /// What else the lock says about the component.
     #[serde(flatten)]
     pub lock: LockStatus,
     /// Set if its section comes from a signed order, and not from the config.
-    #[serde(default)]
     pub signed: Option<SignedStatus>,
     /// How the last upgrade or rollback since the start went.
     pub upgrade: Option<LastUpgrade>,
     /// Rights that it asks for and that the config does not grant; it is refused what needs them.
-    #[serde(default)]
     pub missing: Vec<MissingAsk>,
     /// `one`, `every` or `subject`.
-    #[serde(default)]
     pub run_on: String,
     /// Whether it gets incidents instead of events, to notify people.
-    #[serde(default)]
     pub notifier: bool,
     /// Whether it publishes, and how it gets its events.
     #[serde(flatten)]
     pub role: crate::types::role::RoleStatus,
     /// The live nodes whose config or component of it differs from most nodes', by name.
-    #[serde(default)]
     pub mismatches: Vec<MismatchStatus>,
     /// The nodes whose runs of it failed of late, by name.
-    #[serde(default)]
     pub failing: Vec<FailingStatus>,
     /// Deliveries that wait or run.
     pub pending: usize,
     /// Deliveries that were given up and are kept; `picored deliveries --dead` lists them.
-    #[serde(default)]
     pub dead: usize,
     /// How many of those were dropped since the start, because there were too many or they were too old.
-    #[serde(default)]
     pub dead_dropped: u64,
     /// Deliveries that ended, by outcome.
     pub outcomes: std::collections::BTreeMap<String, u64>,
     /// When a run last succeeded on this node, by scope: RFC 3339, UTC.
-    #[serde(default)]
     pub succeeded: std::collections::BTreeMap<String, String>,
     /// How the last run ended.
     pub last: Option<LastRun>,
@@ -169,7 +157,6 @@ pub struct MismatchStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<String>,
     /// Whether its component has failed on another node, which has rolled it back.
-    #[serde(default)]
     pub has_failed: bool,
 }
 

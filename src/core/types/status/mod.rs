@@ -54,97 +54,71 @@ pub struct Status {
     pub members: Vec<MemberStatus>,
     /// Whether a majority of the cluster is alive and has a leader. Without one nothing is removed from DNS, and no
     /// handler runs.
-    #[serde(default)]
     pub quorum: bool,
     /// The leader, if there is one.
-    #[serde(default)]
     pub leader: Option<LeaderStatus>,
     /// How many members the majority is counted from, dead or alive.
-    #[serde(default)]
     pub known_size: usize,
     /// The members that this node has not seen since it started. They are not in `members`, and count all the same.
-    #[serde(default)]
     pub unseen: Vec<String>,
     /// Those of them that have published an application, by application.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
     pub unseen_by_app: std::collections::BTreeMap<String, Vec<String>>,
     /// Whether each application would survive the next failure.
-    #[serde(default)]
     pub protection: Vec<ProtectionStatus>,
     /// The last drill of each of this node's applications that has DNS records.
-    #[serde(default)]
     pub drills: Vec<DrillStatus>,
     /// The servers that have a vote and do not answer: suspected, down, stopped or unseen.
-    #[serde(default)]
     pub missing_votes: Vec<String>,
     /// The witness, if there is one.
-    #[serde(default)]
     pub witness: Option<WitnessStatus>,
     /// Servers that stay in DNS though they fail, or out of it though they are healthy, by application and member.
-    #[serde(default)]
     pub holds: Vec<HoldStatus>,
     /// The applications with backups, the single-server mode or a fallback.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub selections: Vec<SelectionStatus>,
     /// What operators hold.
-    #[serde(default)]
     pub operator_holds: Vec<OperatorHoldStatus>,
     /// Another live node with this node's name, which cannot join.
-    #[serde(default)]
     pub name_claim: Option<NameClaimStatus>,
     /// When this node last had to join again because its peers refused it.
-    #[serde(default)]
     pub renewed: Option<RenewedStatus>,
     /// What was written last, by handler and application.
-    #[serde(default)]
     pub receipts: Vec<ReceiptStatus>,
     /// The DNS records that handlers on any node maintain. Empty for a site without a DNS handler.
-    #[serde(default)]
     pub dns: Vec<DnsStatus>,
     /// The handlers without DNS records that fail to follow an application, such as those of floating addresses.
-    #[serde(default)]
     pub failed_updates: Vec<FailedUpdate>,
     /// The warnings of such handlers, and the members that handlers cannot publish.
-    #[serde(default)]
     pub update_warnings: Vec<UpdateWarning>,
     /// The running nodes on which files or actions do not work.
-    #[serde(default)]
     pub faults: Vec<FaultStatus>,
     /// The managed files that may still list this node while it is in maintenance, or a member whose maintenance was
     /// ordered here.
-    #[serde(default)]
     pub listed: Vec<ListedStatus>,
     /// The nodes that hold a turn, and then those that wait for one.
-    #[serde(default)]
     pub turns: Vec<TurnStatus>,
     /// The values that rolling handlers deploy, and which one each server has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deploys: Vec<DeployStatus>,
     /// Handlers that other nodes have and this one lacks, except those that manage their own server.
-    #[serde(default)]
     pub absent_handlers: Vec<AbsentHandler>,
     /// The problems that cannot be derived from the other fields; nothing if all is well.
-    #[serde(default)]
     pub problems: Vec<ProblemStatus>,
     /// Those of the level `note`. They are apart, because scripts take any entry of `problems` for a warning.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<ProblemStatus>,
     /// Certificates that expire soon, as seen by the checks of all running members and by this node's handlers.
-    #[serde(default)]
     pub certificates: Vec<CertificateStatus>,
     /// The handler whose component this node is compiling.
-    #[serde(default)]
     pub compiling: Option<String>,
     /// Addresses in DNS records that belong to no member, by application.
-    #[serde(default)]
     pub foreign: Vec<ForeignStatus>,
     /// The handlers, in the order of the config.
     pub handlers: Vec<HandlerStatus>,
     /// For each handler, the signed order in force, and then a newer one that is staged or was refused.
-    #[serde(default)]
     pub rollouts: Vec<RolloutStatus>,
     /// The orders that are in force on other nodes, and that this node cannot verify.
-    #[serde(default)]
     pub rejected_orders: Vec<RejectedOrder>,
     /// Datagrams and frames by fate: `sent`, `accepted`, and a name for each reason of refusal.
     pub datagrams: std::collections::BTreeMap<String, u64>,
@@ -293,7 +267,6 @@ pub struct WitnessStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateStatus {
     /// The node that has seen it.
-    #[serde(default)]
     pub node: String,
     /// The application whose check needs it, if one does.
     pub app: Option<String>,
@@ -354,7 +327,6 @@ pub struct ReceiptStatus {
     /// The members whose addresses are in it; or may be in it, if it has no name.
     pub published: Vec<String>,
     /// Whether the fallback is in it instead.
-    #[serde(default)]
     pub fallback: bool,
     /// The first of `records`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -382,7 +354,6 @@ pub struct MemberStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<String>,
     /// Whether it takes its applications out of DNS in order to stop.
-    #[serde(default)]
     pub stopping: bool,
     /// The newest version of the protocol that it speaks. None before this node has heard it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -509,11 +480,9 @@ pub struct AppStatus {
     #[serde(default, skip_serializing_if = "Tags::is_empty")]
     pub tags: Tags,
     /// Whether it should be published. The receipts say whether it is.
-    #[serde(default)]
     pub wanted: bool,
     /// Whether it is healthy, but not published because it is not needed. In the primary mode, also whether its check
     /// fails and it is not published.
-    #[serde(default)]
     pub standby: bool,
     /// Its priority, if the application is in `selections`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -522,10 +491,8 @@ pub struct AppStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check_failure: Option<String>,
     /// Its observers that can no longer reach it.
-    #[serde(default)]
     pub unreached_by: Vec<String>,
     /// Whether these are enough to count it as down, though its own check passes.
-    #[serde(default)]
     pub observed_down: bool,
     /// Whether it is up, although its checks pass and fail by turns.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

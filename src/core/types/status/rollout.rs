@@ -132,7 +132,6 @@ pub struct RolloutStatus {
     /// each runs the handler.
     pub has_succeeded: bool,
     /// Whether this node has no answers to the order's present phase from a majority, so that it may be wrong.
-    #[serde(default)]
     pub lacks_majority: bool,
     /// Every known node, by name.
     pub nodes: Vec<NodeProgress>,

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use super::{addresses, instances, local};
-use crate::handler::case::{DEFAULT_PORT, FIRST_REVISION};
 use picored_core::config::reader::{self, Findings, Reported, Table, TagReader, Text, all, one_of, unique};
 use picored_core::permissions::policy::quoted;
 use picored_core::types::name::{AppName, NodeName};
 use picored_core::types::snapshot::{Departure, Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot, Unpublished};
 use picored_core::types::tag::Tags;
+
+use super::{addresses, instances, local};
+use crate::handler::case::{DEFAULT_PORT, FIRST_REVISION};
 
 pub(super) const CLUSTER_KEYS: [&str; 4] = ["node", "revision", "members", "app"];
 pub(super) const MEMBER_KEYS: [&str; 5] = ["name", "status", "departure", "address", "tags"];

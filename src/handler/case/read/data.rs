@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use data_encoding::HEXLOWER_PERMISSIVE;
+use picored_core::config::reader::{Findings, Reported, Table, all, as_scalar, as_text, wrong_type};
+use picored_core::permissions::policy::quoted;
 use toml::Spanned;
 use toml::de::DeValue;
 
 use crate::handler::case::ReadFile;
-use picored_core::config::reader::{Findings, Reported, Table, all, as_scalar, as_text, wrong_type};
-use picored_core::permissions::policy::quoted;
 
 pub(super) const BYTES_KEYS: [&str; 1] = ["hex"];
 

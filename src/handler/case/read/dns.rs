@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::MAX_DELAY;
-use super::local::stub_error;
-use crate::handler::case::{DnsExchange, DnsRecord};
 use picored_core::config::reader::{self, Findings, Reported, Table, Text, all};
 use picored_core::permissions::policy::{DnsGrant, quoted};
 use picored_core::permissions::wants;
+
+use super::MAX_DELAY;
+use super::local::stub_error;
+use crate::handler::case::{DnsExchange, DnsRecord};
 
 pub(super) const KEYS: [&str; 6] = ["request", "changes", "records", "error", "reason", "delay"];
 /// The start of a line of `grants` that is about DNS.

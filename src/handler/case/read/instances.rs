@@ -4,12 +4,13 @@
 
 use std::collections::BTreeMap;
 
-use super::time;
-use crate::handler::case::{NOON, ServerHealth};
 use picored_core::config::reader::{self, Findings, Reported, Table, TagReader, all, one_of};
 use picored_core::types::instance::{Cause, Health, Instance};
 use picored_core::types::name::{AppName, NodeName};
 use picored_core::types::snapshot::{EndpointSet, Snapshot};
+
+use super::time;
+use crate::handler::case::{NOON, ServerHealth};
 
 pub(super) const KEYS: [&str; 8] = ["member", "health", "published", "since", "reason", "cause", "cached_with", "tags"];
 

@@ -5,8 +5,6 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::instances::server_health;
-use crate::handler::case::{ExpectedAction, ExpectedFile, FIRST_REVISION, Server, StubError};
 use picored_core::config::reader::{
     self, Findings, Reported, Table, TagReader, Text, all, argument_shapes, as_text, did_you_mean, one_of, shapes,
 };
@@ -14,6 +12,9 @@ use picored_core::config::{Action, Command, Content, ManagedFile};
 use picored_core::types::name::{NameError, NodeName, ValueKey};
 use picored_core::types::snapshot::Value;
 use picored_core::types::tag::{self, MAX_TEXT_LEN, Tags};
+
+use super::instances::server_health;
+use crate::handler::case::{ExpectedAction, ExpectedFile, FIRST_REVISION, Server, StubError};
 
 pub(super) const SERVER_KEYS: [&str; 6] = ["port", "tags", "app", "health", "since", "reason"];
 pub(super) const FILE_KEYS: [&str; 7] = ["name", "text", "lines", "allow_empty", "changed", "error", "reason"];

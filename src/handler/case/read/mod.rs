@@ -12,9 +12,6 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::handler::case::{
-    Answer, Case, Cases, DEFAULT_PORT, Exchange, NOON, NetworkError, ReadFile, Reply, default_app, server_name,
-};
 use picored_core::config::reader::{
     self, Findings, Lists, Reported, Table, Text, all, as_text, document, headers, one_of, pairs, unique,
 };
@@ -25,6 +22,10 @@ use picored_core::types::digest::Digest;
 use picored_core::types::event::{Event, EventKind, RunEnd, StopReason};
 use picored_core::types::name::NodeName;
 use picored_core::types::time::Wall;
+
+use crate::handler::case::{
+    Answer, Case, Cases, DEFAULT_PORT, Exchange, NOON, NetworkError, ReadFile, Reply, default_app, server_name,
+};
 
 /// Every section of a file of cases with its keys; the first is the file itself.
 pub const CASE_SECTIONS: [(&str, &[&str]); 17] = [

@@ -6,12 +6,10 @@
 
 use std::io;
 
-use crate::handler::case::DnsRecord;
 use hickory_proto::ProtoError;
 use hickory_proto::op::{Message, OpCode, ResponseCode};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use picored_core::permissions::policy::{DnsGrant, DnsName, dropped_addresses};
-use ring::rand::{SystemRandom, generate};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout_at;
@@ -19,10 +17,12 @@ use tokio::time::timeout_at;
 use super::call::{MAX_RECORDS, Operation};
 use super::error::{self, Error};
 use super::{Answer, message, signature};
+use crate::handler::case::DnsRecord;
 use crate::handler::egress::secrets::tsig::Key;
 use crate::handler::egress::{Egress, Kind};
 use crate::handler::limits::HttpLimits;
 use crate::sys::clock;
+use crate::sys::random;
 
 /// Carries out `operation`, which `grant` allows. Never call it on the guest's stack.
 pub(crate) async fn send(egress: &Egress, limits: &HttpLimits, grant: &DnsGrant, operation: &Operation) -> Answer {
@@ -33,7 +33,7 @@ pub(crate) async fn send(egress: &Egress, limits: &HttpLimits, grant: &DnsGrant,
         match operation {
             Operation::Query(name) => session.records(name).await,
             Operation::Update(changes) => {
-                let update = message::update(random_id()?, message::name(&grant.zone)?, changes)?;
+                let update = message::update(random_id(), message::name(&grant.zone)?, changes)?;
                 session.exchange(&update, &[ResponseCode::NoError]).await.map(|_| Vec::new())
             }
         }
@@ -115,14 +115,14 @@ impl<'a> Session<'a> {
         if !wildcard.iter().any(|record| record.data == first.data) {
             return Ok(false);
         }
-        let probe = message::name_in_use(random_id()?, zone, name.clone());
+        let probe = message::name_in_use(random_id(), zone, name.clone());
         let response = self.exchange(&probe, &[ResponseCode::NoError, ResponseCode::NXDomain]).await?;
         Ok(response.metadata.response_code == ResponseCode::NXDomain)
     }
 
     /// The records of this type at `name` itself, or its CNAME, in order.
     async fn lookup(&mut self, name: &Name, kind: RecordType) -> Result<Vec<Record>, Error> {
-        let query = message::query(random_id()?, name.clone(), kind);
+        let query = message::query(random_id(), name.clone(), kind);
         let response = self.exchange(&query, &[ResponseCode::NoError, ResponseCode::NXDomain]).await?;
         if !response.metadata.authoritative {
             return Err(error::not_served("its answer is not authoritative", self.grant, &self.key));
@@ -182,8 +182,6 @@ fn value(record: &Record) -> String {
 }
 
 /// With a fixed id, two equal requests in one second would have the same MAC, and accept each other's responses.
-fn random_id() -> Result<u16, Error> {
-    let bytes =
-        generate(&SystemRandom::new()).map_err(|_| Kind::Protocol.because("the system has no random numbers"))?;
-    Ok(u16::from_be_bytes(bytes.expose()))
+fn random_id() -> u16 {
+    u16::from_ne_bytes(random::bytes())
 }

@@ -11,9 +11,8 @@ mod message;
 mod signature;
 pub(crate) mod transcript;
 
-use crate::handler::case::DnsRecord;
-
 use self::error::Error;
+use crate::handler::case::DnsRecord;
 
 /// What the guest gets for a call. An update has no records.
 pub(crate) type Answer = Result<Vec<DnsRecord>, Error>;

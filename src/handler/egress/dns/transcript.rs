@@ -4,7 +4,6 @@
 
 use std::time::Duration;
 
-use crate::handler::case::{Case, DnsExchange, DnsRecord, StubError};
 use picored_core::types::dry_run::RecordedRequest;
 use serde_json::Value;
 use tokio::time::Instant;
@@ -13,6 +12,7 @@ use super::Answer;
 use super::call::{MAX_CHANGES, MAX_RECORDS};
 use super::error::Error;
 use crate::handler::bindings::picored::dns::update::{Change, Zone};
+use crate::handler::case::{Case, DnsExchange, DnsRecord, StubError};
 use crate::handler::compare::{Difference, NOTHING, Replayed};
 use crate::handler::egress::Kind;
 use crate::handler::egress::secrets::Secrets;

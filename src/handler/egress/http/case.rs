@@ -4,7 +4,6 @@
 
 use std::time::Duration;
 
-use crate::handler::case::{Case, Exchange, NetworkError, Reply};
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::StatusCode;
@@ -13,6 +12,7 @@ use serde_json::Value;
 
 use super::client::Request;
 use super::stub::StubReply;
+use crate::handler::case::{Case, Exchange, NetworkError, Reply};
 use crate::handler::compare::Replayed;
 use crate::handler::compare::{Difference, NOTHING, fits, json};
 use crate::handler::egress::Kind;

@@ -6,7 +6,6 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::handler::case::Case;
 use bytes::Bytes;
 use http_body_util::Full;
 use picored_core::permissions::policy::MAX_URL_LEN;
@@ -14,6 +13,7 @@ use picored_core::types::dry_run::RecordedRequest;
 
 use super::case::{self, Sent};
 use super::client::{Request, Response};
+use crate::handler::case::Case;
 use crate::handler::compare::{Difference, Replayed};
 use crate::handler::egress::EgressError;
 use crate::handler::egress::replay::{Finding, Replay};

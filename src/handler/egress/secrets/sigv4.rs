@@ -12,8 +12,9 @@ use http_body_util::Full;
 use hyper::Request;
 use hyper::header::{CONTENT_TYPE, HOST, HeaderName, HeaderValue};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode, utf8_percent_encode};
+use picored_core::types::digest::Digest;
 use picored_core::types::time::Wall;
-use ring::{digest, hmac};
+use ring::hmac;
 use zeroize::Zeroizing;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
@@ -43,7 +44,7 @@ pub(super) fn sign(scope: &Scope<'_>, secret: &[u8], message: &mut Request<Full<
     let Scope { access_key_id, region, service, .. } = scope;
     let credentials = format!("{date}/{region}/{service}/aws4_request");
     let (request, signed) = canonical(message, body, *service == "s3");
-    let text = format!("{ALGORITHM}\n{time}\n{credentials}\n{}", sha256(request.as_bytes()));
+    let text = format!("{ALGORITHM}\n{time}\n{credentials}\n{}", Digest::of(request.as_bytes()));
 
     let first = Zeroizing::new([b"AWS4", secret].concat());
     let parts = [date, region, service, "aws4_request"];
@@ -86,12 +87,8 @@ fn canonical(message: &Request<Full<Bytes>>, body: &[u8], is_s3: bool) -> (Strin
     }
     let signed = headers.keys().copied().collect::<Vec<_>>().join(";");
     let headers: String = headers.iter().map(|(name, values)| format!("{name}:{}\n", values.join(","))).collect();
-    let (method, query, body) = (message.method(), query.join("&"), sha256(body));
+    let (method, query, body) = (message.method(), query.join("&"), Digest::of(body));
     (format!("{method}\n{path}\n{query}\n{headers}\n{signed}\n{body}"), signed)
-}
-
-fn sha256(bytes: &[u8]) -> String {
-    HEXLOWER.encode(digest::digest(&digest::SHA256, bytes).as_ref())
 }
 
 #[cfg(test)]

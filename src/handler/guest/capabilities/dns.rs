@@ -8,13 +8,13 @@
 
 use std::sync::Arc;
 
-use crate::handler::case::DnsRecord;
 use picored_core::permissions::policy::{DnsGrant, check_dns};
 use tokio::task::JoinSet;
 use wasmtime::component::{HasSelf, Linker};
 
 use super::{Capability, Report, Run};
 use crate::handler::bindings::picored::dns::update;
+use crate::handler::case::DnsRecord;
 use crate::handler::egress::dns::call::{Call, Operation};
 use crate::handler::egress::dns::error::Error;
 use crate::handler::egress::dns::transcript::{self, TracedDns};

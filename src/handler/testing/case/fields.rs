@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::handler::case::{Case, Cases, Exchange};
 use serde_json::Value;
 
+use crate::handler::case::{Case, Cases, Exchange};
 use crate::handler::compare::Difference;
 use crate::handler::run::loaded::Loaded;
 

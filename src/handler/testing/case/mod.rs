@@ -9,7 +9,6 @@ mod replay;
 use std::sync::Arc;
 
 use crate::handler::case::Case;
-
 use crate::handler::compare::{self, Difference};
 use crate::handler::egress::stub::Mode;
 use crate::handler::run::loaded::Loaded;

@@ -62,9 +62,7 @@ impl<'s> World<'s> {
     /// release v0. The releases v1 to v9 are unpacked too, and so is `bad`, which has no page.
     pub(super) async fn new(site: &'s Site, ttl: u32, turns: &str) -> Self {
         let (powerdns, chat) = (powerdns::Server::start(Kind::Debian).await, Chat::start().await);
-        let (api, token) = (powerdns.origin(), site.path("token"));
-        fs::write(&token, KEY).unwrap();
-        fs::set_permissions(&token, Permissions::from_mode(0o600)).unwrap();
+        let (api, token) = (powerdns.origin(), site.write_private("token", KEY));
         let mut config = sections(&["deploy"]);
         config[0] = "[[app]]\nname = \"www\"\npublish = [\"10.0.0.1\"]\ncheck = { http = \"http://10.0.0.1:8080/\" }\n\
                      interval = \"500ms\"\ntimeout = \"20s\"\n"

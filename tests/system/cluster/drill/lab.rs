@@ -19,7 +19,7 @@ use serde_json::Value;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
-use crate::cluster::record::{APP, KEY, RECORD, handlers, provider, secret};
+use crate::cluster::record::{APP, KEY, RECORD, handlers, provider};
 
 /// A page that only the application serves, and one that a cache serves without it.
 pub(super) const HEALTH: &str = "/health";
@@ -74,7 +74,7 @@ impl Lab {
 
         let gossip = [(); 2].map(|()| free_address("127.0.0.1"));
         let lab = Self { site: Site::new().on_lan(), zone, api, write_error, resolver, gossip, port: free_port() };
-        secret(&lab.site, "pdns.key", KEY);
+        lab.site.write_private("pdns.key", KEY);
         lab.serve(1);
         lab.serve(2);
         lab

@@ -134,8 +134,7 @@ fn published(nodes: &[usize]) -> BTreeSet<IpAddr> {
 impl Fleet {
     pub(super) async fn new() -> Self {
         let site = Site::new();
-        fs::write(site.path("api.key"), API_KEY).unwrap();
-        fs::set_permissions(site.path("api.key"), Permissions::from_mode(0o600)).unwrap();
+        site.write_private("api.key", API_KEY);
         let zone = Arc::new(Zone::new("example.org.", [127, 0, 0, 1].into()).unwrap());
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let api = format!("http://{}", listener.local_addr().unwrap());

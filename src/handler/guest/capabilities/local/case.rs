@@ -5,12 +5,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::handler::case::{Case, ExpectedAction, ExpectedFile, StubError};
 use picored_core::permissions::shape::Members;
 use serde_json::Value;
 
 use super::{Call, Error, Reply};
 use crate::apply::ErrorKind;
+use crate::handler::case::{Case, ExpectedAction, ExpectedFile, StubError};
 use crate::handler::compare::{Difference, NOTHING, fits};
 use crate::handler::guest::report::Report;
 use crate::handler::text::{SHORT, clean};
