@@ -1,8 +1,5 @@
 //! Three nodes whose handlers all have short sections, with Debian's PowerDNS and imitations of the chats.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
-
 use picored_testkit::http::{Recorder, response};
 use picored_testkit::wait::found;
 

@@ -1,9 +1,7 @@
 //! Three nodes that keep `www.example.org` in Debian's PowerDNS. Node 0 is `web1` and publishes 192.0.2.1, and so on.
 //! Each has a website that the test can switch off.
 
-use std::fs::{self, Permissions};
 use std::net::SocketAddr;
-use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use picored_core::config::{CheckMethod, GovernorRules, HttpCheck, Mode, Observe, Selection};
+use picored_core::config::{GovernorRules, HttpCheck, Mode, Observe, Selection};
 use picored_sim::{Conditions, Simulation, System, Template};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};

@@ -163,10 +163,9 @@ pub(super) async fn ask(
 
 fn server_name(host: &Host) -> Result<ServerName<'static>, String> {
     match host {
-        Host::Domain(name) => match DnsName::try_from(name.clone()) {
-            Ok(name) => Ok(ServerName::DnsName(name)),
-            Err(_) => Err(format!("{name} is not a valid name for a certificate")),
-        },
+        Host::Domain(name) => {
+            name.clone().try_into().map_err(|_| format!("{name} is not a valid name for a certificate"))
+        }
         Host::Ipv4(address) => Ok(ServerName::IpAddress((*address).into())),
         Host::Ipv6(address) => Ok(ServerName::IpAddress((*address).into())),
     }

@@ -1,10 +1,9 @@
 //! Tests how a check that bypasses the web server, or the site's name, notices that visitors fail.
 
-use picored_core::config::{App, Check};
 use picored_core::types::visit::Finding;
 use picored_testkit::http::{Recorder, response};
 
-use super::{PATIENT, app, checking, closed_port, configured, stepping_prober};
+use super::{checking, closed_port, stepping_prober};
 use crate::checks::Prober;
 
 const NAME: &str = "www.example.org";

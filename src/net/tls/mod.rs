@@ -153,10 +153,7 @@ impl Tls {
 
 fn server_name(host: &Host) -> Result<ServerName<'static>, String> {
     match host {
-        Host::Name(name) => match DnsName::try_from(name.clone()) {
-            Ok(name) => Ok(ServerName::DnsName(name)),
-            Err(_) => Err(format!("no certificate can be for the name {name}")),
-        },
+        Host::Name(name) => name.clone().try_into().map_err(|_| format!("no certificate can be for the name {name}")),
         Host::Address(address) => Ok(ServerName::IpAddress((*address).into())),
     }
 }

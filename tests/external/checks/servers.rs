@@ -1,8 +1,7 @@
 //! The real servers that the checks run against, and the files that they need.
 
-use std::fs::{self, Permissions};
+use std::fs::{self};
 use std::net::SocketAddr;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;

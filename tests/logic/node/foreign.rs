@@ -3,12 +3,8 @@
 use picored_core::node::Input;
 use picored_core::types::event::RunEnd;
 
+use crate::local_faults::done_with;
 use crate::net::{Net, names, node_name, seeds};
-
-fn done(attributes: &[(&str, &str)]) -> RunEnd {
-    let attributes = attributes.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-    RunEnd::Done { changed: false, text: String::new(), attributes }
-}
 
 fn shown(net: &Net, slot: usize) -> Vec<String> {
     let foreign = net.node(slot).status().foreign;
@@ -19,7 +15,7 @@ fn shown(net: &Net, slot: usize) -> Vec<String> {
 fn foreign_addresses_are_shown_on_every_node_while_they_stand() {
     for seed in seeds(2) {
         let mut net = Net::settled(seed, 3);
-        let found = done(&[("dns-record", "www.example.org"), ("dns-foreign", "198.51.100.9")]);
+        let found = done_with(&[("dns-record", "www.example.org"), ("dns-foreign", "198.51.100.9")]);
         net.run_ends = (0..3).map(|slot| (slot, found.clone())).collect();
         net.run(400_000);
         let runner = names([net.writer().unwrap()]).remove(0);
@@ -34,7 +30,7 @@ fn foreign_addresses_are_shown_on_every_node_while_they_stand() {
         net.start(newcomer);
         net.run(10_000);
         assert_eq!(shown(&net, newcomer).len(), 1);
-        net.run_ends = (0..3).map(|slot| (slot, done(&[("dns-record", "www.example.org")]))).collect();
+        net.run_ends = (0..3).map(|slot| (slot, done_with(&[("dns-record", "www.example.org")]))).collect();
         net.run(400_000);
         assert!((0..3).all(|slot| shown(&net, slot).is_empty()));
     }
@@ -43,7 +39,7 @@ fn foreign_addresses_are_shown_on_every_node_while_they_stand() {
 /// Lets every run end with these attributes. Returns the record names in each node's receipts, and its
 /// foreign addresses; all nodes must agree.
 fn status_after(net: &mut Net, attributes: &[(&str, &str)]) -> (Vec<Option<String>>, Vec<String>) {
-    net.run_ends = (0..3).map(|slot| (slot, done(attributes))).collect();
+    net.run_ends = (0..3).map(|slot| (slot, done_with(attributes))).collect();
     net.run(400_000);
     let [first, second, third] = [0, 1, 2].map(|slot| {
         let status = net.node(slot).status();

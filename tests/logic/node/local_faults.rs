@@ -37,13 +37,9 @@ fn fail(net: &mut Net) {
     net.run_ends.insert(0, RunEnd::Retry("reload failed".into()));
 }
 
-fn done_with(attributes: &[(&str, &str)]) -> RunEnd {
+pub(crate) fn done_with(attributes: &[(&str, &str)]) -> RunEnd {
     let attributes = attributes.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     RunEnd::Done { changed: false, text: String::new(), attributes }
-}
-
-fn messages(net: &Net) -> Vec<&str> {
-    net.handlers.chat.iter().map(|message| message.text.as_str()).collect()
 }
 
 /// The nodes whose files may list a member in maintenance, as `slot` sees it.
@@ -112,15 +108,15 @@ fn a_failing_file_is_one_incident_on_all_nodes_also_across_a_restart() {
             assert_eq!(faults, [(node_name(0).as_str(), "backends: reload failed", false)]);
         }
         let opened = format!("A file or action fails on {}: backends: reload failed", node_name(0));
-        assert_eq!(messages(&net), [&opened]);
+        assert_eq!(net.chat(), [&opened]);
         net.stop_for_restart(0);
         net.start_with(0, |settings| configure(0, settings, false));
         net.run(60_000);
-        assert_eq!(messages(&net), [&opened]);
+        assert_eq!(net.chat(), [&opened]);
         net.run_ends.clear();
         net.run(40_000);
         let over = format!("All clear: files and actions no longer fail on {}.", node_name(0));
-        assert_eq!(messages(&net), [&opened, &over]);
+        assert_eq!(net.chat(), [&opened, &over]);
         assert_eq!(net.node(2).status().faults, []);
     }
 }
@@ -132,7 +128,7 @@ fn servers_that_fail_together_share_one_message() {
     net.handlers.failing_actions = (0..5).collect();
     set(&mut net, "v2");
     net.run(60_000);
-    let [message] = messages(&net)[..] else { panic!("{:?}", messages(&net)) };
+    let [message] = net.chat()[..] else { panic!("{:?}", net.chat()) };
     assert!(names(0..5).iter().all(|name| message.contains(name)), "{message}");
 }
 
@@ -144,7 +140,7 @@ fn a_failure_that_one_retry_repairs_is_no_incident() {
     net.run_until("the first try has failed", 2000, |net| net.outcomes().contains(&Outcome::Retry));
     net.run_ends.clear();
     net.run(30_000);
-    assert_eq!((runs_on(&net, 0).len(), messages(&net)), (2, Vec::new()));
+    assert_eq!((runs_on(&net, 0).len(), net.chat()), (2, Vec::new()));
 }
 
 #[test]
@@ -154,7 +150,7 @@ fn a_warning_is_shown_everywhere() {
     set(&mut net, "v2");
     net.run(12_000);
     let fault = net.node(2).status().faults.remove(0);
-    assert_eq!((fault.is_warning, fault.text.as_str(), messages(&net).len()), (true, "backends: web2 is left out", 1));
+    assert_eq!((fault.is_warning, fault.text.as_str(), net.chat().len()), (true, "backends: web2 is left out", 1));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use picored_sim::{Component, Order};
 use crate::net::{Net, chat, names, seeds};
 use crate::rollouts::{ALL, order};
 
-fn trap() -> RunEnd {
+pub(crate) fn trap() -> RunEnd {
     RunEnd::Stopped(StopReason::Trap, "unreachable".into())
 }
 

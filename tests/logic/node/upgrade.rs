@@ -9,6 +9,7 @@ use picored_core::types::status::{HeldStatus, ProblemKind};
 use picored_sim::{DiskState, Line, What};
 
 use crate::net::{Net, chat, names, seeds};
+use crate::probation::trap;
 
 const OLD: Digest = Digest::new([1; 32]);
 const NEW: Digest = Digest::new([2; 32]);
@@ -38,10 +39,6 @@ fn upgrade(net: &mut Net, slot: usize, mark: u8) {
 /// The version that runs on each machine.
 fn running(net: &Net) -> Vec<Digest> {
     (0..net.len()).map(|slot| net.handlers.running(slot, &handler(net)).unwrap()).collect()
-}
-
-fn trap() -> RunEnd {
-    RunEnd::Stopped(StopReason::Trap, "unreachable".into())
 }
 
 /// The version, the outcome of the last upgrade and its reason, as the status shows them.

@@ -47,7 +47,7 @@ fn stopped(end: &RunEnd, wanted: StopReason, words: &str) {
 }
 
 /// Little CPU time, so that the tests do not wait long.
-fn short() -> Limits {
+pub(super) fn short() -> Limits {
     Limits { cpu: Duration::from_millis(300), ..Limits::default() }
 }
 

@@ -10,12 +10,8 @@ use picored_testkit::script_engine;
 use picored_testkit::server::Server;
 use picored_testkit::support::{done, grant, handler, run};
 
+use super::hostile::short;
 use super::script::load;
-
-/// Little CPU time, so that the tests do not wait long.
-fn short() -> Limits {
-    Limits { cpu: Duration::from_millis(300), ..Limits::default() }
-}
 
 /// Runs `body` as the handler's function, in a section that `configure` has changed.
 async fn run_with(limits: Limits, body: &str, configure: impl FnOnce(Handler) -> Handler) -> RunEnd {

@@ -100,6 +100,16 @@ async fn assert_publishers(node: &Node<'_>, expected: &[&str]) {
 /// The node was killed with deliveries that wait, a hold, and an application in maintenance.
 #[tokio::test]
 async fn state_directory_of_0_1_0_opens_whole() {
+    assert_deliveries_and_orders_survive("0.1.0", "hook/22", 5, "run 10").await;
+}
+
+/// The same.
+#[tokio::test]
+async fn state_directory_of_0_2_0_opens_whole() {
+    assert_deliveries_and_orders_survive("0.2.0", "hook/6", 2, "run 5").await;
+}
+
+async fn assert_deliveries_and_orders_survive(release: &str, pending: &str, dead: usize, next_run: &str) {
     let (site, website) = (Site::new(), Website::start(|_| Answer::Good).await);
     let at = website.address();
     let hook = format!(
@@ -115,19 +125,19 @@ async fn state_directory_of_0_1_0_opens_whole() {
         .handler_from("counter", "file:counter.wasm", "on = [\"reconcile\"]\npublishes = true")
         .handler_from("hook", "builtin:webhook", &hook)
         .handler_from("broken", "builtin:webhook", QUIET);
-    restore("0.1.0", &setup.state_dir).await;
+    restore(release, &setup.state_dir).await;
     let node = start(&site, &setup);
 
     let owed = site.until("its deliveries", found(async || client::deliveries(&setup.socket).await.ok())).await;
-    assert_eq!(owed.pending.iter().map(|it| it.delivery.as_str()).collect::<Vec<_>>(), ["hook/22"]);
-    assert_eq!(owed.dead.iter().map(|it| it.handler.as_str()).collect::<Vec<_>>(), ["broken"; 5]);
+    assert_eq!(owed.pending.iter().map(|it| it.delivery.as_str()).collect::<Vec<_>>(), [pending]);
+    assert_eq!(owed.dead.iter().map(|it| it.handler.as_str()).collect::<Vec<_>>(), vec!["broken"; dead]);
     node.shows("who was there", |status| (status.known_size == 3).then_some(())).await;
     node.shows("what was published", |status| (!status.receipts.is_empty()).then_some(())).await;
 
     // With another one there is a majority of the three again.
     let _other = site.start(&site.setup("web2", "127.0.0.1:0").seed(node.address().await));
     let is_delivered =
-        |line: &Line| has_ended(line, "hook") && line["delivery"] == "hook/22" && line["ended_as"] == "done";
+        |line: &Line| has_ended(line, "hook") && line["delivery"] == pending && line["ended_as"] == "done";
     node.logs("what it owed", 1, is_delivered).await;
     let held = node.shows("the hold", |status| status.operator_holds.first().map(|hold| hold.name.clone())).await;
     assert_eq!(held, "web2");
@@ -136,9 +146,9 @@ async fn state_directory_of_0_1_0_opens_whole() {
         own.apps.iter().find(|app| app.name == "shop" && app.state == "maintenance").map(drop)
     };
     node.shows("the maintenance", in_maintenance).await;
-    // This handler keeps the number of its last run, which was the ninth.
-    let is_next = |line: &Line| has_ended(line, "counter") && line["text"] == "run 10";
-    node.logs("the tenth run", 1, is_next).await;
+    // This handler keeps the number of its last run.
+    let is_next = |line: &Line| has_ended(line, "counter") && line["text"] == next_run;
+    node.logs("its next run", 1, is_next).await;
     let (_, history, _) = node.told(&["events", "--since", "36500d"]).await;
     assert!(history.contains("on web3"), "{history}");
     assert_publishers(&node, &["counter"]).await;

@@ -1,7 +1,6 @@
 //! What `picored status` and `picored notify test` report on a real node.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 
 use picored_core::types::status::Status;
 use picored_testkit::node::Node;

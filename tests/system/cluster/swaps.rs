@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use picored::admin::client;
 use picored_testkit::components::{exporting_another, marked, variant, version};
 use picored_testkit::node::{Line, Node, is};
 use picored_testkit::site::{Site, fixture};

@@ -1,7 +1,7 @@
 //! The programs around the three daemons: nginx on each server, PowerDNS, unbound and a chat.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::fs::{self};
+use std::os::unix::fs::symlink;
 use std::process::Command;
 
 use picored_testkit::chat::Chat;
