@@ -30,6 +30,7 @@ use super::trust::Trust;
 use super::{Error, ErrorKind};
 use crate::sys::accounts::User;
 use crate::sys::shell;
+use crate::sys::shell::shell_word;
 
 /// The number of bytes in which the kernel looks for a script's interpreter.
 const MAX_SHEBANG_LEN: u64 = 256;
@@ -103,9 +104,8 @@ impl<'c> Runnable<'c> {
                 ));
             }
             if is_closed(path) {
-                return failed(format!(
-                    "{user} may not execute it: run `chmod +x {program}`, and check its directories"
-                ));
+                let word = shell_word(path);
+                return failed(format!("{user} may not execute it: run `chmod +x {word}`, and check its directories"));
             }
             let mut start = Vec::new();
             // A program need not be readable.

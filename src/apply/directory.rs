@@ -10,19 +10,18 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{self, Access, AtFlags, FileType, Mode, OFlags, XattrFlags};
+use rustix::fs::{self, Access, AtFlags, FileType, Mode, OFlags};
 use rustix::io::Errno;
 
 use super::Error;
 use super::account::{Credentials, with_credentials};
-use super::trust::{self, ACL, Trust};
+use super::trust::{self, Trust};
 use crate::sys::accounts::User;
+use crate::sys::xattrs::Xattrs;
 
 /// The maximum size of an existing file, in bytes. The part outside a block can be large, as in a hosts file that blocks
 /// advertisers.
 const MAX_EXISTING_LEN: i64 = 64 << 20;
-/// The extended attributes that decide who may read a file.
-const XATTRS: [&str; 2] = ["security.selinux", ACL];
 const SETGID: u32 = 0o2000;
 
 /// One version of a file.
@@ -34,7 +33,7 @@ pub(super) struct Version {
     /// `None` leaves the group to the system.
     pub(super) gid: Option<u32>,
     pub(super) mode: u32,
-    xattrs: Vec<(&'static str, Vec<u8>)>,
+    xattrs: Xattrs,
 }
 
 impl Version {
@@ -47,7 +46,7 @@ impl Version {
     pub(super) fn lets_write(&self, gid: u32, user: u32, groups: &[u32]) -> bool {
         const NAMED_USER: u8 = 0x02;
         const NAMED_GROUP: u8 = 0x08;
-        let acl = self.xattrs.iter().find(|(name, _)| *name == ACL).and_then(|(_, value)| value.get(4..));
+        let acl = self.xattrs.acl().and_then(|value| value.get(4..));
         // After the version, each entry has a tag, the permissions and an ID, in little-endian order.
         let mut entries = acl.unwrap_or_default().as_chunks::<8>().0.iter();
         let is_named = entries.any(|&[tag, _, permissions, _, id @ ..]| {
@@ -61,7 +60,7 @@ impl Version {
 
 impl Default for Version {
     fn default() -> Self {
-        Self { bytes: Vec::new(), uid: None, gid: None, mode: 0o644, xattrs: Vec::new() }
+        Self { bytes: Vec::new(), uid: None, gid: None, mode: 0o644, xattrs: Xattrs::default() }
     }
 }
 
@@ -115,9 +114,8 @@ impl Directory {
             verify_regular(&path, &stat)?;
             let mut bytes = Vec::new();
             (&file).take(MAX_EXISTING_LEN.unsigned_abs()).read_to_end(&mut bytes).map_err(failed)?;
-            let xattrs = XATTRS.into_iter().filter_map(|name| Some((name, xattr(&file, name)?))).collect();
             let (uid, gid) = (Some(stat.st_uid), Some(stat.st_gid));
-            Ok(Some(Version { bytes, uid, gid, mode: stat.st_mode & 0o777, xattrs }))
+            Ok(Some(Version { bytes, uid, gid, mode: stat.st_mode & 0o777, xattrs: Xattrs::of(&file) }))
         })
     }
 
@@ -209,12 +207,6 @@ fn verify_regular(path: &Path, stat: &fs::Stat) -> Result<(), Error> {
     }
 }
 
-fn xattr(file: &File, name: &str) -> Option<Vec<u8>> {
-    let mut value = [0; 4096];
-    let len = fs::fgetxattr(file, name, &mut value).ok()?;
-    Some(value[..len].to_vec())
-}
-
 fn set_attributes(file: &File, version: &Version) -> io::Result<()> {
     let current = file.metadata()?;
     let (uid, gid) = (version.uid.filter(|&uid| uid != current.uid()), version.gid.filter(|&gid| gid != current.gid()));
@@ -222,13 +214,6 @@ fn set_attributes(file: &File, version: &Version) -> io::Result<()> {
         fchown(file, uid, gid)
             .map_err(|error| io::Error::new(error.kind(), format!("cannot set its owner: {error}")))?;
     }
-    // A new file inherits the default ACL of its directory.
-    if fs::fgetxattr(file, ACL, &mut [0_u8; 0]).is_ok() {
-        fs::fremovexattr(file, ACL)?;
-    }
-    for (name, value) in &version.xattrs {
-        // A file system with one label for all its files refuses this, and does not need it.
-        let _ = fs::fsetxattr(file, *name, value, XattrFlags::empty());
-    }
+    version.xattrs.apply(file)?;
     file.set_permissions(Permissions::from_mode(version.mode))
 }

@@ -18,6 +18,7 @@ use super::lock::Lock;
 use super::trust::{self, Trust, WRITABLE_BY_OTHERS};
 use super::{Error, ErrorKind};
 use crate::sys::accounts::User;
+use crate::sys::shell::shell_word;
 
 /// A managed file whose directory and commands are safe to use.
 pub(super) struct Target<'c> {
@@ -286,10 +287,10 @@ impl<'c> Target<'c> {
         if Trust::own().includes(self.caller) {
             return Ok(());
         }
-        let path = self.config.path.display();
+        let (path, word) = (self.config.path.display(), shell_word(&self.config.path));
         if version.uid == Some(self.caller) {
             return Err(Error::denied(format!(
-                "{path} must not belong to the daemon's user: run `chown root {path}`, and name no such `owner` in \
+                "{path} must not belong to the daemon's user: run `chown root {word}`, and name no such `owner` in \
                  the config"
             )));
         }
@@ -299,7 +300,7 @@ impl<'c> Target<'c> {
         if version.lets_write(gid, self.caller, &groups.unwrap_or_default()) {
             return Err(Error::denied(format!(
                 "the daemon's user could write to {path} through its group or ACL, and bypass the shapes: run \
-                 `chmod g-w {path}`, and let the group only read in `mode`"
+                 `chmod g-w {word}`, and let the group only read in `mode`"
             )));
         }
         Ok(())
@@ -315,9 +316,9 @@ impl<'c> Target<'c> {
         if !current.is_some_and(is_foreign) && !is_foreign(new) {
             return Ok(());
         }
-        let path = self.config.path.display();
+        let (path, word) = (self.config.path.display(), shell_word(&self.config.path));
         Err(Error::denied(format!(
-            "{path} is written as {name}, so it must belong to that user and one of its groups: run `chown {name}: {path}`, \
+            "{path} is written as {name}, so it must belong to that user and one of its groups: run `chown {name}: {word}`, \
              and name no other `group` in the config"
         )))
     }

@@ -16,6 +16,8 @@ use rustix::process::geteuid;
 
 use super::{Error, account};
 use crate::sys::accounts::User;
+use crate::sys::shell::shell_word;
+use crate::sys::xattrs::ACL;
 
 /// The kernel's own limit for one path.
 const MAX_SYMLINKS: usize = 40;
@@ -23,8 +25,6 @@ const MAX_SYMLINKS: usize = 40;
 pub(super) const WRITABLE_BY_OTHERS: u32 = 0o022;
 const WRITABLE_BY_GROUP: u32 = 0o020;
 const STICKY: u32 = 0o1000;
-/// The extended attribute that holds a file's ACL.
-pub(super) const ACL: &str = "system.posix_acl_access";
 
 /// The users that may control a path: root, this process's user, and the user that the path is used as.
 #[derive(Clone, Copy, Debug)]
@@ -118,7 +118,7 @@ impl Trust {
         if !self.includes(owner) {
             let remedy = match self.is_managed {
                 true => service_remedy(account::user_with_id(owner)),
-                false => format!("run `chown -h root {path}`, or use another path"),
+                false => format!("run `chown -h root {}`, or use another path", shell_word(&entry.path)),
             };
             return Err(Error::denied(format!("{path} belongs to user id {owner}, who could change it: {remedy}")));
         }
@@ -193,6 +193,6 @@ pub(super) fn symlink_refused(path: &Path) -> Error {
 }
 
 pub(super) fn writable_refused(path: &Path, mode: u32) -> Error {
-    let (path, mode) = (path.display(), mode & 0o7777);
-    Error::denied(format!("other users can write to {path} (mode {mode:04o}): run `chmod go-w {path}`"))
+    let (word, path, mode) = (shell_word(path), path.display(), mode & 0o7777);
+    Error::denied(format!("other users can write to {path} (mode {mode:04o}): run `chmod go-w {word}`"))
 }

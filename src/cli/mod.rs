@@ -45,9 +45,9 @@ use std::process::ExitCode;
 use clap::{CommandFactory, Parser, Subcommand};
 
 use self::common::arguments::UsageError;
-use self::common::quoting::shell_word;
 use self::common::runtime::runtime;
 use self::common::{output, ssh};
+use crate::sys::shell::shell_word;
 
 /// Keeps a site reachable when servers fail: DNS failover with sandboxed WebAssembly handlers
 #[derive(Parser)]

@@ -10,8 +10,8 @@ use clap::{Command, CommandFactory, Parser};
 use picored_core::types::text::printable;
 
 use super::common::arguments::duration;
-use super::common::quoting::shell_word;
 use super::{Cli, Verb, chosen, help, maintenance};
+use crate::sys::shell::shell_word;
 
 /// The exit code for a wrong command line, which is also clap's.
 pub(super) const EXIT_CODE: u8 = 2;

@@ -17,3 +17,4 @@ pub(crate) mod small_file;
 pub mod systemd;
 pub(crate) mod threads;
 pub(crate) mod uptime;
+pub(crate) mod xattrs;

@@ -19,7 +19,7 @@ use std::time::Duration;
 use picored_core::config::{CheckMethod, CheckProtocol, HttpCheck, HttpOptions, Trust};
 use picored_core::types::failure::Failure;
 use picored_core::types::time::Wall;
-use rustls::pki_types::{DnsName, ServerName};
+use rustls::pki_types::ServerName;
 use tokio::io::AsyncWriteExt;
 use url::{Host, Position};
 use zeroize::Zeroizing;

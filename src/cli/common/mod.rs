@@ -9,7 +9,6 @@ pub(super) mod host;
 pub(super) mod interrupts;
 pub(super) mod operator;
 pub(super) mod output;
-pub(super) mod quoting;
 pub(super) mod reads;
 pub(super) mod refusal;
 pub(super) mod runtime;

@@ -18,8 +18,8 @@ use tempfile::TempDir;
 use super::client::Daemon;
 use super::folder::temporary_folder;
 use super::output;
-use super::quoting::shell_word;
 use crate::admin::client;
+use crate::sys::shell::shell_word;
 
 /// The bridge's first line. Whatever a login script prints before it is skipped.
 const GREETING: &str = "picored admin-bridge 1\n";

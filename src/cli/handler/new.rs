@@ -11,7 +11,7 @@ use picored_core::types::name::HandlerName;
 
 use super::language::Language;
 use crate::cli::common::output;
-use crate::cli::common::quoting::shell_word;
+use crate::sys::shell::shell_word;
 
 /// Create a project for your own handler
 ///

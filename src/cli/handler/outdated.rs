@@ -16,8 +16,8 @@ use super::upgrade::loaded_handlers;
 use crate::cli::common::client::Daemon;
 use crate::cli::common::interrupts::unless_interrupted;
 use crate::cli::common::output;
-use crate::cli::common::quoting::shell_word;
 use crate::registry;
+use crate::sys::shell::shell_word;
 use crate::terminal::View;
 
 /// The text names this many of the newer versions.

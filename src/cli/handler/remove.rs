@@ -3,7 +3,7 @@
 //! The file is edited line by line, to preserve its comments and order. Nothing is written unless the result parses to
 //! the same config without the handler.
 
-use std::fs;
+use std::fs::{self, File};
 use std::io::Write;
 use std::ops::Range;
 use std::os::unix::fs::{MetadataExt, fchown};
@@ -20,6 +20,7 @@ use crate::cli::common::client::Daemon;
 use crate::cli::common::output;
 use crate::storage::config_file::{Sources, USUAL};
 use crate::sys::replace::replace;
+use crate::sys::xattrs::Xattrs;
 
 /// Remove a handler's section from the config
 ///
@@ -100,12 +101,14 @@ fn without(text: &str, section: Range<usize>) -> String {
     lines[..start - above].concat() + &lines[end..].concat()
 }
 
-/// Replaces the file's content, preserving its owner and mode.
+/// Replaces the file's content, preserving its owner, mode and ACL.
 fn rewrite(path: &Path, text: &str) -> std::io::Result<()> {
     let path = fs::canonicalize(path)?;
-    let before = fs::metadata(&path)?;
+    let old = File::open(&path)?;
+    let before = old.metadata()?;
     replace(&path, 0o600, |file| {
         fchown(&file, Some(before.uid()), Some(before.gid()))?;
+        Xattrs::of(&old).apply(file)?;
         file.set_permissions(before.permissions())?;
         file.write_all(text.as_bytes())
     })

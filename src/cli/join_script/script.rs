@@ -10,9 +10,9 @@ use data_encoding::HEXLOWER;
 use ring::digest::{SHA256, digest};
 
 use super::files::{PACKAGED_UNIT, Service};
-use crate::cli::common::quoting::shell_word;
 use crate::storage::config_file;
 use crate::storage::state_dir::StateDir;
+use crate::sys::shell::shell_word;
 
 /// How long the script waits for the join.
 const JOIN_SECONDS: u32 = 40;

@@ -7,7 +7,7 @@ use picored_core::config::Spoken;
 use picored_sim::{Cause, Report, Simulation, System};
 use serde_json::{Value, json};
 
-use crate::cli::common::quoting::shell_word;
+use crate::sys::shell::shell_word;
 
 fn seconds(duration: Option<Duration>) -> Value {
     duration.map_or(Value::Null, |duration| json!((duration.as_secs_f64() * 1000.0).round() / 1000.0))

@@ -12,10 +12,12 @@ use std::path::{Path, PathBuf};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use picored_core::protocol::keys::{ClusterKey, Keyring};
+use picored_core::types::text::trim_invisible;
 
 use super::{damage, make_folder, replace};
 use crate::storage::journal;
 use crate::sys::random;
+use crate::sys::shell::shell_word;
 use crate::sys::small_file;
 
 /// The node's own key, in the state directory.
@@ -40,7 +42,7 @@ pub enum KeyError {
     /// Any user who can read the key can impersonate a node, so this is an error rather than a warning.
     #[error(
         "the key file {} is open to every user of this machine (mode {mode:04o}): `chmod o= {}`, and make a new key if \
-         others were on it", .path.display(), .path.display()
+         others were on it", .path.display(), shell_word(.path)
     )]
     OpenToOthers {
         /// The file.
@@ -126,10 +128,10 @@ fn read_keys(path: &Path) -> Result<Vec<[u8; 32]>, KeyError> {
         io::ErrorKind::InvalidData | io::ErrorKind::FileTooLarge => content(error.to_string()),
         _ => read(error),
     })?;
-    if text.trim().is_empty() {
+    if trim_invisible(&text).is_empty() {
         return Err(content("it is empty".into()));
     }
-    let lines = text.lines().map(str::trim).zip(1..);
+    let lines = text.lines().map(trim_invisible).zip(1..);
     let decode = |(line, number): (&str, usize)| {
         let decoded = STANDARD.decode(line).map_err(|_| content(format!("line {number} is not base64")))?;
         <[u8; 32]>::try_from(decoded).map_err(|decoded| content(format!("line {number} has {} bytes", decoded.len())))

@@ -1,7 +1,6 @@
 //! Every node shows the addresses in a DNS record that belong to no member, while they are there.
 
 use picored_core::node::Input;
-use picored_core::types::event::RunEnd;
 
 use crate::local_faults::done_with;
 use crate::net::{Net, names, node_name, seeds};

@@ -3,7 +3,7 @@
 use picored_core::node::{Input, Notice};
 use picored_core::protocol::node_state::Release;
 use picored_core::types::digest::Digest;
-use picored_core::types::event::{EventKind, Outcome, RunEnd, StopReason};
+use picored_core::types::event::{EventKind, Outcome, RunEnd};
 use picored_core::types::name::HandlerName;
 use picored_core::types::status::{HeldStatus, ProblemKind};
 use picored_sim::{DiskState, Line, What};

@@ -311,6 +311,22 @@ fn byte_order_mark_is_not_part_of_a_key_a_secret_or_a_certificate() {
 }
 
 #[test]
+fn quoted_token_is_named_wherever_a_provider_gets_it() {
+    let site = Site::new();
+    let token = site.at("token");
+    for keys in [
+        "provider = 'slack'\nurl = 'https://hooks.slack.com/services/T/B/{secret}'",
+        "provider = 'powerdns'\napi = 'https://ns.example.org'\nzone = 'example.org'\nrecord = 'www'",
+    ] {
+        let config = site.config(&format!("{}[[handler]]\nname = 'b'\ntoken_file = {token:?}\n{keys}\n", site.good()));
+        for (text, warns) in [("abcKEY123456\u{a0}\n", false), ("\"abcKEY123456\"\n", true)] {
+            fs::write(&token, text).unwrap();
+            assert_eq!(warnings(&config).contains("write only the token there"), warns, "{keys}");
+        }
+    }
+}
+
+#[test]
 fn check_says_ok_and_what_it_saw() {
     let site = Site::new();
     let config = site.config(&site.good());

@@ -7,6 +7,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use picored_core::types::status::HandlerStatus;
 use picored_testkit::fake_daemon::{Node, status};
 
+use super::apply::set_acl;
 use super::check::Site;
 use super::{command, complaint, names, said};
 
@@ -149,6 +150,7 @@ fn remove_takes_the_section_out_of_the_file_and_leaves_the_rest_of_it() {
         + "[[handler.http]]\nallow = \"https://a.example\"\nauth = { header = \"X-API-Key\", secret = \"pdns\" }\n";
     let (config, link) = (site.config(&text), site.at("link.toml"));
     fs::set_permissions(&config, Permissions::from_mode(0o640)).unwrap();
+    set_acl(config.as_ref(), "access", 4);
     symlink(&config, &link).unwrap();
     let (link, files) = (link.to_str().unwrap(), names(site.dir.path()));
     let done = format!("removed dns from {link}. Run `picored reload` to stop it\n");
@@ -156,6 +158,7 @@ fn remove_takes_the_section_out_of_the_file_and_leaves_the_rest_of_it() {
 
     assert_eq!(fs::read_to_string(&config).unwrap(), text.split("[[handler]]").next().unwrap());
     assert_eq!(fs::metadata(&config).unwrap().permissions().mode() & 0o7777, 0o640);
+    assert!(rustix::fs::getxattr(&config, "system.posix_acl_access", &mut [0_u8; 0]).is_ok());
     assert_eq!(fs::read_link(link).unwrap().to_str(), Some(config.as_str()));
     assert_eq!(names(site.dir.path()), files, "nothing is left beside it");
     assert!(said(&["check", "--config", link]).contains(", 0 handlers\n"));

@@ -3,7 +3,8 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
 
 use picored_testkit::http::{self, Recorder, response};
 use picored_testkit::tcp::Listener;
@@ -60,6 +61,18 @@ fn failed_check_only_warns_and_a_good_one_does_not() {
         let (_, warnings) = with_flags(&[&flag]);
         assert!(warnings.contains(warning) && warnings.is_empty() == warning.is_empty(), "{flag}: {warnings}");
     }
+}
+
+#[test]
+fn rate_limit_that_init_trips_itself_is_no_failure() {
+    let served = Mutex::new(None::<Instant>);
+    let server = Recorder::start(move |_| {
+        let mut served = served.lock().unwrap();
+        let is_limited = served.is_some_and(|at| at.elapsed() < Duration::from_millis(300));
+        *served = Some(Instant::now());
+        response(if is_limited { 503 } else { 200 }, "", "")
+    });
+    assert_eq!(with_flags(&[&format!("--check-site={}", url("www.example.org", &server, "/"))]).1, "");
 }
 
 #[test]

@@ -5,9 +5,9 @@ use std::path::Path;
 use picored_core::config::Config;
 use rustix::fs::{Access, access};
 
-use crate::cli::common::quoting::shell_word;
 use crate::cli::init::files::answers::Answers;
 use crate::cli::init::files::service;
+use crate::sys::shell::shell_word;
 
 /// How this server is started.
 pub(crate) struct Here {

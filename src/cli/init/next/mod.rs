@@ -12,11 +12,11 @@ use std::path::Path;
 
 use self::here::Here;
 use self::steps::Step;
-use crate::cli::common::quoting::shell_word;
 use crate::cli::init::args::Args;
 use crate::cli::init::files::answers::{Check, PAGE, PORT};
 use crate::cli::init::questions::plan::Plan;
 use crate::storage::config_file::USUAL;
+use crate::sys::shell::shell_word;
 use crate::terminal::Layout;
 
 /// All that the steps depend on.

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 
 use super::here::Here;
 use super::steps::Step;
-use crate::cli::common::quoting::shell_word;
 use crate::cli::init::args::{Args, CLUSTER, KEY};
 use crate::cli::init::files::answers::{Answers, Check, NONE, address_of, target};
 use crate::cli::init::questions::plan::Plan;
 use crate::storage::config_file::USUAL;
+use crate::sys::shell::shell_word;
 
 pub(super) fn step(args: &Args, plan: &Plan, program: &Path, here: &Here) -> Step {
     let answers = &plan.answers;

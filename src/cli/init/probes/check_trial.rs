@@ -2,6 +2,7 @@
 //!
 //! No advice accepts a status from 400 to 499, because a web server sends those without asking the application.
 
+use std::thread;
 use std::time::Duration;
 
 use picored_core::types::failure::FailureKind;
@@ -35,7 +36,12 @@ pub(crate) fn run(answers: &mut Answers) -> Result<(), String> {
     answers.timeout = response.as_ref().and_then(|response| timeout(response.duration));
 
     let Some(app) = answers.config()?.apps.pop() else { return Ok(()) };
-    if let Err(why) = trial::check(&app) {
+    let mut verdict = trial::check(&app);
+    if verdict.is_err() && response.as_ref().is_some_and(|response| response.status < 400) {
+        thread::sleep(trial::RATE_LIMIT_PAUSE);
+        verdict = trial::check(&app);
+    }
+    if let Err(why) = verdict {
         return Err(match &check {
             Check::Site(site) => {
                 let advice = advice(site, response.as_ref(), &why.kind).map(|it| format!(". {it}")).unwrap_or_default();

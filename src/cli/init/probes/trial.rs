@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::thread;
 use std::time::Duration;
 
 use picored_core::config::{App, Config};
@@ -22,6 +23,8 @@ use crate::net::host;
 
 /// The limit for a lookup or a request. It outlasts a slow page, or a silent first resolver.
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// The wait before a refused request is repeated. Our own requests come fast enough to trip a rate limit.
+pub(super) const RATE_LIMIT_PAUSE: Duration = Duration::from_millis(1100);
 /// Ranges in which an API may be that is not on the internet.
 const INTERNAL: [&str; 4] = ["private", "unique local", "carrier-grade NAT", "loopback"];
 
@@ -50,7 +53,14 @@ pub(crate) fn reach_seed(seed: &str) -> Result<(), String> {
 /// What `request` gets now.
 pub(crate) fn send(request: &Request<'_>) -> Result<Response, Failure> {
     let app = App { timeout: TIMEOUT, ..app("ttl = \"1m\"").expect("the check is valid") };
-    probe(&app, async |prober| prober.look(&app, request).await)?
+    let look = || probe(&app, async |prober| prober.look(&app, request).await)?;
+    let response = look()?;
+    // nginx's `limit_req` answers 503.
+    if !matches!(response.status, 429 | 503) {
+        return Ok(response);
+    }
+    thread::sleep(RATE_LIMIT_PAUSE);
+    look()
 }
 
 /// Whether `address` has a certificate for the name in `url`, whoever has issued it.

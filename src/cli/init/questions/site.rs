@@ -10,11 +10,11 @@ use url::{Host, Url};
 use super::plan::Plan;
 use super::prompt::Question;
 use super::{Questions, RECORD_QUESTION, joined};
-use crate::cli::common::quoting::shell_word;
 use crate::cli::init::files::answers::{self, Answers, Check, NONE, UNNAMED_CHECK, words};
 use crate::cli::init::files::dns;
 use crate::cli::init::probes::site::{self, LOOPBACK, Site};
 use crate::cli::init::probes::{check_trial, own_address, trial};
+use crate::sys::shell::shell_word;
 
 /// The endings of names that visitors on the internet cannot use.
 const LOCAL_DOMAINS: [&str; 6] = [".localhost", ".localdomain", ".local", ".internal", ".lan", ".home.arpa"];

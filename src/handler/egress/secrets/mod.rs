@@ -43,6 +43,7 @@ use self::redact::Needles;
 use self::tokens::Tokens;
 use self::value::{Format, Value};
 use crate::sys::file_stamp::Stamp;
+use crate::sys::shell::shell_word;
 use crate::sys::threads::blocking;
 
 /// The minimum interval between warnings about a secret that cannot be reloaded.
@@ -159,9 +160,9 @@ impl Secrets {
         let warning = |(name, entry): (&SecretName, &Mutex<Entry>)| {
             let Place::File(path) = &lock(entry).place else { return None };
             let mode = value::open_to_others(path)?;
-            let path = path.display();
+            let (word, path) = (shell_word(path), path.display());
             Some(format!(
-                "every user of this machine can read the secret {name} (mode {mode:04o} of {path}): `chmod o= {path}`"
+                "every user of this machine can read the secret {name} (mode {mode:04o} of {path}): `chmod o= {word}`"
             ))
         };
         let doubt = |(name, entry): (&SecretName, &Mutex<Entry>)| {
@@ -310,28 +311,33 @@ fn read_entries(
 fn formats(handlers: &[Handler]) -> BTreeMap<&SecretName, Format> {
     let grants = || handlers.iter().flat_map(Handler::routes);
     let plain = grants().flat_map(Grant::secrets).map(|name| (name, Format::Plain));
-    let in_headers =
-        grants().flat_map(|grant| &grant.auth).filter(|auth| matches!(auth.scheme, AuthScheme::Header { .. }));
-    let tokens = grants()
-        .flat_map(|grant| &grant.auth)
-        .filter(|auth| matches!(auth.scheme, AuthScheme::Bearer | AuthScheme::Token));
-    let plain = plain.chain(tokens.map(|auth| (&auth.secret, Format::Token)));
-    let plain = plain.chain(in_headers.map(|auth| (&auth.secret, Format::Prefixed)));
-    let structured = grants().flat_map(|grant| &grant.auth).filter_map(|auth| match auth.scheme {
-        AuthScheme::Ovh => Some((&auth.secret, Format::Ovh)),
-        AuthScheme::OAuth2Jwt { .. } => Some((&auth.secret, Format::ServiceKey)),
-        _ => None,
-    });
+    let sent = grants().flat_map(|grant| &grant.auth).map(|auth| (&auth.secret, format_in_grant(&auth.scheme)));
     let tsig = handlers.iter().flat_map(|handler| &handler.dns).filter_map(|grant| grant.secret.as_ref());
     let deferred = handlers.iter().filter_map(|handler| handler.derived.deferred.as_ref()?.route.auth.first());
-    // A later entry replaces an earlier one.
-    let plain = plain.chain(deferred.map(|auth| (&auth.secret, Format::Any)));
-    plain.chain(structured).chain(tsig.map(|name| (name, Format::Tsig))).collect()
+    let mut all = Vec::from_iter(plain.chain(sent).chain(deferred.map(|auth| (&auth.secret, Format::Any))));
+    all.extend(tsig.map(|name| (name, Format::Tsig)));
+    // A secret with several uses gets the last of their formats.
+    all.sort();
+    all.into_iter().collect()
+}
+
+fn format_in_grant(scheme: &AuthScheme) -> Format {
+    match scheme {
+        AuthScheme::Basic { .. } | AuthScheme::HmacSha256Header { .. } => Format::Plain,
+        AuthScheme::Header { header } if header == "cookie" => Format::Prefixed,
+        AuthScheme::Header { .. } => Format::Header,
+        AuthScheme::Bearer | AuthScheme::Token => Format::Token,
+        AuthScheme::Ovh => Format::Ovh,
+        AuthScheme::OAuth2Jwt { .. } => Format::ServiceKey,
+        _ => Format::Bare,
+    }
 }
 
 fn format_in_check(auth: &CheckAuth) -> Format {
     match auth.format {
-        AuthFormat::Prefixed("") | AuthFormat::Basic(_) => Format::Prefixed,
+        AuthFormat::Basic(_) => Format::Prefixed,
+        AuthFormat::Prefixed("") if auth.header == "cookie" => Format::Prefixed,
+        AuthFormat::Prefixed("") => Format::Header,
         AuthFormat::Prefixed(_) => Format::Token,
     }
 }

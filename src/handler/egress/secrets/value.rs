@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use picored_core::types::name::SecretName;
-use picored_core::types::text::trim_invisible;
+use picored_core::types::text::{is_invisible, trim_invisible};
 use zeroize::Zeroizing;
 
 use super::redact::Needles;
@@ -35,6 +35,7 @@ pub const MAX_SECRET_BYTES: usize = 4096;
 const MAX_NAME_BYTES: usize = 24;
 /// A file modified less than this long before it was read could change again without a change in its timestamps.
 const MIN_STAMP_AGE: Duration = Duration::from_secs(2);
+const QUOTES: [char; 7] = ['"', '\'', '`', '“', '”', '‘', '’'];
 const TOO_LONG: &str = "it is too long";
 
 /// Why a secret cannot be used.
@@ -103,22 +104,33 @@ pub enum SecretError {
 }
 
 /// The structure of a secret, which follows from how the grants use it.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Format {
-    /// Any line of text.
+    /// Any line of text, such as a password.
     Plain,
-    /// What follows `Bearer` or `Token` in a header. Unlike a password, it never ends with an invisible character.
-    Token,
-    /// A line that may have a prefix before the key, as in `GenieKey KEY` or `Token token=KEY`.
+    /// A token in a URL, a body or a signature.
+    Bare,
+    /// Any line of text, with parts that are redacted too.
     Prefixed,
-    /// OVH's three keys.
-    Ovh,
-    /// A TSIG key with its name and algorithm.
-    Tsig,
-    /// A service account's key in JSON.
-    ServiceKey,
+    /// What follows `Bearer` or `Token` in a header.
+    Token,
+    /// A header's value, which may have a prefix before the key, as in `GenieKey KEY` or `Token token=KEY`.
+    Header,
     /// A line, OVH's keys or a TSIG key, whichever the content has. For a token whose handler is not loaded yet.
     Any,
+    /// OVH's three keys.
+    Ovh,
+    /// A service account's key in JSON.
+    ServiceKey,
+    /// A TSIG key with its name and algorithm.
+    Tsig,
+}
+
+impl Format {
+    /// Whether a provider has issued it. Unlike a password, it then has neither quotes nor invisible characters.
+    fn is_issued(self) -> bool {
+        !matches!(self, Self::Plain | Self::Prefixed)
+    }
 }
 
 fn remedy(error: &io::Error) -> &'static str {
@@ -144,12 +156,12 @@ impl Value {
         let key = match format {
             Format::Tsig => tsig::normalize(bytes).map(Some),
             Format::ServiceKey => service_key::normalize(bytes).map(Some),
-            Format::Plain | Format::Token | Format::Prefixed | Format::Ovh | Format::Any => Ok(None),
+            _ => Ok(None),
         };
         let key = key.map_err(|advice| unusable(advice.to_owned()))?;
         let value = match &key {
             Some(line) => line.as_str(),
-            None if format == Format::Token => trim_invisible(text),
+            None if format.is_issued() => trim_invisible(text),
             None => text.trim_ascii(),
         };
         if format == Format::Ovh && ovh::Keys::parse(value.as_bytes()).is_none() {
@@ -171,15 +183,16 @@ impl Value {
 
     /// What a token seems to have brought along when it was copied. This is no error, because its server has the last word.
     pub(super) fn doubt(&self) -> Option<&'static str> {
-        str::from_utf8(&self.0).ok().filter(|_| self.1 == Format::Token).and_then(doubt_about_token)
+        let is_token = matches!(self.1, Format::Bare | Format::Token | Format::Header | Format::Any);
+        doubt_about_token(str::from_utf8(&self.0).ok().filter(|_| is_token)?, self.1)
     }
 
     /// The patterns to redact: the whole value, and its confidential parts, which are the last ones.
     pub(super) fn needles(&self) -> Needles {
         let parts = self.0.rsplit(|byte| *byte == b':').map(<[u8]>::trim_ascii);
         let confidential = match self.1 {
-            Format::Plain => 0,
-            Format::Token | Format::Prefixed | Format::Any => {
+            Format::Plain | Format::Bare => 0,
+            Format::Prefixed | Format::Token | Format::Header | Format::Any => {
                 return Needles::of_parts(keys(self.bytes()).chain([self.bytes()]));
             }
             Format::Tsig => 1,
@@ -190,21 +203,22 @@ impl Value {
     }
 }
 
-fn doubt_about_token(token: &str) -> Option<&'static str> {
+fn doubt_about_token(token: &str, format: Format) -> Option<&'static str> {
     let first_word = token.split(' ').next().unwrap_or_default();
     let (variable, value) = token.trim_start_matches("export ").split_once('=').unwrap_or_default();
     // Base64 ends with `=`, and PagerDuty's tokens really begin with `token=`.
     let is_variable = variable.chars().all(|c| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_');
-    if is_variable && value.starts_with(|c| c != '=') {
+    if (is_variable || variable.ends_with(' ')) && value.starts_with(|c| c != '=') {
         return Some("begins with the name of a variable");
     }
-    if ["bearer", "token", "authorization:"].iter().any(|word| first_word.eq_ignore_ascii_case(word)) {
+    let has_scheme = ["bearer", "token", "authorization:"].iter().any(|word| first_word.eq_ignore_ascii_case(word));
+    if has_scheme && format == Format::Token {
         return Some("begins with a part of the header, which picored adds itself");
     }
-    if token.starts_with(['"', '\'', '`']) {
+    if token.starts_with(QUOTES) && token.ends_with(QUOTES) {
         return Some("is in quotes");
     }
-    (!token.is_ascii()).then_some("has a character that is not ASCII, which may be invisible")
+    token.contains(is_invisible).then_some("has an invisible character")
 }
 
 /// What a server may quote of a value with a prefix: all that follows the first word, the last word, and each part that
@@ -279,20 +293,24 @@ mod tests {
     #[test]
     fn invisible_ends_are_dropped_from_a_token_but_not_from_a_password() {
         let pasted = "\u{200b}abcKEY123456\u{a0}";
-        assert_eq!(value(pasted, Format::Token).bytes(), b"abcKEY123456");
+        for format in [Format::Bare, Format::Token, Format::Header, Format::Any] {
+            assert_eq!(value(pasted, format).bytes(), b"abcKEY123456");
+        }
         assert_eq!(value(pasted, Format::Plain).bytes(), pasted.as_bytes());
     }
 
     #[test]
     fn only_a_token_with_something_around_it_is_doubted() {
+        assert!(value("Bearer abcKEY12", Format::Token).doubt().is_some());
+        assert_eq!(value("Bearer abcKEY12", Format::Header).doubt(), None);
         for text in
-            ["\"abcKEY123456\"", "CF_TOKEN=abcKEY12", "export A='abcKEY12'", "Bearer abcKEY12", "abc\u{200b}KEY123"]
+            ["'abcKEY12'", "“abcKEY12”", "A_B=abcKEY12", "export A='abcKEY12'", "a = abcKEY12", "a\u{200b}KEY123"]
         {
-            assert!(value(text, Format::Token).doubt().is_some(), "{text}");
+            assert!(value(text, Format::Bare).doubt().is_some(), "{text}");
             assert_eq!(value(text, Format::Plain).doubt(), None, "{text}");
         }
         for text in
-            ["abcKEY123456", "QUJDREVGRw==", "ABCDEF12345=", "token=abcKEY123456", "bearer_abcKEY12", "1|abc.KEY-12"]
+            ["abcKEY123456", "QUJDREVGRw==", "ABCDEF12345=", "token=abcKEY123456", "bearer_abcKEY12", "'Grüße|.-"]
         {
             assert_eq!(value(text, Format::Token).doubt(), None, "{text}");
         }

@@ -6,6 +6,7 @@ use std::os::unix::fs::{MetadataExt, chown};
 use picored::apply::ErrorKind;
 use serde_json::json;
 
+use super::set_acl;
 use super::{Host, NOBODY, PAUSE, REJECTED, SERVICE, included, is_root, put, recover};
 
 fn block(name: &str) -> String {
@@ -131,9 +132,9 @@ fn file_keeps_its_own_acl_and_gains_none_from_its_directory() {
     };
     host.write("etc/a.conf", "old\n");
     host.write("etc/b.conf", "old\n");
-    host.set_acl("etc/b.conf", "access", 4);
+    set_acl(&host.path("etc/b.conf"), "access", 4);
     let own = acl("etc/b.conf").unwrap();
-    host.set_acl("etc", "default", 6);
+    set_acl(&host.path("etc"), "default", 6);
     for name in ["a", "b", "c"] {
         host.ok(&put(name, "new"));
     }

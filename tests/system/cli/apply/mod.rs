@@ -20,7 +20,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use picored::apply::{Client, Error, ErrorKind};
@@ -199,24 +199,6 @@ impl Host {
         server.response()
     }
 
-    /// Sets an ACL that gives `nobody` these permissions. `kind` is `access` or `default`.
-    fn set_acl(&self, name: &str, kind: &str, permissions: u16) {
-        let owner = if self.path(name).is_dir() { 7 } else { 6 };
-        let none = u32::MAX;
-        let entries = [
-            (1_u16, owner, none),
-            (2, permissions, NOBODY),
-            (4, 4, none),
-            (16, permissions, none),
-            (32, owner & 5, none),
-        ];
-        let mut value = 2_u32.to_le_bytes().to_vec();
-        for (tag, permissions, id) in entries {
-            value.extend([&tag.to_le_bytes()[..], &permissions.to_le_bytes(), &id.to_le_bytes()].concat());
-        }
-        setxattr(self.path(name), format!("system.posix_acl_{kind}"), &value, XattrFlags::empty()).unwrap();
-    }
-
     #[track_caller]
     fn ok(&self, request: &Value) -> Value {
         self.start(request).response().unwrap()
@@ -231,6 +213,19 @@ impl Host {
             assert!(error.reason.contains(&self.expand(part)), "`{part}` is not in: {error}");
         }
     }
+}
+
+/// Sets an ACL that gives `nobody` these permissions. `kind` is `access` or `default`.
+pub(super) fn set_acl(path: &Path, kind: &str, permissions: u16) {
+    let owner = if path.is_dir() { 7 } else { 6 };
+    let none = u32::MAX;
+    let entries =
+        [(1_u16, owner, none), (2, permissions, NOBODY), (4, 4, none), (16, permissions, none), (32, owner & 5, none)];
+    let mut value = 2_u32.to_le_bytes().to_vec();
+    for (tag, permissions, id) in entries {
+        value.extend([&tag.to_le_bytes()[..], &permissions.to_le_bytes(), &id.to_le_bytes()].concat());
+    }
+    setxattr(path, format!("system.posix_acl_{kind}"), &value, XattrFlags::empty()).unwrap();
 }
 
 /// One `picored apply`, connected as systemd connects it. Killed on drop.

@@ -6,6 +6,7 @@ use std::os::unix::fs::{MetadataExt, chown, lchown, symlink};
 use picored::apply::ErrorKind::{Check, Denied, Failed};
 use serde_json::json;
 
+use super::set_acl;
 use super::{Host, NOBODY, SERVICE_ID, is_root, put};
 
 const FILE: &str = "[file.a]\npath = \"$D/etc/a\"\nlines = [\"{word}\"]\n";
@@ -40,7 +41,7 @@ fn file_is_written_and_checked_as_its_user_and_reloaded_as_root() {
         assert_eq!(host.listing(), ["a"]);
     }
 
-    host.set_acl("etc", "access", 7);
+    set_acl(&host.path("etc"), "access", 7);
     host.fails(&put("a", "x"), Denied, &["other users can write to $D/etc "]);
 }
 
@@ -111,6 +112,6 @@ fn file_that_the_daemons_group_or_acl_can_write_is_refused() {
 
     configure("group = \"daemon\"");
     assert_eq!(host.send_as(NOBODY, &put("a", "x")), Ok(json!(true)));
-    host.set_acl("etc/a", "access", 6);
+    set_acl(&host.path("etc/a"), "access", 6);
     assert!(is_refused(), "the ACL names the daemon's user");
 }
