@@ -365,11 +365,9 @@ async fn readers_do_not_block_each_other_or_commands() {
     client::status(&fixture.path()).await.unwrap();
 
     // The last reader is served once the others disconnect.
-    let mut last = silent.pop().unwrap();
+    let last = silent.pop().unwrap();
     drop(silent);
-    last.write_all(b"POST /v1/leave HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
-    let mut response = String::new();
-    last.read_to_string(&mut response).await.unwrap();
+    let response = picored_testkit::tcp::exchange(last, "POST /v1/leave HTTP/1.1\r\nHost: x\r\n\r\n").await;
     assert!(response.starts_with("HTTP/1.1 403 ") && response.contains("it has a name"), "{response}");
 }
 

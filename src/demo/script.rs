@@ -2,11 +2,9 @@
 //!
 //! The script's section has `watch = true`, so the demo replaces it as its author would: by saving the file.
 
-use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::Context;
 use picored_core::config::Source;
 use picored_core::types::digest::Digest;
 use picored_core::types::quoting::toml_string;
@@ -14,7 +12,7 @@ use picored_core::types::quoting::toml_string;
 use super::config::TOKEN_FILE;
 use super::testbed::Testbed;
 use crate::admin::client;
-use crate::sys::replace::replace;
+use crate::sys::replace;
 
 /// The name of the script's handler.
 pub(super) const ALERT: &str = "alert";
@@ -41,7 +39,7 @@ pub(super) fn save_pager(testbed: &Testbed) -> anyhow::Result<Source> {
 
 /// Replaces the file atomically, so that no node reads half of it.
 fn replace_file(path: &Path, bytes: &[u8]) -> anyhow::Result<Source> {
-    replace(path, 0o666, |file| file.write_all(bytes)).with_context(|| format!("cannot write {}", path.display()))?;
+    replace::write(path, bytes)?;
     Ok(Source::File(path.to_owned()))
 }
 

@@ -3,9 +3,11 @@
 //! The state directory has its own way, with fixed names, so that crashes leave no growing litter there.
 
 use std::fs::{File, Permissions};
-use std::io;
+use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+
+use anyhow::Context;
 
 /// The start of the name of a file that is still being written.
 pub(crate) const DRAFT_PREFIX: &str = "draft-";
@@ -20,4 +22,9 @@ pub(crate) fn replace(path: &Path, mode: u32, fill: impl FnOnce(&mut File) -> io
     draft.as_file().sync_all()?;
     draft.persist(path)?;
     Ok(())
+}
+
+/// Replaces `path` by an ordinary file with these `bytes`.
+pub(crate) fn write(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
+    replace(path, 0o666, |file| file.write_all(bytes)).with_context(|| format!("cannot write {}", path.display()))
 }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use picored_core::node::Notice;
 use picored_core::types::status::{AppStatus, MemberStatus, Status};
 use picored_core::types::time::Wall;
+use picored_testkit::tcp::ask;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::JoinSet;
 
@@ -37,14 +38,6 @@ async fn page(hosts: &[&str]) -> (SocketAddr, Events) {
     let events = sources.events.clone();
     tokio::spawn(serve(listener, sources));
     (address, events)
-}
-
-async fn ask(address: SocketAddr, request: &str) -> String {
-    let mut stream = TcpStream::connect(address).await.unwrap();
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    answer
 }
 
 fn get(path: &str, host: &str) -> String {

@@ -1,8 +1,7 @@
 //! `picored maintenance --server` on three real nodes with PowerDNS.
 
 use picored_testkit::site::free_address;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use picored_testkit::tcp::ask;
 
 use crate::trio::Trio;
 
@@ -30,13 +29,7 @@ async fn maintenance_is_ordered_shown_and_ended_on_different_servers() {
     let words = format!("it is in maintenance until {until} UTC ({NOTE})");
     let (_, said, _) = web2.told(&["status"]).await;
     assert!(said.contains(&words), "{words} in {said}");
-    let mut stream = TcpStream::connect(page).await.unwrap();
-    stream
-        .write_all(format!("GET /v1/site HTTP/1.1\r\nhost: {page}\r\nconnection: close\r\n\r\n").as_bytes())
-        .await
-        .unwrap();
-    let mut response = String::new();
-    stream.read_to_string(&mut response).await.unwrap();
+    let response = ask(page, &format!("GET /v1/site HTTP/1.1\r\nhost: {page}\r\nconnection: close\r\n\r\n")).await;
     assert!(response.contains(&words.replace('"', "\\\"")), "{words} in {response}");
 
     // A local order is confirmed only when everything is on the disk.

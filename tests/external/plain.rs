@@ -12,10 +12,12 @@ use picored_testkit::laptop::Laptop;
 use picored_testkit::node::Node;
 use picored_testkit::paths::repository;
 use picored_testkit::site::{Setup, Site, free_address};
+use picored_testkit::tls::file;
 use picored_testkit::wait::found;
 use picored_testkit::warm_cache;
 
-use crate::registry::{Registry, file};
+use crate::recipes::programs;
+use crate::registry::Registry;
 
 const NAMES: [&str; 3] = ["web1", "web2", "web3"];
 
@@ -23,17 +25,12 @@ fn example(path: &str) -> String {
     fs::read_to_string(repository().join("examples").join(path)).unwrap()
 }
 
-fn succeed(command: &mut Command) {
-    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    assert!(output.status.success(), "{command:?}: {output:?}");
-}
-
 /// Builds `alert.wasm` in `folder`, with the compiler that `.ci/install` has installed.
 fn assemblyscript(folder: &Path, source: &str) -> Vec<u8> {
     let (project, output) = (repository().join("examples/alert-assemblyscript"), folder.join("alert.wasm"));
     fs::write(folder.join("alert.ts"), source).unwrap();
     let mut asc = Command::new(project.join("node_modules/.bin/asc"));
-    succeed(asc.current_dir(project).arg(folder.join("alert.ts")).arg("-o").arg(&output));
+    programs::output(asc.current_dir(project).arg(folder.join("alert.ts")).arg("-o").arg(&output));
     fs::read(output).unwrap()
 }
 
@@ -52,7 +49,7 @@ async fn start(site: &Site, configure: impl Fn(Setup) -> Setup) -> Vec<Node<'_>>
 async fn roll_out(laptop: &Laptop, node: &Node<'_>, words: &str, more: &[&str]) {
     let mut command = laptop.through(node, &format!("handler {words} --cluster=test/prod --yes"));
     command.args(more);
-    tokio::task::spawn_blocking(move || succeed(&mut command)).await.unwrap();
+    tokio::task::spawn_blocking(move || programs::output(&mut command)).await.unwrap();
 }
 
 async fn all_run(nodes: &[Node<'_>], program: &[u8]) {
@@ -82,7 +79,7 @@ async fn go_program_alerts_on_three_servers() {
     let (program, url) = (site.path("alert.wasm"), chat.origin());
     let mut go = Command::new("go");
     go.args(["build", "-trimpath", "-o"]).arg(&program).arg(repository().join("examples/alert-go/main.go"));
-    succeed(
+    programs::output(
         go.envs([("GOOS", "wasip1"), ("GOARCH", "wasm")]).env("GOCACHE", repository().join("target/cache/go-build")),
     );
     let section = format!(
@@ -104,7 +101,14 @@ async fn assemblyscript_program_is_published_rolled_out_broken_and_rolled_back()
     let trust = format!("--ca-file={}", file("ca2.pem").display());
     let publish = |tag: &str, source: &str| {
         let (program, reference) = (assemblyscript(&laptop.path(""), source), registry.reference(tag));
-        succeed(&mut laptop.command(&["handler", "publish", &reference, "alert.wasm", "--key=acme.key", &trust]));
+        programs::output(&mut laptop.command(&[
+            "handler",
+            "publish",
+            &reference,
+            "alert.wasm",
+            "--key=acme.key",
+            &trust,
+        ]));
         (program, format!("{reference} {trust}"))
     };
     // Neither the cases nor the rollout's trial reach this bug.
@@ -139,7 +143,7 @@ async fn described_program_is_installed_by_the_printed_command_and_gets_incident
         fs::write(laptop.path(name), example(&format!("alert-go/{name}"))).unwrap();
     }
     assemblyscript(&laptop.path(""), &example("alert-assemblyscript/alert.ts"));
-    succeed(&mut laptop.command(&["handler", "describe", "alert.wasm", "description.json"]));
+    programs::output(&mut laptop.command(&["handler", "describe", "alert.wasm", "description.json"]));
     let (reference, ca_file) = (registry.reference("1.0"), file("ca2.pem").display().to_string());
     let words = ["handler", "publish", &reference, "alert.wasm", "--key=acme.key", "--json", "--ca-file", &ca_file];
     let published: serde_json::Value =
@@ -170,16 +174,16 @@ async fn described_program_is_installed_by_the_printed_command_and_gets_incident
 /// A project from 0.10.0 has CPython 3.12, and its next build packs today's prelude. So that must not need a newer Python.
 fn python_projects_pass_their_cases(laptop: &Laptop, interpreter: &Path) {
     for (name, flags) in [("hook", &[][..]), ("dns", &["--dns"])] {
-        succeed(laptop.command(&["handler", "new", "--lang", "python-script", name]).args(flags));
+        programs::output(laptop.command(&["handler", "new", "--lang", "python-script", name]).args(flags));
         std::os::unix::fs::symlink(interpreter.parent().unwrap(), laptop.path(name).join("target")).unwrap();
-        succeed(&mut laptop.command(&["handler", "test", name]));
+        programs::output(&mut laptop.command(&["handler", "test", name]));
     }
 
     fs::write(laptop.path("dns/common.toml"), include_str!("../fixtures/dns_template.toml")).unwrap();
-    succeed(&mut laptop.command(&["handler", "test", "dns/dns.wasm", "dns/common.toml"]));
+    programs::output(&mut laptop.command(&["handler", "test", "dns/dns.wasm", "dns/common.toml"]));
 
     fs::write(laptop.path("hook/prelude.toml"), include_str!("prelude.toml")).unwrap();
-    succeed(&mut laptop.command(&["handler", "test", "hook/target/python.wasm", "hook/prelude.toml"]));
+    programs::output(&mut laptop.command(&["handler", "test", "hook/target/python.wasm", "hook/prelude.toml"]));
 }
 
 /// Runs the manual's script for an interpreter that `.ci/install` has fetched, and rolls out a changed one.

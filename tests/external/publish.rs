@@ -9,9 +9,10 @@ use std::process::{Command, Output};
 use picored_testkit::components::{marked, version};
 use picored_testkit::handler_command::{handler, refused, runs};
 use picored_testkit::site::Site;
+use picored_testkit::tls::file;
 use serde_json::Value;
 
-use crate::registry::{Registry, file};
+use crate::registry::Registry;
 
 const CASES: &str = "[[case]]\nname = \"it works\"\nexpect = { done = \"unchanged\", text = \"old.\" }\n";
 

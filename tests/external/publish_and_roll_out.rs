@@ -6,8 +6,9 @@ use picored_testkit::components::marked;
 use picored_testkit::handler_command::{refused, runs};
 use picored_testkit::laptop::Laptop;
 use picored_testkit::site::{Setup, Site, free_address};
+use picored_testkit::tls::file;
 
-use crate::registry::{Registry, file};
+use crate::registry::Registry;
 
 const NAMES: [&str; 5] = ["web1", "web2", "web3", "web4", "web5"];
 

@@ -5,7 +5,6 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 
@@ -19,6 +18,7 @@ use picored_testkit::components::{marked, version};
 use picored_testkit::handler_command::{handler, refused, runs};
 use picored_testkit::process::Process;
 use picored_testkit::site::{Site, fixture};
+use picored_testkit::tls::file;
 use rustix::process::Signal;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -35,10 +35,6 @@ const MINISIGN: &str = "/usr/bin/minisign";
 const NEEDED: &str = "install Debian's docker-registry and minisign (.ci/install does)";
 /// The repository for all components.
 const REPOSITORY: &str = "acme/told";
-
-pub(crate) fn file(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/tls").join(name)
-}
 
 /// An empty registry, which is removed when it is dropped.
 pub(crate) struct Registry {

@@ -17,8 +17,9 @@ use picored_testkit::powerdns::own_addresses;
 use picored_testkit::process::Process;
 use picored_testkit::support::{cluster, grant, guest, handler, host_with_secret, outcome, run_in};
 use picored_testkit::tcp::Listener;
+use picored_testkit::tcp::ask;
 use picored_testkit::wait::{found, until};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
 const KEY_ID: &str = "AKIDEXAMPLE";
@@ -73,7 +74,7 @@ impl Scene {
              content-type: application/xml\r\ncontent-length: {}\r\n\r\n{zone}",
             zone.len()
         );
-        let made = exchange(address, &request).await;
+        let made = ask(address, &request).await;
         let id = made.split_once("/hostedzone/").and_then(|(_, rest)| rest.split(['\r', '<']).next()).unwrap();
 
         let (seen, outrun) = (Arc::<Mutex<Vec<String>>>::default(), Arc::<AtomicBool>::default());
@@ -138,17 +139,8 @@ async fn pass_on(mut stream: TcpStream, address: SocketAddr, seen: Arc<Mutex<Vec
     let Some(request) = read(&mut stream).await else { return };
     seen.lock().unwrap().push(request.clone());
     if request.starts_with("POST ") && outrun.swap(false, Ordering::Relaxed) {
-        exchange(address, &request).await;
+        ask(address, &request).await;
     }
-    let answer = exchange(address, &request).await;
+    let answer = ask(address, &request).await;
     stream.write_all(answer.as_bytes()).await.unwrap();
-}
-
-/// One request and its whole answer; moto closes each connection.
-async fn exchange(address: SocketAddr, request: &str) -> String {
-    let mut stream = TcpStream::connect(address).await.unwrap();
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    answer
 }

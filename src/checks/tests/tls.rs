@@ -5,15 +5,12 @@
 //! self-signed, as created by `openssl req -x509`.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use picored_core::boundary::visit::Site;
 use picored_core::config::{App, Check, CheckTls, HttpCheck, Trust};
 use picored_core::types::visit::{AddressResult, Reply};
-use rustls::ServerConfig;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use picored_testkit::tls::{file, server_config};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -26,26 +23,12 @@ use crate::checks::{CheckError, Prober};
 
 const GOOD: &str = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nOK";
 
-fn file(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/tls").join(name)
-}
-
 fn trusting(name: &str) -> Trust {
     Trust::CaFile(file(name))
 }
 
 fn acceptor(certificate: &str) -> TlsAcceptor {
-    let provider = crate::net::tls::crypto_provider();
-    let config = ServerConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_no_client_auth()
-        .with_single_cert(
-            vec![CertificateDer::from_pem_file(file(certificate)).unwrap()],
-            PrivateKeyDer::from_pem_file(file("key.pem")).unwrap(),
-        )
-        .unwrap();
-    TlsAcceptor::from(Arc::new(config))
+    server_config(&file(certificate)).into()
 }
 
 /// Serves one connection with that certificate: sends `answer` and then repeats `again` until the client closes. The

@@ -93,7 +93,8 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         Some(path) => Template::of(&crate::storage::config_file::read(path)?),
         None => Template::website(),
     };
-    let seed = args.seed.unwrap_or_else(drawn);
+    // Four bytes are short enough to be typed.
+    let seed = args.seed.unwrap_or_else(|| u32::from_ne_bytes(random::bytes()).into());
     let faults = [&args.kill, &args.pause, &args.slow, &args.partition].into_iter().flatten().cloned();
     let scenario = Scenario {
         seed,
@@ -125,11 +126,6 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         output::print(&print::as_text(scenario.system, args.hours, args.loss, &report, &simulation))?;
     }
     Ok(ExitCode::SUCCESS)
-}
-
-/// A different seed each time, short enough to be typed.
-fn drawn() -> u64 {
-    u32::from_ne_bytes(random::bytes()).into()
 }
 
 fn whole_seconds(duration: Duration) -> Duration {

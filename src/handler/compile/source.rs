@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::sync::OnceLock;
 
 use picored_core::config::Source;
+use picored_core::types::digest::Digest;
 use ring::digest;
 use wasmparser::Encoding;
 
@@ -122,7 +123,7 @@ impl Wasm {
 
     fn builtin_engine() -> Self {
         static DIGEST: OnceLock<[u8; 32]> = OnceLock::new();
-        let digest = *DIGEST.get_or_init(|| as_array(digest::digest(&digest::SHA256, script::ENGINE)));
+        let digest = *DIGEST.get_or_init(|| *Digest::of(script::ENGINE).bytes());
         Self {
             location: Location::Builtin(script::ENGINE),
             encoding: Encoding::Component,
@@ -291,12 +292,8 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, bytes).unwrap();
         let contents = Contents::read(&Source::File(file.path().to_owned())).map_err(|error| error.to_string())?;
-        assert_eq!(contents.digest, sha256(bytes), "the version is the digest of the whole file");
+        assert_eq!(contents.digest, *Digest::of(bytes).bytes(), "the version is the digest of the whole file");
         Ok(contents)
-    }
-
-    fn sha256(bytes: &[u8]) -> [u8; 32] {
-        as_array(digest::digest(&digest::SHA256, bytes))
     }
 
     #[test]
@@ -321,7 +318,10 @@ mod tests {
             let packed = script::pack("a.js", text.as_bytes()).unwrap();
             for (bytes, name) in [(text.as_bytes(), None), (packed.as_slice(), Some("a.js"))] {
                 let Contents { wasm, script, .. } = read(bytes).unwrap();
-                assert_eq!((wasm.digest, wasm.length), (sha256(script::ENGINE), script::ENGINE.len() as u64));
+                assert_eq!(
+                    (wasm.digest, wasm.length),
+                    (*Digest::of(script::ENGINE).bytes(), script::ENGINE.len() as u64)
+                );
                 let script = script.unwrap();
                 assert!(script.name.as_deref() == name && script.text == text, "{size} bytes");
             }

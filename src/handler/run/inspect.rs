@@ -3,7 +3,7 @@
 //! The bytes are parsed as untrusted input. Used by `picored handler inspect`.
 
 use picored_core::config::Source;
-use ring::digest;
+use picored_core::types::digest::Digest;
 use wasmparser::{CustomSectionReader, Encoding, KnownCustom, Parser, Payload, ProducersSectionReader};
 
 use crate::handler::compile::error::LoadError;
@@ -72,7 +72,7 @@ pub fn anatomy(source: &Source) -> Result<Anatomy, LoadError> {
         engine: wasm.digest,
         text: script.text,
     });
-    let digest = crate::handler::compile::engine::as_array(digest::digest(&digest::SHA256, &bytes));
+    let digest = *Digest::of(&bytes).bytes();
     let mut anatomy = Anatomy { size: bytes.len(), digest, code: wasm.digest, script, args, ..Anatomy::default() };
     let component = if script::is_script(&bytes) { ENGINE } else { &bytes };
     let mut depth = 0_usize;

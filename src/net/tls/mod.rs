@@ -274,36 +274,26 @@ impl ServerCertVerifier for Anyone {
 
 #[cfg(test)]
 mod tests {
-    use rustls::ServerConfig;
-    use rustls::pki_types::PrivateKeyDer;
+    use picored_testkit::tls::{file, server_config};
+
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::{TcpListener, TcpStream};
     use tokio_rustls::TlsAcceptor;
 
     use super::*;
 
-    // A test root CA, and a certificate it issued for `localhost`, valid until 2100.
+    // A test root CA, and the key of its certificates.
     const ROOT: &[u8] = include_bytes!("../../../tests/fixtures/tls/ca.pem");
-    const CERTIFICATE: &[u8] = include_bytes!("../../../tests/fixtures/tls/cert.pem");
     const KEY: &[u8] = include_bytes!("../../../tests/fixtures/tls/key.pem");
 
-    /// Starts a TLS server with that certificate, which greets one client.
+    /// Starts a TLS server with its certificate for `localhost`, which greets one client.
     async fn serve() -> std::net::SocketAddr {
-        let provider = crypto_provider();
-        let server = ServerConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_no_client_auth()
-            .with_single_cert(
-                vec![CertificateDer::from_pem_slice(CERTIFICATE).unwrap()],
-                PrivateKeyDer::from_pem_slice(KEY).unwrap(),
-            )
-            .unwrap();
+        let server = server_config(&file("cert.pem"));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         tokio::spawn(async move {
             let (stream, _) = listener.accept().await.unwrap();
-            if let Ok(mut stream) = TlsAcceptor::from(Arc::new(server)).accept(stream).await {
+            if let Ok(mut stream) = TlsAcceptor::from(server).accept(stream).await {
                 stream.write_all(b"hello").await.unwrap();
                 stream.shutdown().await.unwrap();
             }

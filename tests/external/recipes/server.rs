@@ -6,17 +6,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-use picored::handler::Limits;
-use picored::storage::state_dir::create_key_file;
-use picored_testkit::components::version;
 use picored_testkit::executable::write_script;
 use picored_testkit::node::{Line, Node, is};
 use picored_testkit::site::{Setup, Site};
-use picored_testkit::support::{guest, handler, host_with};
+use picored_testkit::support::guest;
+use picored_testkit::{paths, warm_cache};
 
 use super::programs::Program;
-
-const NODE_KEY: [u8; 32] = [9; 32];
 
 /// Records a reload, and sends the signal of Debian's `ExecReload`. A stopped service counts as started. HAProxy
 /// loses a signal that arrives during a reload, so its reload ends only when it has reported the result.
@@ -123,12 +119,8 @@ impl<'s> Server<'s> {
         let text: String = sections.iter().enumerate().filter(is_first).map(|(_, it)| self.adapt(it)).collect();
         let mut setup = self.site.setup(&self.name, format!("{}:7946", self.address));
         setup.profile = "lan";
-        let cache = setup.state_dir.join("cache");
-        DirBuilder::new().recursive(true).mode(0o700).create(&cache).unwrap();
-        create_key_file(&setup.state_dir.join("node.key"), &NODE_KEY).unwrap();
-        for entry in compiled() {
-            fs::copy(entry, cache.join(entry.file_name().unwrap())).unwrap();
-        }
+        warm_cache::create_empty_state_dir(&setup.state_dir);
+        warm_cache::copy(compiled(), &setup.state_dir.join("cache"));
         let seeds = (1..=3).filter(|number| *number != self.number);
         let setup = seeds.fold(setup, |setup, number| setup.seed(format!("10.0.0.{number}:7946")));
         setup.in_cluster(&format!("expect = 3\n{text}"))
@@ -170,20 +162,6 @@ pub(super) fn block(recipe: &str, language: &str) -> String {
 /// The cache entries of the stock handlers. They are compiled once for all tests and servers.
 fn compiled() -> &'static [PathBuf] {
     static ENTRIES: OnceLock<Vec<PathBuf>> = OnceLock::new();
-    // On another thread, because the test's thread already has a runtime.
-    ENTRIES.get_or_init(|| std::thread::spawn(compile).join().unwrap())
-}
-
-#[tokio::main(flavor = "current_thread")]
-async fn compile() -> Vec<PathBuf> {
-    let cache = Path::new(env!("CARGO_TARGET_TMPDIR")).join("recipes-code");
-    let host = host_with(&cache, Path::new(env!("CARGO_BIN_EXE_picored")), NODE_KEY, Limits::default());
-    let mut entries = Vec::new();
-    for component in ["template", "on-change", "dns-powerdns", "notify"].map(guest) {
-        let prefix = version(&fs::read(&component).unwrap());
-        host.load(&handler(component)).await.unwrap();
-        let listing = fs::read_dir(&cache).unwrap().map(Result::unwrap);
-        entries.extend(listing.filter(|it| it.file_name().to_string_lossy().starts_with(&prefix)).map(|it| it.path()));
-    }
-    entries
+    let components = ["template", "on-change", "dns-powerdns", "notify"].map(|name| fs::read(guest(name)).unwrap());
+    ENTRIES.get_or_init(|| warm_cache::compile(&paths::cache().join("recipes-code"), components.into()))
 }

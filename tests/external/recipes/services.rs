@@ -5,7 +5,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::process::Command;
 
-use picored_testkit::node::{Line, Node, has_ended};
+use picored_testkit::node::{Line, has_ended};
 use picored_testkit::site::Site;
 use picored_testkit::tcp::Listener;
 use picored_testkit::wait::found;
@@ -14,6 +14,7 @@ use tokio::net::TcpSocket;
 
 use super::programs::{Program, get, output};
 use super::server::{Server, assert_no_failed_run, block, sections};
+use super::turns::deploy;
 use super::{becomes, enter_network};
 
 const HOSTS: &str = "127.0.0.1 localhost\n192.0.2.9 printer\n";
@@ -150,12 +151,6 @@ fn with_short_turns(mut sections: Vec<String>) -> Vec<String> {
 
 fn release(server: &Server<'_>) -> String {
     server.read("/srv/www/current/version")
-}
-
-/// Runs `picored set release RELEASE --wait`, and returns its exit code and output.
-async fn deploy(node: &Node<'_>, release: &str) -> (Option<i32>, String) {
-    let (code, stdout, stderr) = node.told(&["set", "release", release, "--wait"]).await;
-    (code, stdout + &stderr)
 }
 
 #[tokio::test]

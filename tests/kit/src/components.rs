@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use ring::digest::{SHA256, digest};
+use picored_core::types::digest::Digest;
 
 use crate::site::fixture;
 
@@ -38,7 +38,7 @@ pub fn exporting_another() -> Vec<u8> {
 
 /// The version of a component: its SHA-256.
 pub fn version(component: &[u8]) -> String {
-    digest(&SHA256, component).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+    Digest::of(component).to_string()
 }
 
 /// The fields of a plain program that prints its last argument, in WebAssembly's text format. It is an interpreter whose

@@ -43,6 +43,7 @@ pub mod shelf;
 pub mod site;
 pub mod support;
 pub mod tcp;
+pub mod tls;
 pub mod usage;
 pub mod wait;
 pub mod warm_cache;

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::sync::{Arc, Mutex};
 
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{ServerConfig, ServerConnection, StreamOwned};
+use picored_core::types::digest::Digest;
+use rustls::{ServerConnection, StreamOwned};
 use serde_json::json;
 
 use crate::paths;
 use crate::tcp::Listener;
+use crate::tls;
 
 /// An empty component, whose signature is in `tests/fixtures/signatures`.
 pub const COMPONENT: &[u8] = b"\0asm\x0d\0\x01\0";
@@ -26,9 +26,7 @@ pub fn file(name: &str) -> String {
 
 /// The OCI digest of `bytes`.
 pub fn digest(bytes: &[u8]) -> String {
-    let digest = ring::digest::digest(&ring::digest::SHA256, bytes);
-    let digits: String = digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
-    format!("sha256:{digits}")
+    format!("sha256:{}", Digest::of(bytes))
 }
 
 /// The answer to a request.
@@ -109,11 +107,7 @@ pub struct Server {
 impl Server {
     /// Starts a server that passes each whole request to `answer`.
     pub fn start(answer: impl Fn(&str) -> Reply + Send + Sync + 'static) -> Self {
-        let provider = picored::net::tls::crypto_provider();
-        let config = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
-        let certificate = CertificateDer::from_pem_file(file("tls/address.pem")).unwrap();
-        let key = PrivateKeyDer::from_pem_file(file("tls/key.pem")).unwrap();
-        let config = Arc::new(config.with_no_client_auth().with_single_cert(vec![certificate], key).unwrap());
+        let config = tls::server_config(&tls::file("address.pem"));
         let seen = Arc::<Mutex<Vec<String>>>::default();
         let kept = seen.clone();
         let address = Listener::new().serve_blocking(move |stream| {

@@ -6,6 +6,7 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::{Arc, LazyLock};
 use std::thread;
 
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::runtime::{Builder, Handle};
 use tokio::task::{JoinHandle, JoinSet};
@@ -19,6 +20,19 @@ pub fn background() -> &'static Handle {
         handle
     });
     &RUNTIME
+}
+
+/// Sends `request`, and returns all that comes until the server closes the connection.
+pub async fn exchange(mut stream: impl AsyncRead + AsyncWrite + Unpin, request: &str) -> String {
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).await.unwrap();
+    answer
+}
+
+/// The same on a new connection.
+pub async fn ask(address: SocketAddr, request: &str) -> String {
+    exchange(TcpStream::connect(address).await.unwrap(), request).await
 }
 
 /// A listening socket. The test either takes its connections one by one, or turns it into a server.

@@ -8,10 +8,11 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use picored::handler::Limits;
+use picored::handler::{Limits, anatomy};
 use picored::storage::state_dir::create_key_file;
+use picored_core::types::digest::Digest;
 
-use crate::components::{marked, version};
+use crate::components::marked;
 use crate::paths;
 use crate::script_engine::NODE_KEY;
 use crate::site::fixture;
@@ -20,27 +21,32 @@ use crate::support::{guest, handler, host_with};
 /// The cache entries. The first call compiles what an earlier run has not left, and blocks until that is done.
 pub fn entries() -> &'static [PathBuf] {
     static ENTRIES: OnceLock<Vec<PathBuf>> = OnceLock::new();
-    // On another thread, because the test's thread already has a runtime.
-    ENTRIES.get_or_init(|| std::thread::spawn(compile).join().unwrap())
+    let fixtures = ["ok", "echo", "fail", "fetch", "leak", "local", "sleep", "spin", "state", "trap"].map(fixture);
+    let files = fixtures.into_iter().chain(["dns-powerdns", "dns-rfc2136", "notify", "webhook"].map(guest));
+    ENTRIES.get_or_init(|| {
+        let components = files.map(|file| fs::read(file).unwrap()).chain(["old.", "new.", "next", "sent"].map(marked));
+        compile(&paths::cache().join("cluster-code"), components.collect())
+    })
+}
+
+/// Compiles components or scripts into `cache`, and returns their entries.
+pub fn compile(cache: &Path, components: Vec<Vec<u8>>) -> Vec<PathBuf> {
+    // On another thread, because the test's thread may already have a runtime.
+    std::thread::scope(|scope| scope.spawn(|| compile_here(cache, components)).join().unwrap())
 }
 
 #[tokio::main(flavor = "current_thread")]
-async fn compile() -> Vec<PathBuf> {
-    let fixtures = ["ok", "echo", "fail", "fetch", "leak", "local", "sleep", "spin", "state", "trap"].map(fixture);
-    let files = fixtures.into_iter().chain(["dns-powerdns", "dns-rfc2136", "notify", "webhook"].map(guest));
-    let components = files.map(|file| fs::read(file).unwrap()).chain(["old.", "new.", "next", "sent"].map(marked));
-
-    let cache = paths::cache().join("cluster-code");
-    let host = host_with(&cache, paths::picored(), NODE_KEY, Limits::default());
+async fn compile_here(cache: &Path, components: Vec<Vec<u8>>) -> Vec<PathBuf> {
+    let host = host_with(cache, paths::picored(), NODE_KEY, Limits::default());
     let mut entries = Vec::new();
     for component in components {
         let file = tempfile::NamedTempFile::new().unwrap();
-        fs::write(&file, &component).unwrap();
-        host.load(&handler(file.path().to_owned())).await.unwrap();
-        let prefix = version(&component);
-        let listing = fs::read_dir(&cache).unwrap().map(Result::unwrap);
-        let found = listing.filter(|entry| entry.file_name().to_string_lossy().starts_with(&prefix));
-        entries.extend(found.map(|entry| entry.path()));
+        fs::write(&file, component).unwrap();
+        let handler = handler(file.path().to_owned());
+        host.load(&handler).await.unwrap();
+        let prefix = Digest::new(anatomy(&handler.source).unwrap().code).to_string();
+        let listing = fs::read_dir(cache).unwrap().map(Result::unwrap);
+        entries.extend(listing.filter(|it| it.file_name().to_string_lossy().starts_with(&prefix)).map(|it| it.path()));
     }
     entries
 }
@@ -70,7 +76,13 @@ pub fn create_state_dir(state_dir: &Path) {
 
 /// Copies the code into a cache whose key is [`NODE_KEY`].
 pub fn copy_to(cache: &Path) {
-    for entry in entries() {
+    copy(entries(), cache);
+}
+
+/// Copies other `entries` likewise.
+pub fn copy(entries: &[PathBuf], cache: &Path) {
+    DirBuilder::new().recursive(true).mode(0o700).create(cache).unwrap();
+    for entry in entries {
         fs::copy(entry, cache.join(entry.file_name().unwrap())).unwrap();
     }
 }

@@ -50,10 +50,6 @@ impl Net {
             .collect()
     }
 
-    fn refuse_writes(&mut self) {
-        self.run_ends = (0..3).map(|slot| (slot, RunEnd::Permanent(REFUSED.into()))).collect();
-    }
-
     pub(crate) fn leader(&self) -> usize {
         (0..self.len()).find(|slot| self.is_running(*slot) && self.node(*slot).leads(self.now().at)).unwrap()
     }
@@ -159,7 +155,7 @@ fn drain_is_a_planned_stop_and_waits_for_the_reported_ttl() {
 fn refused_writes_are_reported_everywhere_until_they_work() {
     for seed in seeds(2) {
         let mut net = Net::with_chat(seed, UNCHANGED);
-        net.refuse_writes();
+        net.fail_runs(REFUSED);
         net.set_apps(2, false);
         let messages = net.messages(200);
         let failure =
@@ -299,7 +295,7 @@ const MOVES_AGAIN: &str = "All clear: updates work again for www (handler floati
 /// A site whose floating address must move and cannot, after the notices about that.
 fn with_failing_move() -> Net {
     let mut net = Net::with_chat(1, FLOATING);
-    net.refuse_writes();
+    net.fail_runs(REFUSED);
     (0..2).for_each(|slot| net.set_apps(slot, false));
     let mut messages = net.messages(120);
     messages.retain(|message| !message.starts_with("www is down"));
@@ -337,7 +333,7 @@ fn incident_of_a_handler_without_records_ends_after_a_restart_of_all_nodes() {
 #[test]
 fn node_without_the_handlers_names_them_and_knows_the_record() {
     let mut net = Net::with_chat(1, |slot, settings| settings.handlers.retain(|_| slot != 2));
-    net.refuse_writes();
+    net.fail_runs(REFUSED);
     net.set_apps(0, false);
     net.run(30_000);
     let status = net.node(2).status();

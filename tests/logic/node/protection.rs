@@ -32,10 +32,6 @@ fn text(net: &Net, machine: usize) -> String {
     net.node(machine).status().protection.remove(0).text
 }
 
-fn messages(net: &Net) -> Vec<&str> {
-    net.handlers.chat.iter().map(|it| it.text.as_str()).collect()
-}
-
 fn maintain(site: &mut Simulation, machine: usize) {
     site.maintain(machine, &MaintenanceOrder { on: true, ..Default::default() }).unwrap();
 }
@@ -53,18 +49,18 @@ fn two_servers_warn_once_until_the_operator_decides() {
     assert_eq!(answer(&net, 1), (Protection::Unprotected, vec![ProblemKind::Unprotected]));
     assert_eq!(text(&net, 1), "not protected: if web1 dies, it stays in DNS, because web2 alone is no majority");
     net.run(9 * MINUTE);
-    assert_eq!(messages(&net), [""; 0]);
+    assert_eq!(net.chat(), [""; 0]);
     net.run(2 * MINUTE);
     let leader = net.leader();
     net.stop_for_restart(leader);
     net.run(2000);
     net.start(leader);
     net.run(15 * MINUTE);
-    assert!(matches!(messages(&net)[..], [only] if only.contains("www is not protected")), "{:?}", messages(&net));
+    assert!(matches!(net.chat()[..], [only] if only.contains("www is not protected")), "{:?}", net.chat());
     set_two_node(&mut net, TwoNode::Hold);
     net.run(MINUTE);
     assert_eq!(answer(&net, 0), (Protection::ByChoice, vec![]));
-    assert!(matches!(messages(&net)[..], [_, last] if last.starts_with("All clear")), "{:?}", messages(&net));
+    assert!(matches!(net.chat()[..], [_, last] if last.starts_with("All clear")), "{:?}", net.chat());
     set_two_node(&mut net, TwoNode::TrustSurvivor);
     net.run(5000);
     assert_eq!(answer(&net, 0), (Protection::Protected, vec![]));
@@ -94,7 +90,7 @@ fn failed_drill_puts_the_protection_in_doubt_but_a_mere_refusal_does_not() {
     assert_eq!(answer_after(DrillResult::Refused), (Protection::Protected, vec![]));
     assert_eq!(answer_after(DrillResult::Failed), (Protection::Unknown, vec![ProblemKind::Drill]));
     assert_eq!(answer_after(DrillResult::Passed), (Protection::Protected, vec![]));
-    assert_eq!(messages(&net), [""; 0]);
+    assert_eq!(net.chat(), [""; 0]);
 }
 
 #[test]
@@ -104,14 +100,14 @@ fn a_failed_server_has_one_message_until_it_is_forgotten() {
     net.kill(2);
     net.run(15 * MINUTE);
     assert_eq!(answer(&net, 0), (Protection::Unprotected, vec![ProblemKind::LastMajority]));
-    assert_eq!(messages(&net).len(), 1, "{:?}", messages(&net));
+    assert_eq!(net.chat().len(), 1, "{:?}", net.chat());
     net.forget(0, 2).unwrap();
     net.run(11 * MINUTE);
     assert_eq!(answer(&net, 0), (Protection::Unprotected, vec![ProblemKind::Unprotected]));
     assert!(
-        matches!(messages(&net)[..], [_, removal, last] if removal.starts_with("Removed: web3") && last.contains("alone is no majority")),
+        matches!(net.chat()[..], [_, removal, last] if removal.starts_with("Removed: web3") && last.contains("alone is no majority")),
         "{:?}",
-        messages(&net)
+        net.chat()
     );
 }
 
@@ -138,7 +134,7 @@ fn a_dead_third_node_is_reported_to_a_chat_for_applications() {
     assert_eq!(answer(&net, 2), (Protection::Protected, vec![]));
     net.kill(2);
     net.run(12 * MINUTE);
-    assert!(matches!(messages(&net)[..], [only] if only.contains("Repair web3")), "{:?}", messages(&net));
+    assert!(matches!(net.chat()[..], [only] if only.contains("Repair web3")), "{:?}", net.chat());
 }
 
 #[test]
@@ -148,7 +144,7 @@ fn a_first_setup_sends_nothing() {
     assert_eq!(answer(&net, 0), (Protection::Unprotected, vec![ProblemKind::LastMajority]));
     net.start(2);
     net.run(2 * MINUTE);
-    assert_eq!((answer(&net, 0), messages(&net)), ((Protection::Protected, vec![]), vec![]));
+    assert_eq!((answer(&net, 0), net.chat()), ((Protection::Protected, vec![]), vec![]));
 }
 
 #[test]
@@ -172,7 +168,7 @@ fn a_rolling_reboot_causes_no_warning_and_no_new_message() {
             run_without_warning(&mut net, MINUTE);
             assert_eq!(answer(&net, other), (Protection::Protected, vec![]));
         }
-        assert_eq!(messages(&net).len(), 2 * count, "a stop and a return for each: {:?}", messages(&net));
+        assert_eq!(net.chat().len(), 2 * count, "a stop and a return for each: {:?}", net.chat());
     }
 }
 
@@ -205,7 +201,7 @@ fn a_survivor_with_a_refused_token_is_no_writer() {
     net.handlers.revoked.insert(2);
     net.run(20 * MINUTE);
     assert!(text(&net, follower).ends_with("no other server can run the handler dns"), "{}", text(&net, follower));
-    assert_eq!(messages(&net).len(), 1, "the notice about the token has said so: {:?}", messages(&net));
+    assert_eq!(net.chat().len(), 1, "the notice about the token has said so: {:?}", net.chat());
 }
 
 #[test]
@@ -216,10 +212,10 @@ fn a_server_that_is_lost_in_a_power_cut_is_an_incident_until_it_returns() {
     net.run(15 * MINUTE);
     assert_eq!((net.record(), &net.node(0).status().unseen_by_app["www"]), (names([0, 1]), &names([2])));
     let down = "www is down on web3: the server is unreachable. web3 is out of DNS";
-    assert!(matches!(messages(&net)[..], [only] if only.starts_with(down)), "{:?}", messages(&net));
+    assert!(matches!(net.chat()[..], [only] if only.starts_with(down)), "{:?}", net.chat());
     net.start(2);
     net.run(2 * MINUTE);
-    assert!(matches!(messages(&net)[..], [_, last] if last.starts_with("All clear")), "{:?}", messages(&net));
+    assert!(matches!(net.chat()[..], [_, last] if last.starts_with("All clear")), "{:?}", net.chat());
 }
 
 #[test]
@@ -230,7 +226,7 @@ fn a_server_that_starts_a_little_later_after_a_power_cut_is_no_incident() {
     net.run(30_000);
     net.start(2);
     net.run(3 * MINUTE);
-    assert_eq!(messages(&net), [""; 0]);
+    assert_eq!(net.chat(), [""; 0]);
 }
 
 #[test]
@@ -243,10 +239,10 @@ fn a_stop_becomes_a_failure_after_ten_minutes_unless_maintenance_came_first() {
         }
         net.stop(3);
         net.run(9 * MINUTE);
-        assert_eq!((answer(&net, 0).1, messages(&net).len()), (vec![], 1));
+        assert_eq!((answer(&net, 0).1, net.chat().len()), (vec![], 1));
         net.run(3 * MINUTE);
         let kinds = if is_maintained { vec![] } else { vec![ProblemKind::Unseen] };
-        assert_eq!((answer(&net, 0).1, messages(&net).len()), (kinds, 2 - usize::from(is_maintained)));
+        assert_eq!((answer(&net, 0).1, net.chat().len()), (kinds, 2 - usize::from(is_maintained)));
     }
 }
 
@@ -319,7 +315,7 @@ fn the_first_failed_dry_run_withdraws_the_answer_without_a_warning() {
     assert_eq!(answer(&net, leader), (Protection::Unknown, vec![]));
     net.handlers.revoked.clear();
     net.run(70_000);
-    assert_eq!((answer(&net, leader), messages(&net)), ((Protection::Protected, vec![]), vec![]));
+    assert_eq!((answer(&net, leader), net.chat()), ((Protection::Protected, vec![]), vec![]));
 }
 
 #[test]
@@ -334,11 +330,11 @@ fn planned_work_stays_planned_through_a_power_cut() {
         net.run(30_000);
         (0..2).for_each(|machine| net.power_off(machine));
         (0..2).for_each(|machine| net.start(machine));
-        let pages = |net: &Net| messages(net).iter().filter(|it| it.contains("unreachable")).count();
+        let pages = |net: &Net| net.chat().iter().filter(|it| it.contains("unreachable")).count();
         net.run(9 * MINUTE);
         assert_eq!(pages(&net), 0);
         net.run(3 * MINUTE);
-        assert_eq!(pages(&net), usize::from(!is_maintained), "{:?}", messages(&net));
+        assert_eq!(pages(&net), usize::from(!is_maintained), "{:?}", net.chat());
     }
 }
 
@@ -375,7 +371,7 @@ fn a_handler_without_dry_runs_counts_once_it_has_run_on_a_second_server() {
     net.handlers.lacks_declared_reads = true;
     net.handlers.tokens = (0..3).map(|machine| (machine, 7)).collect();
     net.run(12 * MINUTE);
-    assert_eq!((answer(&net, 0), messages(&net)), ((Protection::Unknown, vec![]), vec![]));
+    assert_eq!((answer(&net, 0), net.chat()), ((Protection::Unknown, vec![]), vec![]));
     assert!(text(&net, 0).ends_with("no second server has shown that the handler dns reaches its provider"));
 
     let leader = net.leader();

@@ -16,7 +16,7 @@ const TWO_NAMES: Change = |_, settings| {
 const REASON: &str = "blog.a.org: status 422";
 
 impl Net {
-    fn fail_runs(&mut self, reason: &str) {
+    pub(crate) fn fail_runs(&mut self, reason: &str) {
         self.run_ends = (0..3).map(|slot| (slot, RunEnd::Permanent(reason.into()))).collect();
     }
 

@@ -149,8 +149,8 @@ fn remove_takes_the_section_out_of_the_file_and_leaves_the_rest_of_it() {
     let text = site.good().replace("[[app]]", "[secrets]\npdns = { env = \"PDNS\" }\n\n[[app]]")
         + "[[handler.http]]\nallow = \"https://a.example\"\nauth = { header = \"X-API-Key\", secret = \"pdns\" }\n";
     let (config, link) = (site.config(&text), site.at("link.toml"));
-    fs::set_permissions(&config, Permissions::from_mode(0o640)).unwrap();
     set_acl(config.as_ref(), "access", 4);
+    fs::set_permissions(&config, Permissions::from_mode(0o640)).unwrap();
     symlink(&config, &link).unwrap();
     let (link, files) = (link.to_str().unwrap(), names(site.dir.path()));
     let done = format!("removed dns from {link}. Run `picored reload` to stop it\n");

@@ -2,11 +2,12 @@
 
 use std::fs;
 
+use picored_testkit::handler_command::runs;
 use picored_testkit::node::{Node, has_ended, is};
 use picored_testkit::site::Site;
 
 use super::scripts::setup;
-use super::upgrade::{runs, stop};
+use super::upgrade::stop;
 
 async fn output(node: &Node<'_>, arguments: &[&str]) -> String {
     let (_, stdout, stderr) = node.told(arguments).await;

@@ -2,8 +2,7 @@
 
 use std::fs;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::Path;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -15,32 +14,19 @@ use picored_testkit::http::{read, response};
 use picored_testkit::node::Line;
 use picored_testkit::site::{Site, fixture};
 use picored_testkit::tcp::Listener;
-use rustls::ServerConfig;
+use picored_testkit::tls::{file, server_config};
+use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::io::AsyncWriteExt;
 use tokio_rustls::TlsAcceptor;
 
 const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
 
-fn file(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/tls").join(name)
-}
-
-fn acceptor(certificate: &Path) -> TlsAcceptor {
-    let provider = picored::net::tls::crypto_provider();
-    let config = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
-    let certificate = vec![CertificateDer::from_pem_file(certificate).unwrap()];
-    let key = PrivateKeyDer::from_pem_file(file("key.pem")).unwrap();
-    let config = config.with_no_client_auth().with_single_cert(certificate, key).unwrap();
-    TlsAcceptor::from(Arc::new(config))
-}
-
 /// A website that reads its certificate for each connection. The key is that of `tests/fixtures/tls`. It ends with the test.
 fn website(certificate: &Path) -> SocketAddr {
     let certificate = certificate.to_owned();
     let serving = Listener::new().serve(move |stream| {
-        let handshake = acceptor(&certificate).accept(stream);
+        let handshake = TlsAcceptor::from(server_config(&certificate)).accept(stream);
         async {
             // A client that does not trust the certificate closes the connection.
             let mut stream = handshake.await.ok()?;

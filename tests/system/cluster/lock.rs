@@ -12,13 +12,14 @@ use picored::admin::client;
 use picored_core::types::name::HandlerName;
 use picored_core::types::status::HandlerStatus;
 use picored_testkit::components::{marked, variant, version};
+use picored_testkit::handler_command::runs;
 use picored_testkit::node::is;
 use picored_testkit::site::{Site, fixture};
 use picored_testkit::warm_cache::precompile;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::upgrade::{prove, runs, said, setup, stop, upgrade};
+use super::upgrade::{prove, said, setup, stop, upgrade};
 
 /// The entry of the handler `told`.
 fn locked(site: &Site) -> Value {

@@ -9,15 +9,14 @@ use picored_core::types::status::ProblemKind;
 use picored_testkit::chat::Chat;
 use picored_testkit::node::Node;
 use picored_testkit::site::{Site, fixture};
+use picored_testkit::tcp::exchange;
 use picored_testkit::website::Website;
 use rustix::process::Signal;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::UnixStream;
 
 /// The series of `picored_problems` that are not 0.
 async fn gauge(node: &Node<'_>) -> Vec<String> {
-    let (mut stream, mut text) = (tokio::net::UnixStream::connect(node.socket()).await.unwrap(), String::new());
-    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await.unwrap();
-    stream.read_to_string(&mut text).await.unwrap();
+    let text = exchange(UnixStream::connect(node.socket()).await.unwrap(), "GET /metrics HTTP/1.0\r\n\r\n").await;
     let series = text.lines().filter_map(|line| line.strip_prefix("picored_problems"));
     series.filter(|line| !line.ends_with(" 0")).map(str::to_owned).collect()
 }

@@ -304,7 +304,6 @@ async fn state_directory_of_0_5_0_opens_whole() {
         .handler_from("hook", "builtin:webhook", &hook)
         .handler_from("broken", "builtin:webhook", QUIET);
     restore("0.5.0", &setup.state_dir).await;
-    DirBuilder::new().mode(0o700).create(setup.state_dir.join("cache")).unwrap();
     warm_cache::copy_to(&setup.state_dir.join("cache"));
     // Reports reach back 90 days, so the history moves to an hour ago.
     let path = setup.state_dir.join("uptime");
@@ -347,7 +346,6 @@ async fn state_directory_of_0_6_0_opens_whole() {
         .handler_from("people", "builtin:notify", &section(&format!("service = \"ntfy\", url = \"{url}/chat\"")))
         .handler_from("hook", "builtin:webhook", &section(&format!("url = \"{url}/hook\"")));
     restore("0.6.0", &setup.state_dir).await;
-    DirBuilder::new().mode(0o700).create(setup.state_dir.join("cache")).unwrap();
     warm_cache::copy_to(&setup.state_dir.join("cache"));
 
     let node = start(&site, &setup);
@@ -383,7 +381,6 @@ async fn state_directory_of_0_7_0_opens_whole() {
     let check = r#"{ http = "http://127.0.0.1:9/", headers = { Host = "www.example.org" }, follow_redirects = true }"#;
     let setup = site.setup("web1", "127.0.0.1:0").app_checked(check, APP).short_handler(&dns);
     restore("0.7.0", &setup.state_dir).await;
-    DirBuilder::new().mode(0o700).create(setup.state_dir.join("cache")).unwrap();
     warm_cache::copy_to(&setup.state_dir.join("cache"));
 
     let node = start(&site, &setup);
@@ -428,7 +425,6 @@ async fn assert_incident_and_value_survive(release: &str) {
     let setup = site.setup("web1", "127.0.0.1:0").app(&website, "192.0.2.1", APP);
     let setup = setup.handler_from("people", "builtin:notify", &section);
     restore(release, &setup.state_dir).await;
-    DirBuilder::new().mode(0o700).create(setup.state_dir.join("cache")).unwrap();
     warm_cache::copy_to(&setup.state_dir.join("cache"));
 
     let node = start(&site, &setup);

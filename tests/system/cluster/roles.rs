@@ -2,13 +2,14 @@
 
 use picored::storage::journal::Journal;
 use picored_testkit::components::version;
+use picored_testkit::handler_command::runs;
 use picored_testkit::http::{Recorder, path, response};
 use picored_testkit::node::has_ended;
 use picored_testkit::script_engine::NODE_KEY;
 use picored_testkit::site::Site;
 
 use super::scripts::setup;
-use super::upgrade::{runs, stop};
+use super::upgrade::stop;
 
 const PLAIN: &[u8] = b"export default () => 'old';";
 const GRANT: &str = "http = [{ allow = 'https://api.example', methods = ['PUT'] }]";

@@ -4,13 +4,14 @@ use std::fs;
 
 use picored_core::types::status::HandlerStatus;
 use picored_testkit::components::version;
+use picored_testkit::handler_command::runs;
 use picored_testkit::node::{Line, Node};
 use picored_testkit::script_engine;
 use picored_testkit::site::{Setup, Site};
 use picored_testkit::warm_cache;
 use serde_json::{Value, json};
 
-use super::upgrade::{rollback, runs, said, stop};
+use super::upgrade::{rollback, said, stop};
 
 fn saying(text: &str) -> Vec<u8> {
     format!("export default () => {text:?};\n").into_bytes()

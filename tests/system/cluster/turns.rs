@@ -9,12 +9,12 @@ use picored_core::types::status::TurnPhase;
 use picored_testkit::node::Node;
 use picored_testkit::node::program;
 use picored_testkit::site::{Setup, Site, fixture, free_address};
+use picored_testkit::tcp::ask;
 use picored_testkit::wait::found;
 use picored_testkit::website::{Answer, Website};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::io::AsyncReadExt;
 use tokio::process::Child;
 
 /// The end of `[[app]]`, with which one check decides, and a turn ends as soon as it is good.
@@ -74,9 +74,7 @@ async fn finish(site: &Site, run: Child) -> (i32, String) {
 
 /// The findings on the status page, each with its remedy.
 async fn attention(page: SocketAddr) -> Value {
-    let (mut stream, mut response) = (TcpStream::connect(page).await.unwrap(), String::new());
-    stream.write_all(format!("GET /v1/site HTTP/1.0\r\nhost: {page}\r\n\r\n").as_bytes()).await.unwrap();
-    stream.read_to_string(&mut response).await.unwrap();
+    let response = ask(page, &format!("GET /v1/site HTTP/1.0\r\nhost: {page}\r\n\r\n")).await;
     serde_json::from_str::<Value>(response.split_once("\r\n\r\n").unwrap().1).unwrap()["attention"].take()
 }
 

@@ -6,8 +6,8 @@ use std::fs;
 use picored::admin::client::{self, ClientError};
 use picored::admin::{HandlerChange, Provenance};
 use picored_core::types::name::HandlerName;
-use picored_core::types::status::HandlerStatus;
 use picored_testkit::components::{exporting_another, marked, variant, version};
+use picored_testkit::handler_command::runs;
 use picored_testkit::node::{Line, Node, is};
 use picored_testkit::site::{Setup, Site, fixture};
 use rustix::process::Signal;
@@ -35,13 +35,6 @@ pub(crate) fn setup(site: &Site, component: &[u8], more: &str) -> Setup {
     let path = site.path("told.wasm");
     fs::write(&path, component).unwrap();
     site.setup("n1", "127.0.0.1:0").handler("told", &path, more)
-}
-
-/// Waits until the handler runs this component.
-pub(crate) async fn runs(node: &Node<'_>, component: &[u8]) {
-    let version = version(component);
-    let is_it = |shown: &HandlerStatus| shown.state == "ready" && shown.version.as_ref() == Some(&version);
-    node.shows_handler("told", "the version", is_it).await;
 }
 
 pub(crate) async fn said(node: &Node<'_>, text: &str) {

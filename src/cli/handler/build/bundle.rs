@@ -4,7 +4,7 @@
 //! command writes tells the two apart.
 
 use std::fs;
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::path::Path;
 
 use anyhow::{Context, bail};
@@ -12,7 +12,7 @@ use picored_core::config::Source;
 
 use crate::handler::{anatomy, pack_script};
 use crate::sys::file_stamp::Stamp;
-use crate::sys::replace::replace;
+use crate::sys::replace;
 
 /// Calls `run`, and makes `component` of `bundle` unless `run` has written the component.
 pub(super) fn build(bundle: &Path, component: &Path, run: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<()> {
@@ -30,18 +30,14 @@ pub(super) fn build(bundle: &Path, component: &Path, run: impl FnOnce() -> anyho
     match fs::read(bundle) {
         Ok(script) => {
             let name = bundle.file_name().unwrap_or_default().to_string_lossy();
-            write(component, &pack_script(&name, &script).with_context(|| format!("{shown} is not a script"))?)
+            // A daemon may be watching the file.
+            replace::write(component, &pack_script(&name, &script).with_context(|| format!("{shown} is not a script"))?)
         }
         Err(error) if error.kind() != ErrorKind::NotFound => bail!("cannot read {shown}: {error}"),
         // An incremental build found its own component up to date.
         Err(_) if anatomy(&Source::File(component.to_owned())).is_ok_and(|found| found.script.is_none()) => Ok(()),
         Err(_) => bail!("the build succeeded, but wrote neither {shown} nor {}", component.display()),
     }
-}
-
-/// Writes the file atomically, because a daemon may be watching it.
-fn write(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
-    replace(path, 0o666, |file| file.write_all(bytes)).with_context(|| format!("cannot write {}", path.display()))
 }
 
 #[cfg(test)]

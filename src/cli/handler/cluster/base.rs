@@ -186,10 +186,9 @@ pub(super) mod tests {
         signed: Option<SignedOrder>,
         json: &serde_json::Value,
     ) -> anyhow::Result<Base> {
-        let mut reported = serde_json::json!({
-            "cluster": "shop", "is_enabled": true, "sequence": 1000, "order": signed, "is_rolled_back": false,
-            "delegated": "[operator]",
-        });
+        let (cluster, delegated, order) = ("shop".into(), "[operator]".into(), signed.map(String::from));
+        let usual = RolloutBase { cluster, delegated, order, is_enabled: true, sequence: 1000, ..Default::default() };
+        let mut reported = serde_json::to_value(usual)?;
         reported.as_object_mut().unwrap().extend(json.as_object().unwrap().clone());
         Base::new(&"dns".parse()?, serde_json::from_value(reported)?, &own.public().parse()?, None)
     }

@@ -10,9 +10,8 @@ use super::super::{AddressSource, App, Check, MAX_PUBLISH_PER_APP, Observe};
 use super::secret::Secrets;
 use super::selection::{inherit_priority, selection};
 use super::tags::TagReader;
-use super::value::{count, duration, name, not_dialable};
-use super::{address_source, app_check, at_most, remedy};
-use crate::permissions::policy::quoted;
+use super::value::{count, dialable, duration, name};
+use super::{address_source, app_check, at_most};
 use crate::protocol::node_state::{AppReport, ROOM_FOR_APPS};
 
 pub(super) const KEYS: [&str; 17] = [
@@ -214,7 +213,7 @@ fn publish(table: &Table<'_>, findings: &mut Findings) -> Result<Option<Publishe
     all(texts.iter().map(|text| {
         let repeated = match address_source::source("publish", text, text.get_ref(), findings) {
             Some(source) => push_new(&mut sources, source?),
-            None => push_new(&mut addresses, address(text, findings)?),
+            None => push_new(&mut addresses, dialable("publish", text, None, findings)?),
         };
         if let Some(entry) = repeated {
             findings.report(text.span(), format!("`publish` has {entry} twice"), "leave one of them out");
@@ -231,16 +230,4 @@ fn push_new<T: PartialEq + ToString>(list: &mut Vec<T>, entry: T) -> Option<Stri
     }
     list.push(entry);
     None
-}
-
-fn address(text: &Text<'_>, findings: &mut Findings) -> Result<IpAddr, Reported> {
-    let written = *text.get_ref();
-    let Ok(address) = written.parse::<IpAddr>() else {
-        let help = remedy::ip_address(written);
-        return Err(findings.report(text.span(), format!("`publish` has no address in \"{}\"", quoted(written)), help));
-    };
-    match not_dialable(address, None) {
-        None => Ok(address),
-        Some((what, help)) => Err(findings.report(text.span(), format!("`publish` has {what}: {address}"), help)),
-    }
 }

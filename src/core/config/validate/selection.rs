@@ -6,9 +6,8 @@ use std::time::Duration;
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text};
 use super::super::{App, MAX_PUBLISH_PER_APP, Mode, Selection};
-use super::value::{count, duration, not_dialable};
-use super::{at_most, choice, remedy};
-use crate::permissions::policy::quoted;
+use super::value::{count, dialable, duration};
+use super::{at_most, choice};
 use crate::types::standby::{COPY_APP, PAGES_APP};
 
 pub(super) fn selection(table: &Table<'_>, findings: &mut Findings) -> Result<Selection, Reported> {
@@ -67,7 +66,9 @@ pub(super) fn inherit_priority(apps: &mut [App], tables: &[Table<'_>]) {
 fn fallback(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<IpAddr>, Reported> {
     let texts = table.texts("fallback", findings)?.unwrap_or_default();
     at_most(MAX_PUBLISH_PER_APP, "addresses in `fallback`", texts.iter().map(Text::span), findings)?;
-    let mut addresses = all(texts.iter().map(|text| address(text, findings)))?;
+    let mut addresses = all(texts
+        .iter()
+        .map(|text| dialable("fallback", text, Some("write the address of the fallback page"), findings)))?;
     for (index, address) in addresses.iter().enumerate() {
         if addresses[..index].contains(address) {
             findings.report(texts[index].span(), format!("`fallback` has {address} twice"), "leave one of them out");
@@ -75,20 +76,4 @@ fn fallback(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<IpAddr>, R
     }
     addresses.sort_unstable();
     Ok(addresses)
-}
-
-fn address(text: &Text<'_>, findings: &mut Findings) -> Result<IpAddr, Reported> {
-    let written = *text.get_ref();
-    let Ok(address) = written.parse::<IpAddr>() else {
-        let message = format!("`fallback` has no address in \"{}\"", quoted(written));
-        return Err(findings.report(text.span(), message, remedy::ip_address(written)));
-    };
-    match not_dialable(address, None) {
-        None => Ok(address),
-        Some((what, help)) => {
-            let is_misspelled = address != address.to_canonical();
-            let help = if is_misspelled { help } else { "write the address of the fallback page".into() };
-            Err(findings.report(text.span(), format!("`fallback` has {what}: {address}"), help))
-        }
-    }
 }

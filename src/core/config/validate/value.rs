@@ -224,6 +224,24 @@ pub(super) fn is_resolvable(host: &str) -> bool {
     host_name_problem(host).is_none() && !last.bytes().all(|byte| byte.is_ascii_digit())
 }
 
+/// An address that visitors can connect to. `help` replaces the usual advice, unless the address is only misspelled.
+pub(super) fn dialable(
+    key: &str,
+    text: &Text<'_>,
+    help: Option<&str>,
+    findings: &mut Findings,
+) -> Result<IpAddr, Reported> {
+    let written = *text.get_ref();
+    let Ok(address) = written.parse::<IpAddr>() else {
+        let message = format!("`{key}` has no address in \"{}\"", quoted(written));
+        return Err(findings.report(text.span(), message, remedy::ip_address(written)));
+    };
+    let Some((what, usual)) = not_dialable(address, None) else { return Ok(address) };
+
+    let help = help.filter(|_| address == address.to_canonical()).map_or(usual, str::to_owned);
+    Err(findings.report(text.span(), format!("`{key}` has {what}: {address}"), help))
+}
+
 /// Why no node could connect to `address`, if that is so, and what to write instead. `port` is the one that was
 /// written with it.
 pub(super) fn not_dialable(address: IpAddr, port: Option<u16>) -> Option<(&'static str, String)> {

@@ -25,6 +25,7 @@ use crate::handler::{Host, Loaded, Rehearsed, Secrets};
 use crate::net::tls::Tls;
 use crate::operator::{Goal, MAX_ORDER_BYTES, OrderError, SignedOrder, Target};
 use crate::storage::state_dir::{Components, SignedFiles};
+use crate::sys::threads::run_blocking;
 
 /// The context that all operations share.
 #[derive(Clone)]
@@ -135,7 +136,8 @@ impl Context {
         mut others: Vec<Handler>,
     ) -> Result<(Staged, Credentials), OperationEnd> {
         let context = self.clone();
-        let order = blocking(move || sections::read_order(&context.files(), &context.config, version.order)).await??;
+        let order = run_blocking(move || sections::read_order(&context.files(), &context.config, version.order));
+        let order = order.await.map_err(refused)??;
         let target = match sections::goal(&order, version) {
             Goal::Run(target) => target.clone(),
             Goal::Removed => return Ok((Staged::Removed, None)),
@@ -144,7 +146,7 @@ impl Context {
             }
         };
         let context = self.clone();
-        let admitted = blocking(move || {
+        let admitted = run_blocking(move || {
             let signed = context.admit(&order.handler, order.sequence, &target)?;
             if !signed.handler.needs_credentials() {
                 return Ok((signed, None));
@@ -154,7 +156,7 @@ impl Context {
             let tls = Tls::for_handlers(&others).map_err(|errors| first(&errors))?;
             Ok((signed, Some((secrets, Arc::new(tls)))))
         });
-        let (signed, credentials) = admitted.await??;
+        let (signed, credentials) = admitted.await.map_err(refused)??;
         if let Some((_, tls)) = &credentials {
             tls.take_over(&self.host.tls()).await;
         }
@@ -242,8 +244,4 @@ fn dry_run_failure(Rehearsed { end, recorded, .. }: &Rehearsed) -> Option<String
 
 fn first(errors: &[impl ToString]) -> OperationEnd {
     OperationEnd::Refused(errors.first().map(ToString::to_string).unwrap_or_default())
-}
-
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, OperationEnd> {
-    tokio::task::spawn_blocking(work).await.map_err(refused)
 }

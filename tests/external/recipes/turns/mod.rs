@@ -22,13 +22,13 @@ fn setting(name: &str) -> u32 {
 }
 
 /// Runs `picored set release RELEASE --wait`, and returns its exit code and output.
-async fn deploy(node: &Node<'_>, release: &str) -> (Option<i32>, String) {
+pub(super) async fn deploy(node: &Node<'_>, release: &str) -> (Option<i32>, String) {
     let (code, stdout, stderr) = node.told(&["set", "release", release, "--wait"]).await;
     (code, stderr + &stdout)
 }
 
 #[tokio::test]
-async fn deploys_and_simultaneous_restarts_lose_no_request() {
+pub(super) async fn deploys_and_simultaneous_restarts_lose_no_request() {
     enter_network();
     let (site, deploys) = (Site::cold(), setting("PICORED_DEPLOYS") as usize);
     let world = World::new(&site, setting("PICORED_TTL"), "healthy_for = \"1s\"").await;
