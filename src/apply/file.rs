@@ -287,7 +287,8 @@ impl<'c> Target<'c> {
         if Trust::own().includes(self.caller) {
             return Ok(());
         }
-        let (path, word) = (self.config.path.display(), shell_word(&self.config.path));
+        let path = self.config.path.display();
+        let word = shell_word(&self.config.path);
         if version.uid == Some(self.caller) {
             return Err(Error::denied(format!(
                 "{path} must not belong to the daemon's user: run `chown root {word}`, and name no such `owner` in \
@@ -316,7 +317,8 @@ impl<'c> Target<'c> {
         if !current.is_some_and(is_foreign) && !is_foreign(new) {
             return Ok(());
         }
-        let (path, word) = (self.config.path.display(), shell_word(&self.config.path));
+        let path = self.config.path.display();
+        let word = shell_word(&self.config.path);
         Err(Error::denied(format!(
             "{path} is written as {name}, so it must belong to that user and one of its groups: run `chown {name}: {word}`, \
              and name no other `group` in the config"

@@ -193,6 +193,8 @@ pub(super) fn symlink_refused(path: &Path) -> Error {
 }
 
 pub(super) fn writable_refused(path: &Path, mode: u32) -> Error {
-    let (word, path, mode) = (shell_word(path), path.display(), mode & 0o7777);
+    let word = shell_word(path);
+    let path = path.display();
+    let mode = mode & 0o7777;
     Error::denied(format!("other users can write to {path} (mode {mode:04o}): run `chmod go-w {word}`"))
 }

@@ -80,7 +80,8 @@ impl Credentials {
         let key = self.identity.as_ref().and_then(|identity| {
             let path = identity.lock().unwrap_or_else(PoisonError::into_inner).files.key.clone();
             let is_open = path.metadata().ok()?.permissions().mode() & 0o004 != 0;
-            let (word, path) = (shell_word(&path), path.display());
+            let word = shell_word(&path);
+            let path = path.display();
             is_open.then(|| format!("every user of this machine can read the private key {path}: `chmod o= {word}`"))
         });
         self.secrets.warnings().into_iter().chain(key).collect()

@@ -7,7 +7,8 @@ use ring::digest::{Context, SHA256};
 
 /// The SHA-256 of all that `from` gives, which is also written to `copy`.
 pub(crate) fn sha256(mut from: impl Read, mut copy: impl Write) -> io::Result<Digest> {
-    let (mut context, mut chunk) = (Context::new(&SHA256), vec![0; 64 << 10]);
+    let mut context = Context::new(&SHA256);
+    let mut chunk = vec![0; 64 << 10];
     loop {
         let count = from.read(&mut chunk)?;
         if count == 0 {

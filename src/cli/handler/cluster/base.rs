@@ -186,7 +186,9 @@ pub(super) mod tests {
         signed: Option<SignedOrder>,
         json: &serde_json::Value,
     ) -> anyhow::Result<Base> {
-        let (cluster, delegated, order) = ("shop".into(), "[operator]".into(), signed.map(String::from));
+        let cluster = "shop".into();
+        let delegated = "[operator]".into();
+        let order = signed.map(String::from);
         let usual = RolloutBase { cluster, delegated, order, is_enabled: true, sequence: 1000, ..Default::default() };
         let mut reported = serde_json::to_value(usual)?;
         reported.as_object_mut().unwrap().extend(json.as_object().unwrap().clone());

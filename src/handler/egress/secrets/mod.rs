@@ -160,7 +160,8 @@ impl Secrets {
         let warning = |(name, entry): (&SecretName, &Mutex<Entry>)| {
             let Place::File(path) = &lock(entry).place else { return None };
             let mode = value::open_to_others(path)?;
-            let (word, path) = (shell_word(path), path.display());
+            let word = shell_word(path);
+            let path = path.display();
             Some(format!(
                 "every user of this machine can read the secret {name} (mode {mode:04o} of {path}): `chmod o= {word}`"
             ))

@@ -87,7 +87,9 @@ fn canonical(message: &Request<Full<Bytes>>, body: &[u8], is_s3: bool) -> (Strin
     }
     let signed = headers.keys().copied().collect::<Vec<_>>().join(";");
     let headers: String = headers.iter().map(|(name, values)| format!("{name}:{}\n", values.join(","))).collect();
-    let (method, query, body) = (message.method(), query.join("&"), Digest::of(body));
+    let method = message.method();
+    let query = query.join("&");
+    let body = Digest::of(body);
     (format!("{method}\n{path}\n{query}\n{headers}\n{signed}\n{body}"), signed)
 }
 
