@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use anyhow::{bail, ensure};
+use picored_core::config::shared::is_identity_key;
 use picored_core::config::{App, Check, CheckProtocol, Config, ConfigFile, MAX_SEEDS};
 use picored_core::types::quoting::toml_list;
 use picored_core::types::quoting::toml_string;
@@ -21,16 +22,6 @@ pub(super) fn gossip_address(config: &Config) -> SocketAddr {
     current.or(config.node.advertise).unwrap_or(config.node.bind)
 }
 
-/// Whether a drop-in has a value that two servers cannot share.
-pub(super) fn is_per_server(file: &ConfigFile) -> bool {
-    file.keys().iter().any(|key| is_own(key))
-}
-
-fn is_own(key: &[String]) -> bool {
-    let key: Vec<_> = key.iter().map(String::as_str).collect();
-    matches!(key[..], ["node", "name" | "bind" | "advertise"] | ["app", _, "publish"])
-}
-
 /// A warning if this server's own drop-in has settings that the new server will lack.
 pub(super) fn left_behind(file: &ConfigFile, here: &Config) -> Option<String> {
     let is_moved = |key: &[String]| {
@@ -38,7 +29,7 @@ pub(super) fn left_behind(file: &ConfigFile, here: &Config) -> Option<String> {
         moved.any(|(app, kind)| *key == ["app", app.name.as_str(), "check", kind])
     };
     let is_replaced = |key: &Vec<String>| {
-        is_own(key) || is_moved(key) || key[..] == ["cluster", "seeds"] || key[2.min(key.len())..] == ["name"]
+        is_identity_key(key) || is_moved(key) || key[..] == ["cluster", "seeds"] || key[2.min(key.len())..] == ["name"]
     };
     let lost: Vec<_> = file.keys().into_iter().filter(|key| !is_replaced(key)).map(|key| key.join(".")).collect();
     (!lost.is_empty()).then(|| {

@@ -15,6 +15,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, ensure};
+use picored_core::config::shared::is_per_server;
 use picored_core::config::{Config, ConfigFile};
 use picored_core::types::name::{AppName, NodeName};
 
@@ -89,7 +90,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
             args.address,
             path.display()
         );
-        if path != main && drop_in::is_per_server(&file) {
+        if path != main && is_per_server(&file) {
             // Warn at once, because this may explain an error below.
             output::warn(drop_in::left_behind(&file, &here).as_slice());
         } else if !args.refuse_connections && refusal::is_in(&file, &here) {

@@ -27,6 +27,7 @@ mod reviewed;
 mod section;
 mod seeds;
 mod selection;
+pub mod shared;
 pub mod site_names;
 pub mod stock;
 mod turns;
