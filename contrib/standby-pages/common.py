@@ -2,6 +2,7 @@
 
 import json
 import os
+from contextlib import suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
@@ -83,8 +84,6 @@ def write_report(report: Report) -> None:
 
 
 def read_report() -> Report:
-    try:
-        with REPORT.open() as file:
-            return Report(**json.loads(file.read(8192)))
-    except (OSError, ValueError, TypeError):
-        return Report()
+    with suppress(OSError, ValueError, TypeError), REPORT.open() as file:
+        return Report(**json.loads(file.read(8192)))
+    return Report()

@@ -85,8 +85,7 @@ def start_gate() -> None:
 
 def is_ban_announced() -> bool:
     """Whether the other server says that its CrowdSec would ban this one."""
-    try:
+    with suppress(Failure):
         members = other_members(read_status(MAX_STATUS_SECONDS))
-    except Failure:
-        return False
-    return any(BAN_TAG.items() <= app_of(member, NAME).get("tags", {}).items() for member in members)
+        return any(BAN_TAG.items() <= app_of(member, NAME).get("tags", {}).items() for member in members)
+    return False

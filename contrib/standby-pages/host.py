@@ -44,11 +44,10 @@ def run(*command: str | Path, stdin: str = "", seconds: int = MAX_COMMAND_SECOND
 
 
 def succeeds(*command: str | Path) -> bool:
-    try:
+    with suppress(Failure):
         run(*command)
-    except Failure:
-        return False
-    return True
+        return True
+    return False
 
 
 def is_running(unit: str) -> bool:

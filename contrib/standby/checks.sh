@@ -128,11 +128,6 @@ describe_live_database() {
         "Keep it out of DATA, and set DATABASE, for a container also DATABASE_COMMAND."
 }
 
-find_live_database_files() {
-    local directory
-    live_database_directories | while IFS= read -r directory; do fault "$(describe_live_database "$directory")"; done
-}
-
 # A standby that already copies such files must still get its upgrade, because a doubtful copy is better than none.
 refuse_live_database_files() {
     local directory

@@ -96,10 +96,7 @@ inspect_code() {
     done < <(uncopied_paths)
 
     while IFS= read -r path; do
-        if is_from_package "$path"; then
-            packaged+=("$path")
-            continue
-        fi
+        if is_from_package "$path"; then packaged+=("$path") && continue; fi
         notice "outside $path" "a link leads out of DATA to $path, which the copy lacks. Add its directory to DATA."
         if [[ -f $path && $path =~ ^$CODE_FILES$ ]]; then fact path "$path"; fi
     done < <(outward_targets)
@@ -121,11 +118,8 @@ measure_package() { package_versions "$1" | sed -n '1s/.* //p'; }
 
 measure_path() {
     local directory root skipped=(-name '.?*' -o -name '*.until-*' -o -name '*.incoming')
-    [[ -e $1 ]] || return 0
-    if [[ ! -d $1 ]]; then
-        [[ ! -f $1 ]] || checksum <"$1"
-        return
-    fi
+    [[ ! -f $1 ]] || checksum <"$1"
+    [[ -d $1 ]] || return 0
 
     root=$(realpath "$1")
     for directory in cache tmp node_modules; do skipped+=(-o -name "$directory"); done

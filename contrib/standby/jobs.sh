@@ -34,9 +34,7 @@ running_jobs() {
         [[ $(unit_property "$service" SubState) != @(start*|running) ]] || echo "$service"
     done
     { grep -slzE 'standby +is-active *&&' /proc/[0-9]*/cmdline || true; } | while read -r file; do
-        if is_child_of_cron "${file%/cmdline}"; then
-            echo "the cron job with the process id ${file//[^0-9]/}"
-        fi
+        if is_child_of_cron "${file%/cmdline}"; then echo "the cron job with the process id ${file//[^0-9]/}"; fi
     done
 }
 

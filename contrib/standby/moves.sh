@@ -7,10 +7,7 @@
 # replaces them.
 uncopied_settings() {
     local path
-    if [[ $1 == cron ]]; then
-        guarded_cron_jobs
-        return
-    fi
+    if [[ $1 == cron ]]; then guarded_cron_jobs; return; fi
 
     systemctl show --property WorkingDirectory,ExecStart,Environment,EnvironmentFiles -- "$1"
     service_paths "$1" | while IFS= read -r path; do

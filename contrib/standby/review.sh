@@ -36,12 +36,12 @@ as_fault() {
 
 # Runs on the active server.
 inspect() {
-    local trees
+    local trees directory
     remember_properties
     trees=$(own_trees)
     as_fault check_server
     as_fault check_databases
-    find_live_database_files
+    live_database_directories | while IFS= read -r directory; do fault "$(describe_live_database "$directory")"; done
     find_sqlite_problems
     find_redis
     find_unlisted_databases
@@ -121,11 +121,9 @@ inspect_both() {
 
 # Warns of the records $1, and lists their notices for is_accepted. The other server needs that when it becomes the standby.
 accept_notices() {
-    local keys
     awk -F '\t' 'NF > 1 && !seen[$3]++ { print "Warning: " $3 }' <<<"$1" >&2
-    keys=$(awk -F '\t' '$1 == "notice" { print $2 }' <<<"$1")
-    echo "$keys" >"$STATE/accepted"
-    send_file "$STATE/accepted" 600 <<<"$keys"
+    awk -F '\t' '$1 == "notice" { print $2 }' <<<"$1" >"$STATE/accepted"
+    send_file "$STATE/accepted" 600 <<<"$(<"$STATE/accepted")"
 }
 
 without_repeats() { awk '!seen[$0]++'; }

@@ -121,9 +121,7 @@ compare_settings() {
 
     # Packages come first, because an alert has only the first finding, and a missing package explains its missing links.
     differing=$(printf '%s\n' "$here" "$there" | LC_ALL=C sort --reverse | uniq --unique | cut -s -f 2,3 | uniq)
-    [[ -n $differing ]] || return 0
-
-    while IFS=$'\t' read -r kind name; do
+    while IFS=$'\t' read -r kind name && [[ -n $kind ]]; do
         report_difference "$kind" "$name" "$(setting_value "$here" "$kind" "$name")" "$(setting_value "$there" "$kind" "$name")"
     done <<<"$differing"
 }

@@ -41,15 +41,11 @@ require_newest_data() {
 
 # A deploy from a fresh checkout renews the time of every file, but keeps the subdirectories.
 has_contents_from_before_marker() {
-    local marked born
     [[ -z $(find "$1" -type f ! -newer "$STATE/marked" -print -quit) ]] || return 0
 
-    marked=$(stat --format %Y "$STATE/marked")
-    while read -r born; do
-        # 0 means that the file system does not know.
-        if ((born > 0 && born < marked)); then return 0; fi
-    done < <(find "$1" -mindepth 1 -maxdepth 1 -type d -exec stat --format %W {} +)
-    return 1
+    # A birth time of 0 means that the file system does not know.
+    [[ -n $(find "$1" -mindepth 1 -maxdepth 1 -type d -exec stat --format %W {} + |
+        awk -v marked="$(stat --format %Y "$STATE/marked")" '$1 > 0 && $1 < marked') ]]
 }
 
 # A deploy with `rsync --delete` or `git clean` removes the marker. Unlike a lost volume, it leaves the same directory,

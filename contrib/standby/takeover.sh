@@ -5,13 +5,12 @@ remove_staged_data() { rm -rf "${directories[@]/%/.incoming}" "$STATE/incoming";
 
 # The application keeps running during this pass, so a full disk is found before it costs any visit.
 stage_live_data() {
-    local directory previous options
+    local directory previous
     require_other_data
     if has_newer_copy; then update_volumes; else copy_data; fi
     for directory in "${directories[@]}"; do
-        options=()
-        if previous=$(copy_of "$directory"); then options=(--copy-dest "$previous"); fi
-        fetch_data "$directory" "$directory" "$directory.incoming" "${options[@]}"
+        previous=$(copy_of "$directory") || true
+        fetch_data "$directory" "$directory" "$directory.incoming" ${previous:+--copy-dest "$previous"}
     done
 }
 

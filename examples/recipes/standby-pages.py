@@ -119,11 +119,9 @@ def write_report(report: Report) -> None:
 
 
 def read_report() -> Report:
-    try:
-        with REPORT.open() as file:
-            return Report(**json.loads(file.read(8192)))
-    except (OSError, ValueError, TypeError):
-        return Report()
+    with suppress(OSError, ValueError, TypeError), REPORT.open() as file:
+        return Report(**json.loads(file.read(8192)))
+    return Report()
 
 
 # --- Finds URLs in pages, styles and sitemaps, and decides which of them the crawler may request.
@@ -1120,11 +1118,10 @@ def run(*command: str | Path, stdin: str = "", seconds: int = MAX_COMMAND_SECOND
 
 
 def succeeds(*command: str | Path) -> bool:
-    try:
+    with suppress(Failure):
         run(*command)
-    except Failure:
-        return False
-    return True
+        return True
+    return False
 
 
 def is_running(unit: str) -> bool:
@@ -1495,11 +1492,10 @@ def start_gate() -> None:
 
 def is_ban_announced() -> bool:
     """Whether the other server says that its CrowdSec would ban this one."""
-    try:
+    with suppress(Failure):
         members = other_members(read_status(MAX_STATUS_SECONDS))
-    except Failure:
-        return False
-    return any(BAN_TAG.items() <= app_of(member, NAME).get("tags", {}).items() for member in members)
+        return any(BAN_TAG.items() <= app_of(member, NAME).get("tags", {}).items() for member in members)
+    return False
 
 
 # --- Keeps this server in line with its role, and reports on the saved pages. A timer and each takeover run this.

@@ -590,9 +590,7 @@ running_jobs() {
         [[ $(unit_property "$service" SubState) != @(start*|running) ]] || echo "$service"
     done
     { grep -slzE 'standby +is-active *&&' /proc/[0-9]*/cmdline || true; } | while read -r file; do
-        if is_child_of_cron "${file%/cmdline}"; then
-            echo "the cron job with the process id ${file//[^0-9]/}"
-        fi
+        if is_child_of_cron "${file%/cmdline}"; then echo "the cron job with the process id ${file//[^0-9]/}"; fi
     done
 }
 
@@ -1180,15 +1178,11 @@ require_newest_data() {
 
 # A deploy from a fresh checkout renews the time of every file, but keeps the subdirectories.
 has_contents_from_before_marker() {
-    local marked born
     [[ -z $(find "$1" -type f ! -newer "$STATE/marked" -print -quit) ]] || return 0
 
-    marked=$(stat --format %Y "$STATE/marked")
-    while read -r born; do
-        # 0 means that the file system does not know.
-        if ((born > 0 && born < marked)); then return 0; fi
-    done < <(find "$1" -mindepth 1 -maxdepth 1 -type d -exec stat --format %W {} +)
-    return 1
+    # A birth time of 0 means that the file system does not know.
+    [[ -n $(find "$1" -mindepth 1 -maxdepth 1 -type d -exec stat --format %W {} + |
+        awk -v marked="$(stat --format %Y "$STATE/marked")" '$1 > 0 && $1 < marked') ]]
 }
 
 # A deploy with `rsync --delete` or `git clean` removes the marker. Unlike a lost volume, it leaves the same directory,
@@ -1491,13 +1485,12 @@ remove_staged_data() { rm -rf "${directories[@]/%/.incoming}" "$STATE/incoming";
 
 # The application keeps running during this pass, so a full disk is found before it costs any visit.
 stage_live_data() {
-    local directory previous options
+    local directory previous
     require_other_data
     if has_newer_copy; then update_volumes; else copy_data; fi
     for directory in "${directories[@]}"; do
-        options=()
-        if previous=$(copy_of "$directory"); then options=(--copy-dest "$previous"); fi
-        fetch_data "$directory" "$directory" "$directory.incoming" "${options[@]}"
+        previous=$(copy_of "$directory") || true
+        fetch_data "$directory" "$directory" "$directory.incoming" ${previous:+--copy-dest "$previous"}
     done
 }
 
@@ -1881,11 +1874,6 @@ describe_live_database() {
         "Keep it out of DATA, and set DATABASE, for a container also DATABASE_COMMAND."
 }
 
-find_live_database_files() {
-    local directory
-    live_database_directories | while IFS= read -r directory; do fault "$(describe_live_database "$directory")"; done
-}
-
 # A standby that already copies such files must still get its upgrade, because a doubtful copy is better than none.
 refuse_live_database_files() {
     local directory
@@ -2041,10 +2029,7 @@ inspect_code() {
     done < <(uncopied_paths)
 
     while IFS= read -r path; do
-        if is_from_package "$path"; then
-            packaged+=("$path")
-            continue
-        fi
+        if is_from_package "$path"; then packaged+=("$path") && continue; fi
         notice "outside $path" "a link leads out of DATA to $path, which the copy lacks. Add its directory to DATA."
         if [[ -f $path && $path =~ ^$CODE_FILES$ ]]; then fact path "$path"; fi
     done < <(outward_targets)
@@ -2066,11 +2051,8 @@ measure_package() { package_versions "$1" | sed -n '1s/.* //p'; }
 
 measure_path() {
     local directory root skipped=(-name '.?*' -o -name '*.until-*' -o -name '*.incoming')
-    [[ -e $1 ]] || return 0
-    if [[ ! -d $1 ]]; then
-        [[ ! -f $1 ]] || checksum <"$1"
-        return
-    fi
+    [[ ! -f $1 ]] || checksum <"$1"
+    [[ -d $1 ]] || return 0
 
     root=$(realpath "$1")
     for directory in cache tmp node_modules; do skipped+=(-o -name "$directory"); done
@@ -2252,9 +2234,7 @@ compare_settings() {
 
     # Packages come first, because an alert has only the first finding, and a missing package explains its missing links.
     differing=$(printf '%s\n' "$here" "$there" | LC_ALL=C sort --reverse | uniq --unique | cut -s -f 2,3 | uniq)
-    [[ -n $differing ]] || return 0
-
-    while IFS=$'\t' read -r kind name; do
+    while IFS=$'\t' read -r kind name && [[ -n $kind ]]; do
         report_difference "$kind" "$name" "$(setting_value "$here" "$kind" "$name")" "$(setting_value "$there" "$kind" "$name")"
     done <<<"$differing"
 }
@@ -2350,10 +2330,7 @@ If the application needs it, add the service of Redis to SERVICE, and $directory
 # replaces them.
 uncopied_settings() {
     local path
-    if [[ $1 == cron ]]; then
-        guarded_cron_jobs
-        return
-    fi
+    if [[ $1 == cron ]]; then guarded_cron_jobs; return; fi
 
     systemctl show --property WorkingDirectory,ExecStart,Environment,EnvironmentFiles -- "$1"
     service_paths "$1" | while IFS= read -r path; do
@@ -2501,12 +2478,12 @@ as_fault() {
 
 # Runs on the active server.
 inspect() {
-    local trees
+    local trees directory
     remember_properties
     trees=$(own_trees)
     as_fault check_server
     as_fault check_databases
-    find_live_database_files
+    live_database_directories | while IFS= read -r directory; do fault "$(describe_live_database "$directory")"; done
     find_sqlite_problems
     find_redis
     find_unlisted_databases
@@ -2586,11 +2563,9 @@ inspect_both() {
 
 # Warns of the records $1, and lists their notices for is_accepted. The other server needs that when it becomes the standby.
 accept_notices() {
-    local keys
     awk -F '\t' 'NF > 1 && !seen[$3]++ { print "Warning: " $3 }' <<<"$1" >&2
-    keys=$(awk -F '\t' '$1 == "notice" { print $2 }' <<<"$1")
-    echo "$keys" >"$STATE/accepted"
-    send_file "$STATE/accepted" 600 <<<"$keys"
+    awk -F '\t' '$1 == "notice" { print $2 }' <<<"$1" >"$STATE/accepted"
+    send_file "$STATE/accepted" 600 <<<"$(<"$STATE/accepted")"
 }
 
 without_repeats() { awk '!seen[$0]++'; }
