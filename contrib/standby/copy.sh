@@ -97,6 +97,19 @@ number_copy() {
     echo "$serial" >"$1/serial"
 }
 
+# Runs fetch_data again until a pass finds no change. Otherwise an index that the application rewrites during a pass could
+# name a file that the copy lacks. A directory that changes in every pass, as with a log, must not hide the others' changes
+# or delay the copy, so it stops counting after a few passes. A site that never rests gets the last pass.
+fetch_until_settled() {
+    local pass changed busy deadline=$((SECONDS + MAX_PASSES_SECONDS))
+    for ((pass = 2; pass <= MAX_PASSES && SECONDS < deadline; pass++)); do
+        # The directories of the changed files. A directory's own time also changes with each journal of SQLite.
+        changed=$(fetch_data "$@" --delete --out-format '%i /%n' | LC_ALL=C sed -nE 's|^.{12}(.*/)[^/]+$|\1|p' | without_repeats)
+        busy=$(grep -axFf <(echo "${busy-$changed}") <<<"$changed") || true
+        if [[ -z $changed ]] || { ((pass >= MIN_BUSY_PASSES)) && [[ $changed == "$busy" ]]; }; then return; fi
+    done
+}
+
 # Copies the other server's directory $1 to $3, with the snapshots in $2 instead of its SQLite databases.
 copy_directory() {
     local file previous options=()
@@ -109,6 +122,7 @@ copy_directory() {
         options+=("--exclude=${file#"$1"}"{,-wal,-shm,-journal})
     done
     fetch_data "$1" "$1" "$3" "${options[@]}"
+    fetch_until_settled "$1" "$1" "$3" "${options[@]}"
 }
 
 # The symlink `copy` moves to the new directory only when all of that is on disk.

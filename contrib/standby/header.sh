@@ -33,6 +33,7 @@ readonly MAX_START_SECONDS=180 MAX_JOB_SECONDS=60 TRIAL_MINUTES=1440
 readonly GRACE_SECONDS=150
 # The pause after a dump is at least this many times as long as the dump.
 readonly PAUSE_FACTOR=4
+readonly MIN_BUSY_PASSES=5 MAX_PASSES=12 MAX_PASSES_SECONDS=15
 
 # How many seconds a command on the other server may take, or 0 for no limit.
 remote_timeout=0

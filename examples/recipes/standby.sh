@@ -33,6 +33,7 @@ readonly MAX_START_SECONDS=180 MAX_JOB_SECONDS=60 TRIAL_MINUTES=1440
 readonly GRACE_SECONDS=150
 # The pause after a dump is at least this many times as long as the dump.
 readonly PAUSE_FACTOR=4
+readonly MIN_BUSY_PASSES=5 MAX_PASSES=12 MAX_PASSES_SECONDS=15
 
 # How many seconds a command on the other server may take, or 0 for no limit.
 remote_timeout=0
@@ -1361,6 +1362,19 @@ number_copy() {
     echo "$serial" >"$1/serial"
 }
 
+# Runs fetch_data again until a pass finds no change. Otherwise an index that the application rewrites during a pass could
+# name a file that the copy lacks. A directory that changes in every pass, as with a log, must not hide the others' changes
+# or delay the copy, so it stops counting after a few passes. A site that never rests gets the last pass.
+fetch_until_settled() {
+    local pass changed busy deadline=$((SECONDS + MAX_PASSES_SECONDS))
+    for ((pass = 2; pass <= MAX_PASSES && SECONDS < deadline; pass++)); do
+        # The directories of the changed files. A directory's own time also changes with each journal of SQLite.
+        changed=$(fetch_data "$@" --delete --out-format '%i /%n' | LC_ALL=C sed -nE 's|^.{12}(.*/)[^/]+$|\1|p' | without_repeats)
+        busy=$(grep -axFf <(echo "${busy-$changed}") <<<"$changed") || true
+        if [[ -z $changed ]] || { ((pass >= MIN_BUSY_PASSES)) && [[ $changed == "$busy" ]]; }; then return; fi
+    done
+}
+
 # Copies the other server's directory $1 to $3, with the snapshots in $2 instead of its SQLite databases.
 copy_directory() {
     local file previous options=()
@@ -1373,6 +1387,7 @@ copy_directory() {
         options+=("--exclude=${file#"$1"}"{,-wal,-shm,-journal})
     done
     fetch_data "$1" "$1" "$3" "${options[@]}"
+    fetch_until_settled "$1" "$1" "$3" "${options[@]}"
 }
 
 # The symlink `copy` moves to the new directory only when all of that is on disk.

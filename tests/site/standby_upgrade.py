@@ -14,12 +14,13 @@ from database_applications import Gitea
 from internet import Internet
 from machines import USER, Machine, network, wait_for
 from pages import ROOT
-from standby import FORCE, SET_UP, STATUS, TAKE_OVER, UPGRADE, join, refuses
+from standby import FORCE, SET_UP, STATUS, TAKE_OVER, UNBLOCK, UPGRADE, block, join, refuses
 from standby_databases import DatabaseSite
 
 PROGRAM, CONFIG = "/usr/local/bin/standby", "/etc/standby.conf"
 RELEASE = "0.11.0"
 NEW_SCRIPT = "/mnt/recipes/standby.sh"
+INDEX = "/var/lib/gitea/data/indexers"
 
 
 def released(version: str, name: str) -> str:
@@ -51,9 +52,22 @@ def copy_twice(site: DatabaseSite) -> None:
     wait_for("the status is OK", lambda: site.active.succeeds(STATUS))
 
 
+def copy_at_rest(site: DatabaseSite) -> set[str]:
+    """Like copy_by_hand. The old script copies in one pass, and Gitea may not start if its index has changed meanwhile."""
+    site.standby.run("systemctl stop standby-copy.timer standby-copy")
+    site.active.run(block("ip saddr 203.0.113.200"))
+    wait_for("the index rests", lambda: not site.active.attempt(f"find {INDEX} -newermt '-10 seconds'").stdout)
+    site.standby.run("standby copy")
+    site.active.run(UNBLOCK)
+
+    for _ in range(5):
+        site.writer.wait_for_writes()
+    return site.copied()
+
+
 def force_from_old_copy(site: DatabaseSite) -> None:
     """The standby gets the new script, and needs the old script's copy before it has made one of its own."""
-    old, copied = site.active, site.copy_by_hand()
+    old, copied = site.active, copy_at_rest(site)
     install_new_script(site.standby)
     old.unplug()
     site.take_over(FORCE)
