@@ -143,7 +143,8 @@ def trial_restore(site: Site, database: DatabaseServer) -> None:
     database.sql(site.standby, "INSERT INTO orders (note) VALUES ('only here')", NAME)
     contents = f"cd /; {database.dumper} {NAME} | grep -avE '^(--|.(un)?restrict)' | cksum"
     before = site.standby.run(contents)
-    assert site.standby.run(f"rm -f {STATE}/tried; standby copy; test -e {STATE}/tried") == ""
+    output = site.standby.run(f"rm -f {STATE}/tried; standby copy; test -e {STATE}/tried")
+    assert output == "", output
     assert site.standby.run(contents) == before
     assert not site.standby.succeeds(f"{database.client} picored_standby_trial")
     report("a trial restore leaves the standby's databases as they were")
