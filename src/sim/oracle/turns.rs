@@ -60,6 +60,8 @@ struct Health {
 #[derive(Default)]
 pub(crate) struct Turns {
     holders: BTreeMap<usize, Holder>,
+    /// The machines that were forgotten in their turn. They hold nobody back, but may return and prove their job.
+    forgotten: BTreeMap<usize, Holder>,
     last_work: BTreeMap<usize, LastWork>,
     /// The machines whose handler waits for a turn, although it owes no value.
     repeating: BTreeSet<usize>,
@@ -99,14 +101,19 @@ impl Turns {
     }
 
     pub(crate) fn on_work_done(&mut self, now: Instant, machine: usize) {
-        self.holders.entry(machine).and_modify(|holder| {
+        if let Some(holder) = self.worker(machine) {
             holder.done = Some(now);
             holder.baseline.values_mut().for_each(|has_passed| *has_passed = false);
-        });
+        }
+    }
+
+    /// The unfinished work of `machine`, whether or not it still holds a turn.
+    fn worker(&mut self, machine: usize) -> Option<&mut Holder> {
+        self.holders.get_mut(&machine).or(self.forgotten.get_mut(&machine))
     }
 
     pub(crate) fn on_reboot(&mut self, now: Instant, machine: usize) {
-        if self.holders.get(&machine).is_some_and(|holder| holder.is_reboot && holder.done.is_none()) {
+        if self.worker(machine).is_some_and(|holder| holder.is_reboot && holder.done.is_none()) {
             self.on_work_done(now, machine);
         }
     }
@@ -114,7 +121,15 @@ impl Turns {
     /// Records that an operator has freed the turn of `machine`, or that its disk is lost.
     pub(crate) fn free(&mut self, machine: usize) {
         self.holders.remove(&machine);
+        self.forgotten.remove(&machine);
         self.last_work.entry(machine).and_modify(|work| work.baseline.clear());
+    }
+
+    /// Records that an operator has forgotten `machine`.
+    pub(crate) fn forget(&mut self, machine: usize) {
+        let holder = self.holders.remove(&machine);
+        self.free(machine);
+        self.forgotten.extend(holder.map(|holder| (machine, holder)));
     }
 
     /// Records whether the latest run of a rolling handler has asked for a turn.
@@ -155,7 +170,7 @@ impl Turns {
             (health.down_since.or(Some(now)).filter(|_| health.failures >= app.fall), app.rise);
         // A replica ends its turn with a failed check.
         let is_enough = is_good || app.selection.mode == Mode::Primary;
-        if let Some(has_passed) = self.holders.get_mut(&machine).and_then(|holder| holder.baseline.get_mut(&app.name)) {
+        if let Some(has_passed) = self.worker(machine).and_then(|holder| holder.baseline.get_mut(&app.name)) {
             *has_passed |= is_enough;
         }
     }
@@ -224,7 +239,7 @@ impl Oracle {
     /// Ends the turns whose work has proven itself by now.
     pub(crate) fn end_finished_turns(&mut self, truth: &Truth<'_>) {
         let rules = &self.template.turns;
-        let Turns { holders, proven, health, .. } = &mut self.turns;
+        let Turns { holders, forgotten, proven, health, .. } = &mut self.turns;
         let is_over = |number: &usize, it: &mut Holder| {
             let Some(done) = it.done else { return false };
             let has_failed = |other: usize, app: &AppName| {
@@ -237,6 +252,7 @@ impl Oracle {
                 && truth.now.since(done) >= rules.healthy_for
         };
         proven.extend(holders.extract_if(.., is_over).map(|(_, holder)| holder.job));
+        proven.extend(forgotten.extract_if(.., is_over).map(|(_, holder)| holder.job));
     }
 
     /// Judges an action or a command that starts now.
@@ -248,6 +264,7 @@ impl Oracle {
         (job, is_reboot): (&str, bool),
     ) -> Vec<Violation> {
         self.end_finished_turns(truth);
+        self.turns.forgotten.remove(&machine);
 
         let (rules, window, own) = (&self.template.turns, self.window(), &truth.machines[machine]);
         let is_healthy = |app: &&App| {

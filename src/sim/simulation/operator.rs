@@ -311,7 +311,7 @@ impl Simulation {
             self.node_mut(machine).forget(now, &name)?;
             if gone < self.len() {
                 self.machines[gone].is_removed = true;
-                self.oracle.turns.free(gone);
+                self.oracle.turns.forget(gone);
                 self.depart(gone, Duration::ZERO);
             }
             self.flush(machine);
