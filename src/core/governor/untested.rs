@@ -70,7 +70,9 @@ impl Governed {
             available.clear();
         } else if let Some(policy) = self.standby.policy.as_ref().filter(|_| waited < MAX_PRIMARY_TEST) {
             let needed = policy.needed([available, untested].concat());
-            available.retain(|member| needed.contains(member));
+            // An equal member is no reason to wait. Its test may need the site's name, which only the first run reports.
+            let best_untested = untested.iter().map(|member| policy.priority(member)).min();
+            available.retain(|member| needed.contains(member) || Some(policy.priority(member)) <= best_untested);
         }
     }
 

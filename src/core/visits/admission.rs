@@ -21,6 +21,8 @@ use crate::types::time::Instant;
 /// How long an untested application waits for any report, as from a member without its address family. A visit to three silent
 /// members with two addresses each takes a minute.
 const MAX_UNREPORTED: Duration = Duration::from_secs(90);
+/// The same if no member can test it before the first run, which may itself be waiting for this application.
+const MAX_UNNAMED: Duration = Duration::from_secs(10);
 
 /// How far the test of one of this node's applications has got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,12 +62,25 @@ impl Visited {
             return None;
         }
 
+        let max_wait = if is_unnamed(known, &self.app, &others) { MAX_UNNAMED } else { MAX_UNREPORTED };
         match test {
             _ if results.contains(&Some(true)) && reports().next().is_some() => Some(Test::Failed),
-            Test::Waiting { since } if now.since(since) >= MAX_UNREPORTED => None,
+            Test::Waiting { since } if now.since(since) >= max_wait => None,
             test => Some(test),
         }
     }
+}
+
+/// Whether none of the `others` knows under which name to visit `app`. A backup without the DNS handler learns it from the first
+/// run, but is not published while its primary is untested.
+fn is_unnamed(known: &Known, app: &AppName, others: &[&NodeName]) -> bool {
+    let is_observed = known.settings.apps.iter().any(|it| it.name == *app && it.observe.is_some());
+    if others.is_empty() || is_observed || known.published_last().any(|(receipt, _)| receipt.app == *app) {
+        return false;
+    }
+
+    let mut handlers = others.iter().filter_map(|it| known.node_states.get(it)).flat_map(|state| &state.handlers);
+    !handlers.any(|handler| known.is_published_by(&(handler.name, app.clone())))
 }
 
 /// Whether this node's `app` is in DNS only because no other member was healthy. If that admitted it, one short failure of the

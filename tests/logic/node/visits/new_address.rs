@@ -98,6 +98,24 @@ fn backup_that_answers_first_does_not_get_the_first_visitors() {
     }
 }
 
+/// web2 learns the site's name only from the first run, so that run must not wait for its test.
+#[test]
+fn first_record_does_not_wait_for_a_test_by_a_server_without_the_handler() {
+    for (mode, priorities) in [(Mode::All, [1, 1]), (Mode::Single, [1, 1]), (Mode::All, [1, 2]), (Mode::Single, [1, 2])]
+    {
+        let mut net = prepared(1, 2, |template| {
+            template.priorities = priorities.into();
+            template.apps[0].selection.mode = mode;
+        });
+        net.configure(|template| template.seeds = 2);
+        net.without_handlers.insert(1);
+        (0..2).for_each(|machine| net.start(machine));
+
+        net.run_until(&format!("a first record: {mode:?} {priorities:?}"), 30_000, |net| !net.record().is_empty());
+        assert!(priorities[0] == priorities[1] || !was_ever_wanted(&net, 1));
+    }
+}
+
 #[test]
 fn server_with_an_open_port_enters_within_seconds() {
     for reply in [Reply::Status(200), Reply::Status(403)] {
