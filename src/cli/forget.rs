@@ -19,8 +19,7 @@ use crate::admin::client::{self, ClientError};
 /// are switched off, as in a power cut. They join again by themselves when they start. Do not use it for servers that may
 /// only be out of reach, because they could elect a second leader.
 ///
-/// If a server will never return, also remove it from `seeds` and lower `expect` in the other servers' configs.
-/// Otherwise it counts again after a power cut.
+/// A server stays forgotten through restarts, even if `seeds` and `expect` still include it.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:

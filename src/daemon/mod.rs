@@ -160,6 +160,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
     let stored = Stored {
         is_newcomer: state.is_newcomer(&remembered),
         remembered,
+        gone: state.read_json(&files::FORGOTTEN),
         claimed: state.claimed(),
         receipts: state.read_json(&files::RECEIPTS),
         notified: state.read_json(&files::INCIDENTS),

@@ -8,6 +8,7 @@ use picored_core::boundary::rollout;
 use picored_core::node::{Held, Maintained, OwnedAddresses};
 use picored_core::permissions::lock::Locked;
 use picored_core::protocol::feed::StoredFeed;
+use picored_core::protocol::gone::StoredGone;
 use picored_core::protocol::identity::Place;
 use picored_core::protocol::receipt::Receipt;
 use picored_core::protocol::reports::StoredNotified;
@@ -49,6 +50,8 @@ pub struct Disk {
     pub generation: u64,
     /// The members of the cluster.
     pub remembered: Vec<Place>,
+    /// The servers that have left or were forgotten.
+    pub gone: StoredGone,
     /// Whether it has the mark of `join-script`.
     pub is_newcomer: bool,
     /// The addresses that members have published.

@@ -44,6 +44,7 @@ mod protection;
 mod reboots;
 mod refusing;
 mod releases;
+mod replacements;
 mod restart;
 mod rollbacks;
 mod runners;

@@ -23,6 +23,7 @@ use crate::config::App;
 use crate::lifecycle;
 use crate::protocol::envelope::OpenError;
 use crate::protocol::feed::StoredFeed;
+use crate::protocol::gone::StoredGone;
 use crate::protocol::identity::Place;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Receipt;
@@ -276,6 +277,8 @@ pub enum Output {
     RaiseGeneration(u64),
     /// Keep these members for the next start, when every seed may be gone.
     Remember(Vec<Place>),
+    /// Persist exactly these servers as gone for good.
+    PersistGone(StoredGone),
     /// Keep exactly these claims of members for the next start.
     KeepClaimed(OwnedAddresses),
     /// Keep exactly these receipts of what was published last for the next start.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::protocol::feed::StoredFeed;
+use crate::protocol::gone::StoredGone;
 use crate::protocol::identity::Place;
 use crate::protocol::receipt::Receipt;
 use crate::protocol::reports::StoredNotified;
@@ -24,6 +25,8 @@ pub struct Stored {
     /// The members when this node last ran, with their addresses, as [`Output::Remember`](super::Output::Remember) gave them. While the node
     /// looks for its cluster it greets them like seeds, but it does not wait for them.
     pub remembered: Vec<Place>,
+    /// The servers that have left or were forgotten, as [`Output::PersistGone`](super::Output::PersistGone) gave them.
+    pub gone: StoredGone,
     /// Whether this node was set up to join a running cluster, and has never joined it. The first
     /// [`Output::Remember`](super::Output::Remember) ends that.
     pub is_newcomer: bool,

@@ -38,7 +38,7 @@ impl Election {
     /// How many members there are, dead or alive, as far as this node knows. Once the expected number was there, the
     /// members are known, and one that leaves is no longer missed.
     pub(crate) fn known_size(&self, known: &Known) -> usize {
-        let expected = if self.size.has_seen_all { 0 } else { known.settings.expect };
+        let expected = if self.size.has_seen_all { 0 } else { known.gone.remaining_of(known.settings.expect) };
         self.size.known_size.max(expected)
     }
 
@@ -67,7 +67,7 @@ impl Election {
         let Census { seen, listed, size, renamed: mut gone, unseen } = census;
         self.size.unseen = unseen;
         let counted = &mut self.size;
-        counted.has_seen_all |= listed.max(known.remembered.len()) >= known.settings.expect;
+        counted.has_seen_all |= listed.max(known.remembered.len()) >= known.gone.remaining_of(known.settings.expect);
         (counted.known_size, counted.seen, counted.at) = (size, seen, now);
         self.size.was_led |= known.sees_majority();
         self.size.misses_old_majority =

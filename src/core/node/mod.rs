@@ -114,6 +114,7 @@ impl Node {
         let local_clock = crate::local::Clock::new(now, &stored);
         let known = Known {
             claims: stored.claimed,
+            gone: crate::peers::recall_gone(stored.gone, &stored.remembered),
             remembered: stored.remembered,
             is_newcomer: stored.is_newcomer,
             stored_receipts: stored.receipts,

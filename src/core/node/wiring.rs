@@ -184,7 +184,7 @@ impl Node {
             Effect::Heard(member) => self.publisher.record_heard(&member),
             Effect::Met(member) => {
                 self.dispatcher(now, |it, cx| {
-                    it.records.send_reports(cx.known, &member.name, &mut it.scheduler.out);
+                    it.records.send_reports(cx.known, &member, &mut it.scheduler.out);
                 });
                 if let Some(message) = self.turns.absent_turns(&self.known) {
                     self.carry_out(now, Effect::Tell(member.name, message));

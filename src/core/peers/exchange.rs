@@ -21,6 +21,7 @@ use crate::boundary::effect::{Effect, Tick};
 use crate::boundary::{Notice, Output};
 use crate::cluster::known::{Known, PERIOD};
 use crate::config::{Seed, one_way_each};
+use crate::protocol::gone::StoredGone;
 use crate::protocol::identity::{Identity, Place};
 use crate::protocol::message::{Message, Rest};
 use crate::protocol::route::Route;
@@ -69,14 +70,16 @@ pub(crate) struct State {
     /// Seeds that are given as addresses and are not this node.
     seed_addresses: BTreeSet<SocketAddr>,
     /// The addresses found for seeds that are given as names, a few for each.
-    named: BTreeMap<(String, u16), BTreeSet<SocketAddr>>,
+    pub(super) named: BTreeMap<(String, u16), BTreeSet<SocketAddr>>,
     /// Seeds that led to this node although it advertises another address. They are still greeted, because an address
     /// can move to another machine.
     aliases: BTreeSet<SocketAddr>,
     /// Addresses whose members have left or were forgotten, and where no member was seen since.
     deserted: BTreeSet<SocketAddr>,
-    /// Seeds that had no address when an operator forgot a member. They count again while they have one.
-    deserted_names: BTreeSet<(String, u16)>,
+    /// The servers that are gone for good. A name among them counts again while it has another address.
+    pub(super) gone: StoredGone,
+    /// The same as it was last persisted.
+    pub(super) stored_gone: StoredGone,
     /// The members as they were last kept for the next start.
     pub(super) remembered: BTreeSet<Place>,
     /// The voters when this node last had a leader. Empty unless a member has `leave_on_stop`.
@@ -105,7 +108,14 @@ impl State {
     pub(crate) fn new(now: Instant, known: &Known) -> Self {
         let settings = &known.settings;
         let remembered: BTreeSet<_> = known.remembered.iter().take(MAX_REMEMBERED).cloned().collect();
-        let mut state = Self { started: now, remembered: remembered.clone(), ..Self::default() };
+        let mut state = Self {
+            started: now,
+            remembered: remembered.clone(),
+            deserted: known.gone.addresses.clone(),
+            gone: known.gone.clone(),
+            stored_gone: known.gone.clone(),
+            ..Self::default()
+        };
         state.miss(remembered.into_iter().collect(), (&settings.name, settings.advertise));
         state.set_seeds(now, &settings.seeds, settings.advertise);
         state
@@ -170,8 +180,9 @@ impl State {
             self.seeds().filter(|seed| !members.contains(seed) && !self.is_own(*seed, own)).collect();
         let unresolved: Vec<_> = self.unresolved().cloned().collect();
         if stale.len() + unresolved.len() < members.len() {
-            self.deserted.extend(stale);
-            self.deserted_names.extend(unresolved);
+            self.deserted.extend(&stale);
+            self.gone.addresses.extend(stale);
+            self.gone.names.extend(unresolved);
         }
     }
 
@@ -179,7 +190,7 @@ impl State {
     pub(super) fn unresolved(&self) -> impl Iterator<Item = &(String, u16)> {
         self.named
             .iter()
-            .filter(|(name, found)| found.is_empty() && !self.deserted_names.contains(name))
+            .filter(|(name, found)| found.is_empty() && !self.gone.names.contains(name))
             .map(|(name, _)| name)
     }
 
@@ -529,7 +540,9 @@ impl Peers {
         let member_heard = self.exchange.peers.values().any(|peer| peer.joined.is_some_and(is_recent));
         let names = known.settings.seeds.iter().filter(|seed| matches!(seed, Seed::Name(..))).count();
         let matches = |seed: &SocketAddr| matched.iter().any(|peer| peer.address == Some(*seed) && is_told(peer));
-        let all_seeds = names == 0 && self.exchange.seed_addresses.difference(&self.exchange.aliases).all(matches);
+        let State { seed_addresses, aliases, gone, .. } = &self.exchange;
+        let mut awaited = seed_addresses.difference(aliases).filter(|seed| !gone.addresses.contains(seed));
+        let all_seeds = names == 0 && awaited.all(matches);
         let patience_over = !known.is_newcomer && !member_heard && !is_recent(self.exchange.started);
         let found = !matched.is_empty() && (by_member || (all_seeds && !member_heard) || patience_over);
         let unheard = self.exchange.peers.is_empty() && known.membership.active().next().is_none();

@@ -244,8 +244,11 @@ impl Peers {
         }
 
         self.forget_heard(known.view.members());
+        let gone = self.exchange.find_gone(known);
         let size = self.count_missing(known, now, listed, &renamed);
         let named = listed + self.exchange.unseen.len();
+        self.exchange.update_gone(known, gone, named);
+        self.persist_gone(known);
         if std::mem::replace(&mut self.exchange.named_members, named) > named {
             // Otherwise a member that has left would count again after a restart.
             self.remember(known, now);

@@ -14,6 +14,7 @@ mod exchange;
 mod families;
 #[cfg(debug_assertions)]
 mod future_release;
+mod gone;
 mod last_heard;
 mod merge;
 mod missing;
@@ -46,6 +47,7 @@ use crate::protocol::replay::Contacts;
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, Now};
 
+pub(crate) use self::gone::recall_gone;
 pub use self::missing::MAX_REMEMBERED;
 
 /// This node's own part in all conversations, and what it knows of its peers beside what they say of the cluster.

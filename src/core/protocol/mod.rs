@@ -10,6 +10,7 @@ pub mod drill;
 pub mod envelope;
 pub(crate) mod episode;
 pub mod feed;
+pub mod gone;
 pub mod identity;
 pub mod job;
 pub mod keys;

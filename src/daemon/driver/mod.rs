@@ -438,6 +438,7 @@ impl Driver {
                     }
                 }
                 Output::Remember(members) => self.state.remember(&members),
+                Output::PersistGone(gone) => self.state.write_json(&files::FORGOTTEN, &gone),
                 Output::KeepClaimed(claimed) => self.state.keep_claimed(&claimed),
                 Output::KeepReceipts(receipts) => {
                     self.state.write_json(&files::RECEIPTS, &receipts);

@@ -75,6 +75,7 @@ impl Simulation {
                 self.machines[machine].disk.is_newcomer = false;
                 self.persist(machine, |disk| disk.remembered = members);
             }
+            Output::PersistGone(gone) => self.persist(machine, |disk| disk.gone = gone),
             Output::KeepClaimed(claimed) => self.persist(machine, |disk| disk.claimed = claimed),
             Output::KeepReceipts(receipts) => self.persist(machine, |disk| disk.receipts = receipts),
             Output::KeepNotified(notified) => self.persist(machine, |disk| disk.notified = notified),

@@ -84,6 +84,7 @@ impl Simulation {
 
         Stored {
             remembered: disk.remembered.clone(),
+            gone: disk.gone.clone(),
             is_newcomer: disk.is_newcomer,
             claimed: disk.claimed.clone(),
             receipts: disk.receipts.clone(),

@@ -22,7 +22,7 @@ const fn self_managed(name: &'static str, loss: &'static str) -> StateFile {
 }
 
 /// In the order in which a start checks and creates them.
-pub(super) const ALL: [StateFile; 17] = [
+pub(super) const ALL: [StateFile; 18] = [
     self_managed(
         "generation",
         "the clock decides on this server's generation. If peers refuse this server, its clock is behind: set it right and \
@@ -32,6 +32,7 @@ pub(super) const ALL: [StateFile; 17] = [
     self_managed("journal", "retries, dead letters and what handlers keep are lost"),
     self_managed(super::HISTORY, "`picored events --since` shows nothing from before this start"),
     MEMBERS,
+    FORGOTTEN,
     MAINTENANCE,
     MAINTENANCE_NOTES,
     HOLDS,
@@ -57,6 +58,15 @@ pub(super) const MEMBERS: StateFile = StateFile {
     initial: Some(""),
     is_optional: false,
     loss: "the server looks for its cluster at the seeds alone",
+};
+
+/// The addresses of the servers that have left or were forgotten.
+pub(crate) const FORGOTTEN: StateFile = StateFile {
+    name: "forgotten",
+    limit: 1 << 20,
+    initial: None,
+    is_optional: true,
+    loss: "a forgotten server may count again if `seeds` or `expect` still includes it",
 };
 
 /// The applications in maintenance.

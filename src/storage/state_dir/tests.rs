@@ -120,6 +120,7 @@ async fn filled(path: &Path) -> [u8; 32] {
     state.keep_maintenance(&[("www".parse().unwrap(), Default::default())]);
     state.keep_holds(&[("www".parse().unwrap(), None), ("web2".parse().unwrap(), None)]);
     state.persist_orders(&Default::default());
+    state.write_json(&files::FORGOTTEN, &serde_json::json!({}));
     state.write_json(&files::FILE_INPUTS, &serde_json::json!({}));
     state.write_json(&files::INCIDENTS, &serde_json::json!([]));
     state.write_json(&files::FEEDS, &serde_json::json!([]));

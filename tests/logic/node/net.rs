@@ -206,7 +206,7 @@ impl Net {
         self.0.runs(machine)
     }
 
-    fn running(&self) -> impl Iterator<Item = usize> {
+    pub(crate) fn running(&self) -> impl Iterator<Item = usize> {
         (0..self.len()).filter(|machine| self.is_running(*machine))
     }
 

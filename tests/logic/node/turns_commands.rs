@@ -287,3 +287,21 @@ fn a_reload_of_drain_wait_changes_a_drain_that_has_begun() {
     set_drain_wait(&mut net, Some(600));
     net.run_until("it starts", 2000, |net| !net.turns.started.is_empty());
 }
+
+/// The run that adds web3 times out, and another server takes over at once. So web3 never sees itself in the record.
+#[test]
+fn a_drain_waits_for_the_late_write_of_the_run_that_was_adding_the_server() {
+    for seed in seeds(3) {
+        let mut net = settled(seed, 3);
+        net.maintain(2, true, None).unwrap();
+        net.run(100_000);
+
+        net.next_write_takes = Some(Duration::from_secs(14));
+        net.maintain(2, false, None).unwrap();
+        net.run_until("it is being added", 5000, |net| net.next_write_takes.is_none());
+        net.run(1000);
+
+        net.run_in_turn(2, Command::Restart);
+        net.finish("Restart", 1);
+    }
+}

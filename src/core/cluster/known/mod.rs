@@ -27,6 +27,7 @@ use crate::cluster::view::{Member, View};
 use crate::config::Handler;
 use crate::membership::Membership;
 use crate::protocol::envelope::{self, MAX_DATAGRAM, MAX_FRAME};
+use crate::protocol::gone::StoredGone;
 use crate::protocol::identity::{Identity, Place};
 use crate::protocol::node_state::{NodeState, NodeStates, Release, ShortDigest};
 use crate::protocol::receipt::{Receipt, Receipts};
@@ -80,6 +81,8 @@ pub(crate) struct Known {
     pub(crate) claims: OwnedAddresses,
     /// The members when this node last ran.
     pub(crate) remembered: Vec<Place>,
+    /// The servers that were gone for good by then.
+    pub(crate) gone: StoredGone,
     /// Whether this node was set up to join a running cluster, and had never joined it before this start.
     pub(crate) is_newcomer: bool,
     /// The receipts of that time, until this node has joined and merged them into `receipts`.
@@ -161,6 +164,7 @@ impl Known {
             handlers: handlers::Handlers::default(),
             claims: OwnedAddresses::new(),
             remembered: Vec::new(),
+            gone: StoredGone::default(),
             is_newcomer: false,
             stored_receipts: Vec::new(),
             stored_roles: StoredRoles::new(),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::RecordStore;
 use super::late_writes::timeout;
 use super::listing::Proxied;
+use super::unserved::Unserved;
 use crate::boundary::effect::Listing;
 use crate::cluster::known::Known;
 use crate::config::Drain;
@@ -30,6 +31,8 @@ struct Exposure {
 #[derive(Clone, Copy, Debug)]
 struct Removal {
     since: Instant,
+    /// Until when a run that was adding this node may still be reported. Any deadline until then may be that of its write.
+    adding_until: Option<Instant>,
     /// Until when a write from before the removal may arrive. Later writes do not have this node.
     late_until: Option<Instant>,
     /// By when such a write has been undone.
@@ -43,6 +46,7 @@ pub(super) struct Exposures {
     apps: BTreeMap<AppName, Exposure>,
     /// When each application was last found in the published set.
     published_at: BTreeMap<AppName, Instant>,
+    pub(super) unserved: Unserved,
     updated: (Instant, (Option<Version>, Drain)),
 }
 
@@ -53,6 +57,7 @@ impl Exposures {
 
         for app in apps.iter().filter(|app| is_published(&app.name)) {
             self.published_at.insert(app.name.clone(), known.seen.at);
+            self.unserved.record_served(known, &app.name);
         }
     }
 }
@@ -69,18 +74,26 @@ impl RecordStore {
         }
         let is_published = |app: &AppName| facts.governor.is_published(app, own);
         self.exposures.record_published(known, is_published);
+        self.update_unserved(known, proxied);
 
         let apps = known.settings.apps.iter().map(|app| &app.name).filter(|app| needs_all || !is_published(app));
-        let apps = self.listings(known, proxied, apps).into_iter().map(|(app, mut listing)| {
+        let listings = self.listings(known, proxied, apps);
+        for (app, _) in listings.iter().filter(|(_, listing)| listing.is_listed) {
+            self.exposures.unserved.record_served(known, app);
+        }
+
+        let apps = listings.into_iter().map(|(app, mut listing)| {
             let before = self.exposures.apps.get(app);
             // A node without a majority would not hear that it is published again.
             let is_out = !listing.is_possible && !is_published(app) && known.sees_majority();
             let cache_time = listing.cache_time(Drain { wait: None, ..rules });
             let removal = is_out.then(|| self.follow_removal(known, app, before.and_then(|it| it.removal), cache_time));
             listing.final_at = removal.map(|it| it.final_at);
-            // A reload may set or remove `drain_wait` during the wait.
-            listing.cached_until = removal
-                .map(|it| if rules.wait.is_some() { it.final_at + listing.cache_time(rules) } else { it.expires });
+            listing.cached_until = removal.map(|it| {
+                // A reload may set or remove `drain_wait` during the wait.
+                let wait = if rules.wait.is_some() { listing.cache_time(rules) } else { it.expires.since(it.final_at) };
+                it.final_at + wait.saturating_sub(self.exposures.unserved.earlier_absence(app))
+            });
             (app.clone(), Exposure { listing, removal })
         });
         self.exposures.apps = apps.collect();
@@ -89,8 +102,16 @@ impl RecordStore {
 
     fn follow_removal(&self, known: &Known, app: &AppName, before: Option<Removal>, cache_time: Duration) -> Removal {
         let now = known.seen.at;
-        let mut removal = before.unwrap_or(Removal { since: now, late_until: None, final_at: now, expires: now });
+        let mut removal =
+            before.unwrap_or(Removal { since: now, adding_until: None, late_until: None, final_at: now, expires: now });
         let (is_new, was_final_at) = (now.since(removal.since) <= REPORT_DELAY, removal.final_at);
+        if is_new {
+            removal.adding_until = removal.adding_until.max(self.pending_addition(known, app));
+        }
+        removal.final_at = removal.final_at.max(removal.adding_until.unwrap_or_default());
+
+        // If that run times out, the success of a stand-in may replace its report at once, and this node never sees the failure.
+        let may_be_added = is_new || removal.adding_until >= Some(now);
         for (scope, runs) in self.reports.iter().filter(|(scope, _)| scope.1 == *app) {
             // The last write of a removed handler may still arrive, but no further run is worth waiting for.
             let is_removed = known.is_handler_removed(scope.0);
@@ -98,7 +119,7 @@ impl RecordStore {
                 continue;
             }
 
-            let deadline = self.late_writes.deadline(scope).filter(|at| is_new && *at > removal.since);
+            let deadline = self.late_writes.deadline(scope).filter(|at| may_be_added && *at > removal.since);
             removal.late_until = removal.late_until.max(deadline);
             // The run at the deadline undoes the write, unless it fails.
             let is_failing = !is_removed
@@ -108,9 +129,6 @@ impl RecordStore {
             let undone_from = deadline.max(is_failing.then_some(now));
             removal.final_at =
                 undone_from.map_or(removal.final_at, |at| removal.final_at.max(at + timeout(known, scope)));
-        }
-        if is_new && let Some(reported_by) = self.pending_addition(known, app) {
-            removal.final_at = removal.final_at.max(reported_by);
         }
         if is_new || removal.final_at > was_final_at {
             removal.expires = removal.expires.max(removal.final_at + cache_time);

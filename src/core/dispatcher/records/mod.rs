@@ -22,6 +22,7 @@ mod retries;
 mod role;
 mod served;
 mod shares;
+mod unserved;
 mod unusable;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -10,6 +10,7 @@ use super::{RecordStore, configured, may_report_dns, role, unusable};
 use crate::boundary::effect::{Effect, Outbox};
 use crate::cluster::known::Known;
 use crate::dispatcher::scope::handler_of;
+use crate::protocol::identity::Identity;
 use crate::protocol::message::Message;
 use crate::protocol::name_state::NameState;
 use crate::protocol::node_state::ShortDigest;
@@ -288,6 +289,7 @@ impl RecordStore {
         }
         self.late_writes.record_report(known, now.at, &report);
         let dns = report.dns.validated();
+        self.exposures.unserved.record_foreign(known, &report.app, &dns.foreign);
         let states = self.merged_states(known, &report, &dns.names);
         let RunReport { handler, app, epoch, failure, unusable, component, late_for, cached_for, .. } = report;
         let scope = (handler, app);
@@ -371,8 +373,17 @@ impl RecordStore {
     }
 
     /// Sends this node's reports to a member that has just come up.
-    pub(crate) fn send_reports(&self, known: &Known, member: &NodeName, out: &mut Outbox) {
-        self.own_messages(known).into_iter().for_each(|message| out.push(Effect::Tell(member.clone(), message)));
+    pub(crate) fn send_reports(&self, known: &Known, member: &Identity, out: &mut Outbox) {
+        // A new server is not in the view yet, so its name leads nowhere.
+        let is_in_view = known.view.members().contains_key(&member.name);
+
+        for message in self.own_messages(known) {
+            if is_in_view {
+                out.push(Effect::Tell(member.name.clone(), message));
+            } else {
+                out.push(Effect::Send(member.address.into(), message));
+            }
+        }
     }
 
     /// Sends this node's failures again, because a permanent one is not followed by another run soon.
