@@ -36,12 +36,12 @@ pub(super) struct Args {
 
 #[inline(never)]
 pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
-    let config = config_file::read(&args.config)?;
+    let (config, comparison) = config_file::read_compared(&args.config)?;
     log::init(args.log_format, args.log_level)?;
     crate::sys::memory::forbid_core_dumps();
     crate::sys::memory::prepare();
     let runtime = runtime()?;
-    let ended = runtime.block_on(crate::daemon::run(config, args.config));
+    let ended = runtime.block_on(crate::daemon::run(config, comparison, args.config));
     // Do not wait for a name lookup whose resolver is slow.
     runtime.shutdown_background();
     if args.log_format == log::Format::Json {

@@ -11,6 +11,7 @@ pub mod boundary;
 pub mod cluster;
 pub mod config;
 pub mod dispatcher;
+mod drift;
 pub mod election;
 pub mod governor;
 mod jobs;

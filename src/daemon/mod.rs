@@ -10,6 +10,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use picored_core::config::shared::Comparison;
 use picored_core::config::{Config, DEFAULT_ADMIN_SOCKET, Handler};
 use picored_core::node::{Node, Settings, Stored};
 use picored_core::types::text::printable;
@@ -48,9 +49,9 @@ const OWN_PROGRAM: &str = "/proc/self/exe";
 ///
 /// # Errors
 /// If something that the config names cannot be used, or the cluster refuses the node.
-pub async fn run(config: Config, config_path: PathBuf) -> anyhow::Result<()> {
+pub async fn run(config: Config, comparison: Comparison, config_path: PathBuf) -> anyhow::Result<()> {
     // The start is a separate call, so that its stack memory is freed afterwards.
-    let starting: Pin<Box<dyn Future<Output = _>>> = Box::pin(start(config, config_path));
+    let starting: Pin<Box<dyn Future<Output = _>>> = Box::pin(start(config, comparison, config_path));
     let Started { mut driver, serving, keeping, end_history } = starting.await?;
     let ended = driver.run().await;
     driver.finish().await;
@@ -74,7 +75,7 @@ struct Started {
     end_history: oneshot::Sender<()>,
 }
 
-async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> {
+async fn start(config: Config, comparison: Comparison, config_path: PathBuf) -> anyhow::Result<Started> {
     // From here on, signals are queued until the driver reads them.
     let signals = Signals::new()?;
     tokio::spawn(async {
@@ -110,12 +111,13 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         anyhow::anyhow!("{}", errors.join("\n"))
     })?;
     // The node works without the journal: what it derives from its view needs no disk.
-    let (journal, stored_deliveries, stored_roles, stored_ports) = match state.journal() {
+    let (journal, stored_deliveries, stored_roles, stored_ports, agreements) = match state.journal() {
         Ok((journal, values)) => {
             host.persist_state(journal.clone(), &values, handlers);
             prober.persist_in(journal.clone(), &values);
             let stored_deliveries = driver::stored_deliveries(&journal, &values);
-            (Some(journal), stored_deliveries, driver::stored_roles(&values), driver::stored_ports(&values))
+            let agreements = driver::stored_agreements(&values);
+            (Some(journal), stored_deliveries, driver::stored_roles(&values), driver::stored_ports(&values), agreements)
         }
         Err(error) => {
             let text = "retries, dead letters and what handlers keep are lost when this process ends";
@@ -175,6 +177,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         deliveries: stored_deliveries,
         roles: stored_roles,
         ports: stored_ports,
+        agreements,
         restart_note: state.take_note(),
     };
     let settings = Settings {
@@ -247,6 +250,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         journal,
         config,
         sections,
+        comparison,
         config_path,
         prober,
         signals,

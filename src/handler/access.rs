@@ -2,17 +2,24 @@
 //!
 //! A secret appears only as a short digest. Called by the driver.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::PoisonError;
 
 use picored_core::config::Handler;
 use picored_core::permissions::policy::Grant;
+use picored_core::protocol::node_state::ShortDigest;
+use picored_core::types::name::SecretName;
 use picored_core::types::role::{ProviderAccess, ProviderLocation};
 use ring::digest::{Context, SHA256};
 
 use super::{Host, Loaded};
 
 impl Host {
+    /// The fingerprints of the secrets in use. A secret's file is read again if it has changed.
+    pub fn secret_fingerprints(&self) -> BTreeMap<SecretName, ShortDigest> {
+        self.shared.secrets().fingerprints()
+    }
+
     /// How `loaded` reaches its provider now. A secret's file is read again if it has changed.
     pub fn access(&self, loaded: &Loaded) -> ProviderAccess {
         let (Handler { http, dns, .. }, secrets) = (loaded.handler(), self.shared.secrets());

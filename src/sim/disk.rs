@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use picored_core::boundary::agreements::Agreements;
 use picored_core::boundary::rollout;
 use picored_core::node::{Held, Maintained, OwnedAddresses};
 use picored_core::permissions::lock::Locked;
@@ -72,6 +73,8 @@ pub struct Disk {
     pub roles: StoredRoles,
     /// The ports that its node watches.
     pub ports: Vec<WatchedPort>,
+    /// What the configs of the servers have had in common.
+    pub agreements: Agreements,
     /// The cluster-wide values.
     pub values: values::Store,
     /// The open turns.

@@ -29,6 +29,7 @@ mod visitors;
 
 pub use disk::{Disk, DiskState};
 pub use handlers::{ChatMessage, Component, Handlers, version};
+pub use machine::Files;
 pub use network::{Conditions, CutId, Datagram, Network, Packets, Tcp, Traffic};
 pub use oracle::{CAUSE_WINDOW, Cause, Invariant, Removals, SETTLE_TIME, Violation, judge_protection};
 pub use problems::run_with_problems;

@@ -73,6 +73,17 @@ pub(crate) enum Arrival {
     LateRequest(Request),
 }
 
+/// The operator's files on a machine, as far as the warning `drift` concerns them.
+#[derive(Clone, Debug)]
+pub struct Files {
+    /// The text of the main config.
+    pub shared: String,
+    /// The text of `local.toml`.
+    pub local: String,
+    /// The value of the secret `token`.
+    pub token: String,
+}
+
 pub(crate) struct Machine {
     pub(crate) name: NodeName,
     pub(crate) address: SocketAddr,
@@ -102,6 +113,9 @@ pub(crate) struct Machine {
     /// The applications and handlers of its running config.
     pub(crate) apps: Vec<App>,
     pub(crate) handlers: Vec<Handler>,
+    /// The operator's files, and their state at the last start or reload.
+    pub(crate) files: Option<Files>,
+    pub(crate) loaded_files: Option<Files>,
     pub(crate) interfaces: Vec<InterfaceAddress>,
     /// How often its interfaces got other addresses.
     pub(crate) renumberings: u8,
@@ -185,6 +199,8 @@ impl Machine {
             keys: None,
             apps: Vec::new(),
             handlers: Vec::new(),
+            files: None,
+            loaded_files: None,
             interfaces: Vec::new(),
             renumberings: 0,
             was_rebooted: false,

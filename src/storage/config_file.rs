@@ -10,6 +10,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
+use picored_core::config::shared::{self, Comparison};
 use picored_core::config::{
     Arguments, Config, ConfigErrors, ConfigFile, DEFAULT_ADMIN_SOCKET, MAX_ARGUMENT_BYTES, MAX_CONFIG_VALUE_LEN,
     MAX_TEXT_LEN, TEMPLATE_KEY,
@@ -33,6 +34,14 @@ pub(crate) fn usual() -> anyhow::Result<Option<Config>> {
 /// Returns the validated config, or all of its errors.
 pub(crate) fn read(path: &Path) -> anyhow::Result<Config> {
     Sources::read(path)?.config()
+}
+
+/// Like [`read`], with the digests by which the daemon compares the config with those of other servers.
+pub(crate) fn read_compared(path: &Path) -> anyhow::Result<(Config, Comparison)> {
+    let sources = Sources::read(path)?;
+    let config = sources.config()?;
+    let comparison = sources.comparison(&config);
+    Ok((config, comparison))
 }
 
 /// Reads the text that is to become a file of a config. `-` is standard input.
@@ -127,6 +136,18 @@ impl Sources {
         }
         ensure!(errors.is_empty(), "the config {} cannot be used\n{}", self.files[0].name, errors.join("\n"));
         Ok(config)
+    }
+
+    /// The digests of `config`, which [`Self::config`] has returned.
+    pub(crate) fn comparison(&self, config: &Config) -> Comparison {
+        let main = std::path::absolute(&self.paths[0]).unwrap_or_default();
+        let mut shared = vec![self.files[0].clone()];
+        let mut own = Vec::new();
+        for (path, file) in self.paths.iter().zip(&self.files).skip(1) {
+            let is_own = shared::is_own_drop_in(file) || path.is_symlink();
+            if is_own { own.push(file.clone()) } else { shared.push(file.clone()) }
+        }
+        Comparison::new(config, &shared, &own, &|path| shared::is_own_path(&main, path) || path.is_symlink())
     }
 
     /// The admin socket, also if the config has a mistake: the daemon runs on with the last good one.

@@ -515,6 +515,19 @@ fn a_broken_server_that_stays_for_minutes_is_found() {
 }
 
 #[test]
+fn servers_that_forget_what_they_had_in_common_miss_an_old_token() {
+    control(Invariant::DriftIsTrue, |simulation, has_bug| {
+        simulation.bug = has_bug.then_some(|output| unless(matches!(output, Output::PersistAgreements(_)), output));
+        crate::drift::install(simulation);
+        (0..3).for_each(|machine| simulation.kill(machine));
+        simulation.edit_files(0, |files| files.token = "a token that only one server has".into());
+        simulation.run(secs(20));
+        (0..3).for_each(|machine| simulation.start(machine));
+        simulation.run(secs(180));
+    });
+}
+
+#[test]
 fn every_invariant_has_its_control() {
     // That one needs a simulation for each failure. Its control is in `protection.rs`.
     for invariant in Invariant::ALL.into_iter().filter(|it| *it != Invariant::OkIsTrue) {

@@ -14,6 +14,7 @@ mod alerts;
 mod confirmations;
 mod controls;
 mod dns_watch;
+mod drift;
 mod drills;
 mod events;
 mod files;

@@ -5,6 +5,7 @@
 //!
 //! There are only values here. The node gives them their meaning.
 
+pub mod agreements;
 pub(crate) mod effect;
 mod notice;
 pub(crate) mod orders;
@@ -16,6 +17,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use self::agreements::Agreements;
 use self::orders::{Held, Maintained, Maintenance, RemoteMaintenanceError};
 use self::rollout::{Task, TaskEnd};
 use self::visit::Visit;
@@ -327,6 +329,8 @@ pub enum Output {
     PersistRole(HandlerName, Option<Box<StoredRole>>),
     /// Persist exactly these watched ports for the next start.
     PersistPorts(Vec<WatchedPort>),
+    /// Persist which sections and secrets the servers have had in common, for the next start.
+    PersistAgreements(Agreements),
     /// Something that a person may want to know.
     Notice(Notice),
     /// The cluster knows that this node has stopped or left, so the process may end.

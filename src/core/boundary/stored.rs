@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::agreements::Agreements;
 use crate::protocol::feed::StoredFeed;
 use crate::protocol::gone::StoredGone;
 use crate::protocol::identity::Place;
@@ -60,6 +61,8 @@ pub struct Stored {
     pub roles: StoredRoles,
     /// The watched ports, as [`Output::PersistPorts`](super::Output::PersistPorts) gave them.
     pub ports: Vec<WatchedPort>,
+    /// What the servers have had in common, as [`Output::PersistAgreements`](super::Output::PersistAgreements) gave it.
+    pub agreements: Agreements,
     /// The note of the life right before this one, as [`crate::node::Node::end_for_restart`] gave it.
     pub restart_note: Option<RestartNote>,
 }

@@ -119,6 +119,7 @@ impl Local {
             warnings: Default::default(),
             drills: Vec::new(),
             splits: 0,
+            config: None,
             survivor_rule: self.survivor_rule(known),
             local_health: LocalHealth::Working,
             holding: Self::holding_tags(known),

@@ -23,6 +23,7 @@
 //! `on_run_done` when the run has ended.
 
 mod described;
+mod drift;
 mod drills;
 mod jobs;
 mod keys;
@@ -52,6 +53,7 @@ use self::described::Originals;
 use crate::boundary::effect::{Effect, Tick};
 use crate::cluster::known::{Known, PERIOD};
 use crate::dispatcher::{self, Dispatcher};
+use crate::drift::Drift;
 use crate::election::Election;
 use crate::jobs::Jobs;
 use crate::lifecycle::Lifecycle;
@@ -94,6 +96,7 @@ pub struct Node {
     turns: Turns,
     jobs: Jobs,
     visits: Visits,
+    drift: Drift,
     /// Changes of other members wait until then, so that a large cluster handles them in batches.
     next_look: Instant,
     /// When to assess the protection for the notifiers.
@@ -135,6 +138,7 @@ impl Node {
             turns: Turns::new(&known, stored.turns, rng()),
             jobs: Jobs::new(rng()),
             visits: Visits::new(stored.ports),
+            drift: Drift::new(stored.agreements),
             next_look: now.at,
             next_review: now.at,
             announced_drills: Vec::new(),
@@ -344,6 +348,7 @@ impl Node {
                     self.dispatcher(now, |it, _| it.scheduler.expire_dead_letters(now.wall));
                     self.values(now, |it, known| it.resync(known, now));
                     self.advance_rollouts(now);
+                    self.review_drift(now);
                 }
                 Tick::Notices => self.dispatcher.incidents.mark_changed(),
                 Tick::SpreadLeave => self.local(now, |it, _| it.spread_leave(now.at)),
@@ -371,6 +376,7 @@ impl Node {
         self.adopt_blind_checks(now);
         self.announce_drills(now);
         self.review_protection(now);
+        self.follow_drift(now);
         self.dispatcher(now, |it, cx| it.incidents.tick(cx, &it.records, &mut it.scheduler));
         self.dispatcher(now, |it, cx| it.guards.follow_isolation(cx.known, now.at, &mut it.scheduler.out));
         self.dispatcher.records.forget_removed_failures(&self.known);

@@ -66,7 +66,8 @@ impl Node {
         } = new;
         let handler_tags = handlers.iter().map(|handler| HandlerTag::new(handler, None)).collect();
         let apps_said = apps.iter().map(AppReport::new).collect();
-        let state = NodeState { tags, apps: apps_said, handlers: handler_tags, ..self.own_state(u64::MAX) };
+        let state =
+            NodeState { tags, apps: apps_said, handlers: handler_tags, config: None, ..self.own_state(u64::MAX) };
         state_fits(&state)?;
         (self.known.settings.tags, self.known.settings.turns) = (state.tags, turns);
         self.known.settings.observed = observed;

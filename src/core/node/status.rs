@@ -152,6 +152,7 @@ impl Node {
             .chain(self.visits.problems(known))
             .chain(self.dispatcher.incidents.overflows(known))
             .chain(self.old_servers())
+            .chain(self.drift.problems(known))
     }
 
     /// Reports the members whose release is not supported. One that is down or stopped counts too, since it would come

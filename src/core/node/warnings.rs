@@ -43,6 +43,11 @@ impl Node {
             warnings.insert(Warning::FOREIGN);
         }
 
+        // The chat's delay includes the time that the status waits for a change to reach all servers.
+        if self.drift.is_behind(&self.known.settings.name) {
+            warnings.insert(Warning::DRIFT);
+        }
+
         // The status shows this as part of the server's condition, but the server is up and has no incident.
         if self.known.view.unreached_families.values().any(|servers| servers.contains_key(&self.known.settings.name)) {
             warnings.insert(Warning::UNREACHABLE_ADDRESS);
@@ -60,6 +65,8 @@ impl Node {
         match problem.kind {
             // All servers show a hold, but only one can release it.
             ProblemKind::Hold => self.known.held.iter().any(|(name, _)| name.as_str() == problem.subject),
+            // All servers show it, but the chat should name the one that was left behind.
+            ProblemKind::Drift => problem.subject == self.known.settings.name.as_str(),
             // Failed updates, files and actions have their own incidents.
             ProblemKind::FailedRun => {
                 let handler = self.known.settings.handlers.iter().find(|it| it.name.as_str() == problem.subject);

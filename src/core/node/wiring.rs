@@ -385,6 +385,7 @@ impl Node {
             warnings: self.dispatcher.incidents.own_warnings.current,
             drills: self.announced_drills.clone(),
             splits: self.splits(),
+            config: self.drift.own_digests(&self.known),
             ..self
                 .local
                 .own_state(&self.known, sequence, &faults, ports, |app, health| self.turns.app_state(app, health))

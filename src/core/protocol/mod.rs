@@ -6,6 +6,7 @@
 pub(crate) mod accepted;
 pub mod broadcast;
 pub(crate) mod chosen;
+pub mod config_digests;
 pub mod drill;
 pub mod envelope;
 pub(crate) mod episode;

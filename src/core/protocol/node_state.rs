@@ -10,6 +10,7 @@ use std::net::IpAddr;
 use std::ops::Bound;
 
 use crate::config::{Mode, Selection};
+use crate::protocol::config_digests::ConfigDigests;
 use crate::protocol::drill::DrillNews;
 use crate::protocol::identity::Identity;
 use crate::protocol::keys::Fingerprints;
@@ -323,6 +324,8 @@ pub struct NodeState {
     pub splits: u8,
     /// What the owner finds at the sites and ports of other members.
     pub visits: VisitReports,
+    /// The digests of the owner's config and secrets. `None` if its release has none.
+    pub config: Option<Box<ConfigDigests>>,
     /// What only a later release can read.
     pub later: Later,
 }
@@ -361,6 +364,7 @@ impl NodeState {
             drills: Vec::new(),
             splits: 0,
             visits: VisitReports::default(),
+            config: None,
             later: Later::default(),
         }
     }

@@ -28,15 +28,22 @@ const APPS_PER_ENTRY: usize = 32;
 const RESERVED_PORTS: usize = 12;
 
 impl NodeState {
-    /// The same state within its limits. Reasons, releases and drills give way before the lists that decide who is published.
+    /// The same state within its limits. Digests of the config, reasons, releases and drills give way before the lists
+    /// that decide who is published.
     ///
     /// Rules read the reasons too, but can do without them: a failing check then counts as passing during a stop or planned
     /// work, and a timeout as any other failure.
     pub(crate) fn fitted(mut self) -> Self {
         let is_short = self.failing.len() <= RESERVED_FAILING && self.sees_down.len() <= RESERVED_SEES_DOWN;
         let is_plain = self.work.is_none() && self.drills.is_empty() && self.splits == 0 && self.visits.is_empty();
-        if is_short && is_plain && self.apps.iter().all(|app| !app.is_untested) {
+        if is_short && is_plain && self.config.is_none() && self.apps.iter().all(|app| !app.is_untested) {
             return self;
+        }
+
+        // With an application, the digests take no room in a datagram, so leaving them out would not help there.
+        let excess = if self.apps.is_empty() { self.excess() } else { excess_of_whole(&Report::from(&self)) };
+        if let Some(digests) = self.config.as_mut().filter(|_| excess > 0) {
+            digests.cut();
         }
 
         // Behind firewalls that admit only a CDN, all ports are closed for good. That must not cost every alert its reason.
@@ -65,15 +72,20 @@ impl NodeState {
 
     /// Whether one of its lists was cut.
     pub(crate) fn has_overflow(&self) -> bool {
-        [&self.sees_down, &self.failing].iter().any(|list| list.last() == Some(&OVERFLOW)) || self.visits.is_cut()
+        let has_mark = [&self.sees_down, &self.failing].iter().any(|list| list.last() == Some(&OVERFLOW));
+        has_mark || self.visits.is_cut() || self.config.as_ref().is_some_and(|digests| digests.is_cut)
     }
 
     /// By how many bytes it is too long, as a whole or as a broadcast.
     fn excess(&self) -> usize {
         let report = Report::from(self);
-        let whole = (wire::size(&report) + MARGIN).saturating_sub(MAX_NODE_STATE);
+        let whole = excess_of_whole(&report);
         whole.max((wire::size(&report.within(0)) + MARGIN).saturating_sub(MAX_BROADCAST))
     }
+}
+
+fn excess_of_whole(report: &Report) -> usize {
+    (wire::size(report) + MARGIN).saturating_sub(MAX_NODE_STATE)
 }
 
 fn cut(excess: usize, list: &mut Vec<ShortDigest>, reserved: usize) {

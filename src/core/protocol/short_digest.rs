@@ -4,7 +4,7 @@ use ring::digest;
 use serde::{Deserialize, Serialize};
 
 use crate::types::address::Family;
-use crate::types::name::{AppName, HandlerName, NodeName};
+use crate::types::name::{AppName, HandlerName, NodeName, SecretName};
 
 /// The first four bytes of a SHA-256, because a node state has no room for more. Two different inputs look alike once in
 /// four billion times. That is enough against mistakes, and only holders of the cluster's key can write node states.
@@ -176,7 +176,22 @@ impl ShortDigest {
         Self::of_bytes(b"\0timeout\0")
     }
 
-    fn of_bytes(bytes: &[u8]) -> Self {
+    /// The digest of the title of a config's section.
+    pub(crate) fn of_section(title: &str) -> Self {
+        Self::of_bytes(title.as_bytes())
+    }
+
+    /// The digest of a secret's name.
+    pub(crate) fn of_secret(name: &SecretName) -> Self {
+        Self::of_bytes(&[b"\0secret\0", name.as_str().as_bytes()].concat())
+    }
+
+    /// The digest of a list of digests, in this order.
+    pub(crate) fn of_list<'a>(digests: impl Iterator<Item = &'a Self>) -> Self {
+        Self::of_bytes(&digests.flat_map(|digest| digest.0).collect::<Vec<_>>())
+    }
+
+    pub(super) fn of_bytes(bytes: &[u8]) -> Self {
         let hash = digest::digest(&digest::SHA256, bytes);
         Self::new(hash.as_ref().try_into().expect("SHA-256 has 32 bytes"))
     }

@@ -1,5 +1,5 @@
-//! Persists deliveries, the roles of handlers and the watched ports: writes them to the journal when the node asks for it, and
-//! reads them at the next start.
+//! Persists deliveries, the roles of handlers, the watched ports and what the servers' configs have had in common: writes them to
+//! the journal when the node asks for it, and reads them at the next start.
 //!
 //! The loop does not wait for the disk, but log events do: the end of a delivery is logged only after its write has
 //! succeeded or failed. Later log events about the same handler wait too, to stay in order. Part of the driver.
@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use picored_core::boundary::agreements::Agreements;
 use picored_core::node::Notice;
 use picored_core::types::delivery::Delivery;
 use picored_core::types::digest::Digest;
@@ -23,6 +24,7 @@ use crate::storage::journal::{Journal, Values};
 const PREFIX: &str = "delivery/";
 const ROLE_PREFIX: &str = "role/";
 const PORTS_KEY: &str = "ports";
+const AGREEMENTS_KEY: &str = "agreements";
 /// How many log events may wait for the disk. Beyond that, the oldest is released early.
 const MAX_DEFERRED: usize = 1024;
 
@@ -51,6 +53,11 @@ pub fn stored_roles(values: &Values) -> StoredRoles {
 /// Reads the watched ports in the journal.
 pub fn stored_ports(values: &Values) -> Vec<WatchedPort> {
     values.get(PORTS_KEY).and_then(|value| serde_json::from_slice(value).ok()).unwrap_or_default()
+}
+
+/// Reads what the servers' configs have had in common.
+pub fn stored_agreements(values: &Values) -> Agreements {
+    values.get(AGREEMENTS_KEY).and_then(|value| serde_json::from_slice(value).ok()).unwrap_or_default()
 }
 
 fn key(id: &DeliveryId) -> String {
@@ -117,6 +124,13 @@ impl DeliveryStore {
         if let Some(journal) = &self.journal {
             let value = serde_json::to_vec(ports).expect("plain data has a JSON form");
             drop(journal.write(PORTS_KEY.to_owned(), Some(value)));
+        }
+    }
+
+    pub(super) fn persist_agreements(&self, agreements: &Agreements) {
+        if let Some(journal) = &self.journal {
+            let value = serde_json::to_vec(agreements).expect("plain data has a JSON form");
+            drop(journal.write(AGREEMENTS_KEY.to_owned(), Some(value)));
         }
     }
 

@@ -6,6 +6,7 @@
 mod checks;
 mod commands;
 mod deliveries;
+mod drift;
 mod failures;
 mod handlers;
 mod interfaces;
@@ -33,6 +34,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use picored_core::config::Config;
+use picored_core::config::shared::Comparison;
 use picored_core::lifecycle;
 use picored_core::node::{Input, Node, Notice, Output};
 use picored_core::protocol::node_state::ShortDigest;
@@ -46,7 +48,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::AbortHandle;
 
 use self::deliveries::{DeliveryStore, LogEvent};
-pub use self::deliveries::{stored_deliveries, stored_ports, stored_roles};
+pub use self::deliveries::{stored_agreements, stored_deliveries, stored_ports, stored_roles};
 use self::handlers::Handlers;
 use self::next_start::NextStart;
 use self::reload::{Reload, Request};
@@ -138,6 +140,8 @@ pub struct Parts {
     pub journal: Option<Journal>,
     /// The config with which the node was created.
     pub config: Config,
+    /// Its digests.
+    pub comparison: Comparison,
     /// The signed sections that override the config's.
     pub sections: Sections,
     /// The path of the config, which a reload reads again.
@@ -173,6 +177,8 @@ pub struct Driver {
     prober: Prober,
     reload: Reload,
     next_start: NextStart,
+    /// When the node is next told about the config and the secrets.
+    next_config_report: Instant,
     signals: Signals,
     handlers: Handlers,
     rollouts: Rollouts,
@@ -216,6 +222,7 @@ impl Driver {
             state,
             journal,
             config,
+            comparison,
             sections,
             config_path,
             prober,
@@ -240,8 +247,9 @@ impl Driver {
             prober,
             handlers,
             rollouts: Rollouts::default(),
-            next_start: NextStart::new(config_path.clone(), &config),
-            reload: Reload::new(config_path, config),
+            next_start: NextStart::new(config_path.clone(), &config, comparison.whole),
+            next_config_report: Instant::default(),
+            reload: Reload::new(config_path, config, comparison),
             signals,
             status,
             metrics,
@@ -273,6 +281,7 @@ impl Driver {
         self.log_maintenance();
         self.start_handlers();
         self.watch_interfaces();
+        self.report_config();
         let mut told_to_stop = 0;
         loop {
             self.do_outputs();
@@ -327,6 +336,7 @@ impl Driver {
                     self.take_frames();
                     self.node.handle_timeout(self.clock.now());
                     self.uptime.observe(&self.node, self.clock.now());
+                    self.report_config_if_due();
                     self.report_problems();
                 }
                 prepared = self.reload.prepared() => self.take_in(prepared),
@@ -464,6 +474,7 @@ impl Driver {
                 Output::Rollout(task) => self.start_task(*task),
                 Output::Keep(stored) => self.deliveries.persist(&stored),
                 Output::PersistPorts(ports) => self.deliveries.persist_ports(&ports),
+                Output::PersistAgreements(agreements) => self.deliveries.persist_agreements(&agreements),
                 Output::PersistRole(handler, role) => {
                     self.deliveries.persist_role(&handler, role.as_deref());
                     self.apply_role(&handler);

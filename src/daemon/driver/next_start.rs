@@ -1,4 +1,5 @@
-//! Finds out whether the daemon would start with the config that is on disk now. The status asks for that.
+//! Finds out whether the daemon would start with the config that is on disk now. The status asks for that, and
+//! whether it differs from the running one.
 //!
 //! Parsing costs time and memory, so a usable config is read again only when one of its files has changed.
 
@@ -6,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use picored_core::config::{Check, Config, Trust};
+use picored_core::types::digest::Digest;
 
 use crate::checks::Prober;
 use crate::handler::Secrets;
@@ -18,12 +20,19 @@ pub(super) struct NextStart {
     path: PathBuf,
     /// The files of the last usable config, and their state then.
     files: Vec<(PathBuf, Option<Stamp>)>,
+    /// The digest of all its values.
+    digest: Digest,
 }
 
 impl NextStart {
     /// `config` has just been read from `path`.
-    pub(super) fn new(path: PathBuf, config: &Config) -> Self {
-        Self { files: [own_files(&path), named_files(config)].concat(), path }
+    pub(super) fn new(path: PathBuf, config: &Config, digest: Digest) -> Self {
+        Self { files: [own_files(&path), named_files(config)].concat(), path, digest }
+    }
+
+    /// The digest of the config on disk, unless a start would fail with it.
+    pub(super) fn digest(&mut self, running: &Config) -> Option<Digest> {
+        self.obstacle(running).is_none().then_some(self.digest)
     }
 
     /// Why a start would fail, in one line.
@@ -34,7 +43,10 @@ impl NextStart {
             return None;
         }
         let own = own_files(&self.path);
-        let result = try_start(&self.path, running).map(|config| self.files = [own, named_files(&config)].concat());
+        let result = try_start(&self.path, running).map(|(config, digest)| {
+            self.files = [own, named_files(&config)].concat();
+            self.digest = digest;
+        });
         crate::sys::memory::release();
         result.err().map(|error| error.lines().collect::<Vec<_>>().join(": "))
     }
@@ -67,7 +79,7 @@ fn named_files(config: &Config) -> Vec<(PathBuf, Option<Stamp>)> {
 }
 
 /// Reads what a start reads.
-fn try_start(path: &Path, running: &Config) -> Result<Config, String> {
+fn try_start(path: &Path, running: &Config) -> Result<(Config, Digest), String> {
     let sources = Sources::read(path).map_err(|error| format!("{error:#}"))?;
     // The status page has no password, so it gets the place of a mistake, but no text from the file.
     if let Some(first) = sources.parse().err().iter().flatten().next() {
@@ -84,7 +96,8 @@ fn try_start(path: &Path, running: &Config) -> Result<Config, String> {
     if config.cluster.key_file != running.cluster.key_file {
         cluster_keys(config.cluster.key_file.as_deref()).map_err(|error| error.to_string())?;
     }
-    Ok(config)
+    let digest = sources.comparison(&config).whole;
+    Ok((config, digest))
 }
 
 fn first(errors: &[impl ToString]) -> String {

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use picored_core::boundary::rollout::Store;
 use picored_core::config::diff::{Kind, Plan, diff};
+use picored_core::config::shared::Comparison;
 use picored_core::config::{Config, Handler, Source};
 use picored_core::lifecycle::{self, Lifecycle};
 use picored_core::node::{Input, Reconfiguration};
@@ -52,6 +53,7 @@ pub(super) struct Request {
 pub(super) struct Reload {
     path: PathBuf,
     config: Arc<Config>,
+    comparison: Comparison,
     waiting: Vec<Request>,
     current: Option<Attempt>,
 }
@@ -82,6 +84,7 @@ struct Standing {
 pub(super) struct Prepared {
     plan: Plan,
     config: Config,
+    comparison: Comparison,
     audit: Audit,
     prober: Prober,
     tls: Arc<Tls>,
@@ -97,13 +100,18 @@ pub(super) struct Prepared {
 
 impl Reload {
     /// `config` is the current config, which was read from `path`.
-    pub(super) fn new(path: PathBuf, config: Config) -> Self {
-        Self { path, config: Arc::new(config), waiting: Vec::new(), current: None }
+    pub(super) fn new(path: PathBuf, config: Config, comparison: Comparison) -> Self {
+        Self { path, config: Arc::new(config), comparison, waiting: Vec::new(), current: None }
     }
 
     /// The config in force.
     pub(super) fn config(&self) -> &Config {
         &self.config
+    }
+
+    /// The digests of the config in force.
+    pub(super) fn comparison(&self) -> &Comparison {
+        &self.comparison
     }
 
     /// The current config, for a task to own.
@@ -195,6 +203,7 @@ impl Driver {
         }
         if !orders.is_empty() {
             let done = prepared.and_then(|prepared| self.apply(prepared));
+            self.report_config();
             notices::reloaded(
                 &self.reload.path,
                 done.as_ref().map(|done| &done.plan).map_err(|error| error.reason.as_str()),
@@ -233,7 +242,7 @@ impl Driver {
 
     fn apply(
         &mut self,
-        Prepared { plan, config, audit, prober, tls, secrets, keys, found, warnings, templates: _ }: Prepared,
+        Prepared { plan, config, comparison, audit, prober, tls, secrets, keys, found, warnings, templates: _ }: Prepared,
     ) -> Result<Reloaded, ApiError> {
         let conflict = |reason: String| ApiError::new(StatusCode::CONFLICT, format!("nothing was changed: {reason}"));
         if plan.needs_restart() {
@@ -246,6 +255,7 @@ impl Driver {
             self.prober.reload(prober);
             self.handlers.host().replace_tls(tls);
             self.reload.config = Arc::new(config);
+            self.reload.comparison = comparison;
             if self.reload.config.operator.is_enabled() {
                 // A signed section that overrides the config may have changed too, as may the reason why this node
                 // refused an order.
@@ -277,6 +287,7 @@ impl Driver {
             }
         }
         self.reload.config = Arc::new(config);
+        self.reload.comparison = comparison;
         self.watch_interfaces();
         self.trust_orders(audit.trust);
         Ok(Reloaded { applied: true, plan, warnings, previews: Vec::new() })
@@ -349,7 +360,7 @@ async fn prepare(
     let files = SignedFiles::new(&state_dir);
     let client = Client::new(path.clone(), state_dir.clone());
     let read = tokio::task::spawn_blocking(move || {
-        let file = config_file::read(&path).map_err(|error| format!("{error:#}"))?;
+        let (file, comparison) = config_file::read_compared(&path).map_err(|error| format!("{error:#}"))?;
         let mut audit = Audit::new(&files, &file, &orders);
         standing.retain(|name, _| !audit.trust.withdrawn.contains(name));
         audit.warnings.extend(ignored_changes(&old_file, &file, &audit.sections));
@@ -364,10 +375,10 @@ async fn prepare(
         audit.warnings.extend(secrets.warnings().iter().map(ToString::to_string));
         audit.warnings.extend(named_files::unusable_sources(&file).iter().map(|problem| without_passwords(problem)));
         audit.warnings.extend(named_files::unusable_delegations(&file));
-        Ok(((file, config, audit), plan, replaced, (prober, tls, secrets, keys), old, standing))
+        Ok(((file, comparison, config, audit), plan, replaced, (prober, tls, secrets, keys), old, standing))
     });
     let read = read.await.map_err(|fault| internal(&fault.to_string()))?.map_err(unusable)?;
-    let ((file, config, mut audit), plan, replaced, (prober, tls, secrets, keys), old, standing) = read;
+    let ((file, comparison, config, mut audit), plan, replaced, (prober, tls, secrets, keys), old, standing) = read;
     tls.take_over(&host.tls()).await;
     let (mut found, mut templates) = (BTreeMap::new(), Vec::new());
     let mut warnings = config_lint::of_node(&config, Some(size)).await;
@@ -422,7 +433,7 @@ async fn prepare(
         templates.extend(with_changed_targets(&old, &config).iter().filter_map(|it| standing.get(it)?.current.clone()));
         templates.retain(|loaded| config_lint::template::is_template(loaded.handler()));
     }
-    Ok(Prepared { plan, config: file, audit, prober, tls, secrets, keys, found, warnings, templates })
+    Ok(Prepared { plan, config: file, comparison, audit, prober, tls, secrets, keys, found, warnings, templates })
 }
 
 /// The warnings about one handler. `apps` are the applications of the other nodes.

@@ -26,6 +26,7 @@ impl Oracle {
         let mut violations = Vec::from_iter(self.unresolved(truth));
         violations.extend(self.pair.unresolved());
         violations.extend(self.judge_events(truth));
+        violations.extend(super::drift::judge(truth));
         violations.extend(disagreement(Invariant::OneVersion, &nodes, versions));
         violations.extend(disagreement(Invariant::OneValue, &nodes, texts));
         violations.extend(disagreement(Invariant::OneCluster, &nodes, members));

@@ -92,11 +92,14 @@ pub enum Invariant {
     HarmlessRefusal,
     /// No alert says that a server is out of DNS while the provider's record has it.
     OutIsTrue,
+    /// After healing, each node names every server that has not reloaded its files, and one of any two whose shared config or
+    /// token differs. It names no other server.
+    DriftIsTrue,
 }
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 42] = [
+    pub const ALL: [Self; 43] = [
         Self::NeverEmpty,
         Self::KeepsIpv4,
         Self::OneVersion,
@@ -139,6 +142,7 @@ impl Invariant {
         Self::LoneFailureLeaves,
         Self::HarmlessRefusal,
         Self::OutIsTrue,
+        Self::DriftIsTrue,
     ];
 
     pub(crate) fn broken(self, text: impl Into<String>) -> Violation {

@@ -10,6 +10,7 @@
 mod actions;
 mod checks;
 mod claims;
+mod drift;
 mod events;
 mod healed;
 mod health;

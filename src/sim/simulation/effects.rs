@@ -80,6 +80,7 @@ impl Simulation {
             Output::KeepReceipts(receipts) => self.persist(machine, |disk| disk.receipts = receipts),
             Output::KeepNotified(notified) => self.persist(machine, |disk| disk.notified = notified),
             Output::PersistFeeds(feeds) => self.persist(machine, |disk| disk.feeds = feeds),
+            Output::PersistAgreements(agreements) => self.persist(machine, |disk| disk.agreements = agreements),
             Output::PersistPorts(ports) => self.persist(machine, |disk| disk.ports = ports),
             Output::PersistProven(proven) => self.persist(machine, |disk| disk.proven = proven),
             Output::Maintain(apps) => self.persist(machine, |disk| disk.maintained = apps),

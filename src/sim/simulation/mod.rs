@@ -4,6 +4,7 @@
 //! machine concerned is called, so a thousand machines cost only what they do. All randomness comes from one seed.
 
 mod checks;
+mod configs;
 mod effects;
 mod fault;
 mod files;

@@ -100,6 +100,7 @@ impl Simulation {
             deliveries: disk.deliveries.values().cloned().collect(),
             roles: disk.roles.clone(),
             ports: disk.ports.clone(),
+            agreements: disk.agreements.clone(),
             restart_note: disk.restart_note.clone(),
         }
     }
@@ -154,6 +155,7 @@ impl Simulation {
         self.flush(machine);
         self.announce_addresses(machine);
         self.load_missing(machine);
+        self.reload_files(machine);
     }
 
     /// Gives a new node what its settings cannot carry.

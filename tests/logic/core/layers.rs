@@ -32,7 +32,7 @@ const CORE: &[Layer] = &[
     separate("cluster", "cluster"),
     separate("governor", "governor"),
     separate("boundary", "boundary"),
-    separate("owners", "peers local election publisher dispatcher values rollout turns jobs protection visits"),
+    separate("owners", "peers local election publisher dispatcher values rollout turns jobs protection visits drift"),
     separate("node", "node"),
     separate("history", "uptime"),
 ];

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use picored_core::protocol::config_digests::{ConfigDigests, SectionDigests};
 use picored_core::protocol::drill::{BlindCheck, DrillNews};
 use picored_core::protocol::envelope::{ClusterKey, MAX_DATAGRAM};
 use picored_core::protocol::feed::{Body, Death, Feed, FeedCopy, FeedMessage, Owed, Stamp, Term, Told};
@@ -146,6 +147,11 @@ impl Generator {
             departure: None,
             reasons: Default::default(),
             visits: Default::default(),
+            config: Some(Box::new(ConfigDigests {
+                sections: [(short, SectionDigests { shared: Some(short), declared: None })].into(),
+                secrets: [(short, short)].into(),
+                ..ConfigDigests::default()
+            })),
             later: Later::new(&vec![1; self.rng.random_range(0..3)]),
         };
         Report::from(&node_state).within(if self.rng.random() { 0 } else { MAX_DATAGRAM })

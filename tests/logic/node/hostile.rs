@@ -104,6 +104,7 @@ fn any_node_state(rng: &mut StdRng) -> Report {
         warnings: Default::default(),
         drills: Vec::new(),
         splits: 0,
+        config: None,
         keeps_vote: false,
         departure: None,
         reasons: Default::default(),

@@ -16,6 +16,7 @@ mod certificates;
 mod clock;
 mod dns_reports;
 mod drain;
+mod drift;
 mod drills;
 mod election;
 mod families;

@@ -12,6 +12,7 @@ mod compilation;
 mod connections;
 mod descriptions;
 mod dns_scripts;
+mod drift;
 mod drill;
 mod drop_ins;
 mod durable;

@@ -70,6 +70,8 @@ pub(crate) struct Known {
     pub(crate) dirty: Dirty,
     /// Whether a member that need not be dirty has announced other values.
     pub(crate) has_value_news: bool,
+    /// Whether the digests of a config have changed since they were last compared.
+    pub(crate) has_config_news: bool,
     pub(crate) cost: cost::Cost,
     pub(crate) receipts: Receipts,
     /// The observers' verdicts in the leader's last decision.
@@ -157,6 +159,7 @@ impl Known {
             view: View::default(),
             dirty: Dirty::All,
             has_value_news: false,
+            has_config_news: false,
             cost: cost::Cost::default(),
             receipts: Receipts::default(),
             verdicts: Verdicts::default(),
@@ -372,9 +375,11 @@ impl Known {
         let has_other_reports = held.map_or(&[][..], |it| &it.sees_down) != node_state.sees_down;
         // A node that has just started needs several passes to take over the published sets.
         let is_about_values = self.has_settled_in && held.is_some_and(|held| changes_only_values(held, &node_state));
+        let has_other_config = held.and_then(|it| it.config.as_ref()) != node_state.config.as_ref();
         if !self.node_states.take(node_state) {
             return;
         }
+        self.has_config_news |= has_other_config;
         if is_about_values {
             self.has_value_news = true;
             self.cost.skipped_passes += 1;

@@ -4,8 +4,12 @@
 //! two disagreed, a push could leave a warning behind that nothing ends. The shell adds one rule, because it needs the disk: a
 //! symlink is a server's own too.
 
+mod digests;
+
 use std::path::{Component, Path};
 
+pub(crate) use self::digests::title;
+pub use self::digests::{Comparison, Section};
 use super::ConfigFile;
 
 /// The drop-in for a server's own settings.

@@ -5,13 +5,14 @@
 //! the longer of these two lists is replaced by its digest. A node that already has that list needs nothing more;
 //! another one asks for the whole state over TCP.
 //!
-//! A node's tags travel with its first application, because that is the part which a node can leave out of a datagram.
-//! A node without applications has room for its tags in the datagram.
+//! A node's tags and the digests of its config travel with its first application, because that is the part which a node can
+//! leave out of a datagram. A node without applications has room for them in the datagram.
 
 use std::net::IpAddr;
 
 use super::{Later, Wire, bytes, fields, kinds, read_sized, short_hash, size, write_sized};
 use crate::config::{Mode, Selection};
+use crate::protocol::config_digests::{ConfigDigests, SectionDigests};
 use crate::protocol::drill::{BlindCheck, DrillNews};
 use crate::protocol::keys::Fingerprints;
 use crate::protocol::node_state::{
@@ -69,6 +70,8 @@ pub struct Report {
     visits: VisitReports,
     /// A bit for each application whose addresses are untested.
     untested: u64,
+    /// The digests of the node's config, if it has no applications.
+    config: Option<Box<ConfigDigests>>,
     later: Later,
 }
 
@@ -97,6 +100,8 @@ struct Description {
     /// Turns the single mode of `selection` into the primary mode.
     follows_primary: bool,
     inherited_priority: Option<u8>,
+    /// The digests of the node's config, in its first application.
+    node_config: Option<Box<ConfigDigests>>,
     later: Later,
 }
 
@@ -104,15 +109,17 @@ fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
     optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, departure, has_files, local_health, turn,
         refused, intermittent, work, survivor_rule, observes, is_transient, warnings, drills, splits, visits,
-        untested;
+        untested, config;
     later
 });
 fields!(growing Description {
     name, port, publish, observers;
-    optional tags, node_tags, selection, maintenance, certificate, follows_primary, inherited_priority;
+    optional tags, node_tags, selection, maintenance, certificate, follows_primary, inherited_priority, node_config;
     later
 });
 fields!(fixed HandlerTag { name, config, component });
+fields!(fixed ConfigDigests { sections, secrets, behind, needs_reload, is_cut });
+fields!(fixed SectionDigests { shared, declared });
 fields!(fixed Release { major, minor, patch });
 fields!(fixed Warnings { bits });
 fields!(fixed DrillNews { app, has_failure, blind_check });
@@ -229,6 +236,7 @@ fn with_mode(mut selection: Option<Box<Selection>>, from: Mode, to: Mode) -> Opt
 
 fn descriptions(node_state: &NodeState) -> Vec<Description> {
     let mut node_tags = node_state.tags.clone();
+    let mut node_config = node_state.config.clone();
     let describe = |app: AppReport| Description {
         name: app.name,
         port: app.port,
@@ -241,6 +249,7 @@ fn descriptions(node_state: &NodeState) -> Vec<Description> {
         selection: with_mode(app.selection, Mode::Primary, Mode::Single),
         certificate: app.certificate,
         inherited_priority: app.inherited_priority,
+        node_config: node_config.take(),
         later: app.later,
     };
     node_state.apps.iter().cloned().map(describe).collect()
@@ -300,6 +309,7 @@ impl From<&NodeState> for Report {
             intermittent: apps_with(node_state, |app| app.symptom == Symptom::Intermittent),
             untested: apps_with(node_state, |app| app.is_untested),
             tags: if node_state.apps.is_empty() { node_state.tags.clone() } else { Tags::new() },
+            config: if node_state.apps.is_empty() { node_state.config.clone() } else { None },
             later,
         }
     }
@@ -337,6 +347,7 @@ impl Report {
         let apps = self.apps.complete(|| known.map(descriptions))?;
         let handlers = self.handlers.complete(|| known.map(|known| known.handlers.clone()))?;
         let tags = apps.first().map_or(self.tags, |first| first.node_tags.clone());
+        let config = apps.first().map_or(self.config, |first| first.node_config.clone());
         let apps = apps.into_iter().zip(self.health).enumerate().map(|(index, (app, (state, changed)))| {
             let symptom = match bit(index) {
                 bit if self.refused & bit != 0 => Symptom::Refused,
@@ -396,6 +407,7 @@ impl Report {
             drills: self.drills,
             splits: self.splits,
             visits: self.visits,
+            config,
             tags,
             later,
         })

@@ -4,6 +4,7 @@ use data_encoding::HEXLOWER;
 
 use super::*;
 use crate::config::{MAX_APPS, MAX_HANDLERS, Mode, Selection};
+use crate::protocol::config_digests::{ConfigDigests, SectionDigests};
 use crate::protocol::drill::{BlindCheck, DrillNews};
 use crate::protocol::identity::Identity;
 use crate::protocol::job::{JobChoice, JobRelay};
@@ -338,6 +339,46 @@ fn the_largest_config_fits() {
     assert!(fitted.has_overflow() && fitted.sees_down.len() > RESERVED_SEES_DOWN, "{:?}", fitted.sees_down);
     let report = Report::from(&fitted);
     assert!(size(&report) <= MAX_NODE_STATE && size(&report.within(MAX_BROADCAST - 1)) < MAX_BROADCAST);
+}
+
+/// The digests of a config with this many sections and secrets.
+fn config_digests(sections: usize, secrets: usize) -> Option<Box<ConfigDigests>> {
+    let digest = |number: usize| ShortDigest::of_held(&number.to_string());
+    let section = SectionDigests { shared: Some(digest(0)), declared: Some(digest(1)) };
+    Some(Box::new(ConfigDigests {
+        sections: (0..sections).map(|number| (digest(number), section)).collect(),
+        secrets: (0..secrets).map(|number| (digest(number), digest(0))).collect(),
+        behind: [digest(2)].into(),
+        needs_reload: true,
+        is_cut: false,
+    }))
+}
+
+#[test]
+fn digests_of_a_config_take_no_room_from_a_full_datagram() {
+    let mut full = NodeState { sees_down: vec![ShortDigest::new(&[1; 32]); 200], ..large(MAX_APPS) }.fitted();
+    // The mark goes, which also leaves room for the digest of the list, whose length varies by a byte.
+    full.sees_down.pop();
+    let compared = NodeState { config: config_digests(150, 64), ..full };
+
+    assert!(compared.clone().fitted() == compared && !compared.has_overflow());
+    let bytes = bytes(&Report::from(&compared));
+    assert_eq!(Report::read(&mut &bytes[..]).unwrap().complete(None), Some(compared));
+}
+
+#[test]
+fn digests_of_a_config_give_way_with_a_mark() {
+    let observer = NodeState { sees_down: vec![ShortDigest::new(&[1; 32]); 100], ..large(0) };
+    let small = NodeState { config: config_digests(0, 4), ..observer.clone() };
+    let bytes = bytes(&Report::from(&small.clone().fitted()));
+    assert_eq!(Report::read(&mut &bytes[..]).unwrap().complete(None), Some(small));
+
+    for (state, config) in [(observer, config_digests(0, 64)), (large(MAX_APPS), config_digests(1200, 0))] {
+        let fitted = NodeState { config, ..state.clone() }.fitted();
+        let mark = ConfigDigests { needs_reload: true, is_cut: true, ..ConfigDigests::default() };
+        assert!(fitted.has_overflow());
+        assert_eq!(fitted, NodeState { config: Some(mark.into()), ..state });
+    }
 }
 
 #[test]

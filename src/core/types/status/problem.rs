@@ -123,6 +123,8 @@ open_enum! {
         Disk = "disk",
         /// The daemon would not start with the config on disk.
         Config = "config",
+        /// A server lacks a change of the shared config or of a secret, or has not reloaded its edited config.
+        Drift = "drift",
         /// A secret's file cannot be read.
         Secret = "secret",
         /// The cluster's key file does not hold the keys in use.
@@ -266,6 +268,7 @@ impl ProblemKind {
             | Self::Overflow
             | Self::Disk
             | Self::Config
+            | Self::Drift
             | Self::Secret
             | Self::Key
             | Self::KeyRotation
@@ -335,6 +338,7 @@ impl ProblemKind {
             | Self::Overflow
             | Self::Disk
             | Self::Config
+            | Self::Drift
             | Self::Secret
             | Self::Key
             | Self::KeyRotation

@@ -1,7 +1,7 @@
 //! The kinds of warnings that reach the chat when they last. A node gossips only a bit for each, so each has a fixed sentence.
 
 /// The name and the sentence of each kind. Its position is its bit in a node state, so new kinds go to the end.
-const KINDS: [(&str, &str); 32] = [
+const KINDS: [(&str, &str); 33] = [
     ("seed", "a seed does not answer, so new servers may be unable to join"),
     ("foreign", "a published name has an address that picored does not control, and would not remove in a failure"),
     ("unreachable-address", "a test visit fails at a published address, or observers cannot reach one"),
@@ -34,6 +34,7 @@ const KINDS: [(&str, &str); 32] = [
     ("version", "a handler's new version fails, and there is none to go back to"),
     ("order", "a signed order does not apply on some servers"),
     ("old-server", "a server runs a release of picored that is too old to run beside the others"),
+    ("drift", "the shared config or a secret was changed on other servers only, or an edit was not reloaded"),
 ];
 
 /// A kind of warning: a kind of problem, or `foreign`.
@@ -44,6 +45,7 @@ impl Warning {
     pub(crate) const SEED: Self = Self(0);
     pub(crate) const FOREIGN: Self = Self(1);
     pub(crate) const UNREACHABLE_ADDRESS: Self = Self(2);
+    pub(crate) const DRIFT: Self = Self(32);
 
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         (0..KINDS.len()).map(Self)

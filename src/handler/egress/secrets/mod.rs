@@ -29,6 +29,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use picored_core::config::{AuthFormat, Check, CheckAuth, Config, Handler, SecretSource};
 use picored_core::permissions::policy::{AuthScheme, Grant, Target};
+use picored_core::protocol::config_digests::fingerprint;
+use picored_core::protocol::node_state::ShortDigest;
 use picored_core::types::name::SecretName;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -184,6 +186,17 @@ impl Secrets {
             Entry { place: Place::Env(_), .. } => None,
         };
         self.entries.iter().filter_map(error).collect()
+    }
+
+    /// The fingerprints of the current values, for those that are long enough to have one.
+    pub(crate) fn fingerprints(&self) -> BTreeMap<SecretName, ShortDigest> {
+        let mut fingerprints = BTreeMap::new();
+        for (name, entry) in self.of_checks.iter().chain(&self.entries) {
+            let mut entry = lock(entry);
+            entry.refresh(name);
+            fingerprints.extend(fingerprint(entry.value.bytes()).map(|digest| (name.clone(), digest)));
+        }
+        fingerprints
     }
 
     /// Returns the secret's current value. Checks whether its file changed, which costs one system call.
