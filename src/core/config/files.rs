@@ -8,14 +8,17 @@
 //!   the name of one in an earlier file is merged with it.
 //! - Any other value of a drop-in, including a list, replaces that of the main file.
 //! - Two drop-ins must not set the same key, so a forgotten copy cannot change anything silently.
+//! - `local.toml` overrides all other files, also with a whole `[[handler]]`. So a server can differ, whatever a push brings.
 
 use std::ops::Range;
+use std::path::Path;
 
 use toml::Spanned;
 use toml::de::{DeArray, DeTable, DeValue};
 
 use super::error::{Findings, Reported, all};
 use super::raw::document_at;
+use super::shared::LOCAL_DROP_IN;
 use super::stock::default_name;
 use crate::permissions::policy::quoted;
 
@@ -42,21 +45,28 @@ impl ConfigFile {
     /// name, as in `["app", "www", "publish"]`, and those come in the order of the text. Sections without a name are
     /// left out.
     pub fn keys(&self) -> Vec<Vec<String>> {
-        fn collect(path: Vec<String>, value: &DeValue<'_>, found: &mut Vec<Vec<String>>) {
+        self.values().into_iter().map(|(key, _)| key).collect()
+    }
+
+    /// Each of the [keys](Self::keys), with the place of its value in the text.
+    pub fn values(&self) -> Vec<(Vec<String>, Range<usize>)> {
+        fn collect(path: Vec<String>, value: &Spanned<DeValue<'_>>, found: &mut Vec<(Vec<String>, Range<usize>)>) {
             let below = |name: &str| [&path[..], &[name.to_owned()]].concat();
-            match value {
+            match value.get_ref() {
                 DeValue::Table(table) => {
-                    table.iter().for_each(|(key, value)| collect(below(key.get_ref()), value.get_ref(), found));
+                    table.iter().for_each(|(key, value)| collect(below(key.get_ref()), value, found));
                 }
                 DeValue::Array(sections) if path.len() == 1 => {
-                    let named = sections.iter().filter_map(|section| Some((name_of(section)?, section.get_ref())));
+                    let named = sections.iter().filter_map(|section| Some((name_of(section)?, section)));
                     named.for_each(|(name, section)| collect(below(name), section, found));
                 }
-                _ => found.push(path),
+                _ => found.push((path, value.span())),
             }
         }
+
+        let document = DeValue::Table(DeTable::parse_recoverable(&self.text).0.into_inner());
         let mut found = Vec::new();
-        collect(Vec::new(), &DeValue::Table(DeTable::parse_recoverable(&self.text).0.into_inner()), &mut found);
+        collect(Vec::new(), &Spanned::new(0..0, document), &mut found);
         found
     }
 
@@ -122,11 +132,15 @@ impl Merger<'_> {
                 (DeValue::Array(earlier), DeValue::Array(apps)) if path.is_empty() && name == "app" => {
                     self.apps(earlier, apps);
                 }
+                (DeValue::Array(earlier), DeValue::Array(handlers)) if path.is_empty() && name == "handler" => {
+                    self.handlers(earlier, handlers);
+                }
                 (DeValue::Array(earlier), DeValue::Array(sections)) if path.is_empty() => {
                     sections.into_iter().for_each(|section| earlier.push(section));
                 }
                 (_, value) => match file_at(self.files, first.start) {
-                    Some((offset @ 1.., file)) => {
+                    Some(_) if self.is_local(first.start) => {}
+                    Some((offset @ 1.., file)) if !self.is_local(span.start) => {
                         let line = file.text[..first.start - offset].matches('\n').count() + 1;
                         let key_path = quoted(&format!("{path}{name}"));
                         let message = format!("`{key_path}` is already set in {}, line {line}", file.name);
@@ -136,6 +150,27 @@ impl Merger<'_> {
                 },
             }
         }
+    }
+
+    fn handlers<'t>(&self, earlier: &mut DeArray<'t>, drop_in: DeArray<'t>) {
+        for handler in drop_in {
+            let is_local = self.is_local(handler.span().start);
+            let is_rival = |other: &Spanned<DeValue<'_>>| {
+                let has_same_name = name_of(other).is_some() && name_of(other) == name_of(&handler);
+                has_same_name && self.is_local(other.span().start) != is_local
+            };
+            match earlier.iter().position(is_rival) {
+                Some(at) if is_local => earlier.as_mut()[at] = handler,
+                Some(_) => {}
+                None => earlier.push(handler),
+            }
+        }
+    }
+
+    /// Whether `place` is in the drop-in `local.toml`.
+    fn is_local(&self, place: usize) -> bool {
+        file_at(self.files, place)
+            .is_some_and(|(offset, file)| offset > 0 && Path::new(&file.name).ends_with(LOCAL_DROP_IN))
     }
 
     /// Each earlier application is merged at most once, so a name that one file has twice is still an error.
@@ -230,6 +265,25 @@ source = \"builtin:dns-powerdns\"
         for drop_ins in [[PUBLISH, "", more], [more, PUBLISH, "# nothing"]] {
             assert_eq!(Config::from_files(&files(&drop_ins), "web1.example.org"), Ok(Config::parse(&whole).unwrap()));
         }
+    }
+
+    #[test]
+    fn local_drop_in_overrides_all_files_in_any_order() {
+        let file = |name: &str, text: &str| ConfigFile { name: format!("/etc/picored.d/{name}"), text: text.into() };
+        let section =
+            |name: &str, source: &str| format!("[[handler]]\nname = \"{name}\"\nsource = \"builtin:{source}\"\n");
+        let shared = file("shop.toml", &format!("{PUBLISH}fall = 4\n{}", section("hook", "webhook")));
+        let own = format!("[[app]]\nname = \"www\"\nfall = 5\n{}{}", section("hook", "own"), section("dns", "own"));
+        let local = file("local.toml", &own);
+
+        for drop_ins in [[shared.clone(), local.clone()], [local, shared]] {
+            let config = Config::from_files(&[&files(&[])[..], &drop_ins].concat(), "web1").unwrap();
+            assert_eq!(config.apps[0].fall, 5);
+            assert_eq!(Vec::from_iter(config.handlers.iter().map(|it| it.source.to_string())), ["builtin:own"; 2]);
+        }
+
+        let twice = file("local.toml", &format!("{PUBLISH}{}", section("dns", "own").repeat(2)));
+        assert!(Config::from_files(&[files(&[]).remove(0), twice], "web1").is_err());
     }
 
     #[test]

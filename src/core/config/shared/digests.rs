@@ -55,7 +55,8 @@ impl Comparison {
         let (mut shared, mut own) = (values_of(shared), values_of(own));
         for handler in &config.handlers {
             let name = handler.name.as_str();
-            let is_shared = shared.keys().any(|key| key[0] == "handler" && key[1] == name);
+            let has_section = |values: &Values| values.keys().any(|key| key[0] == "handler" && key[1] == name);
+            let is_shared = has_section(&shared) && !has_section(&own);
             for (key, paths, text) in file_contents(handler) {
                 let is_own = !is_shared || paths.into_iter().any(is_own_path);
                 let values = if is_own { &mut own } else { &mut shared };

@@ -14,15 +14,20 @@ use super::ConfigFile;
 
 /// The drop-in for a server's own settings.
 pub const LOCAL_DROP_IN: &str = "local.toml";
-/// The drop-ins that are a server's own, whatever they set. The last two follow from its firewall and its role.
-const OWN_DROP_INS: [&str; 3] = [LOCAL_DROP_IN, "refuse.toml", "standby-pages.toml"];
+/// The drop-ins that are a server's own, whatever they set. The others follow from its firewall and its role.
+const OWN_DROP_INS: [&str; 4] = [LOCAL_DROP_IN, "refuse.toml", "standby.toml", "standby-pages.toml"];
 /// The directory for a server's own secrets and other files.
 pub const LOCAL_DIRECTORY: &str = "/etc/picored/local";
 
 /// Whether a drop-in is a server's own. The main file is always shared, although it may have [own keys](is_own_key).
 pub fn is_own_drop_in(file: &ConfigFile) -> bool {
+    is_own_by_name(file) || is_per_server(file)
+}
+
+/// Whether a drop-in is a server's own, whatever it sets.
+pub fn is_own_by_name(file: &ConfigFile) -> bool {
     let name = Path::new(&file.name).file_name().unwrap_or_default();
-    OWN_DROP_INS.iter().any(|own| name == *own) || is_per_server(file)
+    OWN_DROP_INS.iter().any(|own| name == *own)
 }
 
 /// Whether a drop-in has a value that two servers cannot share.
@@ -49,7 +54,7 @@ pub fn is_own_key(key: &[String]) -> bool {
 /// Whether the key's value may contain an address of the server. That address is the server's own, and the rest of the value
 /// is shared.
 pub fn is_address_key(key: &[String]) -> bool {
-    matches!(parts(key)[..], ["app", _, "check", "http" | "grpc" | "tcp"] | ["metrics" | "web", "listen"])
+    matches!(parts(key)[..], ["app", _, "check", "http" | "grpc" | "tcp" | "exec"] | ["metrics" | "web", "listen"])
 }
 
 /// Whether a file that the config at `main` names is a server's own. It is under [`LOCAL_DIRECTORY`], or under `NAME/local`
@@ -76,7 +81,7 @@ mod tests {
             ("local-2.toml", "node.name = \"web2\"", true),
             ("shop.toml", "[[app]]\nname = \"shop\"\npublish = [\"192.0.2.1\"]", true),
             ("shop.toml", "[[app]]\nname = \"shop\"\npriority = 2", false),
-            ("standby.toml", "cluster.seeds = []", false),
+            ("seeds.toml", "cluster.seeds = []", false),
         ] {
             let file = ConfigFile { name: format!("/etc/picored.d/{name}"), text: text.into() };
             assert_eq!(is_own_drop_in(&file), is_own, "{name}: {text}");
