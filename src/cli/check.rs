@@ -5,7 +5,6 @@ use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
-use std::sync::Arc;
 
 use anyhow::bail;
 use picored_core::config::{App, Config, Spoken};
@@ -13,15 +12,13 @@ use picored_core::types::redact::without_passwords;
 use serde::Serialize;
 
 use super::common::arguments::UsageError;
-use super::common::output;
+use super::common::{output, service};
 use crate::apply;
-use crate::checks::Prober;
 use crate::diagnostics::config_lint::{named_files, pager};
 use crate::diagnostics::explain::plural;
-use crate::handler::{self, Secrets};
-use crate::net::tls::Tls;
+use crate::handler;
 use crate::storage::config_file::{self, DropIns, Sources};
-use crate::storage::state_dir::{self, StateDir};
+use crate::storage::state_dir::StateDir;
 use crate::sys::accounts;
 
 /// The variable in which root passes its warnings about files and actions to the check that runs as the daemon's user.
@@ -183,7 +180,7 @@ fn replacement(args: &Args) -> anyhow::Result<Option<(PathBuf, String)>> {
 
 /// Whether root writes the files of this config: systemd runs it, or the config that it is to replace.
 fn is_applied_by_root(config: &Config, path: &Path) -> bool {
-    let has_service = |path: &Path| std::path::absolute(path).is_ok_and(|path| super::join_script::has_service(&path));
+    let has_service = |path: &Path| std::path::absolute(path).is_ok_and(|path| service::has_service(&path));
     std::env::var_os("PICORED_APPLY_SOCKET").is_some_and(|socket| !socket.is_empty())
         || has_service(path)
         || (config.node.state_dir == Path::new(SERVICE_STATE_DIR) && has_service(Path::new(config_file::USUAL)))
@@ -249,20 +246,7 @@ fn surroundings(config: &Config, warnings: &mut Vec<String>) -> Vec<String> {
     if let Err(error) = StateDir::check(&config.node.state_dir) {
         problems.push(error.to_string());
     }
-    if let Err(error) = state_dir::cluster_keys(config.cluster.key_file.as_deref()) {
-        problems.push(error.to_string());
-    }
-    match Secrets::read(&config.secrets, &config.handlers) {
-        Ok(secrets) => warnings.extend(secrets.warnings().iter().map(ToString::to_string)),
-        Err(errors) => problems.extend(errors.iter().map(ToString::to_string)),
-    }
-    if let Err(errors) = Prober::new(&config.apps, Arc::default()) {
-        problems.extend(errors.iter().map(ToString::to_string));
-    }
-    if let Err(errors) = Tls::for_handlers(&config.handlers) {
-        problems.extend(errors);
-    }
-    problems.extend(named_files::unusable_sources(config));
+    problems.extend(super::common::named_files::problems(config, warnings));
     problems
 }
 

@@ -14,7 +14,7 @@ use crate::telemetry::events;
 type Groups = &'static [(&'static str, &'static [&'static str])];
 
 const VERBS: Groups = &[
-    ("Set up a server", &["init", "join-script", "keygen", "check", "run", "reload", "drill"]),
+    ("Set up a server", &["init", "join-script", "keygen", "check", "run", "reload", "config", "drill"]),
     ("Inspect the cluster", &["status", "why", "uptime", "members", "events"]),
     ("Take servers out, or keep them in", &["maintenance", "hold", "release", "leave", "forget"]),
     ("Deploys and jobs", &["set", "get", "unset", "chosen", "beat"]),

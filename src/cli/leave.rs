@@ -12,7 +12,7 @@ use super::common::client::Daemon;
 use super::common::countdown::Countdown;
 use super::common::drain::{LONG_WAIT, TTL_CAUSE, warn_of_dry_runs};
 use super::common::output;
-use super::join_script::has_service;
+use super::common::service::has_service;
 use crate::admin::client::{self, ClientError};
 use crate::admin::{Leave, Leaving};
 use crate::diagnostics::explain::names;

@@ -10,6 +10,7 @@ mod check;
 mod chosen;
 mod common;
 mod completions;
+mod config;
 mod deliveries;
 mod drill;
 mod events;
@@ -79,6 +80,7 @@ enum Verb {
     Init(Box<init::Args>),
     JoinScript(join_script::Args),
     Check(check::Args),
+    Config(config::Args),
     Keygen(keygen::Args),
     #[command(visible_alias = "servers")]
     Members(members::Args),
@@ -149,6 +151,7 @@ fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
             runtime().and_then(|runtime| runtime.block_on(crate::demo::run(args, &shell_word(&program))))
         }
         Verb::Check(args) => check::run(&args),
+        Verb::Config(args) => config::run(&args),
         Verb::Keygen(args) => keygen::run(&args),
         Verb::Members(args) => members::run(&args),
         Verb::Reload(args) => reload::run(&args),

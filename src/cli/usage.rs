@@ -10,14 +10,18 @@ use clap::{Command, CommandFactory, Parser};
 use picored_core::types::text::printable;
 
 use super::common::arguments::duration;
-use super::{Cli, Verb, chosen, help, maintenance};
+use super::{Cli, Verb, chosen, help, maintenance, manual};
 use crate::sys::shell::shell_word;
 
 /// The exit code for a wrong command line, which is also clap's.
 pub(super) const EXIT_CODE: u8 = 2;
 
 /// Verbs of other programs, and what does that job here. Each line is a tip.
-const FOREIGN_VERBS: [(&[&str], &str); 14] = [
+const FOREIGN_VERBS: [(&[&str], &str); 15] = [
+    (
+        &["push", "sync", "config push", "config sync"],
+        "`picored help push` explains how to copy the config to all servers",
+    ),
     (&["unhold"], "`picored release NAME` ends a hold"),
     (&["remove", "rm"], "`picored leave` removes this server\n`picored forget NAME` removes a dead one"),
     (&["deploy", "rollout"], "to deploy, run `picored set release VERSION --wait`\nsee `picored help deploys`"),
@@ -92,7 +96,9 @@ fn manual_topic(words: &[OsString]) -> Option<String> {
     let program = Cli::command();
     let verb = words.iter().try_fold(&program, |parent, word| parent.find_subcommand(word.to_ascii_lowercase()));
 
-    let is_for_clap = verb.is_some() || words[0] == "help" || words[0].starts_with('-');
+    // The reference of the config has the name of a verb, which still has `--help`.
+    let is_verb = verb.is_some() && words != [manual::CONFIG_PAGE];
+    let is_for_clap = is_verb || words[0] == "help" || words[0].starts_with('-');
     (!is_for_clap).then(|| words.join(" "))
 }
 

@@ -69,6 +69,11 @@ pub(crate) struct Sources {
 }
 
 impl Sources {
+    /// A config that consists of these texts, with the main file first.
+    pub(crate) fn of(files: Vec<ConfigFile>) -> Self {
+        Self { paths: files.iter().map(|file| file.name.clone().into()).collect(), files, ignored: Vec::new() }
+    }
+
     /// Reads the config at `path` and its drop-ins.
     pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
         Self::read_with(path, DropIns::of(path)?)

@@ -79,6 +79,8 @@ fn help_shows_pages_sections_and_keys_of_the_manual() {
     assert!(said(&["help", "nginx"]).contains("[file.upstream]\n"), "a recipe comes with its config");
     assert!(said(&["help", "status"]).contains("Usage: picored status"));
     assert!(said(&["help", "drain_wait"]).contains("picored help config.drain_wait"));
+    assert!(said(&["help", "config"]).contains("drain_wait"));
+    assert!(said(&["help", "config", "import"]).contains("--overwrite"));
     assert!(error_of(2, "help config.nothing").contains("has no key or section nothing"));
 }
 

@@ -2,6 +2,7 @@
 
 use hyper::StatusCode;
 use picored_core::dispatcher::ManualEvent;
+use picored_core::permissions::wants::Want;
 use picored_core::types::digest::Digest;
 use picored_core::types::dry_run::{RecordedCall, RecordedRequest};
 use picored_core::types::event::{DeliveryId, EventKind, NoDeliveryId};
@@ -18,7 +19,7 @@ pub use crate::registry::Provenance;
 
 command_list! {
     /// A received command for a handler or a delivery.
-    HandlerCall in AnyCall::Handler { Run, Record, LastFailure, TestNotice, Upgrade, Approve, Rollback, Redeliver }
+    HandlerCall in AnyCall::Handler { Run, Record, LastFailure, TestNotice, Describe, Upgrade, Approve, Rollback, Redeliver }
 }
 
 /// Runs a handler once.
@@ -137,6 +138,34 @@ pub struct HandlerRun {
     /// The handler's `notify_after` in milliseconds, in the response to [`TestNotice`]. `None` if it does not wait.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notify_after_ms: Option<u64>,
+}
+
+/// Compiles the uploaded component, and returns what it asks for. It gets no grant, and nothing is installed.
+#[derive(Debug)]
+pub struct Describe {
+    /// The handler that it is meant for, which need not exist yet.
+    pub handler: HandlerName,
+}
+
+impl Command for Describe {
+    const PATH: &'static str = "/v1/handlers/NAME/describe";
+    type Body = Upload;
+    type Response = Described;
+
+    fn encode(&self, _: &mut Query) -> Vec<String> {
+        vec![self.handler.to_string()]
+    }
+
+    fn parse(names: &[String], _: &str) -> Result<Self, ApiError> {
+        Ok(Self { handler: parse_name("handler", &names[0])? })
+    }
+}
+
+/// The response to [`Describe`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Described {
+    /// What the component asks for, in its own words.
+    pub wants: Vec<Want>,
 }
 
 /// Replaces a handler's component with the one in the request body.

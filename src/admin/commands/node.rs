@@ -19,7 +19,7 @@ use crate::admin::routes::Route;
 
 command_list! {
     /// A received command for the node or its cluster.
-    NodeCall in AnyCall::Node { Reload, Leave, Maintenance, Turn, Hold, Release, Forget, Beat, Chosen, RecordDrill }
+    NodeCall in AnyCall::Node { Reload, Leave, Maintenance, Turn, Hold, Release, Forget, Beat, TryCheck, Chosen, RecordDrill }
 }
 
 /// Reads the config file again and applies it.
@@ -70,6 +70,34 @@ pub struct Preview {
     pub text: String,
     /// Why it would not be written.
     pub problems: Vec<String>,
+}
+
+/// Makes one check of an application as the config file has it now, without a reload. The result changes nothing.
+#[derive(Debug)]
+pub struct TryCheck {
+    /// The application.
+    pub app: AppName,
+}
+
+impl Command for TryCheck {
+    const PATH: &'static str = "/v1/apps/NAME/try-check";
+    type Body = ();
+    type Response = TriedCheck;
+
+    fn encode(&self, _: &mut Query) -> Vec<String> {
+        vec![self.app.to_string()]
+    }
+
+    fn parse(names: &[String], _: &str) -> Result<Self, ApiError> {
+        Ok(Self { app: parse_name("application", &names[0])? })
+    }
+}
+
+/// The response to [`TryCheck`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TriedCheck {
+    /// Why the check has failed, if it has.
+    pub error: Option<String>,
 }
 
 /// Leaves the cluster and exits. The response is sent first.

@@ -31,6 +31,11 @@ pub(in crate::cli) struct Daemon {
 }
 
 impl Daemon {
+    /// The daemon that runs with `config`.
+    pub(in crate::cli) fn of(config: &Path) -> Self {
+        Self { location: Location { socket: None, config: Some(config.to_owned()) }, json: false }
+    }
+
     /// The daemon's config, if it is known: that of `--config`, or the default one unless `--socket` is given.
     pub(in crate::cli) fn config(&self) -> anyhow::Result<Option<Config>> {
         match (self.named_config(), self.named_socket()) {

@@ -7,7 +7,7 @@ pub(in crate::cli) fn view(handler: &str, lines: &str, is_signed: bool) -> View 
     let step = if is_signed {
         format!("Then sign it with `picored handler upgrade {handler} --cluster --section FILE`.")
     } else {
-        "Do that on each server, and run `picored reload`.".to_owned()
+        "Then push the config: see `picored help push`.".to_owned()
     };
 
     let mut view = View::default();

@@ -244,7 +244,7 @@ impl<'a> Failover<'a> {
 
         let passes = format!("the check of {app} still passes {} after the stop", length(check_limit(&site.app)));
         let remedy = "Point the check at a page that only the running application can serve, with no cache or login before \
-                      it. Do that on every server, and run `picored reload` on each.";
+                      it. Then push the config: see `picored help push`.";
         match (has_failed, broken) {
             (true, Some(Seen::Nothing(_))) if is_website && is_at_entrance => {
                 self.report.gap_in_check(Some(app), &format!("while the web server on port {port} keeps running"));

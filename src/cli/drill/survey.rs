@@ -267,7 +267,8 @@ impl Survey<'_> {
                     "{request} gives the web server's welcome page, and the check of {} sees no more",
                     app.name
                 );
-                let remedy = "Point the check at a page of your application on every server, and run `picored reload`.";
+                let remedy =
+                    "Point the check at a page of your application. Then push the config: see `picored help push`.";
                 return Err(Abort::refused(text, remedy));
             }
 

@@ -22,7 +22,7 @@ mod run;
 mod running;
 mod script_text;
 mod section;
-mod sync;
+pub(super) mod sync;
 mod test;
 mod upgrade;
 mod verify;

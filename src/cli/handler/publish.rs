@@ -168,7 +168,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         output::print_json(&published)?;
     } else {
         let Published { reference, section, .. } = published;
-        let then = format!("# Then run `picored reload` and `picored handler add {name}` on each server.");
+        let then = format!("# Then push the config, or run `picored reload` and `picored handler add {name}`.");
         output::print(&format!("# published {reference}\n\n{section}\n{then}\n\n{comments}"))?;
     }
     Ok(ExitCode::SUCCESS)

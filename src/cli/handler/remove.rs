@@ -6,7 +6,6 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::ops::Range;
-use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -19,8 +18,7 @@ use crate::cli::common::arguments::UsageError;
 use crate::cli::common::client::Daemon;
 use crate::cli::common::output;
 use crate::storage::config_file::{Sources, USUAL};
-use crate::sys::replace::replace;
-use crate::sys::xattrs::Xattrs;
+use crate::sys::replace::{copy_access, replace};
 
 /// Remove a handler's section from the config
 ///
@@ -105,11 +103,8 @@ fn without(text: &str, section: Range<usize>) -> String {
 fn rewrite(path: &Path, text: &str) -> std::io::Result<()> {
     let path = fs::canonicalize(path)?;
     let old = File::open(&path)?;
-    let before = old.metadata()?;
     replace(&path, 0o600, |file| {
-        fchown(&file, Some(before.uid()), Some(before.gid()))?;
-        Xattrs::of(&old).apply(file)?;
-        file.set_permissions(before.permissions())?;
+        copy_access(&old, file)?;
         file.write_all(text.as_bytes())
     })
 }

@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use anyhow::{bail, ensure};
+use picored_core::config::shared::LOCAL_DROP_IN;
 use picored_core::config::shared::is_identity_key;
 use picored_core::config::{App, Check, CheckProtocol, Config, ConfigFile, MAX_SEEDS};
 use picored_core::types::quoting::toml_list;
@@ -13,14 +14,7 @@ use picored_core::types::quoting::toml_string;
 use picored_core::types::standby::{PAGES_APP, PRIMARY_SUFFIX};
 
 use super::{Args, seeds};
-use crate::net::interfaces;
-
-/// The address at which other servers reach the server with `config`.
-pub(super) fn gossip_address(config: &Config) -> SocketAddr {
-    let current =
-        config.node.advertise_from.as_ref().and_then(|source| interfaces::first_advertised(source, None).ok());
-    current.or(config.node.advertise).unwrap_or(config.node.bind)
-}
+use crate::cli::config::server::gossip_address;
 
 /// A warning if this server's own drop-in has settings that the new server will lack.
 pub(super) fn left_behind(file: &ConfigFile, here: &Config) -> Option<String> {
@@ -131,7 +125,7 @@ pub(super) fn text(
             }
             false => Some(args.address),
         };
-        if sets_it(&shared[0]) && !shared[1..].iter().any(sets_it) {
+        if shared.iter().any(sets_it) && !final_files(shared).iter().any(sets_it) {
             let target = new.and_then(|new| moved_to(&app.check, new));
             lines.extend(target.map(|target| format!("check = {{ {kind} = {} }}", toml_string(&target))));
         }
@@ -139,10 +133,16 @@ pub(super) fn text(
     Ok(lines.join("\n") + "\n")
 }
 
+/// The `shared` files that the new drop-in cannot override. Only `local.toml` overrides other drop-ins, and a copied file may
+/// have taken that name.
+fn final_files(shared: &[ConfigFile]) -> &[ConfigFile] {
+    let is_name_taken = shared[1..].iter().any(|file| Path::new(&file.name).ends_with(LOCAL_DROP_IN));
+    if is_name_taken { &shared[1..] } else { &[] }
+}
+
 /// The priority after this server's. The validation of the new config refuses one that is too large.
 fn backup_priority(app: &App, shared: &[ConfigFile]) -> anyhow::Result<u16> {
-    // Only one drop-in may set a key.
-    for file in &shared[1..] {
+    for file in final_files(shared) {
         ensure!(
             file.keys().iter().all(|key| key[..] != ["app", app.name.as_str(), "priority"]),
             "--backup: the new server would copy the `priority` of {} from {}: move that line to {}",

@@ -19,20 +19,21 @@ use picored_core::config::shared::is_per_server;
 use picored_core::config::{Config, ConfigFile};
 use picored_core::types::name::{AppName, NodeName};
 
-use self::files::Service;
-pub(super) use self::files::has_service;
 use self::script::{Script, TERMINAL_GUARD};
 use super::common::output;
 use super::common::refusal::{WEB_PORTS, path as refusal_path, text as refusal_text};
+use super::common::service::Service;
 use super::common::standby;
+use super::config::Layout;
+use super::config::server::gossip_address;
 use crate::storage::config_file::{self, DropIns, Sources};
 
 /// Print the commands that set up one more server
 ///
 /// The output is a shell script. Run it on a computer that can log in to both this server and the new one.
 ///
-/// The script copies this server's config, its shared drop-ins, the cluster's key and all other files that the config
-/// names. It then writes a drop-in with the new server's name and addresses, starts the service there, and waits for the
+/// The script copies this server's config, its shared drop-ins, the cluster's key, and the other files and scripts that
+/// the config names. It then writes a drop-in with the new server's name and addresses, starts the service there, and waits for the
 /// join. The script contains no secret, and can be run again. It keeps a working picored, and stops if the new server has
 /// a different version of any other file. `join-script` itself changes nothing.
 ///
@@ -118,6 +119,8 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         warnings.extend(drop_in::copied_priorities(&shared, &there));
     }
     paths.extend(files::named_by(&there, &mut warnings));
+    let scripts = Layout::of(&main)?.scripts(&there, &here, &mut warnings);
+    paths.extend(Vec::from_iter(scripts.into_iter().filter(|script| !paths.contains(script))));
     let service = Service::find(&main).context("cannot find the files of the service")?;
     paths.extend(service.iter().flat_map(|service| service.units.clone()));
 
@@ -132,7 +135,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     }
 
     let user = std::env::var("SUDO_USER").ok().filter(|user| !user.is_empty() && user != "root");
-    let from = drop_in::gossip_address(&here);
+    let from = gossip_address(&here);
     let to = args.address;
     let refuses = args.refuse_connections;
     let standby_path = (standby::is_set_up(&here) && paths.contains(&standby_path)).then_some(standby_path);

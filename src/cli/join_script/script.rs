@@ -6,10 +6,9 @@
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use data_encoding::HEXLOWER;
-use ring::digest::{SHA256, digest};
+use picored_core::types::digest::Digest;
 
-use super::files::{PACKAGED_UNIT, Service};
+use crate::cli::common::service::{PACKAGED_UNIT, Service};
 use crate::storage::config_file;
 use crate::storage::state_dir::StateDir;
 use crate::sys::shell::shell_word;
@@ -57,7 +56,7 @@ pub(super) struct Script {
 impl Script {
     pub(super) fn text(&self) -> String {
         let mut steps = Vec::from_iter(self.standby_path.as_deref().map(|path| self.require_standby(path)));
-        steps.push(self.refuse_different_files());
+        steps.push(self.refuse_other_drop_in());
         match self.copied_program() {
             Some(program) => steps.extend([self.provide_program(program), self.add_user()]),
             None => steps.push(self.require_program()),
@@ -92,27 +91,19 @@ impl Script {
         format!("ssh -n \"$to\" {probe} &&")
     }
 
-    /// Stops if the new server has one of the files with other content. Only their sums leave this server.
-    fn refuse_different_files(&self) -> String {
-        let (sudo, own_path, count) = (self.sudo(), shell_word(&self.own_path), self.copied.len() + 1);
-        let copied = self.copied.iter().map(shell_word).collect::<Vec<_>>().join(" ");
-        let own_sum = digest(&SHA256, self.own_text.as_bytes());
-        let own_sum = HEXLOWER.encode(own_sum.as_ref());
-
-        let list = shell_word(format!("{sudo}sha256sum {copied} && echo {own_sum}"));
+    /// Stops if the new server was set up with another name or other addresses.
+    fn refuse_other_drop_in(&self) -> String {
+        let sudo = self.sudo();
+        let path = shell_word(&self.own_path);
+        let sum = Digest::of(self.own_text.as_bytes());
         let compare = shell_word(format!(
-            r#"set -- $(cut -c -64)
-  test $# = {count} || exit 1
-  for file in {copied} {own_path}; do
-    if {sudo}test -e "$file" -o -L "$file" && test "$({sudo}sha256sum "$file" | cut -c -64)" != "$1"; then
-      echo "nothing was copied, because the new server has a different $file." \
-        "Remove that file, or to start over, see Uninstall in: picored help install" >&2
-      exit 1
-    fi
-    shift
-  done"#
+            r#"if {sudo}test -e {path} -o -L {path} && test "$({sudo}sha256sum {path} | cut -c -64)" != {sum}; then
+    echo "nothing was copied, because the new server has a different" {path}. \
+      "Remove that file, or to start over, see Uninstall in: picored help install" >&2
+    exit 1
+  fi"#
         ));
-        format!("ssh -n \"$from\" {list} |\nssh \"$to\" {compare} &&")
+        format!("ssh -n \"$to\" {compare} &&")
     }
 
     /// Keeps a program that runs on the new server. Otherwise copies this one, and tries it before it gets its name.
@@ -180,23 +171,20 @@ impl Script {
         format!("ssh -n \"$to\" {} &&", shell_word(add))
     }
 
-    /// The archive is read to its end first, so that a lost connection leaves no partial file.
     fn copy_files(&self) -> String {
-        let sudo = self.sudo();
-        let members: Vec<_> =
-            self.copied.iter().map(|path| shell_word(path.strip_prefix("/").unwrap_or(path))).collect();
+        let picored = self.picored();
+        let files = self.copied.iter().map(shell_word).collect::<Vec<_>>().join(" ");
+        let arguments = format!("--config {} {files}", shell_word(&self.main));
 
-        let pack = shell_word(format!("{sudo}tar -c -h -f - -C / -- {}", members.join(" ")));
-        let unpack = shell_word(format!(
-            r#"set -e
-  archive=$(mktemp)
-  trap "rm \"\$archive\"" EXIT
-  cat > "$archive"
-  tar -t -f "$archive" > /dev/null
-  umask 022
-  {sudo}tar -x -f "$archive" -C /"#
+        let export = shell_word(format!("{picored} config export-for-new-server {arguments}"));
+        let import = shell_word(format!(
+            r#"{picored} config --help > /dev/null 2>&1 || {{
+    echo "nothing was copied, because the new server has an older picored. Upgrade it, see: picored help upgrade" >&2
+    exit 1
+  }}
+  {picored} config import-on-new-server {arguments}"#
         ));
-        format!("ssh -n \"$from\" {pack} |\nssh \"$to\" {unpack} &&")
+        format!("ssh -n \"$from\" {export} |\nssh \"$to\" {import} &&")
     }
 
     /// Makes the daemon wait for its first join. A server that has its drop-in was set up before, and may have joined since.
@@ -231,7 +219,7 @@ impl Script {
     /// Checks the config. A service is then started, and has joined once it sees a live server besides itself.
     fn start(&self) -> String {
         let (sudo, from, port, to) = (self.sudo(), self.from.ip(), self.from.port(), self.to);
-        let picored = format!("{sudo}{}", self.copied_program().map_or("picored".to_owned(), shell_word));
+        let picored = self.picored();
         let is_usual = self.main == Path::new(config_file::USUAL);
         let config = if is_usual { String::new() } else { format!(" --config {}", shell_word(&self.main)) };
         if self.service.is_none() {
@@ -266,6 +254,11 @@ impl Script {
   exit 1"#
         ));
         format!("ssh -n \"$to\" {start}")
+    }
+
+    /// The command that runs picored as root, on either server.
+    fn picored(&self) -> String {
+        format!("{}{}", self.sudo(), self.copied_program().map_or("picored".to_owned(), shell_word))
     }
 
     /// The program, if it belongs to a service that no package provides.

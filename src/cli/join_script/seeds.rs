@@ -9,9 +9,9 @@ use picored_core::config::{Config, ConfigFile, Seed};
 use picored_core::types::status::state;
 
 use super::Args;
-use super::drop_in::gossip_address;
 use crate::admin::client;
 use crate::cli::common::runtime::runtime;
+use crate::cli::config::server::gossip_address;
 use crate::net::host;
 use crate::storage::state_dir::StateDir;
 
@@ -68,7 +68,7 @@ pub(super) fn inherited(args: &Args, here: &Config, shared: &[ConfigFile], warni
             (Presence::Gone, None) => {
                 warnings.push(format!(
                     "the new server does not get the seed {text}, whose server is gone or replaced. Remove it from `seeds` \
-                     on the other servers too, and run `picored reload`: {CONSEQUENCE}"
+                     on the other servers too, with your next push"
                 ));
                 continue;
             }

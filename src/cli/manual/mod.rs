@@ -24,6 +24,8 @@ use crate::terminal::{Layout, Screen, Style, Table, Text, View};
 /// All pages, as `embed.rs` has written them.
 const MANUAL: &str = include_str!(concat!(env!("OUT_DIR"), "/manual.txt"));
 const RECIPE_FILES: &str = include_str!(concat!(env!("OUT_DIR"), "/recipes.txt"));
+/// The one page that has the name of a verb.
+pub(super) const CONFIG_PAGE: &str = "config";
 const CODE_INDENT: usize = 4;
 
 /// Whether `picored help` can show `topic`.
@@ -219,7 +221,8 @@ mod tests {
     fn no_topic_is_hidden_by_a_verb_or_another_page() {
         let (command, mut seen) = (crate::cli::command(), std::collections::BTreeSet::new());
         for (topic, _) in pages() {
-            assert!(command.find_subcommand(topic).is_none() && seen.insert(topic), "{topic}");
+            let is_hidden = command.find_subcommand(topic).is_some() && topic != CONFIG_PAGE;
+            assert!(!is_hidden && seen.insert(topic), "{topic}");
         }
         assert!(seen.len() > 30, "{seen:?}");
     }

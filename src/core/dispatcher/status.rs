@@ -118,7 +118,7 @@ impl Dispatcher {
             }
             if handler.dry_run {
                 let text = format!("{name} writes nothing, because it has `dry_run = true`{}", self.dry_results(name));
-                let remedy = "To let it write, remove that line on every server and run `picored reload`.";
+                let remedy = "To let it write, remove that line. Then push the config: see `picored help push`.";
                 found.push(ProblemKind::DryRun.about(name, text, remedy));
             }
             found.extend(self.verifiers.problems(known, handler));

@@ -50,7 +50,7 @@ impl Drift {
                 let Item::Secret(name) = item else { continue };
                 let secret = self.names.get(name).map_or("a secret".to_owned(), |name| format!("the secret {name}"));
                 let declare =
-                    format!("If {server} needs its own, move it to {LOCAL_DIRECTORY}/, correct its path, and reload.");
+                    format!("If {server} needs its own, move it to {LOCAL_DIRECTORY}/, leave a symlink, and reload.");
                 words.push((
                     format!("{server} still has {secret} that {others} replaced"),
                     format!("{push} {declare} {MANUAL}"),
@@ -61,7 +61,7 @@ impl Drift {
             let titles = self.titles(known, [server, source], items);
             if !titles.is_empty() && !finding.needs_reload {
                 let declare =
-                    format!("If the difference is intended, move it to /etc/picored.d/{LOCAL_DROP_IN}, and reload.");
+                    format!("If the difference is intended, put it into /etc/picored.d/{LOCAL_DROP_IN}, and reload.");
                 words.push((
                     format!(
                         "{server} lacks a change of the shared config that {others}, in {}",

@@ -313,7 +313,7 @@ impl Gap<'_> {
             Self::ProviderOnServer { .. } => {
                 "Move the zone's primary name server to a machine that does not serve the site, or to a DNS provider.".to_owned()
             }
-            Self::MissedRuns(_) => "Add \"reconcile\" to its `on` on every server, and run `picored reload`.".to_owned(),
+            Self::MissedRuns(_) => "Add \"reconcile\" to its `on`. Then push the config: see `picored help push`.".to_owned(),
             Self::NoWriter { is_only_one: true, .. } => {
                 "Give a second server the same [[handler]] section and token, and run `picored reload` there.".to_owned()
             }

@@ -1,14 +1,23 @@
 //! The checks that the node asks for. Each is a task whose result becomes an input. Part of the driver.
 
+use std::path::Path;
+use std::sync::Arc;
+
+use hyper::StatusCode;
 use picored_core::boundary::visit::Visit;
 use picored_core::config::App;
 use picored_core::node::Input;
 use picored_core::types::certificate::Certificate;
 use picored_core::types::failure::Failure;
+use picored_core::types::name::AppName;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::{Driver, Report, wall};
+use crate::admin::{ApiError, Reply, TriedCheck};
+use crate::checks::Prober;
+use crate::net::tls::Tls;
+use crate::storage::config_file;
 
 impl Driver {
     /// Checks one of this node's applications.
@@ -30,6 +39,22 @@ impl Driver {
                 let _ = reports.send(Report::Node(Input::Certificate(app.name, certificate))).await;
             }
             result
+        });
+    }
+
+    /// Makes one check of the application `name` as the config file has it, whether or not that has been reloaded.
+    pub(super) fn try_check(&self, name: AppName, reply: Reply<TriedCheck>) {
+        let path = self.reload.path().to_owned();
+        let names = self.node.published_names(&name);
+        let tls = self.handlers.host().tls();
+        tokio::spawn(async move {
+            let prepared = tokio::task::spawn_blocking(move || prepare_trial(&path, &name, names, tls)).await;
+            let answer = match prepared.unwrap_or_else(|fault| Err(fault.to_string())) {
+                Ok((prober, app)) => Ok(TriedCheck { error: Box::pin(prober.probe(&app)).await.err() }),
+                Err(reason) => Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, reason)),
+            };
+            // The caller may be gone.
+            let _ = reply.send(answer);
         });
     }
 
@@ -55,6 +80,17 @@ impl Driver {
         let check = self.start(async move { Input::CheckDone { number, result: contained(check).await } });
         self.checks.insert(number, check);
     }
+}
+
+/// Reads the application `name` from the config at `path`. It is published under `names` so far.
+fn prepare_trial(path: &Path, name: &AppName, mut names: Vec<String>, tls: Arc<Tls>) -> Result<(Prober, App), String> {
+    let config = config_file::read(path).map_err(|error| format!("{error:#}"))?;
+    let app =
+        config.apps.iter().find(|app| app.name == *name).ok_or_else(|| format!("the config does not check {name}"))?;
+    let prober = Prober::new(std::slice::from_ref(app), tls).map_err(|errors| errors[0].to_string())?;
+
+    names.extend(config.published_names(app));
+    Ok((prober.for_site(names, Vec::new()), app.clone()))
 }
 
 /// Runs a check in its own task, so that a panic becomes a failed result. Dropping the future aborts the task.

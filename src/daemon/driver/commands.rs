@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use hyper::StatusCode;
+use picored_core::config::{Handler, Source};
 use picored_core::lifecycle;
 use picored_core::node::{BeatError, Held, HoldError, Input, ManualError, Notice, ValueError};
 use picored_core::permissions::lock::Consent;
@@ -17,7 +18,7 @@ use picored_core::types::value_status::ValueStatus;
 
 use super::Driver;
 use super::reload::Request;
-use crate::admin::{self, AnyCall, ApiError, Call, HandlerCall, NodeCall, Reply, ValueCall};
+use crate::admin::{self, AnyCall, ApiError, Call, Described, HandlerCall, NodeCall, Reply, Upload, ValueCall};
 use crate::telemetry::notices;
 
 impl Driver {
@@ -43,8 +44,25 @@ impl Driver {
             NodeCall::Release(Call { args, reply, .. }) => self.release(&args.name, reply),
             NodeCall::Forget(Call { args, reply, .. }) => self.forget(&args.member, reply),
             NodeCall::Beat(Call { args, reply, .. }) => self.beat(&args.app, &args.result(), reply),
+            NodeCall::TryCheck(Call { args, reply, .. }) => self.try_check(args.app, reply),
             NodeCall::Chosen(Call { args, reply, .. }) => self.ask_chosen(args.app, reply),
         }
+    }
+
+    /// A stranger's component is compiled here, so that root on the command line need not do it.
+    fn describe(&self, name: HandlerName, upload: Upload, reply: Reply<Described>) {
+        let host = self.handlers.host().clone();
+        tokio::spawn(async move {
+            let handler = Handler::new(name, Source::File(upload.path().to_owned()));
+            let described = match Box::pin(host.load(&handler)).await {
+                Ok(loaded) => Ok(Described { wants: loaded.description().wants.clone() }),
+                Err(error) => {
+                    let reason = error.to_string().replace(&handler.source.to_string(), "the component");
+                    Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, reason))
+                }
+            };
+            let _ = reply.send(described);
+        });
     }
 
     fn handler_command(&mut self, call: HandlerCall) {
@@ -54,6 +72,7 @@ impl Driver {
             HandlerCall::LastFailure(Call { args, reply, .. }) => {
                 self.handlers.runs.failures.export(args.handler, reply);
             }
+            HandlerCall::Describe(Call { args, body, reply }) => self.describe(args.handler, body, reply),
             HandlerCall::Upgrade(Call { args, body, reply }) => {
                 let consent = if args.no_downgrade { Consent::NoDowngrade } else { Consent::SameRights };
                 let request = |ticket| lifecycle::Request::Upgrade(ticket, consent);

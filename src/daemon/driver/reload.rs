@@ -104,6 +104,11 @@ impl Reload {
         Self { path, config: Arc::new(config), comparison, waiting: Vec::new(), current: None }
     }
 
+    /// The main file of the config.
+    pub(super) fn path(&self) -> &std::path::Path {
+        &self.path
+    }
+
     /// The config in force.
     pub(super) fn config(&self) -> &Config {
         &self.config

@@ -44,9 +44,9 @@ pub(super) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Pro
     found.extend(rollouts::findings(status));
     let unexplained =
         status.absent_handlers.iter().filter(|it| !rollouts::explains_absence(status, it.name.as_deref()));
-    // A third node may do nothing but vote.
+    // A third node may do nothing but vote and send alerts.
     let has_apps = status.members.iter().any(|it| it.name == status.node && !it.apps.is_empty());
-    let unexplained = unexplained.filter(|_| has_apps || !status.handlers.is_empty());
+    let unexplained = unexplained.filter(|_| has_apps || status.handlers.iter().any(|it| !it.notifier));
     found.extend(unexplained.map(|handler| absent(handler, &status.node)));
     let failed = failures(status, deliveries, false, now);
     found.extend(faults(status, !failed.is_empty()));

@@ -106,7 +106,7 @@ pub(super) fn findings(status: &Status) -> Vec<ProblemStatus> {
             found.push(ProblemKind::Selection.about(
                 app,
                 text,
-                format!("Give all servers the same `{key}`, and run `picored reload` on each."),
+                format!("Give all servers the same `{key}`: see `picored help push`."),
             ));
         }
         for member in status.members.iter().filter(|member| member.state != state::Member::Left) {

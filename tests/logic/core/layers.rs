@@ -91,11 +91,12 @@ const SANDBOX: &[Layer] = &[
 /// A verb may call another for that verb's own job, as `why` shows events. All else that they share is in `common`.
 const COMMAND_LINE: &[Layer] = &[
     separate("shared by the verbs", "common"),
-    separate("verbs that do their job for others too", "events handler join_script turn"),
+    separate("verbs that do their job for others too", "events handler turn"),
+    separate("the copying of a config", "config"),
     separate(
         "verbs",
-        "apply beat check chosen completions deliveries drill forget hold init keygen leave maintenance man members \
-         notify redeliver refuse_connections reload run sim status uptime values why",
+        "apply beat check chosen completions deliveries drill forget hold init join_script keygen leave maintenance man \
+         members notify redeliver refuse_connections reload run sim status uptime values why",
     ),
     together("the whole command line", "mod help manual usage snapshots"),
 ];

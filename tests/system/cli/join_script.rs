@@ -7,16 +7,20 @@ use std::process::{Command, Output};
 
 use picored_core::config::{Config, ConfigFile};
 use picored_testkit::executable::write_script;
+use picored_testkit::needs;
 
 use super::check::Site;
 use super::terminal::Terminal;
 use super::{command, complaint};
 
-/// Runs commands for the first server as they are. For the new one, `$NEW` takes the place of the root directory.
+/// Runs commands for the first server as they are. The new one sees its own folder below `$NEW` in place of the site's,
+/// which needs root. The stand-ins for programs in the site's folder stay in its `PATH`.
 const SSH: &str = r#"#!/bin/sh
 [ "$1" != -n ] || shift
 [ "$1" != root@127.0.0.1 ] || exec sh -c "$2"
-exec sh -c "$(printf %s "$2" | sed "s|-C /|-C $NEW|; s|$SITE|$NEW$SITE|g")"
+mkdir -p "$NEW$SITE"
+exec 3< "$SITE"
+PATH=/proc/self/fd/3:$PATH exec unshare --mount sh -c 'mount --bind "$NEW$SITE" "$SITE" && exec sh -c "$0"' "$2"
 "#;
 
 pub(super) fn join_script(config: &str, arguments: &[&str]) -> (String, String) {
@@ -41,6 +45,9 @@ pub(super) fn run(script: &str, site: &Site, new: &Path) -> Output {
 
 #[test]
 fn script_sets_up_a_server_and_shows_no_secret() {
+    if !needs::is_root() {
+        return;
+    }
     let (site, new) = (Site::new(), tempfile::tempdir().unwrap());
     let token = site.at("it's a $token");
     picored::storage::state_dir::create_key_file(&token, &[9; 32]).unwrap();
@@ -95,21 +102,50 @@ fn script_sets_up_a_server_and_shows_no_secret() {
 }
 
 #[test]
+fn new_server_gets_the_scripts_of_its_config_unless_one_has_this_servers_address() {
+    let site = Site::new();
+    fs::create_dir(site.at("picored")).unwrap();
+    let mut text = site.good().replace("[\"127.0.0.1\"]", "[\"192.0.2.1\"]");
+    for (name, line) in [("deploy", "echo deployed"), ("probe", "redis-cli -h 192.0.2.1 role")] {
+        let script = site.at("picored").join(name);
+        write_script(&script, &format!("#!/bin/sh\n{line}\n"));
+        text += &format!("[action.{name}]\ncommand = [\"/bin/sh\", {script:?}]\n");
+    }
+
+    let (script, warnings) =
+        join_script(&site.config(&text), &["127.0.0.4", "--name", "web4", "--publish", "192.0.2.4"]);
+    assert!(
+        script.contains("picored/deploy") && !script.contains("picored/probe") && !script.contains(" /bin/sh"),
+        "{script}"
+    );
+    assert!(warnings.contains("picored/probe has this server's address, and is not copied"), "{warnings}");
+}
+
+#[test]
 fn failure_before_the_end_of_the_copy_leaves_no_file() {
+    if !needs::is_root() {
+        return;
+    }
     let (site, new) = (Site::new(), tempfile::tempdir().unwrap());
     let (script, _) = join_script(&site.config(&site.good()), &["127.0.0.4", "--name", "web4"]);
 
+    let real = env!("CARGO_BIN_EXE_picored");
     for (program, stand_in, reason) in [
         ("picored", "exit 126", "install picored for"),
-        ("sha256sum", "echo unreadable >&2; exit 1", "unreadable"),
-        ("cat", "head -c 6000", "tar: "),
+        ("picored", "test $1 = --version", "has an older picored"),
+        (
+            "picored",
+            &format!("test \"$2\" = import-on-new-server && exec {real} \"$@\"; {real} \"$@\" | head -c 6000"),
+            "the export is incomplete",
+        ),
     ] {
         write_script(site.at(program).as_ref(), &format!("#!/bin/sh\n{stand_in}\n"));
         let output = run(&script, &site, new.path());
         fs::remove_file(site.at(program)).unwrap();
 
         assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains(reason), "{output:?}");
-        assert_eq!(fs::read_dir(&new).unwrap().count(), 0, "{program}");
+        let there = new.path().join(site.dir.path().strip_prefix("/").unwrap());
+        assert_eq!(fs::read_dir(there).unwrap().count(), 0, "{stand_in}");
     }
 }
 
@@ -219,6 +255,9 @@ fn new_server_gets_seeds_whichever_file_has_them() {
 
 #[test]
 fn second_site_of_the_manual_is_one_file_for_all_servers() {
+    if !needs::is_root() {
+        return;
+    }
     let (site, new) = (Site::new(), tempfile::tempdir().unwrap());
     let (_, section) = include_str!("../../../docs/operations.md").split_once("## Add a second site").unwrap();
     let example = section.split_once("```toml\n").unwrap().1.split_once("```").unwrap().0;
@@ -248,6 +287,9 @@ fn second_site_of_the_manual_is_one_file_for_all_servers() {
 
 #[test]
 fn only_the_first_run_marks_the_server_as_a_newcomer() {
+    if !needs::is_root() {
+        return;
+    }
     let (site, new) = (Site::new(), tempfile::tempdir().unwrap());
     let (script, _) = join_script(&site.config(&site.good()), &["127.0.0.4", "--name", "web4"]);
     let state = new.path().join(site.at("state").strip_prefix("/").unwrap());
@@ -282,6 +324,9 @@ fn backup_ranks_after_this_server_in_each_application() {
     let config = site.config(&site.good());
     fs::create_dir(site.at("picored.d")).unwrap();
     fs::write(site.at("picored.d/shop.toml"), shop).unwrap();
+    assert!(join_script(&config, &arguments).0.contains("name = \"shop\"\npriority = 4"));
+
+    fs::write(site.at("picored.d/local.toml"), "").unwrap();
     let error = complaint(1, &[&["join-script", "--config", &config], &arguments[..]].concat());
     assert!(error.contains("shop.toml: move that line to"), "{error}");
 }

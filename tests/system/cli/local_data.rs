@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use picored_testkit::needs;
+
 use super::check::Site;
 use super::command;
 use super::init::{PLAN, VISITORS, init, installed, unwrapped};
@@ -41,6 +43,9 @@ fn join_script_refuses_until_the_operator_corrects_the_answer() {
 
 #[test]
 fn join_script_adds_only_the_server_that_set_up_has_prepared() {
+    if !needs::is_root() {
+        return;
+    }
     let site = Site::new();
     let new = tempfile::tempdir().unwrap();
     let config = site.config(&site.good());

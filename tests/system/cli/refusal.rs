@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use picored_testkit::needs;
+
 use super::check::Site;
 use super::complaint;
 use super::init::{ACCEPT, DATA, ONLY_SITE, PLAN, init, installed, talk};
@@ -122,6 +124,9 @@ fn joined(own: Option<&str>, flags: &[&str]) -> Option<String> {
 
 #[test]
 fn new_server_refuses_only_with_the_flag() {
+    if !needs::is_root() {
+        return;
+    }
     let changed = RECIPE.replace("80,443", "8443");
 
     assert_eq!(joined(Some(&changed), &[]), None);

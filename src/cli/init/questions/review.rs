@@ -19,7 +19,7 @@ use crate::terminal::{Screen, Style};
 /// The column at which the values begin.
 const VALUE_COLUMN: usize = 17;
 const DRY_RUN: &str = "picored writes no record yet. When `picored status` shows the changes that you expect, remove \
-                       `dry_run = true` from the config on every server, and run `picored reload` there";
+                       `dry_run = true` from the config, and push it: see `picored help push`";
 
 /// A line of the plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

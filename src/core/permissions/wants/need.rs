@@ -21,7 +21,7 @@ const REQUIRED: &str = "required";
 const OPTIONAL: &str = "optional";
 
 /// Something that a component asks to be granted.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Want {
     /// `event`, `http`, `config`, ...
     pub kind: String,

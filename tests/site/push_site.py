@@ -1,0 +1,159 @@
+"""The site of push.py: servers with real systemd, sshd and sudo, and an operator's computer without picored.
+
+The servers cannot log in to each other, and sudo wants a password. web1 and web3 are set up by `picored init`, so each has a
+main file of its own. web2 is added by `join-script`. Each check has its server's own address.
+"""
+
+import json
+import subprocess
+import threading
+import time
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from internet import Internet
+from machines import USER, Machine, Network, on_each, wait_for
+from tutorial import prepare
+
+PASSWORD = "it's a \\ $ecret *"
+ALL = "web1 web2 web3"
+MAIN = "/etc/picored.toml"
+TOKEN = "/etc/picored/tsig.key"
+ALERTS = """[[handler]]
+name = "people"
+provider = "ntfy"
+url = "https://ntfy.example.org/servers"
+allow_private = ["10.0.0.53/32"]
+"""
+VISIT = "for address in $(dig +short www.example.org | sort); do curl -fsS -m 20 -o /dev/null $address; echo $address; done"
+
+
+class PushSite:
+    def __init__(self, lan: Network) -> None:
+        self.internet = internet = Internet(lan)
+        self.new_token = internet.machine.run("""
+            tsig-keygen second | tee /etc/bind/second.key
+            sed -i '1i include "/etc/bind/second.key";' /etc/bind/named.conf
+            sed -i 's/grant picored name www.example.org. A AAAA;/grant * zonesub A AAAA;/' /etc/bind/named.conf
+            pkill -HUP -x named
+        """)
+        self.computer = internet.boot("computer", 100)
+        self.computer.run("echo '203.0.113.1 web1\n203.0.113.2 web2\n203.0.113.3 web3\n203.0.113.4 web4' >> /etc/hosts")
+        self.web1, self.web2, self.web3 = self.servers = [internet.boot(f"web{number}", number) for number in (1, 2, 3)]
+        prepare(internet, self.computer, self.servers)
+        self.computer.run("rm -r target dns-token; echo 'LogLevel ERROR' >> .ssh/config", USER)
+        self.secrets = {PASSWORD, secret_of(internet.dns_token), secret_of(self.new_token)}
+
+        self.initialize(self.web1, "--seed none")
+        self.join(self.web2)
+        self.web3.run("install -D -m 600 /dev/stdin /etc/picored/key", stdin=self.web1.run("cat /etc/picored/key"))
+        self.initialize(self.web3, f"--seed {self.web1.ipv4}")
+        self.secrets.add(self.web1.run("cat /etc/picored/key").strip())
+
+        on_each(self.servers, require_password)
+        self.computer.run("ssh web1 picored help push.sh > picored-push", USER)
+        internet.wait_for_record(*self.servers)
+        self.wait_until_well()
+
+    def initialize(self, server: Machine, flags: str) -> None:
+        server.run(f"install -D -m 600 /dev/stdin {TOKEN}", stdin=self.internet.dns_token)
+        server.run(f"""
+            install /mnt/picored /usr/local/bin
+            picored init --yes --service --publish {server.ipv4} --check http://{server.ipv4}/ --expect 3 {flags} \\
+                --dns rfc2136 --dns-api ns1.example.org --zone example.org --record www.example.org --token-file {TOKEN}
+        """)
+        server.write("/etc/picored.d/alerts.toml", ALERTS)
+        server.run("systemctl enable --now picored")
+
+    def join(self, server: Machine, flags: str = "") -> None:
+        """`join-script` needs sudo without a password."""
+        script = f"ssh web1 sudo picored join-script {server.ipv4} --name {server.name} {flags} > join.sh; sh join.sh"
+        assert "has joined" in self.computer.run(script, USER)
+
+    def add_servers(self, numbers: Iterable[int]) -> None:
+        new = [self.add_machine(f"web{number}", number) for number in numbers]
+        self.web1.run(f"echo '{USER} ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/{USER}")
+        for server in new:
+            self.join(server)
+        on_each([self.web1, *new], require_password)
+        self.servers += new
+
+    def add_machine(self, name: str, number: int) -> Machine:
+        machine = self.internet.boot(name, number)
+        machine.write(f"/home/{USER}/.ssh/authorized_keys", self.computer.run("cat .ssh/id_ed25519.pub", USER))
+        machine.run("sed -i /pam_loginuid/d /etc/pam.d/sshd; echo Shop > /var/www/html/index.html")
+        machine.run("systemctl start ssh nginx")
+        return machine
+
+    def attempt(self, arguments: str = ALL, answer: str = "y", shell: str = "dash") -> subprocess.CompletedProcess[str]:
+        result = self.computer.attempt(f"{shell} picored-push {arguments}", USER, stdin=f"{PASSWORD}\n{answer}\n")
+        assert not any(secret in result.stdout for secret in self.secrets), f"a secret is shown:\n{result.stdout}"
+        return result
+
+    def push(self, arguments: str = ALL, shell: str = "dash") -> str:
+        result = self.attempt(arguments, shell=shell)
+        assert result.returncode == 0, result.stdout
+        return result.stdout
+
+    def refused(self, reason: str, arguments: str = ALL) -> str:
+        """Pushes, and expects a failure that leaves the files of all servers as they were."""
+        before = self.files()
+        result = self.attempt(arguments)
+        assert result.returncode == 1 and reason in result.stdout, f"expected `{reason}`:\n{result.stdout}"
+        assert self.files() == before, f"a file has changed:\n{result.stdout}"
+        return result.stdout
+
+    def files(self) -> list[str]:
+        """The sum, owner and mode of each file of the config, for each server."""
+        script = """
+            find /etc/picored* /usr/local/bin -name .history -prune -o -type f -size -1000k -print | sort |
+                while read -r file; do echo "$(sha256sum "$file") $(stat -c '%U %G %a' "$file")"; done
+        """
+        return [server.run(script) for server in self.servers]
+
+    def wait_until_well(self) -> None:
+        wait_for("all servers say OK", lambda: all(server.succeeds("picored status --check") for server in self.servers))
+
+    @contextmanager
+    def undisturbed(self) -> Iterator[None]:
+        """Meanwhile, a visitor finds all servers in DNS and gets each page, and the chat gets nothing."""
+        chat = self.internet.chat()
+        addresses = sorted(server.ipv4 for server in self.servers)
+        visits: list[list[str]] = []
+        done = threading.Event()
+
+        def visit_until_done() -> None:
+            while not done.wait(0.2):
+                visits.append(self.internet.machine.attempt(VISIT).stdout.split())
+
+        visitor = threading.Thread(target=visit_until_done)
+        visitor.start()
+        try:
+            yield
+            # A wrong check, or a server that was taken for dead, would have its effect in this time.
+            time.sleep(15)
+        finally:
+            done.set()
+            visitor.join()
+        assert visits and all(it == addresses for it in visits), [it for it in visits if it != addresses]
+        assert self.internet.chat() == chat, self.internet.chat().removeprefix(chat)
+
+
+def secret_of(token: str) -> str:
+    return token.split('secret "')[1].split('"')[0]
+
+
+def require_password(server: Machine) -> None:
+    server.run(f"chpasswd; echo '{USER} ALL=(ALL) ALL' > /etc/sudoers.d/{USER}", stdin=f"{USER}:{PASSWORD}\n")
+
+
+def status(server: Machine) -> dict[str, Any]:
+    return dict(json.loads(server.run("picored status --json")))
+
+
+def own_values(server: Machine) -> object:
+    """The name, addresses and priorities with which the daemon runs."""
+    found = status(server)
+    own = next(member for member in found["members"] if member["name"] == found["node"])
+    return found["node"], own["address"], [(app["name"], app["publish"], app.get("priority")) for app in own["apps"]]
