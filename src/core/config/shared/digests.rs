@@ -64,9 +64,11 @@ impl Comparison {
             }
         }
 
+        // A handler that was copied to `local.toml` still uses the shared token, and a push still replaces that.
+        let is_only_in_own_files = |text: &str| names(&own, text) && !names(&shared, text);
         let is_own_secret = |source: &SecretSource| match source {
-            SecretSource::File(path) => is_own_path(path) || names(&own, &path.to_string_lossy()),
-            SecretSource::Env(name) | SecretSource::Credential(name) => names(&own, name),
+            SecretSource::File(path) => is_own_path(path) || is_only_in_own_files(&path.to_string_lossy()),
+            SecretSource::Env(name) | SecretSource::Credential(name) => is_only_in_own_files(name),
         };
         let shared_secrets = config.secrets.iter().filter(|(_, source)| !is_own_secret(source));
 

@@ -114,6 +114,7 @@ fn own_files_and_local_paths_declare_a_difference() {
 #[test]
 fn secret_is_own_in_the_local_directory_or_in_an_own_file() {
     assert_eq!(compare(MAIN, "").shared_secrets.len(), 1);
+    assert_eq!(compare(MAIN, "secrets.token.file = \"/etc/picored/token\"").shared_secrets.len(), 1);
     assert!(compare(&MAIN.replace("picored/token", "picored/local/token"), "").shared_secrets.is_empty());
     assert!(compare(MAIN, "secrets.token.file = \"/srv/token\"").shared_secrets.is_empty());
 }
