@@ -114,7 +114,8 @@ fn a_failing_file_is_one_incident_on_all_nodes_also_across_a_restart() {
         net.run(60_000);
         assert_eq!(net.chat(), [&opened]);
         net.run_ends.clear();
-        net.run(40_000);
+        // The next retry may be a recovery run, so the repair can take two of the longest backoffs.
+        net.run(60_000);
         let over = format!("All clear: files and actions no longer fail on {}.", node_name(0));
         assert_eq!(net.chat(), [&opened, &over]);
         assert_eq!(net.node(2).status().faults, []);
