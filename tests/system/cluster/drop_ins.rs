@@ -8,7 +8,7 @@ use picored_testkit::site::Site;
 #[tokio::test]
 async fn start_and_reload_read_the_drop_ins() {
     let site = Site::cold();
-    let drop_in = site.path("n1.d/local.toml");
+    let drop_in = site.path("n1.d/first.toml");
     fs::create_dir(site.path("n1.d")).unwrap();
     fs::write(&drop_in, "[node]\nname = \"own\"\ntags = { zone = \"fra\" }").unwrap();
     let node = site.start(&site.setup("n1", "127.0.0.1:0"));
