@@ -4,6 +4,7 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
 
 use crate::seeds::{number, seeds};
 
@@ -95,7 +96,8 @@ fn new_failures_and_listed_seeds_that_pass_are_reported() {
 fn each_listed_test_exists() {
     for Known { test, .. } in parse(LIST) {
         let (module, name) = test.split_once("::").unwrap();
-        let path = format!("{}/../storms/{module}.rs", env!("CARGO_MANIFEST_DIR"));
+        let folder = format!("{}/../storms/{module}", env!("CARGO_MANIFEST_DIR"));
+        let path = if Path::new(&folder).is_dir() { format!("{folder}/mod.rs") } else { format!("{folder}.rs") };
         assert!(std::fs::read_to_string(path).unwrap().contains(&format!("fn {name}(")), "{test}");
     }
 }
