@@ -22,7 +22,7 @@ use crate::sys::{accounts, replace, small_file};
 const EXECUTABLE: u32 = 0o111;
 const OTHERS: u32 = 0o007;
 
-/// Who may use a file or a directory. Users and groups go by name, because their numbers differ between servers.
+/// The owner, group and mode of a file or a directory. Users and groups go by name, because their numbers differ between servers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Access {
     pub(super) mode: u32,

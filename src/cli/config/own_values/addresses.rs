@@ -1,6 +1,6 @@
 //! A server's own address inside a shared value, such as the URL of a check.
 //!
-//! The pin is the shared value with the receiver's address in it. It is made anew at each import, or it would hide a later
+//! The pin is the shared value with the receiver's address in it. Each import recomputes it, or it would hide a later
 //! change of the URL's path.
 
 use std::net::{IpAddr, SocketAddr};

@@ -52,7 +52,8 @@ impl Comparison {
         own: &[ConfigFile],
         is_own_path: &dyn Fn(&Path) -> bool,
     ) -> Self {
-        let (mut shared, mut own) = (values_of(shared), values_of(own));
+        let mut shared = values_of(shared);
+        let mut own = values_of(own);
         for handler in &config.handlers {
             let name = handler.name.as_str();
             let has_section = |values: &Values| values.keys().any(|key| key[0] == "handler" && key[1] == name);

@@ -1,4 +1,4 @@
-//! Which edits change the digest of which section.
+//! Tests that an edit changes the digest of its own section, and no other.
 
 use super::*;
 use crate::config::shared::is_own_path;
