@@ -182,6 +182,12 @@ def tasks(site: PushSite) -> None:
     site.wait_until_well()
 
 
+def join_with_a_wrong_password(site: PushSite) -> None:
+    before = site.files()
+    result = site.computer.attempt("sh join.sh", USER, "wrong\n")
+    assert result.returncode == 1 and "has refused the password" in result.stdout and site.files() == before, result.stdout
+
+
 def refuse_edit(site: PushSite, edit: str, reason: str, server: Machine | None = None) -> str:
     """Edits a server, expects the push to fail, and undoes the edit."""
     server = server or site.web1
@@ -310,7 +316,7 @@ def failures(site: PushSite) -> None:
     site.push()
     with site.undisturbed():
         for trial in (refuse_in_the_dry_run, restore_after_a_failure, catch_up, keep_an_own_script, name_what_stays_behind,
-                      push_twice_at_once, refuse_a_hostile_export):
+                      push_twice_at_once, refuse_a_hostile_export, join_with_a_wrong_password):
             trial(site)
             report(trial.__name__)
     site.wait_until_well()

@@ -46,6 +46,7 @@ class PushSite:
         self.secrets = {PASSWORD, secret_of(internet.dns_token), secret_of(self.new_token)}
 
         self.initialize(self.web1, "--seed none")
+        require_password(self.web2)
         self.join(self.web2)
         self.web3.run("install -D -m 600 /dev/stdin /etc/picored/key", stdin=self.web1.run("cat /etc/picored/key"))
         self.initialize(self.web3, f"--seed {self.web1.ipv4}")
@@ -67,16 +68,17 @@ class PushSite:
         server.run("systemctl enable --now picored")
 
     def join(self, server: Machine, flags: str = "") -> None:
-        """`join-script` needs sudo without a password."""
-        script = f"ssh web1 sudo picored join-script {server.ipv4} --name {server.name} {flags} > join.sh; sh join.sh"
-        assert "has joined" in self.computer.run(script, USER)
+        """The manual's `ssh -t` needs a terminal, so here sudo reads the password from its input."""
+        command = f"sudo -S picored join-script {server.ipv4} --name {server.name} {flags}"
+        self.computer.run(f"ssh web1 {command} > join.sh", USER, f"{PASSWORD}\n")
+        said = self.computer.run("sh join.sh", USER, f"{PASSWORD}\n")
+        assert "has joined" in said and said.count("sudo password") == 1 and PASSWORD not in said, said
 
     def add_servers(self, numbers: Iterable[int]) -> None:
         new = [self.add_machine(f"web{number}", number) for number in numbers]
-        self.web1.run(f"echo '{USER} ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/{USER}")
+        on_each(new, require_password)
         for server in new:
             self.join(server)
-        on_each([self.web1, *new], require_password)
         self.servers += new
 
     def add_machine(self, name: str, number: int) -> Machine:

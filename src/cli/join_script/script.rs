@@ -23,6 +23,11 @@ const LIBRARY_HINT: &str = match cfg!(target_feature = "crt-static") {
     false => " It needs a C library as new as that of the machine that built it, but a static build needs none.",
 };
 
+/// Defines `on_old` and `on_new`, which run their argument as root on this server and on the new one.
+const ROOT_LOGINS: &str = "on_old() { ssh \"$from\" \"$1\"; }\non_new() { ssh \"$to\" \"$1\"; }\n";
+/// The same for a user who needs `sudo`. It ends with the first step, which asks for the passwords.
+const SUDO_LOGINS: &str = include_str!("sudo.sh");
+
 /// Stops a script that has passed through a terminal. That adds a carriage return to each line, and mixes the warnings in.
 /// The `#` hides the second line's own carriage return.
 pub(super) const TERMINAL_GUARD: &str = "line_end=\n\
@@ -73,43 +78,42 @@ impl Script {
             None => "Install picored on the new server, then run this on a computer that can log in to both.",
         };
         let (from, to) = (self.login(self.from.ip()), self.login(self.to));
-        format!("# {heading}\nfrom={from} to={to}\n\n{}\n\n{}\n", steps.join("\n\n"), self.start())
+        let logins = if self.user.is_some() { SUDO_LOGINS } else { ROOT_LOGINS };
+        format!("# {heading}\nfrom={from} to={to}\n\n{logins}\n{}\n\n{}\n", steps.join("\n\n"), self.start())
     }
 
     /// Stops unless the new server is the standby. A replacement or a third server whose application runs without the data
     /// would pass its check, and get the visitors at the active server's next failure.
     fn require_standby(&self, drop_in: &Path) -> String {
-        let sudo = self.sudo();
         let drop_in = shell_word(drop_in);
         let probe = shell_word(format!(
-            r#"{sudo}test -e {drop_in} || {{
+            r#"test -e {drop_in} || {{
     echo "nothing was copied, because the new server would get visitors without having the data of the site." \
       "Make it the standby first, see: picored help standby" >&2
     exit 1
   }}"#
         ));
-        format!("ssh -n \"$to\" {probe} &&")
+        format!("on_new {probe} < /dev/null &&")
     }
 
     /// Stops if the new server was set up with another name or other addresses.
     fn refuse_other_drop_in(&self) -> String {
-        let sudo = self.sudo();
         let path = shell_word(&self.own_path);
         let sum = Digest::of(self.own_text.as_bytes());
         let compare = shell_word(format!(
-            r#"if {sudo}test -e {path} -o -L {path} && test "$({sudo}sha256sum {path} | cut -c -64)" != {sum}; then
+            r#"if test -e {path} -o -L {path} && test "$(sha256sum {path} | cut -c -64)" != {sum}; then
     echo "nothing was copied, because the new server has a different" {path}. \
       "Remove that file, or to start over, see Uninstall in: picored help install" >&2
     exit 1
   fi"#
         ));
-        format!("ssh -n \"$to\" {compare} &&")
+        format!("on_new {compare} < /dev/null &&")
     }
 
     /// Keeps a program that runs on the new server. Otherwise copies this one, and tries it before it gets its name.
     /// The copy belongs to root (`tar -o`), whoever owns the original.
     fn provide_program(&self, path: &Path) -> String {
-        let (sudo, program) = (self.sudo(), shell_word(path));
+        let program = shell_word(path);
         let folder = shell_word(path.parent().unwrap_or(path));
         let name = shell_word(path.file_name().unwrap_or_default());
         let system = rustix::system::uname();
@@ -117,7 +121,7 @@ impl Script {
         let remedy = format!(r#""Install picored there as" {program} "(picored help install), and run this again""#);
 
         let probe = shell_word(format!(
-            r#"if version=$({sudo}{program} --version 2> /dev/null) && test -n "$version"; then
+            r#"if version=$({program} --version 2> /dev/null) && test -n "$version"; then
     echo "the new server keeps its $version"
   elif test "$(uname -m)" = {processor}; then
     exit {NEEDS_PROGRAM}
@@ -127,24 +131,24 @@ impl Script {
     exit 1
   fi"#
         ));
-        let pack = shell_word(format!("{sudo}tar -c -h -f - -C {folder} -- {name}"));
+        let pack = shell_word(format!("tar -c -h -f - -C {folder} -- {name}"));
         let install = shell_word(format!(
             r#"set -e
   umask 022
-  {sudo}mkdir -p {folder}
-  new=$({sudo}mktemp -d {folder}/.picored.XXXXXX)
-  trap "{sudo}rm -r \"\$new\"" EXIT
-  {sudo}tar -x -o -f - -C "$new"
-  if ! {sudo}"$new"/{name} --version > /dev/null; then
+  mkdir -p {folder}
+  new=$(mktemp -d {folder}/.picored.XXXXXX)
+  trap "rm -r \"\$new\"" EXIT
+  tar -x -o -f - -C "$new"
+  if ! "$new"/{name} --version > /dev/null; then
     echo "nothing was copied, because this picored does not run on the new server.{LIBRARY_HINT}" \
       {remedy} >&2
     exit 1
   fi
-  {sudo}mv -f "$new"/{name} {program}"#
+  mv -f "$new"/{name} {program}"#
         ));
         format!(
-            "{{ ssh -n \"$to\" {probe} ||\n{{ test $? = {NEEDS_PROGRAM} && ssh -n \"$from\" {pack} |\n\
-             ssh \"$to\" {install}; }}; }} &&"
+            "{{ on_new {probe} < /dev/null ||\n{{ test $? = {NEEDS_PROGRAM} && on_old {pack} < /dev/null |\n\
+             on_new {install}; }}; }} &&"
         )
     }
 
@@ -154,21 +158,18 @@ impl Script {
             Some(_) => (format!("test -f {PACKAGED_UNIT} && "), "the package of picored"),
             None => (String::new(), "picored"),
         };
-        let sudo = self.sudo();
         let probe = shell_word(format!(
-            r#"{has_unit}{sudo}picored --version > /dev/null || {{
+            r#"{has_unit}picored --version > /dev/null || {{
     echo "nothing was copied: install {what} for $(uname -m) on the new server, and run this again" >&2
     exit 1
   }}"#
         ));
-        format!("ssh -n \"$to\" {probe} &&")
+        format!("on_new {probe} < /dev/null &&")
     }
 
     fn add_user(&self) -> String {
-        let sudo = self.sudo();
-        let add =
-            format!("id picored > /dev/null 2>&1 || {sudo}useradd --system --user-group --no-create-home picored");
-        format!("ssh -n \"$to\" {} &&", shell_word(add))
+        let add = "id picored > /dev/null 2>&1 || useradd --system --user-group --no-create-home picored";
+        format!("on_new {} < /dev/null &&", shell_word(add))
     }
 
     fn copy_files(&self) -> String {
@@ -184,47 +185,46 @@ impl Script {
   }}
   {picored} config import-on-new-server {arguments}"#
         ));
-        format!("ssh -n \"$from\" {export} |\nssh \"$to\" {import} &&")
+        format!("on_old {export} < /dev/null |\non_new {import} &&")
     }
 
     /// Makes the daemon wait for its first join. A server that has its drop-in was set up before, and may have joined since.
     ///
     /// The daemon refuses another user's state directory, so a new one gets the owner that it has on this server.
     fn mark_as_newcomer(&self) -> String {
-        let (sudo, own_path) = (self.sudo(), shell_word(&self.own_path));
+        let own_path = shell_word(&self.own_path);
         let (folder, mark) = (shell_word(&self.state_dir), shell_word(self.state_dir.join(StateDir::NEWCOMER)));
         let usual_owner = if self.service.is_some() { "picored" } else { "" };
 
-        let find_owner = shell_word(format!("{sudo}stat -L -c %U {folder} 2> /dev/null || echo {usual_owner}"));
+        let find_owner = shell_word(format!("stat -L -c %U {folder} 2> /dev/null || echo {usual_owner}"));
         let write = shell_word(format!(
             r#"set -e
   read -r owner
-  if {sudo}test -e {own_path}; then exit; fi
-  if ! {sudo}test -e {folder}; then
-    {sudo}install -d -m 700 {folder}
-    if id "$owner" > /dev/null 2>&1; then {sudo}chown "$owner" {folder}; fi
+  if test -e {own_path}; then exit; fi
+  if ! test -e {folder}; then
+    install -d -m 700 {folder}
+    if id "$owner" > /dev/null 2>&1; then chown "$owner" {folder}; fi
   fi
-  {sudo}install -m 644 /dev/null {mark}"#
+  install -m 644 /dev/null {mark}"#
         ));
-        format!("ssh -n \"$from\" {find_owner} |\nssh \"$to\" {write} &&")
+        format!("on_old {find_owner} < /dev/null |\non_new {write} &&")
     }
 
     fn write_drop_in(&self, path: &Path, text: &str) -> String {
-        let sudo = self.sudo();
         let path = shell_word(path);
-        let write = shell_word(format!("{sudo}test -e {path} || {sudo}install -D -m 644 /dev/stdin {path}"));
-        format!("ssh \"$to\" {write} <<'END' &&\n{text}END")
+        let write = shell_word(format!("test -e {path} || install -D -m 644 /dev/stdin {path}"));
+        format!("on_new {write} <<'END' &&\n{text}END")
     }
 
     /// Checks the config. A service is then started, and has joined once it sees a live server besides itself.
     fn start(&self) -> String {
-        let (sudo, from, port, to) = (self.sudo(), self.from.ip(), self.from.port(), self.to);
+        let (from, port, to) = (self.from.ip(), self.from.port(), self.to);
         let picored = self.picored();
         let is_usual = self.main == Path::new(config_file::USUAL);
         let config = if is_usual { String::new() } else { format!(" --config {}", shell_word(&self.main)) };
         if self.service.is_none() {
             return format!(
-                "ssh -n \"$to\" {} &&\n\
+                "on_new {} < /dev/null &&\n\
                  echo '{to} has not joined yet: start `picored run` there, in the same way as on {from}'",
                 shell_word(format!("{picored} check{config}"))
             );
@@ -232,13 +232,13 @@ impl Script {
 
         // The operator may run the script a second time only to add that flag, and a running daemon has not read the file.
         let reload = match self.refuses {
-            true => format!("\n  if {sudo}systemctl is-active --quiet picored; then {picored} reload{config}; fi"),
+            true => format!("\n  if systemctl is-active --quiet picored; then {picored} reload{config}; fi"),
             false => String::new(),
         };
         let start = shell_word(format!(
             r#"set -e
   {picored} check{config}{reload}
-  {sudo}systemctl enable --now picored
+  systemctl enable --now picored
   echo "waiting up to {JOIN_SECONDS} s for the join ..."
   for second in $(seq {JOIN_SECONDS}); do
     sleep 1
@@ -247,18 +247,18 @@ impl Script {
       exit
     fi
   done
-  {picored} status{config} >&2 || {sudo}journalctl --unit picored --lines 10 --no-pager >&2 || true
+  {picored} status{config} >&2 || journalctl --unit picored --lines 10 --no-pager >&2 || true
   echo "{to} is set up, but has not joined, and a new server publishes nothing before that." \
     "Check that picored runs on {from}," \
     "and that port {port} is open between the servers for UDP and TCP. Then run this again" >&2
   exit 1"#
         ));
-        format!("ssh -n \"$to\" {start}")
+        format!("on_new {start} < /dev/null")
     }
 
-    /// The command that runs picored as root, on either server.
+    /// The command that runs picored on either server.
     fn picored(&self) -> String {
-        format!("{}{}", self.sudo(), self.copied_program().map_or("picored".to_owned(), shell_word))
+        self.copied_program().map_or("picored".to_owned(), shell_word)
     }
 
     /// The program, if it belongs to a service that no package provides.
@@ -268,9 +268,5 @@ impl Script {
 
     fn login(&self, address: IpAddr) -> String {
         shell_word(format!("{}@{address}", self.user.as_deref().unwrap_or("root")))
-    }
-
-    fn sudo(&self) -> &'static str {
-        if self.user.is_some() { "sudo " } else { "" }
     }
 }
