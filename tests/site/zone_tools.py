@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The real octoDNS undoes a failover, unless its zone follows docs/questions.md.
+"""The real octoDNS undoes a failover, unless its zone follows docs/dns.md.
 
 Usage: tests/site/zone_tools.py
 
@@ -14,7 +14,7 @@ from loopback import new_site
 from machines import report
 from pages import sections
 
-[IGNORED] = sections("docs/questions.md")["DNS and visitors"].blocks("yaml")
+[IGNORED] = sections("docs/dns.md")["What picored leaves alone"].blocks("yaml")
 MANAGED = "www: {type: A, values: [203.0.113.1, 203.0.113.2, 203.0.113.3]}"
 OCTODNS = f"""
 providers:
