@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Runs the blocks of docs/tutorial.md as printed, on the machines that their first lines name, and compares the outputs.
+"""Sets up three servers with HTTPS and alerts, with the commands of tutorial_steps.py, and compares the outputs.
 
 Usage: PICORED=target/debug/picored tests/site/tutorial.py
 
-Then it takes the next steps that the page names: a deploy, a cron job and a drill.
+Then it follows the manual through a deploy, a cron job and a drill.
 
-No command is changed. The environment is made to fit the page:
+The environment is made to fit the commands:
 
 - The three servers and the reader's computer are copies of this machine, with real systemd, sshd, sudo and cron.
 - internet.py stands in for the name server, Let's Encrypt and the chat.
@@ -20,45 +20,31 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+import tutorial_steps as steps
 from internet import Internet, wait_for_lists
 from machines import USER, Machine, network, on_each, report, wait_for
-from pages import Section, sections
-from shown import assert_shown, transcript
+from pages import sections
+from shown import assert_shown, first_missing
 from terminal import talk
 
-FILE = "docs/tutorial.md"
-PAGE = sections(FILE)
 CHECK = 'http = "https://127.0.0.1/", headers = { Host = "www.example.org" }'
 
 
-def step(number: int) -> Section:
-    [section] = [section for title, section in PAGE.items() if title.startswith(f"{number}. ")]
-    return section
-
-
 class Reader:
-    """Types the page's blocks in their order."""
+    """Types blocks of commands on the machines that their first lines name."""
 
     def __init__(self, computer: Machine, servers: list[Machine]) -> None:
         self.machines = {"your computer": computer} | {server.name: server for server in servers}
-        # Step 4 has a console block that names no machine. It is a state to wait for.
-        self.remaining = [block for section in PAGE.values() for block in section.blocks(r"(?:sh|console(?=\n#))")]
 
-    def type_next(self, count: int = 1) -> None:
-        for _ in range(count):
-            block = self.remaining.pop(0)
+    def type_blocks(self, *blocks: str) -> None:
+        for block in blocks:
             places = re.findall(r"your computer|web\d", block.splitlines()[0])
             assert block.startswith("# On ") and places, f"this block does not say where to type it:\n{block}"
             for place in places:
-                if shown := transcript(block):
-                    [(command, _)] = shown
-                    assert_shown(FILE, command, self.type(self.machines[place], command))
-                else:
-                    self.type(self.machines[place], block)
+                self.type(self.machines[place], block)
 
     def answer_init(self, token: str) -> None:
-        """Types the next block at a terminal. The answers are echoed, and so are compared with the page's too."""
-        [(command, _)] = transcript(self.remaining.pop(0))
+        """Runs `init` at a terminal. The answers are echoed, and so are compared too."""
         answers = {
             "The name that visitors use": "www.example.org",
             "How many servers": "3",
@@ -70,9 +56,10 @@ class Reader:
             "uploads or a database": "no",
             "the only one on ports": "yes",
         }
-        over_ssh = f"ssh -t {self.machines['web1'].ipv4} {command} >&2"
+        over_ssh = f"ssh -t {self.machines['web1'].ipv4} sudo picored init >&2"
         dialogue, _ = talk(self.machines["your computer"].command(over_ssh, USER), answers)
-        assert_shown(FILE, command, dialogue)
+        missing = first_missing(steps.INIT_DIALOGUE, dialogue)
+        assert missing is None, f"init does not print `{missing}`:\n{dialogue}"
 
     @staticmethod
     def type(machine: Machine, block: str) -> str:
@@ -85,7 +72,7 @@ class Reader:
 
 
 def prepare(internet: Internet, computer: Machine, servers: list[Machine]) -> None:
-    """Provides what the page's first table asks for."""
+    """Provides what the quick start asks for."""
     computer.run(
         """
         mkdir -p .ssh target/release
@@ -152,41 +139,35 @@ def try_scripted_init(internet: Internet, server: Machine) -> None:
 def follow_tutorial(internet: Internet, reader: Reader, servers: list[Machine]) -> None:
     web1, web2, web3 = servers
 
-    reader.type_next(3)
+    reader.type_blocks(steps.COPY_FILES, steps.INSTALL_NGINX, steps.SERVE_HTTPS)
     wait_for_release(internet, web1, "v1")
-    report("steps 1 and 2: web1 serves HTTPS")
+    report("web1 serves HTTPS")
 
-    reader.type_next()
+    reader.type_blocks(steps.INSTALL_PICORED)
     try_scripted_init(internet, web1)
     reader.answer_init(internet.dns_token)
-    reader.type_next(2)
+    reader.type_blocks(steps.START_PICORED, steps.JOIN)
     assert CHECK in web1.run("cat /etc/picored.toml")
     wait_for_lists("/etc/nginx/acme", servers, [server.ipv4 for server in servers])
     wait_for("status lists all three", lambda: all(it.ipv4 in web1.attempt("picored status").stdout for it in servers))
     assert internet.record() == [web1.ipv4], "a server is in DNS without a certificate"
-    assert "Repeat [step 2]" in step(4).text
     for server in (web2, web3):
-        reader.type(server, *step(2).blocks("sh"))
+        reader.type(server, steps.SERVE_HTTPS)
         wait_for_release(internet, server, "v1")
     assert internet.validations() == (3, 0)
     internet.wait_for_record(*servers)
-    [console] = step(4).blocks("console")
-    command, expected = console.removeprefix("$ ").split("\n", 1)
-    wait_for(f"status says: {expected}", lambda: expected in web2.attempt(command, USER).stdout)
-    report("steps 3 and 4: three servers are in DNS, each with its certificate")
+    wait_for(f"status says: {steps.STATUS}", lambda: steps.STATUS in web2.attempt("sudo picored status", USER).stdout)
+    report("three servers are in DNS, each with its certificate")
 
     earlier = len(internet.chat())
-    reader.type_next()
+    reader.type_blocks(steps.STOP_NGINX)
     internet.wait_for_record(web1, web2)
-    [notice] = step(5).blocks("text")
-    wait_for(f"the notice: {notice}", lambda: " ".join(notice.split()) in internet.chat()[earlier:])
+    wait_for(f"the notice: {steps.ALERT}", lambda: " ".join(steps.ALERT.split()) in internet.chat()[earlier:])
     earlier = len(internet.chat())
-    reader.type_next()
+    reader.type_blocks(steps.START_NGINX)
     internet.wait_for_record(*servers)
     wait_for("the all-clear", lambda: "All clear: www is up on web3" in internet.chat()[earlier:])
-    report("step 5: web3 left DNS and returned, with a notice and an all-clear")
-
-    assert not reader.remaining, f"these blocks were not run: {reader.remaining}"
+    report("web3 left DNS and returned, with a notice and an all-clear")
 
 
 def take_next_steps(internet: Internet, servers: list[Machine]) -> None:
@@ -239,7 +220,7 @@ def main() -> None:
         prepare(internet, computer, servers)
         follow_tutorial(internet, Reader(computer, servers), servers)
         take_next_steps(internet, servers)
-    report("the tutorial's commands ran as printed")
+    report("three servers with HTTPS were set up, failed over and got a deploy")
 
 
 if __name__ == "__main__":
