@@ -16,6 +16,7 @@ use crate::disk::{Disk, DiskState};
 use crate::network::{Datagram, GRACE, TOLERATED_OUTAGE, UNNOTICED};
 use crate::program::Program;
 use crate::provider::{Asked, Request};
+use crate::simulation::refusal_rule::Maintenance;
 use crate::simulation::{CallerStep, EPOCH_MS, Run, StreamStep};
 use crate::template::{address, node_name};
 use crate::visitors::Load;
@@ -141,6 +142,10 @@ pub(crate) struct Machine {
     pub(crate) refuses: bool,
     /// Until when its kernel refuses the connections of visitors.
     pub(crate) refuses_until: Instant,
+    /// What the handler `refuse` has stored about maintenance.
+    pub(crate) refusal_maintenance: Option<Maintenance>,
+    /// How often a refusal has reloaded the web server.
+    pub(crate) web_server_reloads: u32,
     pub(crate) load: Load,
     /// Whether a rolling action or the command of a turn is restarting them.
     pub(crate) runs_action: bool,
@@ -214,6 +219,8 @@ impl Machine {
             app_answers: true,
             refuses: false,
             refuses_until: Instant::default(),
+            refusal_maintenance: None,
+            web_server_reloads: 0,
             load: Load::default(),
             runs_action: false,
             runs_command: false,

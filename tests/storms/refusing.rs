@@ -30,13 +30,19 @@ fn stir(simulation: &mut Simulation, troubles: &mut Troubles) {
     let machine = simulation.rng().random_range(0..machines);
     let is_on = simulation.rng().random();
 
-    match simulation.rng().random_range(0..10) {
+    match simulation.rng().random_range(0..13) {
         0..3 => troubles.storm(simulation),
         3 => troubles.stir_applications(simulation),
         4 => simulation.moods = if is_on { Mood::ALL.to_vec() } else { Vec::new() },
         5 if simulation.goes_on(machine) => {
             let order = MaintenanceOrder { on: true, limit: Some(secs(60)), ..Default::default() };
             simulation.maintain(machine, &order).unwrap();
+        }
+        6 => simulation.handlers.is_provider_down = is_on,
+        7 if simulation.goes_on(machine) => {
+            simulation.stop_for_restart(machine);
+            simulation.run(secs(1));
+            simulation.start(machine);
         }
         _ => simulation.set_apps(machine, !simulation.apps_answer(machine)),
     }
@@ -54,13 +60,14 @@ fn no_storm_makes_a_refusal_harmful_or_lasting() {
         let mut troubles = Troubles::default();
         for _ in 0..30 {
             stir(&mut simulation, &mut troubles);
-            let longest = if simulation.rng().random_ratio(1, 8) { 400_000 } else { 30_000 };
+            let longest = if simulation.rng().random_ratio(1, 8) { 900_000 } else { 30_000 };
             let pause = simulation.rng().random_range(0..longest);
             simulation.run(Duration::from_millis(pause));
             refusals += refusing(&simulation).len();
         }
 
         simulation.moods.clear();
+        simulation.handlers.is_provider_down = false;
         troubles.mend(&mut simulation);
         (0..count).for_each(|machine| simulation.set_apps(machine, true));
         simulation.run(secs(30));

@@ -92,10 +92,12 @@ typedef struct picored_handler_cluster_instance_t {
   // `since`: when this node first saw that health, in RFC 3339 with milliseconds, UTC. `reason`: the error of the
   // failed check, if this node knows it; escape it, because it quotes the application. `tag:KEY`: as for an
   // endpoint. `cause`, if it is failing: `check` for the member's own check, or `observers`.
+  // In maintenance, it is `check` while that check fails.
   // 
   // `cached-with` is only for a handler with files or actions, and only on the instance of its own node while that is
   // not published. It names each other member that is in all DNS answers that may still lead here: until the TTL, the
-  // provider's lag and two minutes have passed since the record last had this node. Ignore unknown attributes.
+  // provider's lag and eleven minutes have passed since the record last had this node. If there is none, `cached` says
+  // why: `none` (no such answer is known), `alone` (one may have only this node) or `held`. Ignore unknown attributes.
   contract_list_tuple2_string_string_t   attributes;
 } picored_handler_cluster_instance_t;
 
@@ -554,7 +556,7 @@ typedef struct {
 } exports_picored_handler_guest_result_outcome_failure_t;
 
 // Imported Functions from `picored:handler/cluster@0.1.4`
-// The node that runs the handler.
+// The node that runs the handler. It has the attribute `app` for each of its applications that the handler may see.
 extern void picored_handler_cluster_node(picored_handler_cluster_member_t *ret);
 // All known members, sorted by name.
 extern void picored_handler_cluster_members(picored_handler_cluster_list_member_t *ret);

@@ -9,7 +9,7 @@ use crate::cluster::known::Known;
 use crate::cluster::presence::Presence;
 use crate::cluster::view::Member;
 use crate::dispatcher::facts::Context;
-use crate::protocol::node_state::AppState;
+use crate::protocol::node_state::{AppState, ShortDigest};
 use crate::types::instance::{Cause, Health, Instance};
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Wall;
@@ -55,6 +55,9 @@ pub(super) fn instance(cx: Context<'_>, app: &AppName, name: &NodeName) -> Optio
         instance.reason = known.check_failure(app, name).map(str::to_owned);
         instance.cause = cause(known, app, name);
     }
+    if health == Health::Maintenance && reports_failed_check(known, app, name) {
+        instance.cause = Some(Cause::Check);
+    }
     Some(instance)
 }
 
@@ -65,6 +68,12 @@ fn cause(known: &Known, app: &AppName, name: &NodeName) -> Option<Cause> {
         AppState::Up => Some(Cause::Observers),
         AppState::Maintenance | AppState::Unknown => None,
     }
+}
+
+/// Maintenance hides the result of a member's checks in the state of its application, but not among its reasons.
+fn reports_failed_check(known: &Known, app: &AppName, name: &NodeName) -> bool {
+    let state = known.node_states.get(name).filter(|_| known.is_running(name));
+    state.is_some_and(|state| state.reasons.of(ShortDigest::of_sight(app, name)).is_some())
 }
 
 /// Whether an operator holds `app` on this node.

@@ -143,11 +143,12 @@ impl Dispatcher {
         self.single.fault_text(known, &self.scheduler.runners)
     }
 
-    /// The failed scopes, verdicts on components and failed verifications for this node's state.
+    /// The failed scopes, verdicts on components, failed verifications and refused connections for this node's state.
     pub(crate) fn failing_tags(&self, known: &Known) -> Vec<ShortDigest> {
         let mut tags = self.scheduler.runners.failing_tags();
         tags.extend(self.scheduler.versions.rejected_tags().chain(self.verifiers.refusal_tags(known)));
         tags.extend(self.scheduler.versions.proof_tags(known));
+        tags.extend(self.scheduler.refuses(known).map(ShortDigest::of_refusing));
         tags
     }
 

@@ -80,6 +80,11 @@ impl ShortDigest {
         Self::of_scope(handler, "\0doubted")
     }
 
+    /// The digest that says whether a node whose check fails refuses connections.
+    pub(crate) fn of_refusing(refuses: bool) -> Self {
+        Self::of_bytes(if refuses { b"\0refusing" } else { b"\0accepting" })
+    }
+
     /// The digest of the certificate of an application on a member.
     pub(crate) fn of_certificate(app: &AppName, member: &NodeName) -> Self {
         Self::of_bytes(["\0certificate", app.as_str(), member.as_str()].join("\0").as_bytes())

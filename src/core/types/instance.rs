@@ -74,6 +74,31 @@ impl Cause {
     }
 }
 
+/// Why no other member is known to be in all cached DNS answers that lead to this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NoCompanion {
+    /// This node knows of no such answer.
+    NotCached,
+    /// Some of them may have only this node.
+    Alone,
+    /// An operator holds the application.
+    Held,
+}
+
+impl NoCompanion {
+    /// All values.
+    pub const ALL: [Self; 3] = [Self::NotCached, Self::Alone, Self::Held];
+
+    /// The name in the contract and in cases.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::NotCached => "none",
+            Self::Alone => "alone",
+            Self::Held => "held",
+        }
+    }
+}
+
 /// An application on one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Instance {
@@ -87,11 +112,13 @@ pub struct Instance {
     pub since: Wall,
     /// The error of the failed check, if this node knows it.
     pub reason: Option<String>,
-    /// Whose check fails, if it is failing and this node knows that.
+    /// Whose check fails, if it is failing or in maintenance, and this node knows that.
     pub cause: Option<Cause>,
     /// The other members in all DNS answers that may still lead here, although the published set no longer has this
     /// member. Only a handler with files or actions gets them, and only for its own node.
     pub cached_with: Vec<NodeName>,
+    /// Why that handler gets none.
+    pub no_companion: Option<NoCompanion>,
     /// The granted tags of the application, without the member's own.
     pub tags: Tags,
 }
@@ -107,6 +134,7 @@ impl Instance {
             reason: None,
             cause: None,
             cached_with: Vec::new(),
+            no_companion: None,
             tags: Tags::new(),
         }
     }

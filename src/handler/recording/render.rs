@@ -268,7 +268,9 @@ impl Writer<'_> {
 
     fn instances(&mut self, instances: &[Instance]) {
         let mut tables = Vec::new();
-        for Instance { member, health, is_published, since, reason, cause, cached_with, tags } in instances {
+        for Instance { member, health, is_published, since, reason, cause, cached_with, no_companion, tags } in
+            instances
+        {
             let mut entries = vec![
                 ("member", self.string(member)),
                 ("health", string(health.as_str())),
@@ -280,6 +282,7 @@ impl Writer<'_> {
             if !cached_with.is_empty() {
                 entries.push(("cached_with", list(cached_with.iter().map(|member| self.string(member)))));
             }
+            entries.extend(no_companion.map(|reason| ("cached", string(reason.as_str()))));
             if !tags.is_empty() {
                 entries.push(("tags", self.tags(tags)));
             }

@@ -15,7 +15,7 @@ use crate::provider::{Sets, ttl};
 /// The time that checks and gossip may need to show a change.
 const NOTICE_TIME: Duration = Duration::from_secs(30);
 /// For this long after its TTL, a browser may still use an answer.
-const CLIENT_CACHE_TIME: Duration = Duration::from_secs(120);
+const CLIENT_CACHE_TIME: Duration = Duration::from_secs(660);
 
 /// The last moment at which each condition was true, by machine.
 #[derive(Default)]
@@ -24,9 +24,9 @@ pub(crate) struct Refusing {
     served: BTreeMap<usize, Instant>,
     /// Two machines were in one record.
     listed_together: BTreeMap<(usize, usize), Instant>,
-    /// A machine had been alone in a record for a while, with its program running.
+    /// A machine had been alone in a record for a while.
     listed_alone: BTreeMap<usize, Instant>,
-    /// A machine was not alone in a record, or its program did not run.
+    /// A machine was not alone in a record.
     not_alone: BTreeMap<usize, Instant>,
 }
 
@@ -44,7 +44,7 @@ impl Refusing {
         // Between two requests of one update, a record may have any single server.
         for (index, machine) in truth.machines.iter().enumerate() {
             let is_alone = records.values().any(|members| members.len() == 1 && members.contains(&machine.name));
-            if !is_alone || !machine.is_up() {
+            if !is_alone {
                 self.not_alone.insert(index, truth.now);
             } else if self.not_alone.get(&index).is_none_or(|at| truth.now.since(*at) > NOTICE_TIME) {
                 self.listed_alone.insert(index, truth.now);
@@ -72,9 +72,8 @@ impl Refusing {
             return Some(Invariant::HarmlessRefusal.broken(format!("{} refuses although its site works", own.name)));
         }
 
-        // A program that has started since then cannot know.
         let ttl = own.handlers.iter().map(ttl).max().unwrap_or_default();
-        if is_within(self.listed_alone.get(&machine).filter(|at| **at > own.since), ttl) {
+        if is_within(self.listed_alone.get(&machine), ttl) {
             return Some(Invariant::HarmlessRefusal.broken(format!("{} refuses, but was alone in DNS", own.name)));
         }
 

@@ -12,6 +12,7 @@ mod firewall;
 mod jobs;
 mod load;
 mod operator;
+pub(crate) mod refusal_rule;
 mod refusing;
 mod requests;
 mod resolver;

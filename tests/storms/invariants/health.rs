@@ -4,7 +4,7 @@ use picored_core::node::Output;
 use picored_core::protocol::message::MaintenanceOrder;
 use picored_core::types::ablation::{Safeguard, Safeguards};
 use picored_core::types::event::EventKind;
-use picored_core::types::instance::Cause;
+use picored_core::types::instance::{Cause, Instance};
 use picored_sim::{Invariant, node_name};
 
 use super::{control, with_snapshot};
@@ -51,17 +51,22 @@ fn alarm_about_a_healthy_server_is_found() {
     });
 }
 
+fn claim_companion(instance: &mut Instance) {
+    instance.cached_with = vec![node_name(0)];
+    instance.no_companion = None;
+}
+
 #[test]
 fn refusal_that_outlasts_all_cached_answers_is_found() {
     control(Invariant::HarmlessRefusal, |simulation, has_bug| {
         simulation.bug = has_bug.then_some(|output| {
             with_snapshot(output, "refuse", |snapshot| {
-                snapshot.instances.values_mut().flatten().for_each(|it| it.cached_with = vec![node_name(0)]);
+                snapshot.instances.values_mut().flatten().for_each(claim_companion);
             })
         });
 
         simulation.set_apps(2, false);
-        simulation.run(secs(300));
+        simulation.run(secs(840));
         simulation.set_apps(2, true);
     });
 }
@@ -75,7 +80,8 @@ fn refusal_that_outlasts_the_failure_is_found() {
         simulation.bug = has_bug.then_some(|output| {
             with_snapshot(output, "refuse", |snapshot| {
                 for own in snapshot.instances.values_mut().flatten().filter(|it| it.member == node_name(2)) {
-                    (own.cause, own.is_published, own.cached_with) = (Some(Cause::Check), false, vec![node_name(0)]);
+                    (own.cause, own.is_published) = (Some(Cause::Check), false);
+                    claim_companion(own);
                 }
             })
         });
@@ -95,7 +101,7 @@ fn refusal_of_a_server_that_was_alone_in_dns_is_found() {
 
         simulation.bug = has_bug.then_some(|output| {
             with_snapshot(output, "refuse", |snapshot| {
-                snapshot.instances.values_mut().flatten().for_each(|it| it.cached_with = vec![node_name(0)]);
+                snapshot.instances.values_mut().flatten().for_each(claim_companion);
             })
         });
         simulation.set_apps(2, false);

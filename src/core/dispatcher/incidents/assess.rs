@@ -103,6 +103,8 @@ pub(super) enum Wait {
     Removal(Scope),
     /// The checks of the other servers, after those of this one have failed.
     OtherFailures(NodeName),
+    /// A failed server's word on whether it refuses connections.
+    Refusal(NodeName),
     /// The other servers of an application that one of them serves again.
     Recovery(AppName),
     /// The last notice about a lost member.
@@ -270,7 +272,8 @@ impl<'a> Assessment<'a> {
         let is_waiting = is_unsettled && self.may_wait(Some(server));
         let spread = new.iter().map(|it| self.wait_for_other_failures(it)).max().unwrap_or_default();
         let awaits_others = !spread.is_zero() && self.waited(Wait::OtherFailures(server.clone())) < spread;
-        let kind = kind.filter(|_| !is_waiting && (is_deferred || !awaits_others))?;
+        let awaits_refusal = !is_waiting && self.awaits_refusal(&new);
+        let kind = kind.filter(|_| !is_waiting && !awaits_refusal && (is_deferred || !awaits_others))?;
         new.retain(|it| !(is_deferred && it.has_failed()));
 
         // A notifier may ignore planned work, so a failure among it decides the attributes.
@@ -313,6 +316,9 @@ impl<'a> Assessment<'a> {
         }
         let kind =
             kind.filter(|_| !(conditions.iter().any(|it| self.is_unsettled(it)) && self.may_wait(Some(server))))?;
+        if self.awaits_refusal(&moved) {
+            return None;
+        }
         let has_stopped = moved.iter().any(|it| self.has_stopped_answering(it));
         let describe = if has_stopped { wording::conditions } else { wording::dns_update };
         let text = format!("Update: {}{}", describe(self.cx.known, &moved), refusal::sentence(self.cx.known, &moved));

@@ -1,28 +1,36 @@
-//! What a notice says about a failed server, on a site that has the drop-in of `docs/refuse.md`.
+//! What a notice says about a failed server that refuses connections, as in `docs/refuse.md`.
 //!
 //! With a wrong check, that server turns the visitors of a working site away. The operator's own tests still pass, because
-//! the servers exempt each other. Only the server itself knows whether it refuses, or even has the drop-in. So a sender that
-//! has it says that the server may.
+//! the servers exempt each other. Only the server itself knows whether it refuses, so it says that in its node state.
 
-use super::condition::{Cause, Condition, Health, Obstacle};
+use std::time::Duration;
+
+use super::assess::{Assessment, Wait};
+use super::condition::{Cause, Condition, Health};
 use crate::cluster::known::Known;
+use crate::protocol::node_state::ShortDigest;
 
-/// The name of the drop-in's handler.
-const HANDLER: &str = "refuse";
+/// A server begins to refuse as it leaves DNS, and the others hear of that within this time.
+const NEWS_TIME: Duration = Duration::from_secs(2);
 
-/// A sentence to be appended to another. It is empty unless one of these conditions can cause a refusal.
+/// A sentence to be appended to another. It is empty unless the server of these conditions refuses connections.
 pub(super) fn sentence(known: &Known, conditions: &[&Condition<'_>]) -> String {
-    if !known.settings.handlers.iter().any(|handler| handler.name.as_str() == HANDLER) {
-        return String::new();
-    }
-
-    let removed = conditions.iter().find(|condition| is_removed_for_its_check(condition));
-    let Some(Condition { server, app: Some(app), .. }) = removed else { return String::new() };
-    format!(" {server} may refuse connections meanwhile. If the site works there, `picored hold {app}` ends that.")
+    let refusing = conditions.iter().find(|condition| says(known, condition, true));
+    let Some(Condition { server, app: Some(app), .. }) = refusing else { return String::new() };
+    format!(" {server} refuses connections meanwhile. If the site works there, `picored hold {app}` ends that.")
 }
 
-/// A refusal follows the cluster's decision, so it also begins while the provider fails.
-fn is_removed_for_its_check(condition: &Condition<'_>) -> bool {
-    let is_kept = matches!(condition.obstacle, Some(Obstacle::Gate(_) | Obstacle::Unwritten));
-    matches!(condition.health, Health::Down(Cause::Check(_))) && !condition.records.is_empty() && !is_kept
+impl Assessment<'_> {
+    /// Whether a notice should wait, because its server has a handler that may be about to refuse.
+    pub(super) fn awaits_refusal(&mut self, conditions: &[&Condition<'_>]) -> bool {
+        let accepting = conditions.iter().find(|condition| says(self.cx.known, condition, false));
+        accepting.is_some_and(|condition| self.waited(Wait::Refusal(condition.server.clone())) < NEWS_TIME)
+    }
+}
+
+/// Whether the check has failed, and the server says that it `refuses`, or that it does not.
+fn says(known: &Known, condition: &Condition<'_>, refuses: bool) -> bool {
+    let Some(state) = known.node_states.get(condition.server) else { return false };
+    matches!(condition.health, Health::Down(Cause::Check(_)))
+        && state.failing.contains(&ShortDigest::of_refusing(refuses))
 }

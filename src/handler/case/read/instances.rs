@@ -5,14 +5,15 @@
 use std::collections::BTreeMap;
 
 use picored_core::config::reader::{self, Findings, Reported, Table, TagReader, all, one_of};
-use picored_core::types::instance::{Cause, Health, Instance};
+use picored_core::types::instance::{Cause, Health, Instance, NoCompanion};
 use picored_core::types::name::{AppName, NodeName};
 use picored_core::types::snapshot::{EndpointSet, Snapshot};
 
 use super::time;
 use crate::handler::case::{NOON, ServerHealth};
 
-pub(super) const KEYS: [&str; 8] = ["member", "health", "published", "since", "reason", "cause", "cached_with", "tags"];
+pub(super) const KEYS: [&str; 9] =
+    ["member", "health", "published", "since", "reason", "cause", "cached_with", "cached", "tags"];
 
 /// Reads `health`, `since` and `reason`.
 pub(super) fn server_health(table: &Table<'_>, findings: &mut Findings) -> Result<ServerHealth, Reported> {
@@ -65,12 +66,23 @@ fn instance(table: &Table<'_>, set: Option<&EndpointSet>, findings: &mut Finding
     let tags = TagReader::default().read(table, findings);
     let cause = cause(table, findings);
     let cached_with = cached_with(table, findings);
+    let no_companion = no_companion(table, findings);
     let ServerHealth { health, since, reason } = server_health(table, findings)?;
 
     let member = member?;
     let is_published = published?.unwrap_or(set.is_some_and(|set| set.publishes(&member)));
     let health = health.unwrap_or(Health::Healthy);
-    Ok(Instance { member, health, is_published, since, reason, cause: cause?, cached_with: cached_with?, tags: tags? })
+    Ok(Instance {
+        member,
+        health,
+        is_published,
+        since,
+        reason,
+        cause: cause?,
+        cached_with: cached_with?,
+        no_companion: no_companion?,
+        tags: tags?,
+    })
 }
 
 fn cause(table: &Table<'_>, findings: &mut Findings) -> Result<Option<Cause>, Reported> {
@@ -78,6 +90,13 @@ fn cause(table: &Table<'_>, findings: &mut Findings) -> Result<Option<Cause>, Re
 
     let names = Cause::ALL.map(|cause| (cause.as_str(), cause));
     one_of("cause", &text, &names, findings).map(Some)
+}
+
+fn no_companion(table: &Table<'_>, findings: &mut Findings) -> Result<Option<NoCompanion>, Reported> {
+    let Some(text) = table.text("cached", findings)? else { return Ok(None) };
+
+    let names = NoCompanion::ALL.map(|reason| (reason.as_str(), reason));
+    one_of("cached", &text, &names, findings).map(Some)
 }
 
 fn cached_with(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<NodeName>, Reported> {

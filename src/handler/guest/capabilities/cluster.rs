@@ -76,6 +76,7 @@ fn instance(snapshot: &Snapshot, instance: &Instance) -> cluster::Instance {
     pairs.extend(instance.reason.clone().map(|reason| ("reason".to_owned(), reason)));
     pairs.extend(instance.cause.map(|cause| ("cause".to_owned(), cause.as_str().to_owned())));
     pairs.extend(instance.cached_with.iter().map(|member| ("cached-with".to_owned(), member.to_string())));
+    pairs.extend(instance.no_companion.map(|reason| ("cached".to_owned(), reason.as_str().to_owned())));
     pairs.extend(attributes(&tags));
 
     cluster::Instance {
@@ -114,7 +115,14 @@ fn attributes(tags: &Tags) -> Vec<(String, String)> {
 
 impl cluster::Host for Cluster {
     fn node(&mut self) -> wasmtime::Result<cluster::Member> {
-        Ok(member(&self.snapshot()?.node))
+        let snapshot = self.snapshot()?;
+        let mut node = member(&snapshot.node);
+        for (app, instances) in &snapshot.instances {
+            if instances.iter().any(|instance| instance.member == snapshot.node.name) {
+                node.attributes.push(("app".to_owned(), app.to_string()));
+            }
+        }
+        Ok(node)
     }
 
     fn members(&mut self) -> wasmtime::Result<Vec<cluster::Member>> {

@@ -1,0 +1,1 @@
+../../../handlers-wasm/refuse/src/rule.rs
