@@ -31,7 +31,8 @@ pub(super) struct Args {
     /// private address of the interface that leads to the internet]
     #[arg(long, value_name = "ADDRESS")]
     local_address: Vec<IpAddr>,
-    /// `on at ADDRESSES except ADDRESSES` as one argument, with commas between the addresses, or `off`
+    /// `on at ADDRESSES except ADDRESSES` as one argument, with commas between the addresses and optionally followed by
+    /// `without reload`, or `off`
     order: Order,
 }
 

@@ -4,7 +4,9 @@
 //! trusted, and has nothing but addresses. The table, the ports, the lease and the units come from root's config, as
 //! [`Settings`]. Nothing is stored outside the kernel, so a reboot or `nft flush ruleset` needs no repair.
 
+mod caddy;
 mod destination;
+mod firewall;
 mod nft;
 mod order;
 mod ruleset;
@@ -35,23 +37,36 @@ pub(crate) struct Settings {
 /// Carries the order out, as far as that is possible. The error says what is missing.
 pub(crate) fn carry_out(settings: &Settings, order: &Order) -> anyhow::Result<()> {
     match order {
-        Order::On { published, exempt } => refuse(settings, published, exempt),
+        Order::On { published, exempt, may_reload } => refuse(settings, published, exempt, *may_reload),
         Order::Off => accept(settings),
     }
 }
 
-fn refuse(settings: &Settings, published: &BTreeSet<IpAddr>, exempt: &BTreeSet<IpAddr>) -> anyhow::Result<()> {
+fn refuse(
+    settings: &Settings,
+    published: &BTreeSet<IpAddr>,
+    exempt: &BTreeSet<IpAddr>,
+    may_reload: bool,
+) -> anyhow::Result<()> {
     let destinations = destination::resolve(published, &settings.local_addresses)?;
     let mut problems = destinations.problems;
     let Some(first) = destinations.addresses.first() else { bail!("{}", problems.join("; ")) };
+
+    // The operator may also load another firewall while a refusal lasts.
+    if let Err(error) =
+        destinations.addresses.iter().try_for_each(|address| firewall::verify(settings, *address, exempt))
+    {
+        nft::run(&ruleset::deletion(&settings.table))?;
+        return Err(error);
+    }
 
     let is_renewal = nft::succeeds(&ruleset::query(&settings.table, *first));
     let ruleset = Ruleset { settings, refused: &destinations.addresses, exempt };
     nft::run(&ruleset.replacement())?;
 
-    for unit in &settings.units {
-        let reloaded = if is_renewal { web_server::verify_reload(unit) } else { web_server::reload(unit) };
-        problems.extend(reloaded.err().map(|error| format!("{error:#}")));
+    for unit in settings.units.iter().filter(|_| may_reload) {
+        let step = if is_renewal { web_server::verify_reload } else { web_server::reload };
+        problems.extend(step(unit, &settings.ports).err().map(|error| format!("{error:#}")));
     }
 
     if !problems.is_empty() {
@@ -61,10 +76,11 @@ fn refuse(settings: &Settings, published: &BTreeSet<IpAddr>, exempt: &BTreeSet<I
 }
 
 /// Deletes the table. The same transaction first creates all rules, which no packet ever meets. So the order at the
-/// daemon's start finds a missing `nft` or an old kernel long before a failure does.
+/// daemon's start finds a missing `nft`, an old kernel or a strict firewall long before a failure does.
 fn accept(settings: &Settings) -> anyhow::Result<()> {
     let none = BTreeSet::new();
     let ruleset = Ruleset { settings, refused: &none, exempt: &none };
 
-    nft::run(&(ruleset.replacement() + &ruleset::deletion(&settings.table)))
+    nft::run(&(ruleset.replacement() + &ruleset::deletion(&settings.table)))?;
+    firewall::verify_uplink(settings)
 }

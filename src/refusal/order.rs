@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::str::FromStr;
 
-const FORM: &str = "write `off`, or `on at ADDRESSES except ADDRESSES` with commas between the addresses";
+const FORM: &str =
+    "write `off`, or `on at ADDRESSES except ADDRESSES [without reload]` with commas between the addresses";
 
 /// What the handler has decided.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,6 +16,8 @@ pub(crate) enum Order {
         published: BTreeSet<IpAddr>,
         /// The sources whose connections are still accepted.
         exempt: BTreeSet<IpAddr>,
+        /// Whether the web server may be reloaded, to move connected visitors.
+        may_reload: bool,
     },
     /// End it.
     Off,
@@ -27,8 +30,12 @@ impl FromStr for Order {
         let words: Vec<&str> = text.split(' ').collect();
         match words[..] {
             ["off"] => Ok(Self::Off),
-            ["on", "at", published, "except", exempt] => {
-                Ok(Self::On { published: addresses(published)?, exempt: addresses(exempt)? })
+            ["on", "at", published, "except", exempt, ref rest @ ..] if matches!(rest, [] | ["without", "reload"]) => {
+                Ok(Self::On {
+                    published: addresses(published)?,
+                    exempt: addresses(exempt)?,
+                    may_reload: rest.is_empty(),
+                })
             }
             _ => Err(FORM),
         }
@@ -46,9 +53,12 @@ mod tests {
     #[test]
     fn order_has_addresses_of_both_families() {
         let set = |list: &[&str]| list.iter().map(|address| address.parse().unwrap()).collect();
-        let expected = Order::On { published: set(&["192.0.2.1", "2001:db8::1"]), exempt: set(&["10.0.0.2"]) };
+        let expected = |may_reload| {
+            Ok(Order::On { published: set(&["192.0.2.1", "2001:db8::1"]), exempt: set(&["10.0.0.2"]), may_reload })
+        };
 
-        assert_eq!("on at 192.0.2.1,2001:db8::1 except 10.0.0.2".parse(), Ok(expected));
+        assert_eq!("on at 192.0.2.1,2001:db8::1 except 10.0.0.2".parse(), expected(true));
+        assert_eq!("on at 192.0.2.1,2001:db8::1 except 10.0.0.2 without reload".parse(), expected(false));
         assert_eq!("off".parse(), Ok(Order::Off));
     }
 
@@ -66,6 +76,7 @@ mod tests {
             "on at 192.0.2.1 timeout 1d except 10.0.0.2",
             "on at 192.0.2.1 except 10.0.0.2};flush",
             "on at 192.0.2.1 except 10.0.0.2\n",
+            "on at 192.0.2.1 except 10.0.0.2 without",
             "on at fe80::1%eth0 except 10.0.0.2",
         ] {
             assert_eq!(text.parse::<Order>(), Err(FORM), "{text:?}");

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -25,6 +25,13 @@ impl FromStr for TableName {
             return Err(format!("write {TABLE_PREFIX}, optionally followed by a few letters, digits and `_`"));
         }
         Ok(Self(text.to_owned()))
+    }
+}
+
+impl TableName {
+    /// The name of the table that exists while the firewall is tested.
+    pub(super) fn for_test(&self) -> Self {
+        Self(format!("{}_reset_test", self.0))
     }
 }
 
@@ -94,9 +101,40 @@ table {table} {{
     }
 }
 
-/// The command that deletes the table.
+/// Creates a table that refuses only `source`, and only on loopback. That port stays in the set `dropped` unless the reset
+/// passes the firewall.
+pub(super) fn reset_test(table: &TableName, source: SocketAddr) -> String {
+    let family = if source.is_ipv4() { "ip" } else { "ip6" };
+    let address = source.ip();
+    let port = source.port();
+
+    format!(
+        "\
+table {table}
+delete table {table}
+table {table} {{
+    set dropped {{ type inet_service; flags dynamic, timeout; timeout 10s; }}
+    chain prerouting {{
+        type filter hook prerouting priority -150; policy accept;
+        iif lo {family} saddr {address} tcp sport {port} add @dropped {{ tcp sport }} reject with tcp reset
+    }}
+    chain postrouting {{
+        type filter hook postrouting priority 50; policy accept;
+        {family} daddr {address} tcp dport {port} delete @dropped {{ tcp dport }} drop
+    }}
+}}
+"
+    )
+}
+
+/// A command that succeeds only if the reset of [`reset_test`] was dropped.
+pub(super) fn dropped_reset_query(table: &TableName, source: SocketAddr) -> String {
+    format!("get element {table} dropped {{ {} }}\n", source.port())
+}
+
+/// The commands that delete the table, whether it exists or not.
 pub(super) fn deletion(table: &TableName) -> String {
-    format!("delete table {table}\n")
+    format!("table {table}\ndelete table {table}\n")
 }
 
 /// A command that succeeds only while `address` has a lease.

@@ -10,6 +10,7 @@ nginx, caddy          The visitor uses HTTP/2.
 apache                The same, but Apache is not reloaded, so the visitor moves only after a pause.
 caddy-h3              The visitor uses HTTP/3, and Caddy is the current one in target/tools/caddy.
 old-caddy-h3          The reload of Caddy 2.6 leaves HTTP/3 connections open, so the visitor moves only after a pause.
+nginx-h3              Debian 13's nginx, from target/tools/nginx, has HTTP/3 and is not reloaded. This has ten tries.
 reloads               nginx has a broken config during one failure, a repaired one during the next, and is then stopped.
 """
 
@@ -23,6 +24,7 @@ from contextlib import AbstractContextManager
 from typing import NamedTuple
 
 from browser import Tab, open_tab
+from database_servers import share
 from internet import SERVICES, Internet
 from machines import Machine, network, on_each, report, wait_for
 from pages import ROOT
@@ -35,6 +37,8 @@ RENEWALS_SECONDS = 12
 QUIC_IDLE_SECONDS = 33
 # A little more than Apache's default KeepAliveTimeout.
 APACHE_IDLE_SECONDS = 7
+# The same for nginx's keepalive_timeout. The browser also has a TCP connection, from before it learnt of HTTP/3.
+NGINX_IDLE_SECONDS = 78
 CURL_COULD_NOT_CONNECT = 7
 
 CERTIFICATE, KEY = "/etc/ssl/www.crt", "/etc/ssl/www.key"
@@ -53,6 +57,23 @@ NGINX = f"""server {{
     ssl_certificate_key {KEY};
     location / {{ proxy_pass http://127.0.0.1:8080; }}
 }}
+"""
+NGINX_H3 = f"""server {{
+    listen 443 ssl;
+    listen 443 quic reuseport;
+    quic_host_key /mnt/key;
+    add_header Alt-Svc 'h3=":443"';
+    ssl_certificate {CERTIFICATE};
+    ssl_certificate_key {KEY};
+    location / {{ proxy_pass http://127.0.0.1:8080; }}
+}}
+"""
+# That nginx needs the libraries of its own release.
+INSTALL_NGINX_H3 = """
+    rm -f /etc/nginx/modules-enabled/*
+    lib=/mnt/nginx/usr/lib/x86_64-linux-gnu
+    command="$lib/ld-linux-x86-64.so.2 --library-path $lib /mnt/nginx/usr/sbin/nginx"
+    printf '#!/bin/sh\\nexec %s "$@"\\n' "$command" > /usr/sbin/nginx
 """
 APACHE = f"""<VirtualHost *:443>
     ServerName {NAME}
@@ -88,6 +109,7 @@ class WebServer(NamedTuple):
     # How long the visitor must be idle before it moves.
     pause_seconds: int = 0
     reloads: int = 1
+    tries: int = 1
 
 
 WEB_SERVERS = {
@@ -103,6 +125,16 @@ WEB_SERVERS = {
     "caddy": WebServer("caddy", "/etc/caddy/Caddyfile", CADDY),
     "caddy-h3": WebServer("caddy", "/etc/caddy/Caddyfile", CADDY, "h3", setup="install /mnt/caddy /usr/bin/"),
     "old-caddy-h3": WebServer("caddy", "/etc/caddy/Caddyfile", CADDY, "h3", pause_seconds=QUIC_IDLE_SECONDS),
+    "nginx-h3": WebServer(
+        "nginx",
+        "/etc/nginx/conf.d/www.conf",
+        NGINX_H3,
+        "h3",
+        setup=INSTALL_NGINX_H3,
+        pause_seconds=NGINX_IDLE_SECONDS,
+        reloads=0,
+        tries=10,
+    ),
 }
 
 
@@ -129,6 +161,8 @@ class Site:
             /mnt/picored keygen --out /mnt/key
         """)
 
+        if web.site == NGINX_H3:
+            share(self.web1, "nginx/usr")
         on_each(self.servers, self.start_website)
         on_each(self.servers, self.start_picored)
         self.wait_until_published()
@@ -200,11 +234,20 @@ class Site:
         log = server.run("journalctl --sync; journalctl --output cat _PID=1")
         return re.findall(rf"^{verb} (nginx|apache2|caddy)\b", log, re.MULTILINE)
 
-    def assert_reloads(self, count: int) -> None:
-        """Also asserts that nothing but the test has started or restarted a web server."""
-        time.sleep(RENEWALS_SECONDS)
+    def reloads(self, server: Machine) -> list[str]:
+        """Caddy is reloaded through its API, and never by systemd."""
+        by_systemd = self.jobs(server, "Reloading")
+        if self.web.unit != "caddy":
+            return by_systemd
 
-        reloads = [self.jobs(it, "Reloading") for it in self.servers]
+        assert not by_systemd, "Caddy has loaded its file"
+        return ["caddy"] * server.run("journalctl --output cat --unit caddy").count('"uri":"/load"')
+
+    def assert_reloads(self, count: int, after: int = RENEWALS_SECONDS) -> None:
+        """Also asserts that nothing but the test has started or restarted a web server."""
+        time.sleep(after)
+
+        reloads = [self.reloads(it) for it in self.servers]
         assert reloads == [[self.web.unit] * count, []], f"reloaded: {reloads}"
 
         starts = [self.jobs(it, "Starting") for it in self.servers]
@@ -215,7 +258,7 @@ def get(tab: Tab) -> Answer:
     return Answer(*json.loads(tab.evaluate(f"request('/{uuid.uuid4()}')")))
 
 
-def check_visitor(site: Site) -> None:
+def check_visitor(site: Site, waits: bool = True) -> None:
     web = site.web
     from_web1 = Answer(200, "web1", web.protocol)
 
@@ -229,7 +272,7 @@ def check_visitor(site: Site) -> None:
         site.break_shop()
         if not web.pause_seconds:
             wait_for("the visitor moves during its order", lambda: get(tab)[:2] == (200, "web2"), 10)
-        site.assert_reloads(web.reloads)
+        time.sleep(RENEWALS_SECONDS)
 
         # Apache and the old Caddy get this request on the order's connection, which a wrong rule would now break.
         later = get(tab)
@@ -237,7 +280,10 @@ def check_visitor(site: Site) -> None:
         answer = Answer(*json.loads(tab.evaluate("order")))
         assert site.orders() == ["web1"], f"the order ran on {site.orders()}"
         assert answer == from_web1, f"the order got {answer}"
+        site.assert_reloads(web.reloads, after=0)
 
+        if not waits:
+            return report("its POST ran once again")
         if web.pause_seconds:
             assert later == Answer(503, "web1", web.protocol), f"{web.unit} is better than the manual says: {later}"
             time.sleep(web.pause_seconds)
@@ -246,6 +292,17 @@ def check_visitor(site: Site) -> None:
 
     when = "after a pause" if web.pause_seconds else "at once"
     report(f"{web.unit}, {web.protocol}: the visitor moved {when}, and its POST was answered and ran once")
+
+
+def check_visitors(site: Site) -> None:
+    check_visitor(site)
+    if site.web.site == NGINX_H3:
+        assert "nginx was not reloaded" in site.status(), site.status()
+
+    for _ in range(site.web.tries - 1):
+        on_each(site.servers, lambda server: server.run("rm /run/shop/answer; : > /run/shop/orders"))
+        site.repair_shop()
+        check_visitor(site, waits=False)
 
 
 def check_reloads(site: Site) -> None:
@@ -286,7 +343,7 @@ def main() -> None:
             if case == "reloads":
                 check_reloads(Site(Internet(lan), WEB_SERVERS["nginx"]))
             else:
-                check_visitor(Site(Internet(lan), WEB_SERVERS[case]))
+                check_visitors(Site(Internet(lan), WEB_SERVERS[case]))
 
 
 if __name__ == "__main__":

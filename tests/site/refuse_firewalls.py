@@ -41,6 +41,15 @@ http {
     }
 }
 """
+HARDENED = """table %s filter {
+    chain output {
+        type filter hook output priority 0; policy drop;
+        oif lo accept
+        meta l4proto ipv6-icmp accept
+        ct state %s accept
+    }
+}
+"""
 # Sends its request only after the test has closed the pipe.
 OPEN_CONNECTION = r"""
     exec 3<> /dev/tcp/%s/80
@@ -212,6 +221,32 @@ def translated(lab: Lab) -> None:
     report("with two private addresses it asks for --local-address, and then refuses only at that one")
 
 
+def hardened(lab: Lab) -> None:
+    """The firewall lets out only some states, and the kernel counts a reset as RELATED."""
+    server = lab.server
+    start_nginx(server)
+
+    for family in "ip", "ip6":
+        server.run("nft flush ruleset; nft --file -", stdin=HARDENED % (family, "new,established"))
+        result = server.attempt(f"{ACTION} {lab.argument()}")
+        assert result.returncode != 0 and "the firewall would drop" in result.stdout, result.stdout
+        lab.expect_visitors(ANSWERED)
+        assert TABLE not in lab.ruleset()
+    report("it accepts connections and names the firewall, if that would drop the resets of either family")
+
+    server.run("nft flush ruleset; nft --file -", stdin=HARDENED % ("inet", "new,established,related"))
+    server.run(f"ip route add default via {lab.peer.ipv4}")
+    with lab.refusal():
+        report("it refuses if the firewall lets them out")
+
+    server.run(f"{ACTION} {lab.argument()}")
+    server.run("nft delete table inet filter; nft --file -", stdin=HARDENED % ("inet", "new,established"))
+    for order in lab.argument(), "off":
+        assert "the firewall would drop" in server.attempt(f"{ACTION} {order}").stdout, order
+        lab.expect_visitors(ANSWERED)
+    report("a stricter firewall ends a refusal at its renewal, and is still reported afterwards")
+
+
 def install_firewall(server: Machine, name: str, other: str) -> None:
     share(server, "ufw")
     allow_network_settings(server)
@@ -292,7 +327,7 @@ def containers(lab: Lab) -> None:
 
 
 PARTS: dict[str, Callable[[Lab], None]] = {
-    part.__name__: part for part in (plain, forwarding, translated, ufw, firewalld, containers)
+    part.__name__: part for part in (plain, forwarding, translated, hardened, ufw, firewalld, containers)
 }
 
 
