@@ -35,9 +35,7 @@ fn by_join_script(args: &Args, plan: &Plan, here: &Here) -> Step {
         placeholders += &format!(", and its {meaning} address for {word}");
     }
     if args.out != Path::new(USUAL) {
-        // Both the local and the remote shell remove quotes.
-        let config = shell_word(Path::new(&absolute(&args.out)));
-        command += &format!(" --config {}", shell_word(&config));
+        command += &format!(" --config {}", shell_word(absolute(&args.out)));
     }
 
     let mut text = format!("From your own computer, add each other server, with its {placeholders}.");
@@ -51,7 +49,10 @@ fn by_join_script(args: &Args, plan: &Plan, here: &Here) -> Step {
     }
     text += " If picored came from a package, install that there first:";
 
-    Step::new(text).command(format!("ssh {} {command} > join.sh && sh join.sh", here.login(answers)))
+    // sudo needs a terminal to ask for a password, and a script that has passed through one is damaged.
+    let login = here.login(answers);
+    let save = shell_word(format!("{command} > join.sh"));
+    Step::new(text).command(format!("ssh -t {login} {save} && ssh {login} cat join.sh > join.sh && sh join.sh"))
 }
 
 /// The lines that copy the cluster's key and the secrets to another server, and run `init` there.
