@@ -16,6 +16,7 @@ from internet import SERVICES
 from machines import Machine, network, report, wait_for
 from refuse_probes import ANSWERED, REFUSED, expect, seconds_until, translate
 from refuse_site import DROP_IN, STATUS_LINE, Site
+from terminal import talk
 
 # The lease in refuse.toml, and the longest time that the manual promises for a refusal that nothing ends.
 LEASE = 20
@@ -23,6 +24,17 @@ MAX_LEFTOVER = 30
 
 # These shorten the turns of a drill and a deploy.
 SHORT_TTL = 5
+PAGES = """limit_req_zone $server_name zone=slow:1m rate=10r/s;
+limit_req_zone $server_name zone=limited:1m rate=30r/m;
+server {
+    listen 81;
+    server_name pages;
+    location /quick { empty_gif; }
+    location /slow { limit_req zone=slow burst=100; empty_gif; }
+    location /limited { limit_req zone=limited burst=5 nodelay; empty_gif; }
+    location /announced { add_header X-RateLimit-Limit 100; empty_gif; }
+}
+"""
 SHORT_TURNS = 'turns.healthy_for = "5s"\n'
 # The application is down for long enough that its check fails.
 DEPLOY = """
@@ -205,6 +217,47 @@ def observers(site: Site) -> None:
     repair(site, site.web3)
 
 
+def maintenance(site: Site) -> None:
+    server = site.web3
+    site.start()
+    server.run("picored maintenance on")
+    hold(site, ANSWERED, server, 7)
+
+    site.fail(server)
+    assert not server.succeeds("journalctl _PID=1 | grep 'Reloading nginx'"), "nginx was reloaded during maintenance"
+    report("a server in maintenance refuses once its application has stopped, and reloads nothing")
+
+    server.run(f"sed -i 's/ \"on at [^\"]* without reload\",//' {DROP_IN}; picored reload")
+    assert_refusal_ends(site, "the drop-in lost the shape for maintenance")
+    wait_for("the status says why", lambda: "no shape for a refusal" in server.attempt("picored status").stdout, 30)
+
+
+def choices(site: Site) -> None:
+    """What `init` writes for a refusing server. No daemon runs."""
+    server = site.web1
+    server.write("/etc/picored/tsig.key", site.internet.dns_token)
+
+    def written(check: str, is_unlimited: str = "yes") -> str:
+        server.run("chmod 600 /etc/picored/tsig.key; rm -rf /etc/picored.*")
+        init = f"""/mnt/picored init --service=no --publish {server.ipv4} --check {check} --expect 3 --seed none \\
+            --dns rfc2136 --dns-api ns1.example.org --zone example.org --record www.example.org --local-data=no \\
+            --token-file /etc/picored/tsig.key --refuse-connections"""
+        talk(server.command(init), {"free of any rate limit": is_unlimited})
+        return server.run(f"cat /etc/picored.toml {DROP_IN}")
+
+    server.write("/etc/nginx/conf.d/pages.conf", PAGES)
+    server.run("systemctl restart nginx")
+    for path, is_fast in {"quick": True, "slow": False, "limited": False, "announced": False}.items():
+        assert ('\ninterval = "1s"' in written(f"http://127.0.0.1:81/{path}")) == is_fast, path
+    assert '\ninterval = "1s"' not in written("http://127.0.0.1:81/quick", is_unlimited="")
+    report("only a quick page without a rate limit is checked each second, and only after a yes")
+
+    assert '"--ports", "80,443"' in written("127.0.0.1:8080")
+    server.run("systemctl stop nginx")
+    assert '"--ports", "8080"' in written("127.0.0.1:8080")
+    report("a service without a web server is refused at its own port")
+
+
 def missing_nft(site: Site) -> None:
     site.start()
     name = json.loads(site.web1.run("picored status --json"))["leader"]["name"]
@@ -295,7 +348,7 @@ def hostile(site: Site) -> None:
 
 
 ENDINGS = recovery, drill, deploy, reboot, split, majority, killed, deleted
-SETUPS = translated, observers, missing_nft, hostile
+SETUPS = translated, observers, maintenance, choices, missing_nft, hostile
 PARTS: dict[str, Callable[[Site], None]] = {part.__name__: part for part in (*ENDINGS, *SETUPS)}
 
 

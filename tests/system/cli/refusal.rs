@@ -104,6 +104,17 @@ fn question_is_not_asked_where_refusing_cannot_help() {
     }
 }
 
+#[test]
+fn question_is_not_asked_for_a_port_that_may_be_behind_a_web_server() {
+    let dir = with_token();
+    let flags = format!("--service=no --local-data=no {SERVER} {DNS} --check=127.0.0.1:1883");
+    let mut terminal = Terminal::start(&mut installed(dir.path(), &words(&flags)));
+    terminal.answer(PLAN, "");
+
+    let ended = terminal.end();
+    assert!(!ended.shown.contains(ONLY_SITE) && drop_in(dir.path()).is_none(), "{}", ended.shown);
+}
+
 /// The new server's drop-in, if this server has `own` as its own.
 fn joined(own: Option<&str>, flags: &[&str]) -> Option<String> {
     let site = Site::new();

@@ -67,6 +67,8 @@ pub(crate) struct Answers {
     pub(crate) check: Option<Check>,
     /// The check's timeout in seconds, if the default is too short.
     pub(crate) timeout: Option<u64>,
+    /// Whether the check runs each second, if that was decided for this check.
+    pub(crate) has_fast_checks: Option<bool>,
     /// Whether a server that may be a backend gets the website's visitors.
     pub(crate) gets_visitors: Option<bool>,
     /// The cluster's name.

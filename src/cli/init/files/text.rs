@@ -78,6 +78,13 @@ key_file = {}
 const SITE_CHECK: &str =
     "# Asks this server for the site in `Host`. In the URL, that name could lead to another server.\n";
 
+const USUAL_CHECKS: &str = "\
+# A cheap health page allows a check each second. But a few seconds matter little beside a TTL of 60 s.
+# interval = \"5s\"";
+const FAST_CHECKS: &str = "\
+# Visits are lost until the check has failed and this server refuses connections. If the page gets a rate limit, delete this line.
+interval = \"1s\"";
+
 fn app(answers: &Answers, check: &Check) -> String {
     let publish: Vec<String> = answers.published().iter().map(|entry| toml_string(entry)).collect();
     let (comment, keys) = match check {
@@ -89,6 +96,8 @@ fn app(answers: &Answers, check: &Check) -> String {
         Some(seconds) => format!("# Several times as long as the page took at setup.\ntimeout = \"{seconds}s\""),
         None => "# timeout = \"2s\"".to_owned(),
     };
+    let (overlap, interval) =
+        if answers.has_fast_checks == Some(true) { (", overlap = true", FAST_CHECKS) } else { ("", USUAL_CHECKS) };
     let (name, purpose) = match answers.is_backend() {
         true => (BACKEND_APP, "A backend. It stays out of the website's DNS record, which has the servers of `www`."),
         false => ("www", "The website. Its addresses stay in DNS while the check succeeds."),
@@ -101,9 +110,8 @@ fn app(answers: &Answers, check: &Check) -> String {
 [[app]]
 name = \"{name}\"
 publish = [{}]
-{comment}check = {{ {keys} }}
-# A cheap health page allows a check each second. But a few seconds matter little beside a TTL of 60 s.
-# interval = \"5s\"
+{comment}check = {{ {keys}{overlap} }}
+{interval}
 {timeout}
 # How many checks in a row must succeed before it is up, and fail before it is down.
 # rise = 2

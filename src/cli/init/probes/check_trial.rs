@@ -69,7 +69,7 @@ pub(crate) fn run(answers: &mut Answers) -> Result<(), String> {
 }
 
 /// What the check gets now.
-fn response(check: &Check) -> Option<Response> {
+pub(super) fn response(check: &Check) -> Option<Response> {
     match check {
         Check::Site(site) => site.response(),
         Check::Given(text) => trial::send(&Request::new(&Url::parse(text).ok().filter(|_| is_url(text))?, None)).ok(),

@@ -3,6 +3,7 @@
 //! Requests go through `checks`, so a probe sees what the check will see. Nothing here asks the operator or changes anything.
 
 pub(super) mod check_trial;
+pub(super) mod fast_checks;
 pub(super) mod own_address;
 pub(super) mod provider_trial;
 mod rate_limit;

@@ -51,6 +51,7 @@ impl Questions<'_> {
             seeds: Vec::new(),
             check: None,
             timeout: None,
+            has_fast_checks: None,
             gets_visitors: None,
             cluster: args.cluster.clone(),
             key: args.key.clone(),

@@ -188,7 +188,7 @@ impl Questions<'_> {
                 true => Some(proposed.clone()),
                 false => self.read_check(text, answers, records)?,
             };
-            let mut answers = answers.with(|it| (it.check, it.timeout) = (check, None))?;
+            let mut answers = answers.with(|it| (it.check, it.timeout, it.has_fast_checks) = (check, None, None))?;
             let verdict = if self.tries() { check_trial::run(&mut answers) } else { Ok(()) };
             Ok::<_, String>((answers, verdict))
         };
