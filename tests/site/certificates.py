@@ -8,6 +8,7 @@ IPv6. Files and commands come from the page. internet.py says what stands in for
 """
 
 import argparse
+import time
 from abc import ABC, abstractmethod
 
 from internet import SERVICES, Internet, wait_for_lists
@@ -19,6 +20,8 @@ PAGE = sections("docs/recipes/certificates.md")
 APACHE = sections("docs/recipes/certificates-apache.md")["Set it up"]
 CADDY = sections("docs/recipes/certificates-caddy.md")["Set it up"]
 LEGO = sections("docs/recipes/certificates-lego.md")[""]
+# Caddy reads /etc/hosts at most this often.
+HOSTS_CACHE_SECONDS = 5
 # As long as a real token.
 CHALLENGE = "/.well-known/acme-challenge/" + "t" * 43
 
@@ -160,7 +163,20 @@ class Site:
         wait_for(f"picored answers on {server.name}", lambda: server.succeeds("picored members"))
 
     def wait_for_lists(self, *servers: Machine) -> None:
-        wait_for_lists(self.recipe.directory, list(servers), [self.gossip_address(server) for server in servers])
+        addresses = [self.gossip_address(server) for server in servers]
+        if not isinstance(self.recipe, Caddy):
+            return wait_for_lists(self.recipe.directory, list(servers), addresses)
+
+        def resolves_all(server: Machine) -> bool:
+            script = f"sed -n 's/^to \\(.*\\):80$/\\1/p' {Caddy.directory}/servers.conf | xargs getent hosts"
+            lines = server.attempt(script).stdout.splitlines()
+            found = [line.split()[0] for line in lines if not line.startswith("255.255.255.255")]
+            return sorted(found) == sorted(addresses)
+
+        wait_for(f"Caddy's lists lead to {addresses}", lambda: all(map(resolves_all, servers)))
+        # The file is written before the reload. This run begins after both.
+        on_each(list(servers), lambda server: server.run("picored handler run acme"))
+        time.sleep(HOSTS_CACHE_SECONDS)
 
     def order(self, server: Machine) -> None:
         assert self.recipe.order(server), f"{server.name} got no certificate"
@@ -225,9 +241,17 @@ def follow_recipe(site: Site) -> None:
     site.renew(standby)
     report("the standby renewed while a listed server was silent on port 80")
 
+    reloads = web1.run("journalctl _PID=1 --output cat | grep -c '^Reloading' || true")
     web2.unplug()
     site.wait_for_lists(web1, new, standby)
-    on_each([web1, new, standby], site.renew)
+    if isinstance(recipe, Caddy):
+        assert web1.run("journalctl _PID=1 --output cat | grep -c '^Reloading'") == reloads, "a death has reloaded Caddy"
+    if isinstance(recipe, Caddy):
+        # A renewal here reloads Caddy, which in that instant does not go on from a dead server to the next.
+        for server in web1, new, standby:
+            site.renew(server)
+    else:
+        on_each([web1, new, standby], site.renew)
     report("all others renewed while one server was down")
 
     if isinstance(recipe, Nginx):
