@@ -30,10 +30,10 @@ pub(super) fn progress(status: &Status) -> Option<ProblemStatus> {
             "The next step is not safe yet. A server that reports no keys has not been seen: start it.".to_owned()
         }
         [[_, second]] => format!(
-            "The next step is safe. If {second} is the new key, swap the two lines of the key file on each server; \
-             if it is the old one, remove its line. Then run `picored reload` there."
+            "The next step is safe. If {second} is the new key, swap the two lines of the key file on one server; \
+             if it is the old one, remove its line. Then push the config: see `picored help push`."
         ),
-        _ => "The next step is not safe yet. First give all servers the same key file, and run `picored reload` there."
+        _ => "The next step is not safe yet. First push the config from a server with the right key file: see `picored help push`."
             .to_owned(),
     };
     Some(ProblemKind::KeyRotation.about(
