@@ -250,6 +250,8 @@ def failures(site: DatabaseSite) -> None:
     site.active.unplug()
     force_from_copy(site, "a kill during a restore, and then the old server's death")
     site.standby.plug_in()
+    # The kernel remembers for some seconds that the other server's address had no answer.
+    wait_for("the servers reach each other", lambda: site.standby.succeeds(f": < /dev/tcp/{site.active.ipv4}/22"))
     rows = site.database.sql(site.active, "SELECT count(*) FROM ballast; DROP TABLE ballast;", site.application.name)
     assert rows == "40000\n"
     for server in site.reader.servers:
