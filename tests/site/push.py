@@ -11,12 +11,16 @@ The parts run on one site, in the order given:
   kills     pushes that are killed at random moments
   replace   a server is replaced and forgotten, and all restart with the old seeds
   growth    prints the time of a push to 3, 10 and 30 servers, beside that of one ssh login with sudo to each
+
+If PICORED_OLD names the program of the last release, that sets the site up, and the parts follow an upgrade.
 """
 
+import os
 import random
 import re
 import sys
 import time
+from pathlib import Path
 
 from machines import USER, Machine, network, on_each, report, wait_for
 from pages import sections
@@ -435,7 +439,8 @@ def main() -> None:
     parts = {part.__name__: part for part in (tasks, failures, roles, kills, replace, growth)}
     assert sys.argv[1:] and set(sys.argv[1:]) <= parts.keys(), __doc__
     with network() as lan:
-        site = PushSite(lan)
+        released = os.environ.get("PICORED_OLD")
+        site = PushSite(lan, Path(released) if released else None)
         report("three servers are in DNS")
         for name in sys.argv[1:]:
             parts[name](site)

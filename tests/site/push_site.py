@@ -5,21 +5,24 @@ main file of its own. web2 is added by `join-script`. Each check has its server'
 """
 
 import json
+import shutil
 import subprocess
 import threading
 import time
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Any
 
 from internet import Internet
-from machines import USER, Machine, Network, on_each, wait_for
+from machines import USER, Machine, Network, on_each, report, wait_for
 from tutorial import prepare
 
 PASSWORD = "it's a \\ $ecret *"
 ALL = "web1 web2 web3"
 MAIN = "/etc/picored.toml"
 TOKEN = "/etc/picored/tsig.key"
+DRIFT_SECONDS = 150
 ALERTS = """[[handler]]
 name = "people"
 provider = "ntfy"
@@ -30,7 +33,11 @@ VISIT = "for address in $(dig +short www.example.org | sort); do curl -fsS -m 20
 
 
 class PushSite:
-    def __init__(self, lan: Network) -> None:
+    def __init__(self, lan: Network, released: Path | None = None) -> None:
+        """With the `released` program, that sets the servers up, and they are upgraded afterwards."""
+        self.program = "released" if released else "picored"
+        if released:
+            shutil.copy(released, lan.shared / self.program)
         self.internet = internet = Internet(lan)
         self.new_token = internet.machine.run("""
             tsig-keygen second | tee /etc/bind/second.key
@@ -46,21 +53,34 @@ class PushSite:
         self.secrets = {PASSWORD, secret_of(internet.dns_token), secret_of(self.new_token)}
 
         self.initialize(self.web1, "--seed none")
-        require_password(self.web2)
+        if not released:
+            require_password(self.web2)
         self.join(self.web2)
         self.web3.run("install -D -m 600 /dev/stdin /etc/picored/key", stdin=self.web1.run("cat /etc/picored/key"))
         self.initialize(self.web3, f"--seed {self.web1.ipv4}")
         self.secrets.add(self.web1.run("cat /etc/picored/key").strip())
 
         on_each(self.servers, require_password)
-        self.computer.run("ssh web1 picored help push.sh > picored-push", USER)
         internet.wait_for_record(*self.servers)
         self.wait_until_well()
+        if released:
+            self.upgrade()
+        self.computer.run("ssh web1 picored help push.sh > picored-push", USER)
+
+    def upgrade(self) -> None:
+        """Each mix of the releases lasts longer than a server needs to warn of a config that was left behind."""
+        with self.undisturbed():
+            for server in self.servers:
+                server.run("install /mnt/picored /usr/local/bin; systemctl restart picored")
+                time.sleep(15 if server is self.servers[-1] else DRIFT_SECONDS)
+                for it in self.servers:
+                    it.run("picored status --check")
+        report("all servers said OK beside the last release")
 
     def initialize(self, server: Machine, flags: str) -> None:
         server.run(f"install -D -m 600 /dev/stdin {TOKEN}", stdin=self.internet.dns_token)
         server.run(f"""
-            install /mnt/picored /usr/local/bin
+            install /mnt/{self.program} /usr/local/bin/picored
             picored init --yes --service --publish {server.ipv4} --check http://{server.ipv4}/ --expect 3 {flags} \\
                 --dns rfc2136 --dns-api ns1.example.org --zone example.org --record www.example.org --token-file {TOKEN}
         """)
@@ -72,7 +92,7 @@ class PushSite:
         command = f"sudo -S picored join-script {server.ipv4} --name {server.name} {flags}"
         self.computer.run(f"ssh web1 {command} > join.sh", USER, f"{PASSWORD}\n")
         said = self.computer.run("sh join.sh", USER, f"{PASSWORD}\n")
-        assert "has joined" in said and said.count("sudo password") == 1 and PASSWORD not in said, said
+        assert "has joined" in said and said.count("sudo password") <= 1 and PASSWORD not in said, said
 
     def add_servers(self, numbers: Iterable[int]) -> None:
         new = [self.add_machine(f"web{number}", number) for number in numbers]
