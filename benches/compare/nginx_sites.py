@@ -64,6 +64,13 @@ CORS = "add_header Access-Control-Allow-Origin * always; add_header Access-Contr
 PLAIN = "server { listen 80; location / { proxy_pass http://127.0.0.1:8080; } }"
 # New visitors never return, so their connections must not fill the clients' pools.
 ONCE = "location = /once { keepalive_timeout 0; rewrite ^ / last; }"
+APPLICATION = 'server { listen 8080; return 200 "ok"; }'
+# Nothing but `option httpchk` differs from the defaults.
+HAPROXY = """listen site
+    bind {address}:80
+    mode http
+    option httpchk
+"""
 # The check has the settings that `picored init` writes, and the page that the recipe demands.
 PICORED = """[node]
 name = "web{node}"
@@ -78,7 +85,8 @@ seeds = {seeds}
 [[app]]
 name = "www"
 publish = ["{address}"]
-check = {{ http = "http://127.0.0.1/health", headers = {{ Host = "www.example.org" }}, follow_redirects = true }}
+check = {{ http = "http://127.0.0.1/health", headers = {{ Host = "www.example.org" }}, follow_redirects = true{overlap} }}
+{interval}
 [[handler]]
 name = "dns"
 provider = "rfc2136"
@@ -181,13 +189,18 @@ class Lab:
         self.spawn(node, "named", "-g", "-n", "1", "-c", self.write(f"{node}.named.conf", config))
         wait_for("BIND", lambda: lookup(node, "ns"))
 
+    def serial(self) -> int:
+        command = ["dig", "+short", f"@{address(HUB)}", "example.org", "SOA"]
+        return int(subprocess.check_output(command, text=True).split()[2])
+
     def start_dns(self, sites: list["Site"]) -> None:
         """Every host name below `to-NAME` is an alias of NAME, so that each visitor can have its own."""
         name_server = address(self.name_server)
         zone = [f"$TTL {self.ttl}", "@ SOA ns hostmaster 1 60 60 600 60", "@ NS ns", f"ns A {name_server}"]
         for site in sites:
             zone += [f"{site.fixed_name} A {address(node)}" for node in site.nodes]
-            zone += [f"*.to-{name} CNAME {name}" for name in [site.fixed_name, *site.names]]
+            zone += [f"{site.haproxy_name} A {site.haproxy_address}"]
+            zone += [f"*.to-{name} CNAME {name}" for name in [site.fixed_name, site.haproxy_name, *site.names]]
 
         secret = base64.b64encode(os.urandom(32)).decode()
         key_file = self.write("tsig", f'key "picored" {{ algorithm hmac-sha256; secret "{secret}"; }};\n')
@@ -223,13 +236,18 @@ def laboratory(picored: str, ttl: int, lag: int) -> Iterator[Lab]:
 
 
 class Site:
-    """Two or three servers, of which the last will fail. The witness of two is the name server, as `init` proposes."""
+    """Two or three servers, of which the last will fail. The witness of two is the name server, as `init` proposes.
 
-    def __init__(self, lab: Lab, index: int, servers: int, fault: str, addition: Addition) -> None:
+    Without an `addition`, the servers have no picored.
+    """
+
+    def __init__(self, lab: Lab, index: int, servers: int, fault: str, addition: Addition | None) -> None:
         self.lab, self.fault, self.addition = lab, fault, addition
         self.nodes = [3 * index + it for it in range(1, servers + 1)]
         self.victim = self.nodes[-1]
         self.fixed_name = f"site{index}-fixed"
+        self.haproxy_name = f"site{index}-haproxy"
+        self.haproxy_address = f"127.0.1.{index + 1}"
         self.names = [f"site{index}-{it}" for it in range(RESOLVERS)]
         self.fronts: dict[int, subprocess.Popen[bytes]] = {}
         self.applications: dict[int, subprocess.Popen[bytes]] = {}
@@ -266,14 +284,29 @@ class Site:
         systemctl.chmod(0o700)
         return ["unshare", "--mount", "sh", "-ec", IMITATE_SYSTEMD, "sh", str(systemctl.parent), *command]
 
-    def start(self) -> None:
+    def start_application(self, node: int, text: str = APPLICATION) -> None:
+        self.applications[node] = self.lab.nginx(node, "application", text)
+
+    def start_haproxy(self) -> None:
+        """It runs on the hub, so no fault hits it."""
+        config = HAPROXY.format(address=self.haproxy_address)
+        config += "".join(f"    server web{node} {address(node)}:80 check\n" for node in self.nodes)
+        self.lab.spawn(HUB, "haproxy", "-f", self.lab.write(f"{self.haproxy_name}.cfg", config))
+
+    def start(self, sections: str = "") -> None:
         lab = self.lab
+        has_fast_checks = self.addition is Addition.REFUSAL
         for node in self.nodes:
             front, drop_in = self.configs(node)
             front = front.replace("listen 80;", f"listen 80; {ONCE}")
-            self.applications[node] = lab.nginx(node, "application", 'server { listen 8080; return 200 "ok"; }')
+            self.start_application(node)
             self.fronts[node] = lab.nginx(node, "front", f"{CORS} proxy_hide_header X-Server;\n{front}")
+            if self.addition is None:
+                continue
+
             config = PICORED.format(
+                overlap=", overlap = true" if has_fast_checks else "",
+                interval='interval = "1s"' if has_fast_checks else "",
                 node=node,
                 address=address(node),
                 directory=lab.directory,
@@ -289,7 +322,7 @@ class Site:
             if lab.warm:
                 shutil.copy(lab.warm / "node.key", state)
                 shutil.copytree(lab.warm / "cache", state / "cache")
-            lab.spawn(node, *self.daemon_command(node, config + drop_in))
+            lab.spawn(node, *self.daemon_command(node, config + drop_in + sections))
             wait_for(f"the handlers of web{node}", functools.partial(self.has_handlers, node))
             lab.warm = state
 
@@ -311,6 +344,8 @@ class Site:
             text = "".join(it.read_text() for it in self.lab.directory.glob(f"{node}.backups/[!.]*"))
             return text.count("backup;") == len(self.nodes) - 1 and text.count("add element") == len(self.nodes)
 
+        if self.addition is None:
+            return True
         is_served = all(lookup(self.lab.name_server, name) == set(map(address, self.nodes)) for name in self.names)
         return is_served and (self.addition is not Addition.RECIPE or all(map(has_backups, self.nodes)))
 

@@ -139,6 +139,10 @@ class SoakPicored(Picored):
         config = replace_line(config, "# state_dir = .*", f'state_dir = "{self.path(node, "state")}"')
         config = replace_line(config, "# admin_socket = .*", f'admin_socket = "{self.socket(node)}"')
         config = replace_line(config, "ttl = .*", f"ttl = {self.ttl}")
+        # `init` offers these for a refusing server, but only at a terminal.
+        if "builtin:refuse" in self.additions:
+            config = re.sub("(?m)^(check = .*) }$", r"\1, overlap = true }", config)
+            config = replace_line(config, "# interval = .*", 'interval = "1s"')
         if node not in self.layout.primaries:
             config = replace_line(config, "# rise = .*", "priority = 2")
 

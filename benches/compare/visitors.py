@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures the visits that real clients lose when one server of a site fails, and prints a table of docs/measurements.md.
 
-It compares a fixed record, picored alone, picored with docs/refuse.md, and picored with docs/recipes/backups.md.
+It compares a fixed record, picored alone, picored with docs/refuse.md, picored with docs/recipes/backups.md, and HAProxy.
 benches/README.md describes the method.
 """
 
@@ -23,8 +23,13 @@ from http_clients import CLIENTS, LOST, PATIENCE, Client
 from network import address
 from nginx_sites import APPLICATION_FAULTS, FAULTS, RESOLVERS, Addition, Site, laboratory, wait_for
 
-SETUPS = FIXED, PICORED, REFUSING, RECIPE = "fixed record", "picored", "picored, refusing", "picored with the recipe"
-SETUPS_OF_SITE = {Addition.NOTHING: [FIXED, PICORED], Addition.REFUSAL: [REFUSING], Addition.RECIPE: [RECIPE]}
+SETUPS = "fixed record", "picored", "picored, refusing", "picored with the recipe", "HAProxy"
+FIXED, PICORED, REFUSING, RECIPE, HAPROXY = SETUPS
+SETUPS_OF_SITE: dict[Addition | None, list[str]] = {
+    Addition.NOTHING: [FIXED, PICORED, HAPROXY],
+    Addition.REFUSAL: [REFUSING],
+    Addition.RECIPE: [RECIPE],
+}
 # The targets for three servers that refuse connections, in percent of the visits.
 MAX_NEW_LOST = 2
 MAX_CONNECTED_LOST = 5
@@ -65,7 +70,7 @@ class Cell:
 
     def fresh_url(self, resolver: int) -> str:
         """A host name that the client has not seen, so that it shares no connection and no cached address."""
-        name = self.site.fixed_name if self.setup == FIXED else self.site.names[resolver]
+        name = {FIXED: self.site.fixed_name, HAPROXY: self.site.haproxy_name}.get(self.setup, self.site.names[resolver])
         return f"http://v{next(VISITOR_IDS)}.to-{name}.example.org/"
 
 
@@ -124,7 +129,7 @@ class Run:
             server = self.clients[cell.client].visit(url)
             if server == LOST and self.now() < 0:
                 raise RuntimeError(f"{cell.client} lost a visit before the fault")
-            is_connected = server == address(cell.site.victim)
+            is_connected = server == address(cell.site.victim) or cell.setup == HAPROXY
             url = url if is_connected else cell.fresh_url(resolver)
             moment = self.now() + (INTERVAL if is_connected else 0.3)
         if not is_connected:
@@ -217,7 +222,7 @@ def report(cells: list[Cell], faults: list[str], clients: list[str], removals: d
             these = [it for it in cells if (it.setup, it.site.fault) == (setup, fault)]
             removal = removals[these[0].site]
             times = f", removal accepted at {removal.accepted:.1f} s, served at {removal.served:.1f} s"
-            print(f"  {fault}{'' if setup == FIXED else times}: {totals(these)}")
+            print(f"  {fault}{'' if setup in (FIXED, HAPROXY) else times}: {totals(these)}")
     print(f"\nload average: {os.getloadavg()[1]:.1f}")
 
 
@@ -257,6 +262,8 @@ def main() -> None:
         clients = {name: CLIENTS[name](lab) for name in arguments.clients}
         for site in sites:
             site.start()
+            if HAPROXY in SETUPS_OF_SITE[site.addition]:
+                site.start_haproxy()
         for site in sites:
             wait_for("all servers in DNS", site.is_ready, seconds=300 + lab.lag)
         print("the sites are up", file=sys.stderr)
