@@ -556,7 +556,7 @@ typedef struct {
 } exports_picored_handler_guest_result_outcome_failure_t;
 
 // Imported Functions from `picored:handler/cluster@0.1.4`
-// The node that runs the handler. It has the attribute `app` for each of its applications that the handler may see.
+// The node that runs the handler. A handler with actions gets the attribute `app` for each application on it.
 extern void picored_handler_cluster_node(picored_handler_cluster_member_t *ret);
 // All known members, sorted by name.
 extern void picored_handler_cluster_members(picored_handler_cluster_list_member_t *ret);

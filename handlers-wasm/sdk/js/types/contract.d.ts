@@ -82,7 +82,7 @@ declare module "picored:handler/cluster" {
      */
     attributes: [string, string][];
   }
-  /** The node that runs the handler. It has the attribute `app` for each of its applications that the handler may see. */
+  /** The node that runs the handler. A handler with actions gets the attribute `app` for each application on it. */
   export function node(): Member;
   /** All known members, sorted by name. */
   export function members(): Member[];

@@ -23,6 +23,7 @@ const FUNCTIONS: [&str; 6] = ["node", "members", "apps", "endpoints", "revision"
 
 pub(crate) struct Cluster {
     snapshot: Option<Arc<Snapshot>>,
+    has_actions: bool,
     has_read_health: bool,
 }
 
@@ -39,7 +40,9 @@ impl Capability for Cluster {
     }
 
     fn start(run: &Run<'_>) -> Self {
-        Self { snapshot: run.authority.as_ref().map(|authority| authority.snapshot.clone()), has_read_health: false }
+        let snapshot = run.authority.as_ref().map(|authority| authority.snapshot.clone());
+        let has_actions = run.authority.as_ref().is_some_and(|authority| !authority.section.actions.is_empty());
+        Self { snapshot, has_actions, has_read_health: false }
     }
 
     async fn finish(self, _: bool, report: &mut Report) {
@@ -117,7 +120,7 @@ impl cluster::Host for Cluster {
     fn node(&mut self) -> wasmtime::Result<cluster::Member> {
         let snapshot = self.snapshot()?;
         let mut node = member(&snapshot.node);
-        for (app, instances) in &snapshot.instances {
+        for (app, instances) in snapshot.instances.iter().filter(|_| self.has_actions) {
             if instances.iter().any(|instance| instance.member == snapshot.node.name) {
                 node.attributes.push(("app".to_owned(), app.to_string()));
             }
