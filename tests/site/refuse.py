@@ -24,6 +24,7 @@ MAX_LEFTOVER = 30
 
 # These shorten the turns of a drill and a deploy.
 SHORT_TTL = 5
+BROWSER_CACHE_SECONDS = 120
 PAGES = """limit_req_zone $server_name zone=slow:1m rate=10r/s;
 limit_req_zone $server_name zone=limited:1m rate=30r/m;
 server {
@@ -134,7 +135,7 @@ def deploy(site: Site) -> None:
 
 
 def reboot(site: Site) -> None:
-    site.start()
+    site.start(ttl=SHORT_TTL)
     site.fail(site.web3)
 
     # The daemon's state on disk is that of a refusing server, but the application starts at boot.
@@ -143,7 +144,8 @@ def reboot(site: Site) -> None:
     site.assert_no_refusal_is_left()
     report("all servers accept after the reboot of a refusing one")
 
-    site.wait_for_handlers(site.web3)
+    # The new daemon cannot know whether its server was alone in DNS before the reboot.
+    time.sleep(SHORT_TTL + BROWSER_CACHE_SECONDS)
     site.fail(site.web3)
     report("the next refusal needed no step after the reboot")
 
