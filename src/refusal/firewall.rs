@@ -1,7 +1,7 @@
 //! Tests whether the server's firewall lets the reset of a refused connection out.
 //!
 //! The kernel counts that packet as RELATED, and a hardened firewall may let out only NEW and ESTABLISHED. Visitors would then
-//! wait in vain, instead of getting an error page at once. Reading the rules would miss those of iptables, so this machine
+//! time out, instead of getting an error page at once. Reading the rules would miss those of iptables, so this machine
 //! connects to itself under a visitor's address. The table of the test drops the reset just before it would leave.
 
 use std::collections::BTreeSet;

@@ -218,7 +218,9 @@ impl Script {
 
     /// Checks the config. A service is then started, and has joined once it sees a live server besides itself.
     fn start(&self) -> String {
-        let (from, port, to) = (self.from.ip(), self.from.port(), self.to);
+        let from = self.from.ip();
+        let port = self.from.port();
+        let to = self.to;
         let picored = self.picored();
         let is_usual = self.main == Path::new(config_file::USUAL);
         let config = if is_usual { String::new() } else { format!(" --config {}", shell_word(&self.main)) };
