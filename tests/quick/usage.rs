@@ -125,6 +125,14 @@ fn help_searches_the_manual_for_other_words() {
 }
 
 #[test]
+fn help_lists_five_sections_with_their_first_lines_if_none_is_clearly_best() {
+    let found = said(&["help", "witnesses"]);
+    assert!(found.starts_with("The best matches in the manual:"), "{found}");
+    assert_eq!(found.lines().filter(|line| line.starts_with("picored help ")).count(), 5, "{found}");
+    assert!(found.contains("picored help witness\n    When two servers lose contact,"), "{found}");
+}
+
+#[test]
 fn the_first_hit_answers_what_people_ask() {
     let mut wrong = Vec::new();
     for line in include_str!("../fixtures/help_questions.tsv").lines().filter(|line| !line.starts_with('#')) {

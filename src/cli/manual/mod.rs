@@ -24,6 +24,7 @@ use crate::terminal::{Layout, Screen, Style, Table, Text, View};
 /// All pages, as `embed.rs` has written them.
 const MANUAL: &str = include_str!(concat!(env!("OUT_DIR"), "/manual.txt"));
 const RECIPE_FILES: &str = include_str!(concat!(env!("OUT_DIR"), "/recipes.txt"));
+const QUESTIONS: &str = include_str!("questions.tsv");
 /// The one page that has the name of a verb.
 pub(super) const CONFIG_PAGE: &str = "config";
 const CODE_INDENT: usize = 4;
@@ -79,7 +80,7 @@ fn answer(query: &str) -> Result<View, UsageError> {
         return named;
     }
 
-    let hits = search::search(&Vec::from_iter(pages()), query);
+    let hits = search::search(&Vec::from_iter(pages()), QUESTIONS, query);
     match named {
         Ok(section) => Ok(results::with_others(section, &hits)),
         Err(_) if hits.is_empty() => Err(unknown(query)),
@@ -231,7 +232,7 @@ mod tests {
     fn every_hit_can_be_opened() {
         let pages = Vec::from_iter(pages());
         for query in ["picored", "timeout", "drain_wait"] {
-            let hits = search::search(&pages, query);
+            let hits = search::search(&pages, QUESTIONS, query);
             assert!(!hits.is_empty(), "{query}");
             assert_eq!(hits.iter().map(|hit| &hit.topic).find(|topic| view(topic).is_err()), None);
         }

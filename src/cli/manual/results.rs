@@ -1,4 +1,4 @@
-//! Shows what a search of the manual has found: the best section, or a few with the command that opens each.
+//! Shows what a search of the manual has found: the best section, or the best five with their first lines.
 
 use super::letters;
 use super::search::Hit;
@@ -8,7 +8,7 @@ use crate::terminal::{Style, View};
 /// A hit is opened if it scores this many times as much as the next.
 const CLEAR_LEAD: f64 = 3.0;
 /// These fit 24 rows, with two rows for each excerpt.
-const MAX_LISTED: usize = 6;
+const MAX_LISTED: usize = 5;
 const MAX_EXCERPT: usize = 125;
 /// The most hits that are named below an opened section.
 const MAX_OTHERS: usize = 4;
@@ -59,11 +59,11 @@ fn command(hit: &Hit) -> String {
     format!("picored help {}", hit.topic)
 }
 
-fn shortened(sentence: &str) -> String {
-    if sentence.len() <= MAX_EXCERPT {
-        return sentence.to_owned();
+fn shortened(paragraph: &str) -> String {
+    if paragraph.len() <= MAX_EXCERPT {
+        return paragraph.to_owned();
     }
 
-    let start = &sentence[..sentence.floor_char_boundary(MAX_EXCERPT)];
+    let start = &paragraph[..paragraph.floor_char_boundary(MAX_EXCERPT)];
     format!("{} ...", start.rsplit_once(' ').map_or(start, |(words, _)| words))
 }

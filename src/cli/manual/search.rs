@@ -3,8 +3,8 @@
 //! The score is BM25 with a bonus for headings: rare words count more, and so do words in a short section. The index
 //! decides between similar sections, since it lists the guides first, and the reference and the changelog last.
 //!
-//! A list item that asks a question and links to its answer counts as another heading of that answer. So the manual can
-//! lead an asker's words to a section whose own heading has other ones.
+//! Each question in `questions.tsv` counts as another heading of its answer. That leads an asker's words to a section
+//! whose own heading has other ones.
 
 use std::collections::BTreeSet;
 
@@ -35,7 +35,7 @@ const CODE_WEIGHT: f64 = 0.2;
 pub(super) struct Hit {
     /// What opens it after `picored help`.
     pub(super) topic: String,
-    /// The sentence that fits the words best.
+    /// Its first paragraph, or the row of the key that was asked for.
     pub(super) excerpt: String,
     pub(super) score: f64,
 }
@@ -47,7 +47,7 @@ struct Section<'a> {
     topic: String,
     weight: f64,
     title: Vec<String>,
-    /// The words of the questions that link to it.
+    /// The words of the questions that it answers.
     questions: Vec<String>,
     /// For a page's first section: the page's name, and what the index says about it.
     summary: Vec<String>,
@@ -56,15 +56,13 @@ struct Section<'a> {
     code: Vec<String>,
 }
 
-/// The hits for `query` in these pages, the best first.
-pub(super) fn search(pages: &[(&str, &str)], query: &str) -> Vec<Hit> {
+/// The hits for `query` in these pages, the best first. `questions` has the format of `questions.tsv`.
+pub(super) fn search(pages: &[(&str, &str)], questions: &str, query: &str) -> Vec<Hit> {
     let index = pages.iter().find(|(name, _)| *name == INDEX).map_or("", |(_, lines)| lines);
     let others = pages.iter().filter(|(name, _)| *name != INDEX);
     let mut sections = Vec::from_iter(others.flat_map(|(name, lines)| sections(name, lines, index)));
-    for (question, answer) in pages.iter().flat_map(|(_, lines)| lines.lines()).filter_map(linked_question) {
-        // A link to the heading `[app.check]` has the topic `config.appcheck`, and its section has `config.app-check`.
-        let answer = letters(answer);
-        if let Some(section) = sections.iter_mut().find(|section| letters(&section.topic) == answer) {
+    for (question, answer) in questions.lines().filter_map(|line| line.split_once('\t')) {
+        if let Some(section) = sections.iter_mut().find(|section| section.topic == answer) {
             section.questions.extend(split(question));
         }
     }
@@ -78,16 +76,17 @@ pub(super) fn search(pages: &[(&str, &str)], query: &str) -> Vec<Hit> {
     let as_key = if query.contains('_') { AS_IDENTIFIER } else { AS_KEY };
     let mut hits = Vec::new();
     for (section, score) in sections.iter().zip(scores(&sections, &terms)).filter(|(_, score)| *score > 0.0) {
-        let (topic, score) = if section.describes_key(&key) {
-            (format!("{}.{key}", section.page), score.max(as_key))
-        } else {
-            (section.topic.clone(), score)
-        };
-        let mut excerpt = section.excerpt(&terms);
+        if let Some(row) = section.row_of_key(&key) {
+            let topic = format!("{}.{key}", section.page);
+            hits.push(Hit { topic, excerpt: plain(row), score: score.max(as_key) * section.weight });
+            continue;
+        }
+
+        let mut excerpt = section.first_paragraph();
         if excerpt.is_empty() {
             (_, excerpt) = index_entry(section.page, index);
         }
-        hits.push(Hit { topic, excerpt, score: score * section.weight });
+        hits.push(Hit { topic: section.topic.clone(), excerpt, score: score * section.weight });
     }
 
     hits.sort_by(|a, b| b.score.total_cmp(&a.score));
@@ -137,21 +136,13 @@ fn sections<'a>(page: &'a str, lines: &'a str, index: &str) -> Vec<Section<'a>> 
 
             let summary = std::mem::take(&mut summary);
             sections.push(Section { page, topic, weight, title: split(title), summary, ..Section::default() });
-        } else if let Some(section) = sections.last_mut().filter(|_| linked_question(line).is_none()) {
+        } else if let Some(section) = sections.last_mut() {
             let words = if line.starts_with(CODE_BLOCK) { &mut section.code } else { &mut section.prose };
             words.extend(split(&plain(line)));
             section.lines.push(line);
         }
     }
     sections
-}
-
-/// The question and the topic of its answer, if the line is a list item with nothing else.
-fn linked_question(line: &str) -> Option<(&str, &str)> {
-    let item = line.strip_prefix(PARAGRAPH)?.strip_prefix("- \t")?;
-    let (question, link) = item.split_once(DIM)?;
-    let topic = link.strip_prefix("[help\u{a0}")?.strip_suffix(PLAIN)?.strip_suffix(']')?;
-    question.trim_end().ends_with('?').then_some((question, topic))
 }
 
 /// The weight of a page, and its line in the index.
@@ -194,27 +185,20 @@ impl Section<'_> {
         in_text + in_title + in_summary + whole
     }
 
-    /// Whether a row of a table begins with `key` as code. The table's header does not count.
-    fn describes_key(&self, key: &str) -> bool {
-        let rows = self.lines.windows(2).filter(|pair| pair.iter().all(|line| line.starts_with(ROW)));
-        let mut first_cells = rows.filter_map(|pair| pair[1].split('\t').next());
-        !key.contains('.') && first_cells.any(|cell| cell.contains(&format!("`{key}`")))
+    /// The row of a table that begins with `key` as code. The table's header does not count.
+    fn row_of_key(&self, key: &str) -> Option<&str> {
+        if key.contains('.') {
+            return None;
+        }
+
+        let code = format!("`{key}`");
+        let pairs = self.lines.windows(2).filter(|pair| pair.iter().all(|line| line.starts_with(ROW)));
+        pairs.map(|pair| pair[1]).find(|row| row.split('\t').next().is_some_and(|cell| cell.contains(&code)))
     }
 
-    /// The first sentence with the most terms. Prose goes before code.
-    fn excerpt(&self, terms: &[Term]) -> String {
-        let (mut best, mut best_rank) = (String::new(), (-1.0, false));
-        for line in &self.lines {
-            for sentence in plain(line).split_inclusive(". ") {
-                let words = split(sentence);
-                let found: f64 = terms.iter().map(|term| term.count(&words).min(1.0)).sum();
-                let rank = (found, !line.starts_with(CODE_BLOCK));
-                if rank > best_rank {
-                    (best, best_rank) = (sentence.trim().to_owned(), rank);
-                }
-            }
-        }
-        best
+    /// Empty if the section has only tables, code or subsections.
+    fn first_paragraph(&self) -> String {
+        self.lines.iter().find(|line| line.starts_with(PARAGRAPH)).map(|line| plain(line)).unwrap_or_default()
     }
 }
 
@@ -223,11 +207,7 @@ mod tests {
     use super::*;
 
     const PAGES: [(&str, &str); 3] = [
-        (
-            "keys",
-            "#1\tKeys\n#2\tTable\nP\tFeed the cat daily.\n#2\tRows\n|key\tmeaning\n|`bowl_size`\tIn litres\n\
-             P- \tWhen is dinner? \u{4}[help\u{a0}pets.food]\u{1}",
-        ),
+        ("keys", "#1\tKeys\n#2\tTable\nP\tFeed the cat daily.\n#2\tRows\n|key\tmeaning\n|`bowl_size`\tIn litres"),
         ("manual", "#2\tGuides\nP\tAnimals \u{4}[help\u{a0}pets]\u{1}\n#2\tReference\nP\t\u{4}[help\u{a0}keys]\u{1}"),
         (
             "pets",
@@ -235,6 +215,7 @@ mod tests {
              #2\tOutside\nP\tA dog likes a long walk \u{4}[help\u{a0}zoo]\u{1} with other dogs.",
         ),
     ];
+    const QUESTIONS: &str = "# A comment\nWhen is dinner?\tpets.food\n";
 
     #[test]
     fn headings_guides_and_phrases_come_first() {
@@ -248,15 +229,28 @@ mod tests {
             ("zoo", ""),
             ("?", ""),
         ] {
-            let topics = Vec::from_iter(search(&PAGES, query).into_iter().map(|hit| hit.topic));
+            let topics = Vec::from_iter(search(&PAGES, QUESTIONS, query).into_iter().map(|hit| hit.topic));
             assert_eq!(topics.join(" "), expected, "{query}");
         }
     }
 
     #[test]
-    fn the_excerpt_is_the_sentence_with_the_word() {
-        let excerpts = Vec::from_iter(search(&PAGES, "walk").into_iter().map(|hit| hit.excerpt));
-        assert_eq!(excerpts, ["A walk is long.", "A dog likes a long walk with other dogs."]);
-        assert_eq!(search(&PAGES, "animal")[0].excerpt, "Animals");
+    fn the_excerpt_is_the_first_paragraph_or_the_row_of_the_key() {
+        let excerpts = Vec::from_iter(search(&PAGES, "", "walk").into_iter().map(|hit| hit.excerpt));
+        assert_eq!(excerpts, ["It sleeps. A walk is long.", "A dog likes a long walk with other dogs."]);
+        assert_eq!(search(&PAGES, "", "bowl_size")[0].excerpt, "`bowl_size` | In litres");
+        assert_eq!(search(&PAGES, "", "animal")[0].excerpt, "Animals");
+    }
+
+    #[test]
+    fn every_question_leads_to_a_section() {
+        let mut topics: BTreeSet<String> = BTreeSet::new();
+        for (page, lines) in super::super::pages() {
+            topics.extend(sections(page, lines, "").into_iter().map(|section| section.topic));
+        }
+
+        for line in super::super::QUESTIONS.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+            assert!(line.split_once('\t').is_some_and(|(_, answer)| topics.contains(answer)), "{line}");
+        }
     }
 }
