@@ -1,4 +1,4 @@
-//! The plain programs of `examples/`, built by Go and AssemblyScript, and the manual's scripts for interpreters, on
+//! The plain programs of `examples/`, built by Go and AssemblyScript, and its scripts for interpreters, on
 //! three servers.
 
 use std::fs;
@@ -186,9 +186,9 @@ fn python_projects_pass_their_cases(laptop: &Laptop, interpreter: &Path) {
     programs::output(&mut laptop.command(&["handler", "test", "hook/target/python.wasm", "hook/prelude.toml"]));
 }
 
-/// Runs the manual's script for an interpreter that `.ci/install` has fetched, and rolls out a changed one.
+/// Runs the example's script for an interpreter that `.ci/install` has fetched, and rolls out a changed one.
 async fn script_alerts_and_is_replaced(interpreter: &str, options: &str, language: &str) {
-    let page = example("../docs/languages/other.md");
+    let page = example("alert-interpreters/README.md");
     let script = page.split_once(&format!("```{language}\n")).unwrap().1.split_once("```").unwrap().0;
     let path = repository().join("target/tools/interpreters").join(interpreter);
     let program = fs::read(&path).expect("`.ci/install` fetches the interpreters");

@@ -1,4 +1,8 @@
 //! Commands for signed orders, each with its parameters and route. `GET /v1/rollouts` shows their progress.
+//!
+//! A command with `--cluster` first fetches the handler's present state from `POST /v1/rollouts/NAME/base`, and builds its
+//! order from that. It then sends the order as the body of `POST /v1/rollouts/NAME`, followed by the component unless a server
+//! has it already. `order-bytes` says where the component begins. The daemon answers once the order is on its disk.
 
 use picored_core::config::Reviewed;
 use picored_core::permissions::wants::SharedOutput;

@@ -17,6 +17,24 @@ fn share(share: f64) -> f64 {
     (share * 1e5).round() / 1e5
 }
 
+/// The object of `--json`. A figure is `null` if there was nothing to measure.
+///
+/// | key | meaning |
+/// |---|---|
+/// | `nodes`, `hours`, `baseline`, `seed` | What was simulated |
+/// | `false_downs` | How often a healthy server was taken for dead |
+/// | `detect_p50_s`, `detect_p99_s` | The median and the 99th percentile of the time until a crashed server was declared down |
+/// | `undetected` | How many crashes no server noticed |
+/// | `heal_max_s`, `unhealed` | The longest time until all servers saw each other after a split; how many splits never healed |
+/// | `judged_removals` | How often a server was removed from a record |
+/// | `excused_removals`, `removal_causes` | How many of these removals had a [`Cause`], in all and for each cause |
+/// | `wrong_removals` | How many removals had no cause, or were made without a majority |
+/// | `writes`, `empty_records` | How often a record was changed, and how often one became empty |
+/// | `dead_published_max_s` | The longest time that a dead server stayed in DNS |
+/// | `visits_served`, `visits_served_fixed` | The share of visits that reached a working server, with picored and without |
+/// | `renewals` | How often a live server had to join again with a new generation |
+/// | `bytes_per_node_s` | The traffic of each server, in bytes a second |
+/// | `packets_offered`, `packets_dropped`, `packets_delivered` | How many packets were sent, lost and delivered |
 pub(super) fn as_json(system: System, length: Duration, report: &Report) -> Value {
     // Without handler runs there are no DNS records.
     let ran = report.runs > 0;
