@@ -76,7 +76,10 @@ const fn differs(refusal: OpenError) -> (&'static str, &'static str) {
     match refusal {
         OpenError::Cluster => ("another cluster.name", "Make cluster.name the same on both"),
         OpenError::Version => ("another release of picored", "Install the same release on both"),
-        _ => ("another cluster key", "Copy the file of cluster.key_file from one server to the other"),
+        _ => (
+            "another cluster key",
+            "Unless one of the two was broken into, copy the file of cluster.key_file from one to the other",
+        ),
     }
 }
 

@@ -194,7 +194,11 @@ pub(crate) fn failures(status: &Status, deliveries: &Deliveries, all: bool, now:
             format!("runs again at {}", moment(time, now))
         };
         let text = format!("{handler} failed{}: {}: {}", about(handler, "for", scope), last.ended_as, last.text);
-        Some(ProblemKind::FailedRun.about(handler, text, format!("It {next} (try {attempt}).")))
+        // Right after an approval, the last try is still the one that failed for lack of that approval.
+        let is_ready = status.handlers.iter().any(|it| it.name == *handler && it.state == state::Handler::Ready);
+        let was_unloaded = last.ended_as == StopReason::Load.as_str();
+        let since = if is_ready && was_unloaded { "is ready now, and " } else { "" };
+        Some(ProblemKind::FailedRun.about(handler, text, format!("It {since}{next} (try {attempt}).")))
     });
     // Each run writes the whole published set, so only the newest one for a handler and an application counts.
     let is_same = |a: &DeliveryStatus, b: &DeliveryStatus| (&a.handler, &a.scope) == (&b.handler, &b.scope);
@@ -461,6 +465,21 @@ mod tests {
         let found = of(&site(), &Deliveries { pending, dead: Vec::new() }, noon());
         let text = "dns failed for www: retry: connection refused";
         assert_eq!(found, [(text.into(), "It runs again at 12:00:30 UTC (try 4).".into())]);
+    }
+
+    #[test]
+    fn a_failure_to_load_says_if_the_handler_is_ready_by_now() {
+        let last = Some(LastEnd { ended_as: "load".into(), text: "it waits for approval".into() });
+        let pending = vec![DeliveryStatus { last, ..delivery("waiting", "2026-01-31T12:00:30.000Z") }];
+        let deliveries = Deliveries { pending, dead: Vec::new() };
+        let mut status = site();
+
+        status.handlers[0].state = state::Handler::Starting;
+        assert_eq!(failures(&status, &deliveries, false, noon())[0].remedy, "It runs again at 12:00:30 UTC (try 4).");
+
+        status.handlers[0].state = state::Handler::Ready;
+        let found = failures(&status, &deliveries, false, noon());
+        assert_eq!(found[0].remedy, "It is ready now, and runs again at 12:00:30 UTC (try 4).");
     }
 
     #[test]

@@ -248,8 +248,8 @@ pub struct RenewedStatus {
 impl fmt::Display for RenewedStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(
-            "the other servers refused this one, because they knew a later start of it. A copy of it ran, its state was lost, or \
-             its machine was restored from a snapshot. It has joined again",
+            "the other servers refused this one, because they knew a later start of it. A copy of it ran, its state was lost, \
+             its clock was wrong, or its machine was restored from a snapshot. It has joined again by itself",
         )
     }
 }
