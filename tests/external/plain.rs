@@ -1,4 +1,4 @@
-//! The plain programs of `examples/`, built by Go and AssemblyScript, and its scripts for interpreters, on
+//! The plain programs of `examples/`, built by Go and AssemblyScript, and the scripts for bare interpreters, on
 //! three servers.
 
 use std::fs;
