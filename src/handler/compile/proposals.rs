@@ -29,8 +29,9 @@ const KNOWN: [(WasmFeatures, &str, &str); 3] = [
             .union(WasmFeatures::CM_ERROR_CONTEXT),
         "the async ABI of components, as WASI 0.3 does",
         "build it for WASI 0.2 and export functions that are not async (Rust: --target wasm32-wasip2, no `async` in \
-         wit_bindgen::generate!; TinyGo: -target=wasip2; Python: `def`, not `async def`; JavaScript: no `async` before \
-         `describe` and `handle`, and --sync for componentize-qjs; C: no --async for wit-bindgen)",
+         wit_bindgen::generate!, and without the crates `wasip3` and `spin-sdk`, which import WASI 0.3; TinyGo: \
+         -target=wasip2; Python: `def`, not `async def`; JavaScript: no `async` before `describe` and `handle`, and \
+         --sync for componentize-qjs; C: no --async for wit-bindgen)",
     ),
     (
         WasmFeatures::LEGACY_EXCEPTIONS,
@@ -94,6 +95,7 @@ mod tests {
         for (component, name, remedy) in [
             ([COMPONENT, &[8, 2, 1, 0x1f]].concat(), "the async ABI", "wasm32-wasip2"),
             ([COMPONENT, &[8, 2, 1, 0x1f]].concat(), "the async ABI", "--sync for componentize-qjs"),
+            ([COMPONENT, &[8, 2, 1, 0x1f]].concat(), "the async ABI", "the crates `wasip3` and `spin-sdk`"),
             (with_module(&[TYPE, FUNCTION, LEGACY_TRY].concat()), "legacy encoding", "-wasm-use-legacy-eh=false"),
             (with_module(&[5, 4, 1, 3, 1, 1]), "threads", "-pthread"),
             (with_module(&[5, 4, 1, 8, 1, 0]), "the proposal custom-page-sizes", "--features=-custom-page-sizes"),

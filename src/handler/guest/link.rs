@@ -103,7 +103,10 @@ fn origin(import: &str) -> Origin {
             if is_compatible(WASI) {
                 Origin::Compatible(format!("{interface}@{WASI}"))
             } else {
-                Origin::Foreign("build it for WASI 0.2 (Rust: --target wasm32-wasip2; TinyGo: -target=wasip2)")
+                Origin::Foreign(
+                    "build it for WASI 0.2 (Rust: --target wasm32-wasip2, and without the crates `wasip3` and \
+                     `spin-sdk`, which import WASI 0.3; TinyGo: -target=wasip2)",
+                )
             }
         }
         _ => Origin::Foreign("leave it out of the handler's world, see wit/handler.wit"),

@@ -88,6 +88,7 @@ async fn a_component_that_cannot_run_is_told_what_to_change() {
     for (old, new, words) in [
         ("cluster@0.1.4", "cluster@0.2.0", "picored:handler/cluster@0.2.0, which handlers do not have: build it with"),
         ("wasi:cli/exit@0.2.", "wasi:cli/exit@0.3.", "which handlers do not have: build it for WASI 0.2"),
+        ("wasi:cli/exit@0.2.", "wasi:cli/exit@0.3.", "without the crates `wasip3` and `spin-sdk`"),
         ("wasi:config/store@", "wasi:confic/store@", "which handlers do not have: leave it out"),
         ("guest@0.1.4", "guest@0.2.0", "it exports picored:handler/guest@0.2.0; build it with the wit folder"),
     ] {
