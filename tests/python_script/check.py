@@ -14,12 +14,15 @@ import time
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
+PYJWT = "PyJWT==2.16.0"
 
 RANDOM_SOURCES = (
     "os.urandom(16).hex()",
     "random.random()",
     "random.Random().random()",
     "secrets.token_hex()",
+    "sqlite3.connect(':memory:').execute('select random()').fetchone()[0]",
+    "sqlite3.Connection(':memory:').execute('select hex(randomblob(16))').fetchone()[0]",
     "tempfile.mktemp(dir='/')",
     "uuid.uuid4()",
 )
@@ -27,7 +30,7 @@ RANDOM_CASE = """
 [[case]]
 name = "prints random values"
 timeout = "2m"
-args = ["-c", "import os, random, secrets, tempfile, uuid; print('drawn:', {sources})"]
+args = ["-c", "import os, random, secrets, sqlite3, tempfile, uuid; print('drawn:', {sources})"]
 expect = {{ done = "unchanged" }}
 """
 CLOCK_CASE = """
@@ -105,9 +108,19 @@ def check_waiting(project: Path) -> None:
     print(f"{cases.name}: {output.splitlines()[-1]}")
 
 
+def add_package(project: Path, requirement: str, module: str) -> None:
+    """Follows the manual's steps for a package from PyPI."""
+    with (project / "interpreter/requirements.txt").open("a") as requirements:
+        requirements.write(f"{requirement}\n")
+
+    source = project / "interpreter/interpreter.py"
+    source.write_text(source.read_text().replace("PRELOADED = (", f'PRELOADED = ("{module}",'))
+
+
 def create_projects(hook: Path, dns: Path) -> None:
     handler("new", "--lang", "python-script", hook)
     handler("new", "--lang", "python-script", "--dns", dns)
+    add_package(hook, PYJWT, "jwt")
     subprocess.run(["sh", hook / "get-python.sh"], check=True)
     (dns / "target").symlink_to(hook / "target")
 

@@ -52,6 +52,7 @@ ENCODER = JSONEncoder(ensure_ascii=False, separators=(",", ":"))
 if sys.platform == "wasi":
     picored_asyncio.install()
     picored_http.install()
+    picored_stdlib.randomize_sqlite()
     picored_stdlib.preserve()
 
 # A plain function or an `async def`.

@@ -4,6 +4,7 @@ A component is a snapshot of CPython after the handler's imports, and a run has 
 later, often by the standard library itself, would be missing. During the build, `preserve` reads what a run may need.
 """
 
+import functools
 import importlib
 import importlib.util
 import os
@@ -15,6 +16,7 @@ from importlib.machinery import ModuleSpec
 from io import BytesIO
 from pathlib import Path
 from types import ModuleType
+from typing import Any
 
 ROOT = Path(zoneinfo.__file__).parents[1]
 # Common functions import these on their first call. Imported during the build, they need no compiling in each run.
@@ -82,6 +84,22 @@ def _preserve_time_zones() -> None:
     # `ZoneInfo` calls this function for a key that has no file, and offers no public hook.
     vars(sys.modules["zoneinfo._common"])["load_tzdata"] = load
     zoneinfo.available_timezones = lambda: set(zones)
+
+
+def randomize_sqlite() -> None:
+    """Makes SQLite's `random()` and `randomblob()` draw from the host. Call it before `sqlite3` is imported.
+
+    Otherwise a table with `DEFAULT (randomblob(16))` would get the same IDs in different runs. SQLite's generator
+    starts alike in each run, and Python has no call that seeds it, so each connection overrides the two functions."""
+    import _sqlite3
+
+    class Connection(_sqlite3.Connection):
+        def __init__(self, *arguments: Any, **options: Any) -> None:
+            super().__init__(*arguments, **options)
+            self.create_function("random", 0, lambda: int.from_bytes(os.urandom(8), signed=True))
+            self.create_function("randomblob", 1, lambda size: os.urandom(max(1, int(size or 0))))
+
+    vars(_sqlite3).update(Connection=Connection, connect=functools.partial(_sqlite3.connect, factory=Connection))
 
 
 def preserve() -> None:

@@ -123,6 +123,9 @@ class _Response(addinfourl):
 class _Transport(urllib.request.BaseHandler):
     """Replaces urllib's lowest layer. Redirects and errors remain urllib's own."""
 
+    def __init__(self, *arguments: object, **options: object) -> None:
+        """Ignores a `context`, because picored makes the TLS connection and verifies it."""
+
     def http_open(self, request: urllib.request.Request) -> _Response:
         headers = {key: str(value) for key, value in request.header_items() if key.lower() not in OWN_HEADERS}
         headers.setdefault("User-agent", "Python-urllib")
@@ -212,7 +215,7 @@ def _execute(source: str) -> dict[str, Any] | None:
 
 if __name__ == "__main__":
     sys.modules["prelude"] = sys.modules["__main__"]
-    vars(urllib.request).update(HTTPHandler=_Transport)
+    vars(urllib.request).update(HTTPHandler=_Transport, HTTPSHandler=_Transport)
     # On standard output, a printed dictionary would be taken for a call.
     sys.stdout = sys.stderr
 

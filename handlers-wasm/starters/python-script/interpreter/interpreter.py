@@ -14,6 +14,7 @@ import time
 import traceback
 from types import ModuleType
 
+import picored_ssl
 import picored_stdlib
 from wit_world import exports
 from wit_world.imports.exit import exit_with_code
@@ -103,6 +104,11 @@ class Run(exports.Run):
         shut_down()
         exit_with_code(code)
 
+
+# Packages such as PyJWT import `ssl`. urllib must not see the stand-in, or it would open HTTPS connections itself.
+importlib.import_module("urllib.request")
+sys.modules["ssl"] = picored_ssl
+picored_stdlib.randomize_sqlite()
 
 for name in PRELOADED:
     importlib.import_module(name)

@@ -1,0 +1,1 @@
+../../../sdk/python/picored_ssl.py
