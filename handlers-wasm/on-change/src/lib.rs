@@ -2,25 +2,32 @@
 //!
 //! It compares the snapshot with a record of what it has done. So it catches up after the
 //! server was off, and repeats nothing after a restart unless it is asked to replay. The host commits the record only
-//! if the run succeeds.
+//! if the run succeeds. So a run in which the action fails for only some servers succeeds, with a warning.
 
 mod arguments;
+mod progress;
 
 use std::collections::BTreeSet;
 
 use picored_handler::bindings::wasi::config::store as raw_config;
 use picored_handler::bindings::wasi::keyvalue::store;
 use picored_handler::cluster::{self, Endpoint};
-use picored_handler::{Description, Event, Failure, Handler, Outcome, config, local, log, values};
+use picored_handler::{Description, Event, Failure, Handler, Outcome, config, local, values};
 
 use crate::arguments::{Arguments, OF_APP, OF_SERVER, OF_VALUE};
+use crate::progress::Progress;
 
 /// The host's limit for the actions of one run.
 const MAX_CALLS: usize = 100;
 /// The key of the record of what was done.
 const DONE: &str = "done";
-/// The key of the lines of that record which a replay has not reached yet.
+/// The key of the lines of that record which are still to be added again, as after an unfinished replay.
 const TO_REPLAY: &str = "to-replay";
+/// The key of the last pause before a retry. It is empty while no call fails.
+const RETRY_PAUSE: &str = "retry-pause";
+/// In seconds. The host allows no shorter pause.
+const MIN_RETRY_PAUSE: u32 = 5;
+const MAX_RETRY_PAUSE: u32 = 60;
 
 struct OnChange;
 
@@ -136,47 +143,47 @@ fn run_for_each_server(
     let added = wanted.difference(&before).chain(repeated).map(|line| ("added", line));
     let changes: Vec<_> = removed.chain(added).collect();
     if changes.is_empty() {
+        save_if_changed(RETRY_PAUSE, "")?;
         return Ok(Outcome::unchanged(format!("the servers of `{app}` have not changed")));
     }
 
-    let (mut after, mut summary, mut refused) = (before.clone(), Vec::new(), Vec::new());
-    for &(change, line) in changes.iter().take(MAX_CALLS) {
-        let (member, arguments) = line.split_once(' ').unwrap_or((line, ""));
-        match local::run(action, &Arguments::from(arguments).fill(&[("change", change)]).words()) {
-            Ok(()) => summary.push(format!("{change} {member}")),
-            // The shapes never again match a server that the cluster has forgotten, so a failure would block the rest.
-            Err(error) if error.kind == "shape" && cluster::members().iter().all(|known| known.name != member) => {
-                log::warn(&error.reason);
-                summary.push(format!("skipped the forgotten server {member}"));
-            }
-            // The record does not change for it, so the next run tries it again.
-            Err(error) if error.kind == "shape" => {
-                summary.push(format!("skipped {member} ({})", error.reason));
-                refused.push((change, member, error));
-                continue;
-            }
-            Err(error) => return Err(error.into()),
-        }
-        _ = if change == "added" { after.insert(line.clone()) } else { after.remove(line) };
+    let mut progress = Progress::new(before.clone());
+    let (now, later) = changes.split_at(changes.len().min(MAX_CALLS));
+    for &(change, line) in now {
+        progress.run(action, change, line)?;
     }
-    let is_changed = refused.len() < summary.len();
-    let attributes = match refused.first() {
-        // No server fits the shapes, so they are what is wrong.
-        Some((.., error)) if after.is_disjoint(&wanted) => return Err(error.clone().into()),
-        Some((_, member, _)) => refusal_attributes(member, refused.iter().any(|(change, ..)| *change == "removed")),
-        None => Vec::new(),
-    };
-    let later = changes.get(MAX_CALLS..).unwrap_or_default();
-    if !later.is_empty() {
-        summary.insert(0, format!("{} more changes follow in the next run", later.len()));
+
+    // The action works for no server, so the command or the shapes are what is wrong. But a failed run saves nothing, so
+    // it would forget a removal that has succeeded, and never add that server when it returns.
+    let has_progressed = progress.record != before;
+    if let Some(problem) = progress.problems().next()
+        && progress.record.is_disjoint(&wanted)
+        && !has_progressed
+    {
+        return Err(problem.error.clone().into());
     }
-    let to_replay = later.iter().filter(|(change, line)| *change == "added" && before.contains(*line));
-    let to_replay = to_replay.fold(String::new(), |text, (_, line)| text + line + "\n");
-    if to_replay != owed {
-        save(TO_REPLAY, &to_replay)?;
+
+    // The record already has a server that is added again, so it cannot show that this call is still due.
+    let unfinished = progress.postponed.iter().chain(later);
+    let to_replay = unfinished.filter(|(change, line)| *change == "added" && before.contains(*line));
+    save_if_changed(TO_REPLAY, &to_replay.fold(String::new(), |text, (_, line)| text + line + "\n"))?;
+    save(DONE, &progress.record.iter().fold(heading, |record, line| record + line + "\n"))?;
+
+    let mut outcome = progress.outcome(action, later.len());
+    if progress.has_failures() {
+        outcome.attributes.push(("next-run-in".to_string(), next_retry_pause(has_progressed)?));
+    } else {
+        save_if_changed(RETRY_PAUSE, "")?;
     }
-    save(DONE, &after.iter().fold(heading, |record, line| record + line + "\n"))?;
-    Ok(Outcome { changed: is_changed, text: format!("ran `{action}`: {}", summary.join(", ")), attributes })
+    Ok(outcome)
+}
+
+/// Saves and returns the seconds until the failed calls are retried. They double while the record stays the same.
+fn next_retry_pause(has_progressed: bool) -> Result<String, Failure> {
+    let last: u32 = if has_progressed { 0 } else { load(RETRY_PAUSE)?.parse().unwrap_or(0) };
+    let pause = last.saturating_mul(2).clamp(MIN_RETRY_PAUSE, MAX_RETRY_PAUSE).to_string();
+    save_if_changed(RETRY_PAUSE, &pause)?;
+    Ok(pause)
 }
 
 /// The line of the record for `endpoint`, if `member` has it.
@@ -198,14 +205,6 @@ fn heirs(arguments: &Arguments, removed: &str, endpoints: &[Endpoint]) -> Vec<St
     same.map(|it| record_line(arguments, &it.member, it)).collect()
 }
 
-/// The outcome's attributes if the action's shapes refuse `member`. After a refused removal, the service still has it.
-fn refusal_attributes(member: &str, is_stale: bool) -> Vec<(String, String)> {
-    let problem =
-        "its `arguments` or `addresses` refuses that server. Correct the server's address or port, or those keys";
-    let warning = ("warning".to_string(), format!("the action skips {member}: {problem}"));
-    [warning].into_iter().chain(is_stale.then(|| ("stale".to_string(), "true".to_string()))).collect()
-}
-
 /// What the last successful run has stored under `key`; empty if there was none.
 fn load(key: &str) -> Result<String, Failure> {
     let stored = store::open("default").and_then(|bucket| bucket.get(key)).map_err(storage_failure)?;
@@ -214,6 +213,10 @@ fn load(key: &str) -> Result<String, Failure> {
 
 fn save(key: &str, text: &str) -> Result<(), Failure> {
     store::open("default").and_then(|bucket| bucket.set(key, text.as_bytes())).map_err(storage_failure)
+}
+
+fn save_if_changed(key: &str, text: &str) -> Result<(), Failure> {
+    if load(key)? == text { Ok(()) } else { save(key, text) }
 }
 
 fn storage_failure(error: store::Error) -> Failure {
