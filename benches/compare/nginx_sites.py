@@ -59,17 +59,19 @@ http {{
     {text}
 }}
 """
-# Chromium's page has another origin than the sites.
+# The browsers' pages have another origin than the sites.
 CORS = "add_header Access-Control-Allow-Origin * always; add_header Access-Control-Expose-Headers X-Server always;"
 PLAIN = "server { listen 80; location / { proxy_pass http://127.0.0.1:8080; } }"
 # New visitors never return, so their connections must not fill the clients' pools.
 ONCE = "location = /once { keepalive_timeout 0; rewrite ^ / last; }"
 APPLICATION = 'server { listen 8080; return 200 "ok"; }'
-# Nothing but `option httpchk` differs from the defaults.
+# `option httpchk` is the only change to its checks, retries and timeouts. The last two lines do the work of ONCE.
 HAPROXY = """listen site
     bind {address}:80
     mode http
     option httpchk
+    http-request set-var(txn.path) path
+    http-after-response set-header Connection close if {{ var(txn.path) -m str /once }}
 """
 # The check has the settings that `picored init` writes, and the page that the recipe demands.
 PICORED = """[node]

@@ -112,8 +112,11 @@ class Run:
         return Visit(began, took, server == LOST or took >= PATIENCE)
 
     def new_visitors(self, cell: Cell) -> None:
-        if self.visit(cell, cell.fresh_url(0) + "once").is_lost:
-            raise RuntimeError(f"{cell.client} lost a visit before the fault")
+        # If another program answered at HAProxy's address, that column would lose no visit in any fault.
+        server = self.clients[cell.client].visit(cell.fresh_url(0) + "once")
+        if server not in map(address, cell.site.nodes):
+            raise RuntimeError(f"{cell.setup}: before the fault, {cell.client} reached no server of the site, but {server}")
+
         first = random.uniform(0, INTERVAL)
         visits: list[Future[Visit]] = []
         while self.sleep_until(first + len(visits) * INTERVAL):
