@@ -4,6 +4,7 @@ import importlib
 import itertools
 import json
 import queue
+import re
 import subprocess
 import threading
 from abc import ABC, abstractmethod
@@ -33,25 +34,27 @@ NODE = f"""require("readline").createInterface(process.stdin).on("line", async (
   const [id, url, seconds] = line.split(" ");
   console.log(id, await ({FETCH})(url, seconds));
 }})"""
+# `dump` writes to Firefox's standard output.
 FIREFOX_PAGE = f"""<!doctype html><script>
 new EventSource("/orders").onmessage = async (event) => {{
   const [id, url, seconds] = event.data.split(" ");
   const server = await ({FETCH})(url, seconds);
-  await fetch("/answer", {{ method: "POST", body: `${{id}} ${{server}}` }});
+  dump(`${{id}} ${{server}}\\n`);
 }};
 </script>"""
-# Firefox's own background traffic.
-FIREFOX_FEATURES_OFF = (
-    "app.normandy.enabled",
-    "browser.newtabpage.enabled",
-    "browser.region.update.enabled",
-    "datareporting.healthreport.uploadEnabled",
-    "datareporting.policy.dataSubmissionEnabled",
-    "dom.push.connection.enabled",
-    "extensions.update.enabled",
-    "network.captive-portal-service.enabled",
-    "network.connectivity-service.enabled",
-)
+# The first one enables `dump`, and the others turn off Firefox's own background traffic.
+FIREFOX_PREFERENCES = """
+user_pref("browser.dom.window.dump.enabled", true);
+user_pref("app.normandy.enabled", false);
+user_pref("browser.newtabpage.enabled", false);
+user_pref("browser.region.update.enabled", false);
+user_pref("datareporting.healthreport.uploadEnabled", false);
+user_pref("datareporting.policy.dataSubmissionEnabled", false);
+user_pref("dom.push.connection.enabled", false);
+user_pref("extensions.update.enabled", false);
+user_pref("network.captive-portal-service.enabled", false);
+user_pref("network.connectivity-service.enabled", false);
+"""
 
 
 class Client(ABC):
@@ -111,11 +114,14 @@ class Program(Client):
         number, server = message.decode().split()
         return int(number), server
 
-    def ask(self, request: Callable[[int], str]) -> Any:
+    def send(self, request: str) -> None:
         assert self.process.stdin
+        self.process.stdin.write(request.encode() + self.separator)
+
+    def ask(self, request: Callable[[int], str]) -> Any:
         number = next(self.ids)
         answer = self.pending[number] = Future[Any]()
-        self.process.stdin.write(request(number).encode() + self.separator)
+        self.send(request(number))
         return answer.result(timeout=120)
 
     def visit(self, url: str) -> str:
@@ -154,63 +160,57 @@ class Chromium(Program):
         return self.evaluate(f"({FETCH})('{url}', {PATIENCE})")
 
 
-class FirefoxPage(BaseHTTPRequestHandler):
-    """Serves the page and its stream of orders, and takes its answers."""
+class PageServer(ThreadingHTTPServer):
+    """Serves Firefox's page, and the stream of its orders."""
 
-    protocol_version = "HTTP/1.1"
+    def __init__(self) -> None:
+        super().__init__((address(HUB), 0), PageHandler)
+        self.orders: queue.Queue[str] = queue.Queue()
+        self.has_listener = threading.Event()
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+
+class PageHandler(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
-    server: "Firefox"
+    server: PageServer
 
     def do_GET(self) -> None:
         if self.path != "/orders":
-            self.begin("text/html")
+            self.send_head("text/html")
             self.wfile.write(FIREFOX_PAGE.encode())
             return
 
-        self.begin("text/event-stream")
-        self.server.has_page.set()
+        self.send_head("text/event-stream")
+        self.server.has_listener.set()
         while True:
             self.wfile.write(f"data: {self.server.orders.get()}\n\n".encode())
 
-    def do_POST(self) -> None:
-        number, server = self.rfile.read(int(self.headers["Content-Length"])).decode().split()
-        self.server.pending.pop(int(number)).set_result(server)
-        self.send_response(204)
-        self.end_headers()
-
-    def begin(self, content_type: str) -> None:
-        self.send_response(200)
+    def send_head(self, content_type: str) -> None:
+        self.send_response_only(200)
         self.send_header("Content-Type", content_type)
-        self.send_header("Connection", "close")
         self.end_headers()
 
-    def log_message(self, format: str, *args: object) -> None:
-        pass
 
-
-class Firefox(Client, ThreadingHTTPServer):
-    """A page that calls `fetch`, and gets its orders from this server."""
+class Firefox(Program):
+    """A page that calls `fetch`. It gets its orders over HTTP, because a page cannot read the browser's input."""
 
     def __init__(self, lab: Lab) -> None:
-        ThreadingHTTPServer.__init__(self, (address(HUB), 0), FirefoxPage)
-        self.ids = itertools.count(1)
-        self.orders: queue.Queue[str] = queue.Queue()
-        self.pending: dict[int, Future[str]] = {}
-        self.has_page = threading.Event()
-        threading.Thread(target=self.serve_forever, daemon=True).start()
-
+        self.page_server = PageServer()
         profile = lab.directory / "firefox"
         profile.mkdir()
-        (profile / "user.js").write_text("".join(f'user_pref("{it}", false);\n' for it in FIREFOX_FEATURES_OFF))
-        command = ["firefox-esr", "--headless", "--no-remote", "--profile", str(profile)]
-        lab.spawn(HUB, "env", f"HOME={profile}", f"TMPDIR={profile}", *command, f"http://{address(HUB)}:{self.server_port}/")
-        wait_for("Firefox's page", self.has_page.is_set)
+        (profile / "user.js").write_text(FIREFOX_PREFERENCES)
 
-    def visit(self, url: str) -> str:
-        number = next(self.ids)
-        answer = self.pending[number] = Future[str]()
-        self.orders.put(f"{number} {url} {PATIENCE}")
-        return answer.result(timeout=120)
+        page = f"http://{address(HUB)}:{self.page_server.server_port}/"
+        command = ["firefox-esr", "--headless", "--no-remote", "--profile", str(profile), page]
+        super().__init__(lab, "env", f"HOME={profile}", f"TMPDIR={profile}", *command)
+        wait_for("Firefox's page", self.page_server.has_listener.is_set)
+
+    def send(self, request: str) -> None:
+        self.page_server.orders.put(request)
+
+    def parse(self, message: bytes) -> tuple[int, Any]:
+        # Firefox also prints its own warnings there.
+        return super().parse(message) if re.fullmatch(rb"\d+ \S+", message) else (0, None)
 
 
 def go(lab: Lab) -> Client:
