@@ -45,16 +45,16 @@ pub(super) fn prepare<'c>(
     Ok(runnable.with_env(env, redact))
 }
 
-/// Removes the secrets of all actions from the error of a file's `check` or `reload`. `input` has the caller's text.
+/// Removes all secrets from the error of a file's `check` or `reload`. `input` has the caller's text.
 pub(super) fn redacted(error: Error, config: &Config, input: &[String], read_secrets: ReadSecrets) -> Error {
     let secrets = read_secrets(config, &usable_secrets(config, read_secrets), input);
     Error::new(error.kind, secrets.map_or_else(|reason| reason, |secrets| (secrets.redact)(&error.reason)))
 }
 
-/// The secrets that any action can get. One command may store its secret where another prints it, so each output is
-/// searched for all of them. A secret that cannot be read fails only its own action.
+/// The secrets that can be read here. Any command may print any of them, as from an application's log, so each output is
+/// searched for all. A secret that cannot be read fails only its own action.
 fn usable_secrets(config: &Config, read_secrets: ReadSecrets) -> BTreeSet<&SecretName> {
-    let mut names: BTreeSet<_> = config.actions.values().flat_map(|action| action.secret_env.values()).collect();
+    let mut names: BTreeSet<_> = config.secrets.keys().collect();
     names.retain(|name| verify(config, name).is_ok() && read_secrets(config, &[*name].into(), &[]).is_ok());
     names
 }

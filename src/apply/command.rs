@@ -164,7 +164,9 @@ impl<'c> Runnable<'c> {
         };
         let output = output.into_tail(&self.redact);
         let separator = if output.is_empty() { "" } else { ": " };
-        Err(Error::new(kind, format!("{program} {ending}{separator}{output}")))
+        // What picored itself prints is meant for the handler that has called it.
+        let summary = (!is_picored).then(|| format!("{program} {ending}"));
+        Err(Error { summary, ..Error::new(kind, format!("{program} {ending}{separator}{output}")) })
     }
 
     #[allow(unsafe_code)]

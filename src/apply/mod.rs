@@ -49,6 +49,9 @@ pub struct Error {
     pub kind: ErrorKind,
     /// What failed and what became of the file, for people. It may span lines, and ends with a command's output.
     pub reason: String,
+    /// The reason without that output, if only people may read the output.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub summary: Option<String>,
 }
 
 /// The kinds of [`Error`].
@@ -86,14 +89,14 @@ impl ErrorKind {
 
 impl Error {
     fn new(kind: ErrorKind, reason: impl ToString) -> Self {
-        Self { kind, reason: reason.to_string() }
+        Self { kind, reason: reason.to_string(), summary: None }
     }
 
     fn denied(reason: impl ToString) -> Self {
         Self::new(ErrorKind::Denied, reason)
     }
 
-    fn failed(reason: impl ToString) -> Self {
+    pub(crate) fn failed(reason: impl ToString) -> Self {
         Self::new(ErrorKind::Failed, reason)
     }
 
@@ -104,6 +107,7 @@ impl Error {
 
     /// Puts `context` in front of the reason.
     fn context(self, context: &str) -> Self {
-        Self::new(self.kind, format!("{context}: {}", self.reason))
+        let summary = self.summary.map(|summary| format!("{context}: {summary}"));
+        Self { summary, ..Self::new(self.kind, format!("{context}: {}", self.reason)) }
     }
 }

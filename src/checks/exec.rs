@@ -24,6 +24,7 @@ use tokio::signal::unix::{Signal as Arrivals, SignalKind, signal};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::account::Account;
+use crate::handler::Secrets;
 use crate::sys::children::{self, Own};
 use crate::sys::{oom, shell};
 
@@ -51,7 +52,7 @@ impl Runs {
     }
 
     /// Runs the command once. The caller enforces the timeout: dropping this future kills the run.
-    pub(super) async fn ask(&self, check: &ExecCheck, doing: &mut &'static str) -> Verdict {
+    pub(super) async fn ask(&self, check: &ExecCheck, secrets: &Arc<Secrets>, doing: &mut &'static str) -> Verdict {
         *doing = "waiting for the previous run to exit after it was killed";
         let turn = self.turn.clone().acquire_owned().await.expect("the semaphore is never closed");
         *doing = "running the command";
@@ -59,7 +60,7 @@ impl Runs {
         let direct = configure(Command::new(&check.program), check, self.account);
         // The standard library calls `execvp` only if it changes the user.
         let fallback = self.account.map(|account| configure(shell::command(&check.program), check, Some(account)));
-        tokio::spawn(run(direct, fallback, turn, asker));
+        tokio::spawn(run(direct, fallback, secrets.clone(), turn, asker));
         // The channel closes without a result only if the runtime is shutting down.
         verdict.await.unwrap_or_else(|_| Err("the run was cancelled".into()))
     }
@@ -79,15 +80,16 @@ fn configure(mut command: Command, check: &ExecCheck, account: Option<Account>) 
 async fn run(
     command: Command,
     fallback: Option<Command>,
+    secrets: Arc<Secrets>,
     turn: OwnedSemaphorePermit,
     mut asker: oneshot::Sender<Verdict>,
 ) {
     let program = command.get_program().to_owned();
-    let mut ended = follow(command, &mut asker).await;
+    let mut ended = follow(command, &secrets, &mut asker).await;
     if let Some(fallback) = fallback
         && shell::is_needed(&ended)
     {
-        ended = follow(fallback, &mut asker).await;
+        ended = follow(fallback, &secrets, &mut asker).await;
     }
 
     let verdict = ended.unwrap_or_else(|error| {
@@ -105,7 +107,7 @@ async fn run(
 }
 
 /// Starts the command and supervises it until it is killed and reaped.
-async fn follow(mut command: Command, asker: &mut oneshot::Sender<Verdict>) -> io::Result<Verdict> {
+async fn follow(mut command: Command, secrets: &Secrets, asker: &mut oneshot::Sender<Verdict>) -> io::Result<Verdict> {
     // Subscribe before spawning, so that the child's exit is not missed.
     let mut ends = signal(SignalKind::child())?;
     let (reader, writer) = io::pipe()?;
@@ -130,10 +132,10 @@ async fn follow(mut command: Command, asker: &mut oneshot::Sender<Verdict>) -> i
     group.kill();
     output.take_rest();
     group.ended(&mut ends).await?;
-    Ok(verdict(group.reap()?, &output.first_line()))
+    Ok(verdict(group.reap()?, || output.first_line(secrets)))
 }
 
-fn verdict(status: ExitStatus, line: &str) -> Verdict {
+fn verdict(status: ExitStatus, line: impl FnOnce() -> String) -> Verdict {
     let how = match (status.code(), status.signal()) {
         (Some(0), _) => return Ok(()),
         (Some(code), _) => format!("exited with {code}"),
@@ -141,6 +143,7 @@ fn verdict(status: ExitStatus, line: &str) -> Verdict {
         (None, Some(signal)) => format!("ended by signal {signal}"),
         (None, None) => status.to_string(),
     };
+    let line = line();
     Err(if line.is_empty() { how } else { format!("{how}: {line}") })
 }
 
@@ -231,9 +234,9 @@ impl Output {
         }
     }
 
-    /// Returns the first non-empty line, truncated for display.
-    fn first_line(&self) -> String {
-        let text = String::from_utf8_lossy(&self.kept);
+    /// Returns the first non-empty line, redacted and then truncated for display.
+    fn first_line(&self, secrets: &Secrets) -> String {
+        let text = secrets.scrub_output(&String::from_utf8_lossy(&self.kept));
         let line = text.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
         printable(line).chars().take(LINE_LIMIT).collect()
     }

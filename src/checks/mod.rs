@@ -49,6 +49,7 @@ use self::http::{Redirect, Request, Transport};
 pub use self::request::Mistake;
 use self::site_redirect::Route;
 use self::timer::Timer;
+use crate::handler::Secrets;
 use crate::net::host;
 use crate::net::tls::{self, Tls};
 use crate::storage::journal::{Journal, Values};
@@ -127,6 +128,8 @@ pub struct Prober {
     trusted: Arc<BTreeMap<Trust, Arc<tls::Client>>>,
     /// The credentials of each check that has some.
     credentials: Arc<BTreeMap<AppName, Credentials>>,
+    /// All secrets of the daemon, to redact them from the reason of a failure.
+    secrets: Arc<Secrets>,
     /// The state of each exec check.
     commands: Arc<BTreeMap<AppName, Runs>>,
     /// The DNS lookup permits of each check that has resolved a name.
@@ -190,6 +193,7 @@ impl Prober {
                 platform,
                 trusted: Arc::new(trusted),
                 credentials: Arc::new(credentials),
+                secrets: Secrets::none(),
                 commands: Arc::new(commands),
                 lookups: Arc::default(),
                 answered: Arc::default(),
@@ -199,6 +203,12 @@ impl Prober {
             }),
             false => Err(errors),
         }
+    }
+
+    /// The same prober, which redacts `secrets` from the reasons of failures. Those reach the chat, and every handler.
+    #[must_use]
+    pub fn redacting(self, secrets: Arc<Secrets>) -> Self {
+        Self { secrets, ..self }
     }
 
     /// Restores what has answered the checks from `values`, the content of `journal`, and persists it there from now on.
@@ -236,7 +246,11 @@ impl Prober {
             // An expired certificate behind a redirect would otherwise get an all-clear.
             *certificate = Certificate::Unchecked;
         }
-        verdict.map_err(|failure| failure.map_text(|text| self.redact(app, text)))
+        verdict.map_err(|failure| self.redact_failure(app, failure))
+    }
+
+    fn redact_failure(&self, app: &App, failure: Failure) -> Failure {
+        failure.map_text(|text| self.secrets.scrub_output(&self.redact(app, text)))
     }
 
     /// Tests what visitors need beyond the configured check, which has passed, perhaps with a `redirect`.
@@ -263,11 +277,13 @@ impl Prober {
             match &app.check {
                 Check::Http(check) => {
                     let verdict = self.request(app, check, config, deadline, &mut doing, certificate).await;
-                    verdict.map_err(|failure| failure.map_text(|text| self.redact(app, text)))
+                    verdict.map_err(|failure| self.redact_failure(app, failure))
                 }
                 Check::Tcp(check) => self.probe_tcp(app, check, deadline, &mut doing).await.map(|()| None),
                 Check::Exec(check) => match self.commands.get(&app.name) {
-                    Some(runs) => runs.ask(check, &mut doing).await.map(|()| None).map_err(Failure::from_report),
+                    Some(runs) => {
+                        runs.ask(check, &self.secrets, &mut doing).await.map(|()| None).map_err(Failure::from_report)
+                    }
                     None => Err("the command is not part of the loaded config".into()),
                 },
                 Check::Ttl(_) => Err("TTL checks are passive and cannot be probed".into()),

@@ -103,10 +103,10 @@ async fn start(config: Config, comparison: Comparison, config_path: PathBuf) -> 
         node_key: state.node_key(),
         limits: Limits::default(),
         metrics: metrics.clone(),
-        secrets,
+        secrets: secrets.clone(),
     })?;
     host.replace_tls(Arc::new(Tls::for_handlers(handlers).map_err(|errors| anyhow::anyhow!("{}", errors.join("\n")))?));
-    let mut prober = Prober::new(apps, host.tls()).map_err(|errors| {
+    let mut prober = Prober::new(apps, host.tls()).map(|prober| prober.redacting(secrets)).map_err(|errors| {
         let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
         anyhow::anyhow!("{}", errors.join("\n"))
     })?;

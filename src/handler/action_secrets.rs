@@ -1,6 +1,6 @@
 //! Reads and redacts the secrets in an action's `env` by the same rules as those of handlers.
 //!
-//! This runs in `picored apply` and `picored check`. The daemon does not read these secrets.
+//! This runs in `picored apply` and `picored check`. The daemon may have no access to these secrets.
 
 use std::collections::BTreeSet;
 
@@ -23,5 +23,5 @@ pub(crate) fn read_action_secrets(
     };
     let values = names.iter().map(value).collect();
     let known = secrets.absent_from(&[arguments.join(" ").as_bytes(), arguments.concat().as_bytes()]);
-    Ok(ActionSecrets { values, redact: Box::new(move |output| known.scrub(output).into_owned()) })
+    Ok(ActionSecrets { values, redact: Box::new(move |output| known.scrub_output(output)) })
 }

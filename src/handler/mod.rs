@@ -221,6 +221,11 @@ impl Host {
         *self.shared.tls.lock().unwrap_or_else(PoisonError::into_inner) = tls;
     }
 
+    /// The secrets in force.
+    pub(crate) fn secrets(&self) -> Arc<Secrets> {
+        self.shared.secrets()
+    }
+
     /// Replaces the secrets for runs that start from now on.
     pub fn replace_secrets(&self, secrets: Arc<Secrets>) {
         secrets.inherit_tokens(&self.shared.secrets());

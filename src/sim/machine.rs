@@ -166,6 +166,8 @@ pub(crate) struct Machine {
     pub(crate) calls_app_down: bool,
     /// Whether it was stopped, told to leave or forgotten, and has not been started since.
     pub(crate) leaves: bool,
+    /// When it got that order.
+    pub(crate) left_at: Instant,
     /// The same without a stop.
     pub(crate) is_removed: bool,
     /// When it was last started after that.
@@ -232,6 +234,7 @@ impl Machine {
             is_offline: false,
             calls_app_down: false,
             leaves: false,
+            left_at: Instant::default(),
             is_removed: false,
             returned: None,
             counts_until: Instant::default(),

@@ -27,5 +27,6 @@ mod rfc2136;
 mod route53;
 mod several_names;
 mod short;
+mod signing;
 mod standby;
 mod trio;

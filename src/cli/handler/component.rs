@@ -14,6 +14,7 @@ use tempfile::TempDir;
 use crate::admin::Provenance;
 use crate::cli::common::folder::temporary_folder;
 use crate::cli::common::interrupts::unless_interrupted;
+use crate::cli::common::output;
 use crate::handler::MAX_COMPONENT_BYTES;
 use crate::registry::{self, Keys};
 use crate::storage::config_file;
@@ -56,6 +57,22 @@ pub(super) fn rules(named: Option<&Path>, component: Option<&str>) -> anyhow::Re
     }
 }
 
+/// The rules for `reference`. Warns if its registry has sections and none covers it, since the operator may believe that one does.
+pub(super) fn registry_rules(config: Option<&Config>, reference: &Reference) -> Registry {
+    let Some(config) = config else { return Registry::unlisted() };
+    let is_of_registry = |section: &&Registry| section.prefix.split('/').next() == Some(reference.registry());
+    let prefixes = Vec::from_iter(config.registries.iter().filter(is_of_registry).map(|it| it.prefix.as_str()));
+
+    if !prefixes.is_empty() && !config.registries.iter().any(|section| section.covers(reference)) {
+        output::warn(&[format!(
+            "no [[registry]] covers {reference}, so none requires a signature for it. A `prefix` matches whole segments of \
+             the name, and those of this registry are: {}",
+            prefixes.join(", ")
+        )]);
+    }
+    config.registry(reference)
+}
+
 impl Component {
     /// Fetches the component, and checks the signature that its registry's section in the config requires. If that
     /// requires none, or there is no registry, the signature must be one of `demanded`.
@@ -73,7 +90,7 @@ impl Component {
                 });
             }
         };
-        let mut rules = config.map_or_else(Registry::unlisted, |config| config.registry(reference));
+        let mut rules = registry_rules(config, reference);
         rules.require = rules.require.or_else(|| demanded.cloned());
         let folder = temporary_folder()?;
         let path = folder.path().join(FILE_NAME);

@@ -138,7 +138,7 @@ fn changed(change: &HandlerChange, is_terminal: bool) -> View {
 
 /// The component that waits for approval after `label`, what it would gain, and how to approve it.
 fn held(label: &str, handler: &str, status: &HeldStatus) -> View {
-    let HeldStatus { version, says, reason, is_older, gains, advice } = status;
+    let HeldStatus { version, says, reason, is_older, gains } = status;
     let older = if *is_older { ", an older version" } else { "" };
     let mut view = View::default();
     view.item(label, format!("{} ({says}{older}) waits for approval: {reason}", output::short(version)));
@@ -159,9 +159,6 @@ fn held(label: &str, handler: &str, status: &HeldStatus) -> View {
         view.statement(
             "a line without a secret gets no token; to send one there, write a [[handler.http]] with `auth`",
         );
-    }
-    if let Some(advice) = advice {
-        view.statement(advice.as_str());
     }
     view.code(0, &format!("to approve it: {}", status.approval(handler)));
     view

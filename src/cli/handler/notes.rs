@@ -23,7 +23,6 @@ pub(in crate::cli) fn notes(config: &Config) -> String {
             hidden_token(handler, config),
             secret_in_args(handler, config),
             implied_role(handler, pin.as_ref()),
-            unwanted_events(handler, config),
             missing_role(handler, config),
         ];
         for note in found.into_iter().flatten() {
@@ -58,15 +57,6 @@ fn hidden_token(handler: &Handler, config: &Config) -> Option<String> {
          of `provider`. If they need the token, add `{line}` to that grant",
         grant.origin
     ))
-}
-
-fn unwanted_events(handler: &Handler, config: &Config) -> Option<String> {
-    if !handler.may_get_unwanted_events() {
-        return None;
-    }
-
-    let said = description(handler, config)?;
-    handler.described(&said.wants, said.defaults).ok()?.events_advice(said.event_wants())
 }
 
 fn missing_role(handler: &Handler, config: &Config) -> Option<String> {

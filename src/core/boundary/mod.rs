@@ -130,6 +130,8 @@ pub enum Input {
         has_read_health: bool,
         /// Whether one of its requests has met a server that is down or overloaded.
         has_met_outage: bool,
+        /// What became of its actions.
+        actions: ActionResults,
     },
     /// The rolling actions that a successful run has made in its turn. This comes before its [`Self::RunDone`].
     RollingCallsDone {
@@ -366,7 +368,7 @@ pub struct Invocation {
     /// Whether the run may use rolling actions. If it calls one without this, it must end as
     /// [`StopReason::Busy`](crate::types::event::StopReason::Busy).
     pub has_turn: bool,
-    /// The calls of rolling actions that are done. Without the turn, they succeed and do nothing.
+    /// The calls of actions that are done. They succeed and do nothing, unless they are rolling and the run has the turn.
     pub done_calls: Vec<ShortDigest>,
     /// Whether the snapshot has only inputs that have worked before. The run may then write a text that was
     /// [rejected](crate::types::rejection::Rejection).
@@ -376,4 +378,13 @@ pub struct Invocation {
     /// Whether the run may send nothing. Once it has connected, it must end as
     /// [`StopReason::Fenced`](crate::types::event::StopReason::Fenced).
     pub is_connect_only: bool,
+}
+
+/// What became of the actions of one run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ActionResults {
+    /// Whether the command of one has failed.
+    pub has_failed: bool,
+    /// The [`ShortDigest::of_call`] of each that has succeeded, unless the handler has read its output.
+    pub succeeded: Vec<ShortDigest>,
 }

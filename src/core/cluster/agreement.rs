@@ -45,15 +45,18 @@ impl Difference {
 /// would change the result for a few seconds. Then it finds the component that most nodes with this config have loaded.
 /// It is `None` only if none of them has loaded one, so a node that cannot load its component steps aside for one that
 /// has. A component that `has_failed` counts only if there is no other. In a tie, a config that `is_dry` loses,
-/// because it would stop the failover. Then the one on the node with the smallest name wins.
+/// because it would stop the failover. Then the one wins that a node with `is_of_majority` has, and then the one
+/// on the node with the smallest name.
 pub fn agreed<'a>(
     said: impl Iterator<Item = (&'a NodeName, &'a HandlerTag)> + Clone,
     has_failed: impl Fn(ShortDigest) -> bool,
     is_dry: impl Fn(ShortDigest) -> bool,
+    is_of_majority: impl Fn(&NodeName) -> bool,
 ) -> Option<Agreed> {
-    let config = most(said.clone().map(|(node, tag)| (node, tag.config)), |_| false, is_dry)?;
+    let config = most(said.clone().map(|(node, tag)| (node, tag.config)), |_| false, is_dry, &is_of_majority)?;
     let same = said.filter(|(_, tag)| tag.config == config);
-    let component = most(same.filter_map(|(node, tag)| Some((node, tag.component?))), has_failed, |_| false);
+    let component =
+        most(same.filter_map(|(node, tag)| Some((node, tag.component?))), has_failed, |_| false, &is_of_majority);
     Some(Agreed { config, component })
 }
 
@@ -70,18 +73,20 @@ fn most<'a>(
     votes: impl Iterator<Item = (&'a NodeName, ShortDigest)>,
     is_last_resort: impl Fn(ShortDigest) -> bool,
     loses_tie: impl Fn(ShortDigest) -> bool,
+    wins_tie: impl Fn(&NodeName) -> bool,
 ) -> Option<ShortDigest> {
-    let mut groups: BTreeMap<ShortDigest, (usize, Reverse<&NodeName>)> = BTreeMap::new();
+    let mut groups: BTreeMap<ShortDigest, (usize, (bool, Reverse<&NodeName>))> = BTreeMap::new();
     for (node, digest) in votes {
-        let (count, smallest) = groups.entry(digest).or_insert((0, Reverse(node)));
+        let rank = (wins_tie(node), Reverse(node));
+        let (count, best) = groups.entry(digest).or_insert((0, rank));
         *count += 1;
-        *smallest = Reverse(node).max(*smallest);
+        *best = rank.max(*best);
     }
     let is_contested = groups.len() > 1;
     groups
         .into_iter()
-        .max_by_key(|&(digest, (count, smallest))| {
-            is_contested.then(|| (!is_last_resort(digest), count, !loses_tie(digest), smallest))
+        .max_by_key(|&(digest, (count, best))| {
+            is_contested.then(|| (!is_last_resort(digest), count, !loses_tie(digest), best))
         })
         .map(|(digest, _)| digest)
 }
@@ -130,8 +135,12 @@ mod tests {
             .map(|((config, component), name)| (NodeName::new(&name.to_string()).unwrap(), tag(*config, *component)))
             .collect();
         let has_failed = |component| Some(component) == tag(0, FAILED).component;
-        let forth = agreed(nodes.iter().map(|(node, tag)| (node, tag)), has_failed, |_| false);
-        assert_eq!(forth, agreed(nodes.iter().rev().map(|(node, tag)| (node, tag)), has_failed, |_| false), "{said:?}");
+        let forth = agreed(nodes.iter().map(|(node, tag)| (node, tag)), has_failed, |_| false, |_| false);
+        assert_eq!(
+            forth,
+            agreed(nodes.iter().rev().map(|(node, tag)| (node, tag)), has_failed, |_| false, |_| false),
+            "{said:?}"
+        );
         forth.map(|Agreed { config, component }| HandlerTag { config, component, ..tag(0, 0) })
     }
 

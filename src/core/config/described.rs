@@ -17,6 +17,8 @@ use super::{ConfigErrors, ConfigFile, EventsFrom, Handler, Reviewed, Source, par
 use crate::permissions::policy::{Grant, quoted};
 use crate::permissions::token;
 use crate::permissions::wants::Want;
+use crate::types::credential::is_credential;
+use crate::types::redact::passwords_in;
 
 /// The `timeout` of a handler if neither its section nor its description has one.
 pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -91,9 +93,9 @@ pub struct Derived {
 }
 
 impl Derived {
-    /// Whether it is a short section without `on`, for a file or an artifact.
+    /// Whether it is a section without `on`, for a file or an artifact.
     pub(crate) fn leaves_events_to_description(&self) -> bool {
-        self.deferred.is_some() && self.events_from != EventsFrom::Section
+        self.events_from != EventsFrom::Section
     }
 }
 
@@ -114,6 +116,8 @@ pub struct Deferred {
     pub(super) written_grants: usize,
     /// The values of the other keys that go into `auth`.
     pub(super) auth: Vec<Option<String>>,
+    /// The keys in the section that cannot be settings.
+    pub(super) own_keys: BTreeSet<String>,
     /// The whole config, so that a later error has the place that the operator sees.
     pub(super) files: Arc<[ConfigFile]>,
 }
@@ -167,6 +171,24 @@ impl Handler {
         matches!(&self.source, Source::Builtin(name) if name.starts_with("dns-"))
     }
 
+    /// The settings that look like credentials, with their values.
+    pub fn credential_settings(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.config.iter().filter(|(key, value)| is_credential(key.as_bytes(), value.as_bytes()))
+    }
+
+    /// The values of those settings, and the passwords of the URLs in other settings.
+    pub fn credentials(&self) -> impl Iterator<Item = &str> {
+        let urls = self.config.values().filter(|value| value.contains("://"));
+        self.credential_settings().map(|(_, value)| value.as_str()).chain(urls.flat_map(|url| passwords_in(url)))
+    }
+
+    /// The settings among `wants` that never arrive, because this short section has a key of its own with their name.
+    pub fn shadowed_settings<'w>(&self, wants: &'w [Want]) -> Vec<&'w str> {
+        let Some(deferred) = &self.derived.deferred else { return Vec::new() };
+        let settings = wants.iter().filter(|want| want.kind == "config").map(|want| want.value.as_str());
+        settings.filter(|key| deferred.own_keys.contains(*key)).collect()
+    }
+
     /// The [effective](Self::effective_http) HTTP grants, with all spellings of the config's domain names.
     pub fn http_for_run(&self) -> Vec<Grant> {
         self.effective_http().iter().map(|grant| grant.for_config(&self.config)).collect()
@@ -190,5 +212,53 @@ impl Handler {
     /// The HTTP grants, and the route of those that are yet to be derived: all that name secrets and certificates.
     pub fn routes(&self) -> impl Iterator<Item = &Grant> {
         self.http.iter().chain(self.derived.deferred.iter().map(|deferred| &deferred.route))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+    use crate::permissions::policy::AuthScheme;
+
+    fn section(lines: &str) -> Handler {
+        let head = "node = { name = 'a', bind = '127.0.0.1:0' }\ncluster.name = 'a'";
+        let text = format!("{head}\n[[handler]]\nprovider = 'file:/a.js'\ntoken_file = '/token'\n{lines}");
+        Config::parse(&text).unwrap().handlers.remove(0)
+    }
+
+    fn wants(scheme: &str) -> Vec<Want> {
+        let path = if scheme == "path" { "{secret}" } else { "" };
+        vec![Want::new("secret", scheme, ""), Want::new("http", &format!("POST https://a.example/{path}"), "")]
+    }
+
+    #[test]
+    fn short_section_accepts_each_key_that_it_asks_for_or_names_the_long_form() {
+        for scheme in AuthScheme::NAMES {
+            let mut lines = String::new();
+            while let Err(errors) = section(&lines).described(&wants(scheme), Defaults::default()) {
+                let text = errors.to_string();
+                if scheme.starts_with("oauth2") || matches!(scheme, "hmac" | "jwt") {
+                    assert!(text.contains("`picored handler add a file:/a.js`"), "{text}");
+                    break;
+                }
+
+                let key = text.split_once("add ").unwrap().1.split(' ').next().unwrap();
+                assert!(!lines.contains(key), "{text}");
+                lines += &format!("{key} = 'a'\n");
+            }
+        }
+    }
+
+    #[test]
+    fn name_of_a_setting_that_the_section_uses_itself_is_reported() {
+        let mut wants = wants("basic");
+        wants.extend(["timeout", "apps"].map(|key| Want::new("config", key, "Optional")));
+        assert_eq!(section("timeout = '5s'").shadowed_settings(&wants), ["timeout"]);
+        assert!(section("").shadowed_settings(&wants).is_empty());
+
+        wants.push(Want::new("config", "user", "The recipient"));
+        let errors = section("user = 'a'").described(&wants, Defaults::default()).unwrap_err();
+        assert!(errors.to_string().contains("`user` is both a setting"), "{errors}");
     }
 }

@@ -1,17 +1,15 @@
 //! The events of a section without `on`, if its component's description names some.
 //!
-//! A short section gets those events, because its approval has shown only them. A long section says everything itself, so
-//! it keeps all events, and the operator gets advice.
+//! It gets those events. A script that resets a server at `app-down` must not be run for `app-up` too.
 
-use super::{Handler, Source};
+use super::{Access, Handler};
 use crate::permissions::wants::{Need, Want};
 use crate::types::event::EventKind;
-use crate::types::quoting::toml_list;
 
 /// Where a handler's `on` comes from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EventsFrom {
-    /// The section has the key.
+    /// The section has the key, or is that of a stock handler, which expects every event.
     #[default]
     Section,
     /// The section lacks it, so the handler gets all events.
@@ -21,7 +19,7 @@ pub enum EventsFrom {
 }
 
 impl Handler {
-    /// Gives a [described](Self::described) short section without `on` the events that its component `wants`.
+    /// Gives a [described](Self::described) section without `on` the events that its component `wants`.
     pub fn adopt_events(&mut self, wants: &[Want]) {
         if !self.derived.leaves_events_to_description() {
             return;
@@ -31,24 +29,6 @@ impl Handler {
             Some(events) => (events, EventsFrom::Description),
             None => (EventKind::ALL.to_vec(), EventsFrom::Default),
         };
-    }
-
-    /// Advice for a long section without `on`, whose component `wants` fewer events. It follows the handler's name.
-    pub fn events_advice(&self, wants: &[Want]) -> Option<String> {
-        if !self.may_get_unwanted_events() {
-            return None;
-        }
-
-        let on = toml_list(self.wanted_events(wants)?);
-        Some(format!(
-            "gets all events, also those that it does not ask for, because its section has no `on`. Add: on = {on}"
-        ))
-    }
-
-    /// Whether it has a long section without `on`. The stock handlers expect every event.
-    pub fn may_get_unwanted_events(&self) -> bool {
-        let is_stock = matches!(self.source, Source::Builtin(_));
-        self.derived.events_from == EventsFrom::Default && !self.derived.is_short && !is_stock
     }
 
     /// The events as the config has them. Nodes compare these, and not those that a description adds.
@@ -65,8 +45,10 @@ impl Handler {
             return None;
         }
 
-        // A delayed removal comes without an event, and would never reach the record.
-        if self.is_publisher() && !events.contains(&EventKind::Reconcile) {
+        // A delayed removal comes without an event, and would never reach the record. Nor would a new value reach a file.
+        let follows_state =
+            self.is_publisher() || self.has_access(Access::Machine) || self.has_access(Access::ClusterState);
+        if follows_state && !events.contains(&EventKind::Reconcile) {
             events.push(EventKind::Reconcile);
         }
         (events.len() < EventKind::ALL.len()).then_some(events)
@@ -89,14 +71,16 @@ mod tests {
     }
 
     #[test]
-    fn only_a_short_section_without_on_adopts_events_and_its_digest_stays() {
+    fn only_a_section_without_on_adopts_events_and_its_digest_stays() {
         for (lines, wanted, expected) in [
             ("provider = 'file:/a.js'", "member-down", &[MemberDown][..]),
             ("provider = 'file:/a.js'\npublishes = true", "app-*", &[AppUp, AppDown, Reconcile]),
             ("provider = 'file:/a.js'\non = ['app-up']", "member-down", &[AppUp]),
             ("provider = 'file:/a.js'", "", &EventKind::ALL),
             ("provider = 'file:/a.js'", "later-kind", &EventKind::ALL),
-            ("source = 'file:/a.js'", "member-down", &EventKind::ALL),
+            ("source = 'file:/a.js'", "member-down", &[MemberDown]),
+            ("source = 'file:/a.js'\nvalues = ['a']", "app-down", &[AppDown, Reconcile]),
+            ("source = 'builtin:webhook'", "member-down", &EventKind::ALL),
         ] {
             let mut handler = section(lines);
             handler.adopt_events(&wants("reconcile"));
@@ -104,22 +88,6 @@ mod tests {
 
             assert_eq!(handler.on, expected, "{lines}, {wanted}");
             assert_eq!(handler.digest(), section(lines).digest(), "{lines}, {wanted}");
-        }
-    }
-
-    #[test]
-    fn only_a_long_section_with_unwanted_events_gets_advice() {
-        let advice = section("source = 'file:/a.js'").events_advice(&wants("app-*")).unwrap();
-        assert!(advice.ends_with(r#"on = ["app-up", "app-down"]"#), "{advice}");
-
-        for (lines, wanted) in [
-            ("source = 'file:/a.js'", ""),
-            ("source = 'file:/a.js'", "app-* member-* reconcile"),
-            ("source = 'file:/a.js'\non = ['app-*', 'member-*', 'reconcile']", "app-up"),
-            ("source = 'builtin:webhook'", "app-up"),
-            ("provider = 'file:/a.js'", "app-up"),
-        ] {
-            assert_eq!(section(lines).events_advice(&wants(wanted)), None, "{lines}, {wanted}");
         }
     }
 }

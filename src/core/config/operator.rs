@@ -219,6 +219,25 @@ mod tests {
     }
 
     #[test]
+    fn secret_signs_only_what_is_delegated() {
+        for (auth, from, to) in [
+            (r#"scheme = "hmac", message = "{path}{body}", header = "X-Sign""#, "{path}", ""),
+            (r#"scheme = "jwt", algorithm = "HS256", claims.role = "reader""#, "reader", "admin"),
+        ] {
+            let auth = format!(r#"auth = {{ {auth}, secret = "dns" }}"#);
+            let config = CONFIG.replace(r#"auth = { header = "X-API-Key", secret = "dns" }"#, &auth);
+            let operator = Config::parse(&config).unwrap().operator;
+            let admit = |auth: &str| {
+                let section =
+                    format!("[[handler]]\nname = \"h\"\nsource = \"builtin:a\"\nhttp = [{{ {DNS}, {auth} }}]");
+                operator.admit(Handler::parse_section(&section).unwrap())
+            };
+            admit(&auth).unwrap();
+            assert!(matches!(admit(&auth.replace(from, to)), Err(NotDelegated::Secret { .. })), "{auth}");
+        }
+    }
+
+    #[test]
     fn secret_is_exchanged_only_at_the_delegated_token_endpoint() {
         let auth =
             r#"auth = { scheme = "oauth2-jwt", token_url = "https://id.example/t", scope = "dns", secret = "dns" }"#;

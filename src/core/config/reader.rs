@@ -8,6 +8,7 @@ pub use super::raw::{Table, Text, as_scalar, as_text, document, wrong_type};
 pub use super::validate::app_check::headers;
 pub use super::validate::handler::{Lists, pairs};
 pub use super::validate::managed::{argument_shapes, shapes};
+pub use super::validate::secret::made_up_auth;
 pub use super::validate::tags::TagReader;
 pub use super::validate::value::{count, duration, name, parse_name, required_duration};
 pub use super::validate::{one_of, unique};

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::error::Findings;
 use super::grants::Syntax;
-use super::{ConfigErrors, Handler, Operator, Reviewed, Source, validate};
+use super::{ConfigErrors, EventsFrom, Handler, Operator, Reviewed, Source, validate};
 use crate::types::event::EventKind;
 use crate::types::quoting::is_bare_key;
 
@@ -42,7 +42,9 @@ impl Handler {
         let Self { name, source, watch: _, on, apps, run_on, reconcile_every, timeout, config, .. } = self;
         let reviewed = self.derived.reviewed.map(Reviewed::to_line).unwrap_or_default();
         let mut text = format!("{reviewed}[[handler]]\nname = {}\nsource = {}\n", string(name), string(source));
-        if on[..] != EventKind::ALL {
+        // Without the key, any other component than a stock one chooses its events.
+        let is_written = self.derived.events_from == EventsFrom::Section && !matches!(source, Source::Builtin(_));
+        if on[..] != EventKind::ALL || is_written {
             text += &list("on", on);
         }
         text += &list("apps", apps);

@@ -35,7 +35,43 @@ fn agreed_among<'a>(
         let own = known.settings.handlers.iter().find(|it| Some(&it.name) == handler);
         own.is_some_and(|own| HandlerTag::new(&Handler { dry_run: true, ..own.clone() }, None).config == config)
     };
-    agreed(claims.clone().map(|claim| (claim.node, claim.tag)), has_failed, is_dry)
+    let of_majority = handler.map(|handler| nodes_of_majority(handler, claims.clone())).unwrap_or_default();
+    agreed(claims.clone().map(|claim| (claim.node, claim.tag)), has_failed, is_dry, |node| of_majority.contains(node))
+}
+
+/// The nodes that [say](standing) that most members have their version of `handler`.
+///
+/// None counts unless all nodes say how they stand. A node that does not know this rule would choose another version than
+/// the others, and two versions of a publisher would overwrite each other's record.
+fn nodes_of_majority<'a>(
+    handler: &HandlerName,
+    claims: impl Iterator<Item = Candidate<'a>> + Clone,
+) -> BTreeSet<&'a NodeName> {
+    let says = |claim: &Candidate<'_>, is_of_majority| {
+        !claim.failing.is_empty() && claim.failing.contains(&ShortDigest::of_standing(handler, is_of_majority))
+    };
+    if !claims.clone().all(|claim| says(&claim, true) || says(&claim, false)) {
+        return BTreeSet::new();
+    }
+    claims.filter(|claim| says(claim, true)).map(|claim| claim.node).collect()
+}
+
+/// What this node says while the running nodes differ in `handler`: whether most members have its version.
+///
+/// Two of three servers have the new version, and one of them dies. Its vote then breaks the tie, so that the old version does
+/// not handle that death. Each node announces its own count, because a node that has restarted does not know the absent ones.
+pub(super) fn standing(known: &Known, handler: &HandlerName) -> Option<ShortDigest> {
+    if only_version(known, handler).is_some() {
+        return None;
+    }
+
+    let own = unanimous([claim_of(known, handler, &known.settings.name)?.tag].into_iter())?;
+    let name = ShortDigest::of_name(handler);
+    let members =
+        known.view.members().iter().filter(|(node, it)| it.presence.is_member() && **node != known.settings.name);
+    let tags = members.filter_map(|(_, member)| member.handlers.as_ref()?.iter().find(|tag| tag.name == name));
+    let (same, other): (Vec<&HandlerTag>, Vec<_>) = tags.partition(|tag| own.difference(tag).is_none());
+    Some(ShortDigest::of_standing(handler, same.len() + 1 > other.len()))
 }
 
 fn first_rejecter<'a>(claims: impl Iterator<Item = Candidate<'a>>, component: ShortDigest) -> Option<&'a NodeName> {
@@ -176,4 +212,23 @@ pub(super) fn include(tags: &[ShortDigest], key: &ScopeKey) -> bool {
 pub(super) fn refused<'a>(known: &'a Known, handler: &HandlerName) -> impl Iterator<Item = &'a NodeName> {
     let failing = known.view.current().filter(|(_, member)| !member.failing.is_empty());
     failing.filter(|(_, member)| member.failing.contains(&ShortDigest::of_refusal(handler))).map(|(name, _)| name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn standing_counts_only_if_every_node_says_one() {
+        let handler = HandlerName::new("dns").unwrap();
+        let nodes = ["a", "b"].map(|name| NodeName::new(name).unwrap());
+        let tag = HandlerTag { name: ShortDigest::of_name(&handler), config: ShortDigest::default(), component: None };
+        let [minority, majority] = [false, true].map(|it| [ShortDigest::of_standing(&handler, it)]);
+
+        for (first, expected) in [(&minority[..], 1), (&[], 0)] {
+            let said = nodes.iter().zip([first, &majority]);
+            let claims = said.map(|(node, failing)| Candidate { node, tag: &tag, ready: true, failing });
+            assert_eq!(nodes_of_majority(&handler, claims).len(), expected);
+        }
+    }
 }

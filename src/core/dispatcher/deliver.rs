@@ -78,6 +78,7 @@ impl Dispatcher {
         }
         self.scheduler.versions.follow_rollbacks(known, now, &mut self.scheduler.out);
         self.scheduler.versions.follow_proofs(known, now, &mut self.scheduler.out);
+        self.scheduler.runners.update_standings(known, &mut self.scheduler.out);
         if known.is_ready() {
             self.scheduler.runners.report_mismatches(known, &self.scheduler.versions, &mut self.scheduler.out);
         }

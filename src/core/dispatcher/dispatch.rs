@@ -44,7 +44,7 @@ impl Dispatcher {
     /// The scopes whose runs need not wait. A handler that follows the state waits for the leader's decisions. Every
     /// handler waits for its component: the snapshot would be old when that is compiled. After a start, it also
     /// waits for the cluster's signed orders.
-    fn may_start(&self, cx: Context<'_>) -> impl Fn(&ScopeKey) -> bool + use<> {
+    fn may_start<'a>(&'a self, cx: Context<'a>) -> impl Fn(&ScopeKey) -> bool + 'a {
         let Context { known, facts, .. } = cx;
         let (versions, ledger) = (&self.scheduler.versions, &self.scheduler.ledger);
         let waiting = known.settings.handlers.iter().filter(|it| match known.mode(it) {
@@ -59,17 +59,19 @@ impl Dispatcher {
             // a majority has that set, because the event would then be stuck if the majority is lost meanwhile.
             _ => !facts.is_stable || facts.is_comparing,
         });
-        let waiting: BTreeSet<_> = waiting.map(|it| &it.name).chain(&versions.rollouts().paused).cloned().collect();
+        let waiting: BTreeSet<_> = waiting.map(|it| &it.name).chain(&versions.rollouts().paused).collect();
         let publishes = |key: &ScopeKey| known.scope_mode(key).is_some_and(|it| it.publishes && it.has_one_runner());
-        let mut held = ledger.behind_rate_limit(publishes);
+        let mut held = BTreeSet::from_iter(ledger.behind_rate_limit(publishes));
         held.extend(self.guards.awaiting_probe(cx, &self.scheduler));
-        held.extend(ledger.first_waiting().filter(|it| self.feeds.holds(known, it)).map(|it| it.key.clone()));
-        move |key| !waiting.contains(&key.handler) && !held.contains(key)
+        move |key| {
+            let is_held = || held.contains(key) || ledger.waiting(key).is_some_and(|it| self.feeds.holds(known, it));
+            !waiting.contains(&key.handler) && !is_held()
+        }
     }
 
     /// When the next run can start.
     pub(crate) fn next_delivery(&self, cx: Context<'_>) -> Option<Instant> {
-        self.scheduler.ledger.poll_timeout(self.may_start(cx))
+        self.scheduler.ledger.next(self.may_start(cx)).map(|(due, _)| due)
     }
 
     /// Queues a delivery for each idle notifier that has something to report.
@@ -80,10 +82,15 @@ impl Dispatcher {
 
     /// Starts the runs that are due.
     pub(crate) fn dispatch(&mut self, cx: Context<'_>) {
-        while self.next_delivery(cx).is_some_and(|at| at <= cx.now.at) {
-            let may_start = self.may_start(cx);
-            let Some(mut delivery) = self.scheduler.ledger.start(cx.now.at, may_start) else { return };
-            if let Err(outcome) = self.prepare(cx, &mut delivery) {
+        loop {
+            let next = self.scheduler.ledger.next(self.may_start(cx));
+            let Some(key) = next.filter(|(due, _)| *due <= cx.now.at).map(|(_, key)| key.clone()) else { return };
+            let Some(mut delivery) = self.scheduler.ledger.start_in(cx.now.at, key) else { return };
+            if let Some(reason) = self.single.stale_reason(cx, &delivery) {
+                self.scheduler.ledger.hand_over(&delivery);
+                self.scheduler.give_up(cx.now, delivery.clone(), &reason);
+                self.feeds.on_outcome(cx.known, &mut self.scheduler, &delivery, Outcome::Dead);
+            } else if let Err(outcome) = self.prepare(cx, &mut delivery) {
                 self.scheduler.ledger.hand_over(&delivery);
                 self.scheduler.end(delivery, outcome, None, Duration::ZERO);
             } else {
@@ -94,10 +101,14 @@ impl Dispatcher {
 
     /// Starts the checks that are due. None waits in the ledger, where it would absorb a `reconcile` that must write.
     pub(super) fn check_for_empty_names(&mut self, cx: Context<'_>) {
-        let (may_start, ledger) = (self.may_start(cx), &self.scheduler.ledger);
-        let is_ready = |key: &ScopeKey| may_start(key) && ledger.is_free(key) && ledger.waiting(key).is_none();
+        let mut checks = std::mem::take(&mut self.guards.empty_names);
+        let due = {
+            let (may_start, ledger) = (self.may_start(cx), &self.scheduler.ledger);
+            checks.take_due(cx.now.at, |key| may_start(key) && ledger.is_free(key) && ledger.waiting(key).is_none())
+        };
+        self.guards.empty_names = checks;
 
-        for key in self.guards.empty_names.take_due(cx.now.at, is_ready) {
+        for key in due {
             self.scheduler.reconcile_where(cx, |own| *own == key);
             if let Some(delivery) = self.scheduler.ledger.start(cx.now.at, |due| *due == key) {
                 self.guards.start_empty_check(&delivery);
@@ -163,7 +174,8 @@ impl Dispatcher {
             _ => {}
         }
         let has_turn = self.single.start_rolling(cx, handler, &mut scheduler.out);
-        let done_calls = self.single.done_calls(cx, handler);
+        let mut done_calls = self.single.done_calls(cx, handler);
+        done_calls.extend(self.single.stale_actions(cx, &delivery));
         let queued = now.at.since(delivery.since);
         let is_connect_only = read == Some(Read::Receiver);
         let is_read_only = read.is_some() && !is_connect_only;

@@ -74,7 +74,7 @@ pub enum ManualError {
 /// The command that runs a handler with the event of `letter`.
 fn run_command(letter: &StoredDelivery) -> String {
     let mut command = format!("picored handler run {}", letter.handler);
-    command.extend(letter.app.iter().map(|app| format!(" --app {app}")));
+    command.extend(letter.app.iter().chain(&letter.event_app).map(|app| format!(" --app {app}")));
     command.extend(letter.member.iter().map(|member| format!(" --event {} --member {member}", letter.event)));
     command
 }
@@ -89,7 +89,7 @@ impl Dispatcher {
     ) -> Result<DeliveryId, ManualError> {
         let key = Self::manual_scope(cx, handler, app)?;
         self.may_run_now(cx, &key, None)?;
-        let event = self.manual_event(cx, event, &key)?;
+        let event = self.manual_event(cx, event, &key, app)?;
         let is_queued =
             event.kind != EventKind::Reconcile && cx.known.scope_mode(&key).is_some_and(|it| it.queues_events);
         let (id, before) = self.scheduler.ledger.offer_at_once(cx.now.at, key.clone(), event);
@@ -114,6 +114,7 @@ impl Dispatcher {
             return Err(ManualError::NoHandler(key.handler));
         }
         if self.scheduler.requeue(known, now, id) {
+            self.single.allow_late_retry(&key.handler);
             self.feeds.mark_due();
             return Ok(key);
         }
@@ -162,7 +163,7 @@ impl Dispatcher {
         app: Option<&AppName>,
     ) -> Result<(Event, Arc<Snapshot>), ManualError> {
         let key = Self::manual_scope(cx, handler, app)?;
-        let event = self.manual_event(cx, event, &key)?;
+        let event = self.manual_event(cx, event, &key, app)?;
         let handler = cx.known.handler(&key).ok_or_else(|| ManualError::NoHandler(handler.clone()))?;
 
         let mut snapshot = Arc::new(snapshot(cx, handler, key.app.as_ref()));
@@ -200,8 +201,28 @@ impl Dispatcher {
         }
     }
 
-    /// An event with the member and the attributes that a real one of its kind would have.
-    fn manual_event(&mut self, cx: Context<'_>, order: ManualEvent, key: &ScopeKey) -> Result<Event, ManualError> {
+    /// The application of an event for a handler with a single scope: the `named` one, or the only one that it sees.
+    fn subject_app<'a>(
+        cx: Context<'a>,
+        key: &ScopeKey,
+        named: Option<&'a AppName>,
+    ) -> Result<Option<&'a AppName>, ManualError> {
+        let is_seen = |app: &&AppName| cx.known.handler(key).is_some_and(|handler| handler.sees(app));
+        let seen = Vec::from_iter(cx.known.view.apps().filter(is_seen));
+        if named.is_none() && seen.len() > 1 {
+            return Err(ManualError::WhichApp(Vec::from_iter(seen.iter().map(|app| app.as_str())).join(", ")));
+        }
+        Ok(named.or(seen.first().copied()))
+    }
+
+    /// An event with the member, the application and the attributes that a real one of its kind would have.
+    fn manual_event(
+        &mut self,
+        cx: Context<'_>,
+        order: ManualEvent,
+        key: &ScopeKey,
+        named: Option<&AppName>,
+    ) -> Result<Event, ManualError> {
         let Context { known, now, .. } = cx;
         let member = match (order.kind, order.member) {
             (EventKind::Reconcile, None) => None,
@@ -212,7 +233,11 @@ impl Dispatcher {
             (_, member) => Some(member.unwrap_or_else(|| known.settings.name.clone())),
         };
         let id = format!("{}{}/{}", Origin::MANUAL_PREFIX, known.settings.name, self.scheduler.next_event_number());
-        let event = Event::new(id, order.kind, key.app.clone(), member, now.wall);
+        let app = match order.kind {
+            EventKind::AppUp | EventKind::AppDown if key.app.is_none() => Self::subject_app(cx, key, named)?,
+            _ => key.app.as_ref(),
+        };
+        let event = Event::new(id, order.kind, app.cloned(), member, now.wall);
         let sources = Sources { cx, records: &self.records, turns: self.single.turns() };
         let mut attributes = self.incidents.assumed_attributes(sources, &event);
         attributes.extend(order.is_replay.then(|| ("replay".to_owned(), "true".to_owned())));

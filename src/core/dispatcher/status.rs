@@ -149,6 +149,7 @@ impl Dispatcher {
         tags.extend(self.scheduler.versions.rejected_tags().chain(self.verifiers.refusal_tags(known)));
         tags.extend(self.scheduler.versions.proof_tags(known));
         tags.extend(self.scheduler.refuses(known).map(ShortDigest::of_refusing));
+        tags.extend(self.scheduler.runners.standings());
         tags
     }
 

@@ -71,7 +71,7 @@ use crate::visits::Visits;
 pub use self::keys::KeyImpact;
 pub use self::reconfigure::Reconfiguration;
 pub use crate::boundary::orders::{Held, Maintained, Maintenance, RemoteMaintenanceError};
-pub use crate::boundary::{Input, Invocation, JobVerdict, Notice, Output, Stored};
+pub use crate::boundary::{ActionResults, Input, Invocation, JobVerdict, Notice, Output, Stored};
 pub use crate::cluster::known::cost::Cost;
 pub use crate::cluster::settings::{Settings, SettingsError};
 pub use crate::dispatcher::ManualError;
@@ -261,10 +261,11 @@ impl Node {
             }
             Input::Visited(number, finding) => self.on_visited(now, number, &finding),
             Input::Certificate(app, seen) => self.local(now, |it, known| it.on_certificate(known, &app, seen)),
-            Input::RunDone { id, end, took, version, is_crash, contact, has_read_health, has_met_outage } => {
+            Input::RunDone { id, end, took, version, is_crash, contact, has_read_health, has_met_outage, actions } => {
                 let version = version.map(|version| (version, is_crash));
                 self.dispatcher(now, |it, cx| {
                     it.scheduler.repeat_if_incomplete(cx, &id, &end, has_met_outage);
+                    it.single.record_actions(&it.scheduler.ledger, &id, &end, actions);
                     it.on_run_done(cx, &id, end, took, contact, version);
                     if has_read_health {
                         it.scheduler.record_health_read(cx, &id.handler);

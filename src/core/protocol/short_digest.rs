@@ -70,6 +70,11 @@ impl ShortDigest {
         Self::of_scope(handler, "\0proven")
     }
 
+    /// The digest that says whether most members, also counting absent ones, have a node's version of a handler.
+    pub(crate) fn of_standing(handler: &HandlerName, is_of_majority: bool) -> Self {
+        Self::of_scope(handler, if is_of_majority { "\0majority" } else { "\0minority" })
+    }
+
     /// The digest that says that a node cannot reach the provider of a handler.
     pub(crate) fn of_refusal(handler: &HandlerName) -> Self {
         Self::of_scope(handler, "\0refused")

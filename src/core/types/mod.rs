@@ -3,6 +3,7 @@
 pub mod ablation;
 pub mod address;
 pub mod certificate;
+pub mod credential;
 pub mod delivery;
 pub mod digest;
 pub mod dirty;

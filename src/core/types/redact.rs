@@ -13,9 +13,20 @@ pub fn has_password(text: &str) -> bool {
     !passwords(text).is_empty()
 }
 
+/// The passwords of the URLs in `text`.
+pub fn passwords_in(text: &str) -> impl Iterator<Item = &str> {
+    passwords(text).into_iter().map(|range| &text[range])
+}
+
 /// `text` with `***` in place of each password.
 pub fn without_passwords(text: &str) -> String {
     replace(text, passwords(text), |_| 3)
+}
+
+/// Like [`without_passwords`], but only in whole URLs. For the output of commands, whose other words a handler may need.
+pub fn without_url_passwords(text: &str) -> String {
+    let words = text.split_inclusive(is_delimiter);
+    words.map(|word| if word.contains("://") { without_passwords(word) } else { word.to_owned() }).collect()
 }
 
 /// `line` with a `*` for each character of its passwords and of `secret`, so that its columns stay.
@@ -112,6 +123,13 @@ fn is_delimiter(c: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn output_loses_only_the_passwords_of_whole_urls() {
+        let printed =
+            "{\"db\":\"postgres://me:pw@host/a\",\"at\":\"12:00@web1\"}\nhttp://host/?token=abc ops@example.org";
+        assert_eq!(without_url_passwords(printed), printed.replace(":pw", ":***").replace("abc", "***"));
+    }
 
     #[test]
     fn passwords_are_hidden() {

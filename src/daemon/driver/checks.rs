@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use super::{Driver, Report, wall};
 use crate::admin::{ApiError, Reply, TriedCheck};
 use crate::checks::Prober;
+use crate::handler::Secrets;
 use crate::net::tls::Tls;
 use crate::storage::config_file;
 
@@ -88,6 +89,7 @@ fn prepare_trial(path: &Path, name: &AppName, mut names: Vec<String>, tls: Arc<T
     let app =
         config.apps.iter().find(|app| app.name == *name).ok_or_else(|| format!("the config does not check {name}"))?;
     let prober = Prober::new(std::slice::from_ref(app), tls).map_err(|errors| errors[0].to_string())?;
+    let prober = prober.redacting(Secrets::read_for_daemon(&config, &[]).map_err(|errors| errors[0].to_string())?);
 
     names.extend(config.published_names(app));
     Ok((prober.for_site(names, Vec::new()), app.clone()))

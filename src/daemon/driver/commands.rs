@@ -185,7 +185,8 @@ impl Driver {
 
     /// Records the health that an application reports with `picored beat`.
     fn beat(&mut self, app: &AppName, result: &Result<(), String>, reply: Reply<admin::Beaten>) {
-        let done = self.node.beat(self.clock.now(), app, result);
+        let result = result.clone().map_err(|reason| self.handlers.host().secrets().scrub_output(&reason));
+        let done = self.node.beat(self.clock.now(), app, &result);
         let done = done.map(|state| admin::Beaten { app: app.to_string(), state: state.as_str().to_owned() });
         let refused = |error: BeatError| {
             let code = match error {

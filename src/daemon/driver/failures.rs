@@ -41,6 +41,16 @@ impl Failures {
         });
     }
 
+    /// Deletes the recordings of the handlers that are not among these.
+    pub(super) fn retain(&self, handlers: Vec<HandlerName>) {
+        let this = self.clone();
+        tokio::spawn(async move {
+            if let Err(error) = this.on_disk(move |recordings| recordings.retain(&handlers)).await {
+                tracing::warn!(target: "picored::store", %error, "the recording of a removed handler was not deleted");
+            }
+        });
+    }
+
     pub(super) fn export(&self, handler: HandlerName, reply: Reply<RecordedFailure>) {
         let this = self.clone();
         tokio::spawn(async move {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use hyper::StatusCode;
 use picored_core::config::{Derived, Handler};
 use picored_core::lifecycle::{self, Authority, Event, Origin, Request, Takeover, Task, Ticket};
-use picored_core::node::{Input, Invocation};
+use picored_core::node::{ActionResults, Input, Invocation};
 use picored_core::permissions::lock::Locked;
 use picored_core::types::event::{self, RunEnd, StopReason};
 use picored_core::types::name::HandlerName;
@@ -59,8 +59,9 @@ impl Handlers {
         }
         let state_dir = state.path().to_owned();
         let slot = |config: Handler| (config.name.clone(), Slot::new(&state_dir, config));
-        let slots = sections.apply_to(own).into_iter().map(slot).collect();
+        let slots: BTreeMap<_, _> = sections.apply_to(own).into_iter().map(slot).collect();
         let runs = Runs::new(state, metrics.clone(), reports.clone());
+        runs.failures.retain(slots.keys().cloned().collect());
         Self { host, state_dir, slots, sections, last_ticket: 0, metrics, reports, runs }
     }
 
@@ -144,16 +145,18 @@ impl Handlers {
                 contact: Default::default(),
                 has_read_health: false,
                 has_met_outage: false,
+                actions: ActionResults::default(),
             };
             report(&self.reports, async { Report::Node(input) });
         }
     }
 
-    /// Removes a handler with its storage, and ends the runs and commands that wait for it.
+    /// Removes a handler with its storage and its recording, and ends the runs and commands that wait for it.
     fn remove(&mut self, name: &HandlerName, reason: &str) -> Option<Slot> {
         self.start_waiting(name, reason);
         let mut slot = self.slots.remove(name)?;
         self.host.delete_storage(name);
+        self.runs.failures.retain(self.slots.keys().cloned().collect());
         for Command { reply, .. } in std::mem::take(&mut slot.commands).into_values() {
             let _ = reply.send(Err(ApiError::new(StatusCode::CONFLICT, reason)));
         }

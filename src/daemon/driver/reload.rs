@@ -376,6 +376,7 @@ async fn prepare(
         let tls = Arc::new(Tls::for_handlers(&all).map_err(|errors| lines(&errors))?);
         let prober = Prober::new(&config.apps, tls.clone()).map_err(|errors| lines(&errors))?;
         let secrets = Secrets::read_for_daemon(&config, &all).map_err(|errors| lines(&errors))?;
+        let prober = prober.redacting(secrets.clone());
         let keys = cluster_keys(config.cluster.key_file.as_deref()).map_err(|error| error.to_string())?;
         audit.warnings.extend(secrets.warnings().iter().map(ToString::to_string));
         audit.warnings.extend(named_files::unusable_sources(&file).iter().map(|problem| without_passwords(problem)));
@@ -445,9 +446,6 @@ async fn prepare(
 async fn lint(loaded: &Arc<Loaded>, config: &Config, apps: &BTreeSet<AppName>) -> Vec<String> {
     let mut warnings = config_lint::of_handler(loaded, config, Some(apps)).await;
     warnings.extend(config_lint::template::warning(loaded, config).await);
-    if let Some(advice) = loaded.handler().events_advice(loaded.description().event_wants()) {
-        warnings.push(format!("handler {} {advice}", loaded.handler().name));
-    }
     if let Some(advice) = config_lint::role::advice(loaded.handler(), loaded.description()) {
         warnings.push(format!("handler {} {advice}", loaded.handler().name));
     }

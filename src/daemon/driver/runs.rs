@@ -38,7 +38,7 @@ impl Runs {
         let failures = self.failures.clone();
         report(&self.reports, async move {
             let begun = Instant::now();
-            let (end, Recorded { log, actions, contact, has_read_health, has_met_outage, .. }, failure) =
+            let (end, Recorded { log, actions, contact, has_read_health, has_met_outage, action_results, .. }, failure) =
                 if is_read_only {
                     let (end, recorded) = loaded.read_only(delivery.event, snapshot).await;
                     (end, recorded, None)
@@ -66,6 +66,7 @@ impl Runs {
                 contact,
                 has_read_health,
                 has_met_outage,
+                actions: action_results,
             };
             Report::Ran { id: delivery.id, input, log, calls }
         });

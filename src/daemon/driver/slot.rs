@@ -15,7 +15,6 @@ use picored_core::config::{Config, Handler, Source};
 use picored_core::lifecycle::{self, Candidate, Change, Origin, Pinning, Ticket};
 use picored_core::node::{Input, Invocation};
 use picored_core::permissions::lock::{Locked, Pin, stated_version};
-use picored_core::permissions::wants::Want;
 use picored_core::types::digest::Digest;
 use picored_core::types::role::PUBLISHES;
 use picored_core::types::status::{GainStatus, HeldStatus, LockStatus, PinStatus, RolledBackStatus};
@@ -200,20 +199,7 @@ impl Slot {
         {
             held.gains.push(GainStatus { right, ..GainStatus::default() });
         }
-        held.advice = self.events_advice(pin);
         Some(held)
-    }
-
-    fn events_advice(&self, pin: &Pin) -> Option<String> {
-        if pin.has_incidents() {
-            return None;
-        }
-
-        let events = pin.asks.iter().filter_map(|ask| ask.strip_prefix("event "));
-        let wants: Vec<_> = events.map(|event| Want::new("event", event, "")).collect();
-        let mut section = self.config.clone();
-        section.derived.is_failover = pin.is_failover;
-        Some(format!("{} {}", section.name, section.events_advice(&wants)?))
     }
 
     /// The input that shows the lock in the status, or the signed section in its place. There is none while nothing

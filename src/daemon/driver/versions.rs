@@ -8,10 +8,11 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use picored_core::config::{Handler, Source};
+use picored_core::config::{Handler, Reference, Source};
 use picored_core::lifecycle::{Origin, RequestError};
 use picored_core::permissions::approval;
 use picored_core::permissions::lock::{Locked, Pin, needs_pin};
+use picored_core::permissions::policy::{self, Target};
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
 use picored_core::types::role::PUBLISHES;
@@ -103,12 +104,58 @@ pub(super) async fn of_config(
 ) -> Result<Found, String> {
     let (kept, wanted) = (components.clone(), config.clone());
     let config = &*run_blocking(move || Box::new(with_approvals(&kept, wanted))).await?;
-    match of_source(host, components, config, before.clone()).await {
-        Err(reason) if needs_pin(config) && (before.is_none() || matches!(config.source, Source::Oci(_))) => {
-            Box::pin(of_earlier_source(host, components, config, before)).await.ok_or(reason)
-        }
-        found => found,
+    let Refusal { reason, found } = match of_source(host, components, config, before.clone()).await {
+        Ok(found) => return Ok(found),
+        Err(refusal) => refusal,
+    };
+    if !needs_pin(config) || before.is_some() && !matches!(config.source, Source::Oci(_)) {
+        return Err(reason);
     }
+
+    let successor = found.as_ref().map(|found| found.loaded.handler());
+    let earlier = Box::pin(of_earlier_source(host, components, config, before)).await;
+    if let Some(earlier) = earlier.filter(|earlier| may_get_token(earlier, config, successor)) {
+        return Ok(earlier);
+    }
+    // Nothing else can run, so the operator gets the chance to approve it.
+    found.map(|found| *found).filter(|found| check_approved(components, config, found).is_err()).ok_or(reason)
+}
+
+/// Why the component that a section names may not run.
+struct Refusal {
+    reason: String,
+    /// That component, if it could be loaded.
+    found: Option<Box<Found>>,
+}
+
+impl From<String> for Refusal {
+    fn from(reason: String) -> Self {
+        Self { reason, found: None }
+    }
+}
+
+/// Whether the component of an `earlier` source would send the token of `config` only where that config sends it too.
+///
+/// A short section takes the token's host from its component. When a site moves to another provider, the section gets a new
+/// script and a new token. The old script would send that token to the old provider.
+fn may_get_token(earlier: &Found, config: &Handler, successor: Option<&Handler>) -> bool {
+    if config.derived.deferred.is_none() {
+        return true;
+    }
+
+    let reference = earlier.pin.as_ref().and_then(|pin| pin.reference.as_ref()?.parse::<Reference>().ok());
+    if let (Some(old), Source::Oci(new)) = (reference, &config.source)
+        && (old.registry(), old.repository()) == (new.registry(), new.repository())
+    {
+        return true;
+    }
+
+    let receivers = |section: &Handler| {
+        Vec::from_iter(section.http.iter().filter(|grant| !grant.auth.is_empty()).map(|grant| grant.origin.clone()))
+    };
+    let mut intended = receivers(successor.unwrap_or(config));
+    intended.extend(config.config.values().filter_map(|url| Some(policy::Origin::of(&Target::canonical(url).ok()?))));
+    receivers(earlier.loaded.handler()).iter().all(|origin| intended.contains(origin))
 }
 
 /// Refuses a version of the config's section that would wait for an operator's approval instead of running.
@@ -157,7 +204,7 @@ async fn of_source(
     components: &Components,
     config: &Handler,
     before: Option<Arc<Loaded>>,
-) -> Result<Found, String> {
+) -> Result<Found, Refusal> {
     let (kept, wanted) = (components.clone(), config.clone());
     let Choice { place, pin: pinned, locked, source, is_kept } = run_blocking(move || choose(&kept, &wanted)).await??;
     let own = before.as_ref().map(|before| pin(before, Provenance::default()));
@@ -167,16 +214,16 @@ async fn of_source(
     let loaded = host.load_copy(&section, &origin, before).await;
     let loaded = loaded.map_err(|error| error_text(&error, &place, &config.source.to_string()))?;
     pinned.iter().try_for_each(|stored| check_pin(stored, &loaded))?;
-    let pin = match pinned {
-        None if needs_pin(config) && is_kept => {
-            let new = pin(&loaded, Provenance::default());
-            locked.admit(&new, own.as_ref(), config)?;
-            Some(new)
-        }
-        pinned => pinned,
-    };
+    let is_new = pinned.is_none() && needs_pin(config) && is_kept;
+    let pin = if is_new { Some(pin(&loaded, Provenance::default())) } else { pinned };
+    let admitted = pin.iter().filter(|_| is_new).try_for_each(|new| locked.admit(new, own.as_ref(), config));
+
     let source = source.or_else(|| pin.is_none().then(|| loaded.digest()));
-    Ok(Found { pin, source, ..Found::unpinned(loaded) })
+    let found = Found { pin, source, ..Found::unpinned(loaded) };
+    match admitted {
+        Ok(()) => Ok(found),
+        Err(reason) => Err(Refusal { reason, found: Some(Box::new(found)) }),
+    }
 }
 
 /// Where a handler's component is, its entry in the lock, and what the handler's file holds.

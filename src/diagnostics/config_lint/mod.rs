@@ -160,6 +160,12 @@ pub(crate) async fn of_handler(
             "handler {name} does not run until its grants are approved: with this config in force, see `picored handler list`"
         ));
     }
+    for key in handler.shadowed_settings(&loaded.description().wants) {
+        doubts.push(format!(
+            "handler {name} never gets its setting `{key}`, because a section with `provider` uses that key itself. To set \
+             it, write the section with `source` and [handler.config]"
+        ));
+    }
     let denied = denied_requests(loaded, scenes(config, handler), Duration::from_secs(1)).await;
     for missing in loaded.missing().into_iter().chain(denied) {
         let lines = missing.remedy.replace('\n', "\n  ");

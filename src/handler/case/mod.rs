@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use picored_core::config::reader::Findings;
 use picored_core::config::{Action, Arguments, ConfigErrors, ManagedFile, MemoryLimit};
-use picored_core::permissions::policy::{DnsGrant, Grant, Method, Target};
+use picored_core::permissions::policy::{AuthScheme, DnsGrant, Grant, Method, Target};
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{Event, EventKind, RunEnd};
 use picored_core::types::instance::{Health, Instance};
@@ -219,6 +219,8 @@ pub struct Exchange {
     pub has_all_headers: bool,
     /// The expected body, if it is checked.
     pub body: Option<String>,
+    /// The schemes with which the request is shown signed, each with a made-up key.
+    pub auth: Vec<(AuthScheme, String)>,
     /// Whether the recorded run failed before the answer came, so that only its delay is known.
     pub is_unanswered: bool,
     /// The answer.

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use picored_core::node::ActionResults;
 use picored_core::protocol::node_state::ShortDigest;
 use picored_core::types::dry_run::{RecordedCall, RecordedRequest};
 use picored_core::types::role::Contact;
@@ -35,13 +36,17 @@ pub struct Recorded {
     pub lacks_output: bool,
     /// Whether a request has failed in the network, or has got status 429 or 5xx.
     pub has_met_outage: bool,
+    /// What became of all its actions.
+    pub action_results: ActionResults,
 }
 
 impl From<Report> for Recorded {
-    fn from(
-        Report { requests, calls, actions, log, contact, has_read_health, lacks_output, has_met_outage, .. }: Report,
-    ) -> Self {
-        Self { requests, calls, actions, log, contact, has_read_health, lacks_output, has_met_outage }
+    fn from(report: Report) -> Self {
+        let Report { requests, calls, actions, log, contact, has_read_health, lacks_output, has_met_outage, .. } =
+            report;
+        let has_failed = report.last_failed_action.is_some();
+        let action_results = ActionResults { has_failed, succeeded: report.succeeded_actions };
+        Self { requests, calls, actions, log, contact, has_read_health, lacks_output, has_met_outage, action_results }
     }
 }
 
@@ -64,16 +69,31 @@ pub(crate) struct Report {
     pub(crate) actions: Vec<ShortDigest>,
     /// Why one of them has failed.
     pub(crate) failed_action: Option<String>,
+    /// The actions of any kind that have succeeded, unless the guest has read their output.
+    pub(crate) succeeded_actions: Vec<ShortDigest>,
+    /// The last action of any kind whose command has failed.
+    pub(crate) last_failed_action: Option<FailedAction>,
     /// A file that a live run has only failed to write.
     pub(crate) unwritten_file: Option<String>,
     /// Where the guest's calls differ from the case.
     pub(crate) call_differences: Vec<Difference>,
     /// Where the state after the run differs from the case.
     pub(crate) state_differences: Vec<Difference>,
+    /// How the requests are signed that the case has an `auth` for.
+    pub(crate) signed: Vec<String>,
     /// How the guest has used the answers of a recorded failure.
     pub(crate) replayed: Replayed,
     /// What a live or dry run has read and sent.
     pub(crate) trace: Trace,
+}
+
+/// Why an action has failed, in two versions.
+#[derive(Debug)]
+pub(crate) struct FailedAction {
+    /// What the guest was told.
+    pub(crate) told: String,
+    /// What operators get: the same with the end of the command's output.
+    pub(crate) whole: String,
 }
 
 /// What a run has read from outside its snapshot, and what it has sent. Secrets are not redacted yet.

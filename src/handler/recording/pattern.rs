@@ -6,8 +6,8 @@
 use picored_core::types::time::Wall;
 use serde_json::Value;
 
-use super::credentials::is_suspect;
 use super::redact::{CUT, MARK};
+use picored_core::types::credential::is_suspect;
 
 /// A number is taken for a Unix time if it is this close to the time of the run, in seconds.
 const MAX_TIME_DISTANCE: u64 = 86_400;

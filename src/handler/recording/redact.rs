@@ -10,8 +10,10 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::Value;
 
+use picored_core::types::credential::{is_credential, looks_random};
+
 use super::Recording;
-use super::credentials::{self, is_credential, is_opaque, looks_random};
+use super::credentials::{self, is_opaque};
 use crate::handler::egress::secrets::{Known, MARK as LOG_MARK, MAX_SECRET_BYTES, MIN_SECRET_BYTES, Secrets};
 use crate::handler::egress::traffic::TracedAnswer;
 

@@ -16,8 +16,10 @@ use crate::handler::bindings::exports::picored::handler::guest;
 use crate::handler::compile::engine::Ticker;
 use crate::handler::egress::Egress;
 use crate::handler::egress::http::writes::{Throttled, Write};
+use crate::handler::egress::secrets::without_credentials;
 use crate::handler::egress::stub::Mode;
 use crate::handler::guest::capabilities::{Capabilities, Run};
+use crate::handler::guest::report::FailedAction;
 use crate::handler::guest::report::Report;
 use crate::handler::guest::script_error::ScriptError;
 use crate::handler::guest::store::{State, new_store};
@@ -101,8 +103,16 @@ pub(super) async fn invoke(
     if is_passed_test && state.capabilities.local.is_used() {
         end = RunEnd::Permanent(UNTESTED_ACTION.into());
     }
+    // A trial of a new config has only the secrets of the one in force.
+    if !matches!(state.egress.mode(), Mode::Live { .. } | Mode::Case(_)) {
+        let text = text_of(&mut end);
+        *text = without_credentials(section, text);
+    }
     let mut report = state.capabilities.finish(matches!(end, RunEnd::Done { .. })).await;
     report.trace.script_error = script_error;
+    if let Some(failed) = &report.last_failed_action {
+        complete_quotation(&mut end, failed);
+    }
     append_output(&mut end, &report.output);
     if let Some(file) = &report.unwritten_file {
         mark_stale(&mut end, file);
@@ -186,13 +196,33 @@ fn mark_stale(end: &mut RunEnd, file: &str) {
     }
 }
 
-/// Adds the output of commands to the run's line in the event log, unless the guest has quoted it.
-fn append_output(end: &mut RunEnd, output: &[(String, String)]) {
+/// Adds a command's output where the guest quotes its failure, because an alert shows that text or its warning.
+fn complete_quotation(end: &mut RunEnd, FailedAction { told, whole }: &FailedAction) {
+    let complete = |text: &mut String| {
+        let completed = text.replacen(told, whole, 1);
+        if completed.len() <= SHORT {
+            *text = completed;
+        }
+    };
+
+    complete(text_of(end));
+    if let RunEnd::Done { attributes, .. } = end {
+        attributes.iter_mut().filter(|(key, _)| key == "warning").for_each(|(_, warning)| complete(warning));
+    }
+}
+
+const fn text_of(end: &mut RunEnd) -> &mut String {
     let (RunEnd::Done { text, .. }
     | RunEnd::Retry(text)
     | RunEnd::RetryAfter(_, text)
     | RunEnd::Permanent(text)
     | RunEnd::Stopped(_, text)) = end;
+    text
+}
+
+/// Adds the output of commands to the run's line in the event log, unless the guest has quoted it.
+fn append_output(end: &mut RunEnd, output: &[(String, String)]) {
+    let text = text_of(end);
     let unquoted = output.iter().filter(|(_, output)| !text.contains(output));
     let parts: Vec<String> = unquoted.map(|(subject, output)| format!("{subject}: {output}")).collect();
     if !parts.is_empty() {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use picored_core::config::{Handler, RunOn};
+use picored_core::config::{Handler, RunOn, TurnRules};
 use picored_core::node::Invocation;
 use picored_core::types::event::EventKind;
 use picored_core::types::instance::{Health, Instance};
@@ -46,6 +46,12 @@ fn true_health(machine: &Machine, now: Instant) -> Health {
     }
 }
 
+/// Whether a machine was stopped longer ago than a reboot may take, and no operator has excused that.
+fn is_overdue(machine: &Machine, now: Instant) -> bool {
+    let is_excused = machine.is_removed || machine.maintained_until.is_some_and(|end| now < end);
+    machine.leaves && !is_excused && now.since(machine.left_at) >= TurnRules::default().reboot_within
+}
+
 impl Healths {
     /// Records a successful run.
     pub(crate) fn on_run(
@@ -64,10 +70,12 @@ impl Healths {
             self.alarms.insert((place, name.clone()), event.kind == EventKind::AppDown);
         }
 
-        let health = true_health(truth.machines.iter().find(|it| it.name == *name)?, truth.now);
+        let subject = truth.machines.iter().find(|it| it.name == *name)?;
+        let health = true_health(subject, truth.now);
+        let has_failed = health.is_failure() || is_overdue(subject, truth.now);
         let is_alarm = !matches!(event.kind, EventKind::AppUp | EventKind::MemberUp);
         let text = format!("{} gets {}, but {name} is {health:?}", handler.name, event.id);
-        (is_alarm && !health.is_failure()).then(|| Invariant::OnlyFailures.broken(text))
+        (is_alarm && !has_failed).then(|| Invariant::OnlyFailures.broken(text))
     }
 
     /// All that is wrong once the last change has had time to spread.

@@ -299,6 +299,9 @@ impl Simulation {
     /// Records an operator's order to take a machine out, after which it still counts for this time.
     fn depart(&mut self, machine: usize, counts_for: Duration) {
         let state = &mut self.machines[machine];
+        if !state.leaves {
+            state.left_at = self.now;
+        }
         (state.leaves, state.counts_until) = (true, state.counts_until.min(self.now + counts_for));
         self.record_change();
     }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use picored_core::config::{Handler, RunOn};
-use picored_core::node::{Input, Invocation};
+use picored_core::node::{ActionResults, Input, Invocation};
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{RunEnd, StopReason};
 use picored_core::types::role::Contact;
@@ -171,6 +171,7 @@ impl Simulation {
                 contact: if is_unconnected { Contact::Failed } else { Contact::Connected },
                 has_read_health: reads_health(&run.handler),
                 has_met_outage,
+                actions: ActionResults { has_failed: role == Role::Action && !is_done, succeeded: Vec::new() },
             },
         );
     }

@@ -49,6 +49,16 @@ impl Recordings {
         }
     }
 
+    /// Deletes the recordings of all other handlers. They have the settings that those handlers had.
+    pub fn retain(&self, handlers: &[HandlerName]) -> io::Result<()> {
+        let entries = match fs::read_dir(&self.0) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            entries => entries?,
+        };
+        let is_kept = |entry: &fs::DirEntry| handlers.iter().any(|handler| entry.file_name() == *file_name(handler));
+        entries.flatten().filter(|entry| !is_kept(entry)).try_for_each(|entry| fs::remove_file(entry.path()))
+    }
+
     fn check_room(&self, bytes: u64) -> io::Result<()> {
         if bytes > MAX_BYTES {
             return Err(io::Error::other(format!("it is larger than {} MiB", MAX_BYTES >> 20)));

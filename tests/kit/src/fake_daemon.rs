@@ -140,7 +140,6 @@ pub fn status() -> Status {
                 says: "dns 0.9.0\nforged".into(),
                 reason: "it asks for more than the one that runs".into(),
                 is_older: true,
-                advice: None,
                 gains: vec![GainStatus {
                     right: "event member-*".into(),
                     standing: Some("missing".into()),

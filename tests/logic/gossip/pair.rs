@@ -190,6 +190,7 @@ impl Pair {
                             contact: Default::default(),
                             has_read_health: false,
                             has_met_outage: false,
+                            actions: Default::default(),
                         },
                     );
                 }

@@ -170,6 +170,39 @@ fn planned_work_is_no_event_and_a_failure_that_outlasts_it_is() {
 }
 
 #[test]
+fn stopped_server_is_an_event_once_a_reboot_would_be_over() {
+    let (mut net, server) = site(only_failures);
+    net.stop(server);
+    net.run(590_000);
+    assert_eq!(events(&net), []);
+
+    net.run(40_000);
+    assert_eq!(events(&net), [EventKind::MemberLeft, EventKind::AppDown]);
+    let event = net.handlers.received.iter().find(|it| it.kind == EventKind::AppDown).unwrap();
+    assert!(event.attributes.contains(&("cause".into(), "stop".into())), "{event:?}");
+
+    net.start(server);
+    net.run(60_000);
+    assert_eq!(events(&net)[2..], [EventKind::MemberUp, EventKind::AppUp]);
+}
+
+#[test]
+fn server_that_has_left_or_was_stopped_in_maintenance_is_no_event() {
+    for has_left in [true, false] {
+        let (mut net, server) = site(only_failures);
+        if has_left {
+            net.leave(server);
+        } else {
+            net.maintain(server, true, Some(Duration::from_secs(3600))).unwrap();
+            net.run(5000);
+            net.stop(server);
+        }
+        net.run(900_000);
+        assert_eq!(events(&net), [], "{has_left}");
+    }
+}
+
+#[test]
 fn death_in_maintenance_is_a_failure_once_the_maintenance_has_run_out() {
     let (mut net, server) = site(only_failures);
     net.maintain(server, true, Some(Duration::from_secs(120))).unwrap();

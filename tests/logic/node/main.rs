@@ -78,6 +78,7 @@ mod signed_values;
 mod signed_values_recovery;
 mod single_scope;
 mod split;
+mod stale_retries;
 mod stand_in;
 mod standby;
 mod stopped_peer;

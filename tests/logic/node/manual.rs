@@ -253,3 +253,15 @@ fn serial_handler_stays_so_over_a_reload_unless_that_removes_it() {
         assert_eq!(net.runs().len(), at_once);
     }
 }
+
+#[test]
+fn manual_event_of_a_handler_with_files_names_its_application() {
+    let mut net = settled(1, 3);
+    for app in [None, Some(www())] {
+        net.trace.lines.clear();
+        let handler = "backends".parse().unwrap();
+        net.with_node(0, |node, now| node.run_now(now, &handler, EventKind::AppDown, app.as_ref())).unwrap();
+        net.run(3000);
+        assert_eq!(net.runs()[0].2.delivery.event.app, Some(www()));
+    }
+}

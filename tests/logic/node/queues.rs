@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use picored_core::config::{RunOn, TwoNode};
+use picored_core::config::{Handler, RunOn, TwoNode};
 use picored_core::dispatcher::ledger::MAX_QUEUED;
 use picored_core::protocol::vote::MAX_VOTERS;
 use picored_core::types::ablation::{Safeguard, Safeguards};
 use picored_core::types::event::{Event, EventKind, Outcome, RunEnd};
 use picored_sim::{Template, version};
 
-use crate::net::Net;
+use crate::net::{Net, node_name};
 
 const APP_EVENTS: &[EventKind] = &[EventKind::AppDown, EventKind::AppUp];
 
@@ -422,4 +422,34 @@ fn only_voters_keep_a_copy_of_the_feed_in_a_large_cluster() {
     net.run(5000);
     assert_eq!(net.received_about(other), caused);
     assert!(net.disk(other).feeds.is_empty() && !net.disk(0).feeds.is_empty());
+}
+
+#[test]
+fn each_of_many_feeds_gets_its_event_although_the_runner_dies() {
+    let mut net = Net::new(1);
+    net.configure(|it| *it = it.clone().with_hook(&[EventKind::AppDown, EventKind::AppUp]));
+    net.settle_with(3, |_, settings| {
+        let hook = settings.handlers.pop().unwrap();
+        let named = |number| Handler { name: format!("hook{number}").parse().unwrap(), ..hook.clone() };
+        settings.handlers.extend((0..20).map(named));
+    });
+    let leader = net.leader();
+    let server = (leader + 1) % 3;
+    let told = |net: &Net, kind| {
+        let runs = net.runs().into_iter().map(|(.., run)| &run.delivery);
+        let runs = runs.filter(|it| it.event.kind == kind && it.event.member == Some(node_name(server)));
+        Vec::from_iter(runs.map(|it| it.key.handler.clone()).filter(|name| name.as_str().starts_with("hook")))
+    };
+
+    net.trace.lines.clear();
+    net.set_apps(server, false);
+    net.run(30_000);
+    assert_eq!(told(&net, EventKind::AppDown).len(), 20);
+
+    net.set_apps(server, true);
+    net.run_until("the first of them", 30_000, |net| !told(net, EventKind::AppUp).is_empty());
+    net.kill(leader);
+    net.run(60_000);
+    assert_eq!(BTreeSet::from_iter(told(&net, EventKind::AppUp)).len(), 20);
+    assert_eq!(told(&net, EventKind::AppDown).len(), 20);
 }

@@ -484,3 +484,33 @@ fn a_follower_starts_no_run_with_a_permit_that_is_about_to_end() {
         net.run(100);
     }
 }
+
+#[test]
+fn vote_of_a_dead_node_breaks_a_tie_between_two_versions() {
+    for (victim, survivor) in [(1, 2), (2, 1)] {
+        let mut net = with_configs(1, &[1, 2, 2]);
+        net.trace.lines.clear();
+        net.kill(victim);
+        net.run(60_000);
+        assert_eq!((runners(&net), net.record()), ([survivor].into(), net.healthy()));
+
+        // After a restart, the first node knows nothing of the dead one.
+        net.kill(0);
+        start(&mut net, 0, 1);
+        net.run(400_000);
+        assert_eq!(runners(&net), [survivor].into());
+    }
+}
+
+#[test]
+fn dead_nodes_do_not_outvote_the_living() {
+    let mut net = with_configs(1, &[1, 1, 2, 2, 2]);
+    net.kill(3);
+    net.run(30_000);
+    net.kill(4);
+    net.run(30_000);
+
+    net.trace.lines.clear();
+    net.run(400_000);
+    assert!(!runners(&net).is_empty() && !runners(&net).contains(&2), "{:?}", runners(&net));
+}

@@ -10,5 +10,6 @@ mod rpc;
 mod script;
 mod script_hostile;
 mod secrets;
+mod signing;
 mod state;
 mod weight;

@@ -10,25 +10,32 @@ use picored_testkit::http::{Recorder, path, response};
 use picored_testkit::script_engine;
 use picored_testkit::support::{done, event, run, snapshot};
 use ring::hmac;
+use ring::rand::SystemRandom;
+use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 
 const SECRET: &str = "first-secret";
 const PUBLISHER: &str = "export const description = { attributes: { writes: 'dns' } };";
 
+fn private_key() -> String {
+    let key = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &SystemRandom::new()).unwrap();
+    format!("-----BEGIN PRIVATE KEY-----\n{}\n-----END PRIVATE KEY-----\n", data_encoding::BASE64.encode(key.as_ref()))
+}
+
 /// A script that makes `calls`, each the arguments of a `fetch` to `api`, and returns the answers with `|` between them.
-async fn load(api: &Recorder, head: &str, calls: &[&str], grants: &[&str]) -> Arc<Loaded> {
+pub(super) async fn load(api: &Recorder, head: &str, calls: &[&str], grants: &[&str]) -> Arc<Loaded> {
     let (directory, origin) = (tempfile::tempdir().unwrap(), api.origin());
     let calls: String = calls.iter().map(|call| format!("await call({call}),")).collect();
     let script = format!(
         "{head} const call = (path, init) => fetch('{origin}' + path, init).then((it) => it.text()).catch((it) => it.message);
          export default async () => [{calls}].join('|');"
     );
-    for (name, text) in [("a", SECRET), ("b", "second-secret"), ("rpc.js", &script)] {
+    for (name, text) in [("a", SECRET), ("b", "second-secret"), ("private", &private_key()), ("rpc.js", &script)] {
         fs::write(directory.path().join(name), text).unwrap();
     }
     let grant = |lines| format!("[[handler.http]]\nallow = '{origin}'\nallow_private = ['127.0.0.1/32']\n{lines}\n");
     let (at, grants) = (directory.path().display(), grants.iter().map(grant).collect::<String>());
     let config = Config::parse(&format!(
-        "node = {{ name = 'a', bind = '127.0.0.1:1' }}\ncluster.name = 'c'\nsecrets = {{ a.file = '{at}/a', b.file = '{at}/b' }}\n\
+        "node = {{ name = 'a', bind = '127.0.0.1:1' }}\ncluster.name = 'c'\nsecrets = {{ a.file = '{at}/a', b.file = '{at}/b', private.file = '{at}/private' }}\n\
          [[handler]]\nname = 'tested'\nsource = 'file:{at}/rpc.js'\ntimeout = '60s'\n{grants}"
     ))
     .unwrap();
@@ -37,7 +44,7 @@ async fn load(api: &Recorder, head: &str, calls: &[&str], grants: &[&str]) -> Ar
     host.load(&config.handlers[0]).await.unwrap()
 }
 
-fn api() -> Recorder {
+pub(super) fn api() -> Recorder {
     Recorder::start(|_| response(200, "", "ok"))
 }
 

@@ -72,3 +72,28 @@ fn bodies_come_from_files_beside_the_case_file() {
     write("sent", b"\xff");
     assert!(complaint(1, &test).contains("`sends_file` is not UTF-8 text"));
 }
+
+#[test]
+fn case_with_auth_shows_the_signed_request_or_why_it_cannot_be_signed() {
+    let folder = tempfile::tempdir().unwrap();
+    let test = |message: &str| {
+        let cases = format!(
+            "config.url = 'https://a.example/hook'\n[[case]]\nname = 'signs'\nwanted = ['192.0.2.1']\nexpect.done = 'changed'\n\
+             [[case.http]]\nrequest = 'POST https://a.example/hook'\n\
+             auth = {{ scheme = 'hmac', message = '{message}', query = 'sign', secret = 'a-made-up-key' }}"
+        );
+        std::fs::write(folder.path().join("cases.toml"), cases).unwrap();
+        let mut test = command(&["handler", "test", "builtin:webhook"]);
+        let output = test.arg(folder.path().join("cases.toml")).output().unwrap();
+        (output.status.success(), String::from_utf8(output.stdout).unwrap())
+    };
+
+    // printf 'POST /hook' | openssl dgst -sha256 -hmac a-made-up-key
+    let signature = "b27811fa9c768b1d9a02798aaf544885bd9fe86339f6c35272f34af1febc25b2";
+    let (has_passed, shown) = test("{method} {path}");
+    assert!(has_passed && shown.contains("note: request 1 signs \"POST /hook\"\n"), "{shown}");
+    assert!(shown.contains(&format!("note: request 1 goes to /hook?sign={signature}\n")), "{shown}");
+
+    let (has_passed, shown) = test("{header:X-Time}");
+    assert!(!has_passed && shown.contains("the grant signs {header:x-time}, but the request lacks it"), "{shown}");
+}

@@ -3,7 +3,7 @@
 use std::fs;
 
 use picored_testkit::components::version;
-use picored_testkit::node::Node;
+use picored_testkit::node::{Node, has_ended};
 use picored_testkit::site::Site;
 
 use super::scripts::setup;
@@ -51,26 +51,15 @@ async fn failure_during_maintenance_reaches_a_pager_afterwards_and_a_page_follow
 }
 
 #[tokio::test]
-async fn check_reload_and_approval_print_the_missing_on_line() {
-    const LINE: &str = r#"on = ["app-down"]"#;
+async fn section_with_source_and_no_on_gets_only_the_events_of_the_description() {
     let site = Site::cold();
-    let first = setup(&site, PAGE.as_bytes(), "");
-    let node = site.start(&first);
-    node.shows_handler("told", "its version", |shown| shown.version == Some(version(PAGE.as_bytes()))).await;
+    let node = site.start(&setup(&site, PAGER.as_bytes(), "").app_checked("{ ttl = '1h' }", "rise = 1"));
+    node.shows_handler("told", "its version", |shown| shown.version == Some(version(PAGER.as_bytes()))).await;
 
-    fs::write(site.path("pager.js"), PAGER).unwrap();
-    let path = site.path("pager.js").display().to_string();
-    let (_, approval, _) = node.told(&["handler", "upgrade", "told", &path]).await;
-    assert!(approval.contains("waits for approval") && approval.contains(LINE), "{approval}");
-
-    let config = site.write(&first.handler("pager", &site.path("pager.js"), ""));
-    let reloaded = order(&node, &["reload"]).await;
-    assert!(reloaded.contains("handler pager gets all events"), "{reloaded}");
-
-    let mut check = tokio::process::Command::new(picored_testkit::node::program());
-    let checked = check.args(["check", "--config"]).arg(config).output().await.unwrap();
-    let text = String::from_utf8([checked.stdout, checked.stderr].concat()).unwrap();
-    assert!(text.contains("note: handler pager gets all events") && text.contains(LINE), "{text}");
+    order(&node, &["beat", "www"]).await;
+    node.notices("app-up", "n1").await;
+    order(&node, &["beat", "www", "--fail"]).await;
+    said(&node, "app-down check;").await;
 }
 
 #[tokio::test]
@@ -145,4 +134,32 @@ async fn check_and_reload_ask_whether_a_script_with_endpoints_publishes() {
     let mut check = tokio::process::Command::new(picored_testkit::node::program());
     let checked = check.args(["check", "--config"]).arg(config).output().await.unwrap();
     assert!(String::from_utf8_lossy(&checked.stdout).contains(ADVICE), "{checked:?}");
+}
+
+#[tokio::test]
+async fn retry_of_an_alert_does_not_restart_the_recovered_application_again() {
+    const SCRIPT: &str = "
+        import { instances, retry, run } from 'picored';
+        export default () => {
+          run('restart');
+          const { health } = instances('www')[0];
+          if (health !== 'healthy') throw retry('the chat is down');
+          return 'the chat has heard of it';
+        };";
+    let site = Site::cold();
+    let restarts = site.path("restarts");
+    let lines = format!(
+        "on = ['app-down']\nactions = ['restart']\n[action.restart]\ncommand = ['/bin/sh', '-c', 'echo >>{}']",
+        restarts.display()
+    );
+    let node = site.start(&setup(&site, SCRIPT.as_bytes(), &lines).app_checked("{ ttl = '1h' }", "rise = 1"));
+    node.shows_handler("told", "its version", |shown| shown.version.is_some()).await;
+    order(&node, &["beat", "www"]).await;
+    order(&node, &["beat", "www", "--fail"]).await;
+    node.logs("a second try", 2, |line| has_ended(line, "told")).await;
+
+    order(&node, &["beat", "www"]).await;
+    said(&node, "the chat has heard of it").await;
+    let failed = node.logged(|line| has_ended(line, "told") && line["text"] == "the chat is down");
+    assert_eq!(fs::read_to_string(restarts).unwrap().len(), failed.len());
 }

@@ -25,6 +25,7 @@ mod health;
 mod hostile;
 mod join;
 mod keys;
+mod leaks;
 mod lock;
 mod oauth;
 mod observe;

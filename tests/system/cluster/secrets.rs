@@ -207,7 +207,7 @@ fn ask(socket: &Path, path: &str) -> String {
 }
 
 /// The names and contents of all files in a folder.
-fn files(folder: &Path, found: &mut Vec<(String, String)>) {
+pub(super) fn files(folder: &Path, found: &mut Vec<(String, String)>) {
     for entry in fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {

@@ -7,7 +7,7 @@ use anyhow::{Context, bail};
 use picored_core::config::{Config, Derived, Handler, Reference, Registry, Reviewed, Source};
 use picored_core::types::digest::Digest;
 
-use super::super::component::Component;
+use super::super::component::{Component, registry_rules};
 use super::super::inspect;
 use crate::cli::common::folder::temporary_folder;
 use crate::cli::common::interrupts::unless_interrupted;
@@ -135,7 +135,7 @@ fn rules(reference: &Reference, config: Option<&Config>, flags: &RegistryArgs) -
     if flags.plain_http && !reference.is_on_loopback() {
         bail!("--plain-http is only for registries on this machine: on a network, others could answer");
     }
-    let rules = config.map_or_else(Registry::unlisted, |config| config.registry(reference));
+    let rules = registry_rules(config, reference);
     let ca_file = flags.ca_file.clone().or_else(|| rules.ca_file.clone());
     Ok(Registry { plain_http: rules.plain_http || flags.plain_http, ca_file, ..rules })
 }

@@ -22,8 +22,10 @@ pub(super) struct Base {
     pub(super) current: Goal,
     /// What ran before, if it is kept.
     pub(super) previous: Option<Goal>,
-    /// Whether a new version inherits that as its fallback, because the present one is not proven.
+    /// Whether a new version may inherit that as its fallback, because the present one is not proven.
     passes_fallback_on: bool,
+    /// Whether that had the same settings as what runs now, and other code.
+    had_only_other_code: bool,
     /// Whether a signature exists with which a server could bring another goal into force.
     pub(super) is_revocable: bool,
     /// Whether what runs now fails.
@@ -103,11 +105,19 @@ impl Base {
                 reported.section.as_deref().map(parse).transpose()?
             }
         };
+        let earlier = match &previous {
+            Some(Goal::Run(target)) => Some(&target.section),
+            _ => reported.section.as_ref(),
+        };
+        let earlier = earlier.and_then(|section| parse(section).ok());
+        let had_only_other_code = earlier.zip(section.as_ref()).is_some_and(|(old, new)| old.config == new.config)
+            && previous.as_ref().is_some_and(|previous| has_other_code(previous, &current));
         let version = current.target().map(|target| target.version.clone()).or(reported.version);
         let delegated = Operator::parse_section(&reported.delegated).context("cannot read the server's [operator]")?;
         Ok(Self {
             is_revocable: reported.has_newer_order || previous.is_some() || failed.is_some(),
             passes_fallback_on: reported.passes_fallback_on,
+            had_only_other_code,
             is_failing: reported.is_failing,
             shared_output: reported.shared_output,
             cluster,
@@ -126,9 +136,14 @@ impl Base {
         })
     }
 
-    /// The last goal that was proven, or has lasted a day.
-    pub(super) fn fallback(&self) -> &Goal {
-        self.previous.as_ref().filter(|_| self.passes_fallback_on).unwrap_or(&self.current)
+    /// What a rollback of `next` goes back to: what runs now, unless that fails, or is only a step between two versions of
+    /// the code that has not been proven.
+    ///
+    /// A change of settings is never skipped. Otherwise a crash of new code would send the alerts to last week's URL.
+    pub(super) fn fallback(&self, next: &Goal) -> &Goal {
+        let is_step = self.had_only_other_code && has_other_code(&self.current, next);
+        let is_skipped = self.passes_fallback_on && (self.is_failing || is_step);
+        self.previous.as_ref().filter(|_| is_skipped).unwrap_or(&self.current)
     }
 
     /// Whether the newest order had this section and component, and was rolled back.
@@ -148,6 +163,15 @@ impl Base {
         }
         Ok(next.max(now_ms))
     }
+}
+
+fn has_other_code(old: &Goal, new: &Goal) -> bool {
+    let code = |goal: &Goal| {
+        let target = goal.target()?;
+        let Handler { source, args, .. } = parse(&target.section).ok()?;
+        Some((target.digest, target.version.clone(), source, args))
+    };
+    code(old) != code(new)
 }
 
 fn parse(section: &str) -> anyhow::Result<Handler> {
@@ -225,7 +249,24 @@ pub(super) mod tests {
         for (is_unproven, fallback) in [(true, "1"), (false, "2")] {
             let signed = own.sign(&order(goal("2", ""), Some(goal("1", ""))));
             let base = base(&own, Some(signed), &serde_json::json!({ "passes_fallback_on": is_unproven })).unwrap();
-            assert_eq!(*base.fallback(), goal(fallback, ""));
+            assert_eq!(*base.fallback(&goal("3", "")), goal(fallback, ""));
+        }
+    }
+
+    #[test]
+    fn rollback_never_skips_a_change_of_settings_that_works() {
+        let own = TestKey::new();
+        let at = |version, url| goal(version, &format!("config = {{ url = '{url}' }}"));
+        for (previous, current, next) in [
+            (at("1", "old"), at("1", "new"), at("2", "new")),
+            (at("1", "old"), at("2", "new"), at("3", "new")),
+            (at("1", "old"), at("2", "old"), at("2", "new")),
+        ] {
+            let signed = own.sign(&order(current.clone(), Some(previous.clone())));
+            for (is_failing, expected) in [(false, &current), (true, &previous)] {
+                let reported = serde_json::json!({ "passes_fallback_on": true, "is_failing": is_failing });
+                assert_eq!(base(&own, Some(signed.clone()), &reported).unwrap().fallback(&next), expected);
+            }
         }
     }
 

@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, anyhow, bail, ensure};
-use picored_core::config::{Access, Defaults, Handler, MAX_TEXT_LEN, Operator, Pattern, RunOn, Source};
+use picored_core::config::{Access, Defaults, EventsFrom, Handler, MAX_TEXT_LEN, Operator, Pattern, RunOn, Source};
 use picored_core::permissions::policy::{DnsGrant, Grant, PLACEHOLDER, Target};
 use picored_core::permissions::wants::{self, Named, Need, WantStatus};
 use picored_core::types::event::EventKind;
@@ -131,6 +131,7 @@ impl SectionArgs {
     ) -> anyhow::Result<Handler> {
         let mut handler = Handler::parse_section(&format!("[[handler]]\nname = \"{name}\"\nsource = \"builtin:any\""))?;
         handler.timeout = handler.timeout_with(defaults);
+        handler.derived.events_from = EventsFrom::Default;
         set_events(&mut handler, wants.iter().filter(|want| want.kind == "event").map(|want| &want.value));
         self.apply(&mut handler, source)?;
         grant_wants(&mut handler, wants)?;

@@ -130,7 +130,7 @@ impl Session<'_> {
         if self.base.section.is_some() && goal != self.base.current {
             bail!("there is a handler {name} already: change it with `picored handler upgrade {name} --cluster`");
         }
-        self.carry_out(goal, self.fallback(), Some(&artifact))
+        self.change_to(goal, Some(&artifact))
     }
 
     /// `handler upgrade`: another component, other settings, or both.
@@ -138,7 +138,6 @@ impl Session<'_> {
         let written = flags.read_section(self.name)?;
         let is_written = written.is_some();
         let start = written.map_or_else(|| self.present_section(), Ok)?;
-        let fallback = self.fallback();
         let keeps_source = self.base.section.as_ref().is_some_and(|present| present.source == start.source);
         let source = match (source, &self.base.current) {
             (Some(source), _) => parse(source)?,
@@ -147,7 +146,7 @@ impl Session<'_> {
                 let reviewed = self.base.section.as_ref().and_then(|present| present.derived.reviewed);
                 let section = flags.adjust(start.clone(), &start.source, &self.base.delegated)?;
                 let section = section.with_reviewed(reviewed).to_section();
-                return self.carry_out(Goal::Run(Target { section, ..present.clone() }), fallback, None);
+                return self.change_to(Goal::Run(Target { section, ..present.clone() }), None);
             }
             (None, _) if is_written || matches!(start.source, Source::Builtin(_)) => start.source.clone(),
             // The config's source need not be what runs, and a path in it is one on the server.
@@ -160,7 +159,7 @@ impl Session<'_> {
             section = flags.widen(section, &artifact, &self.base.delegated, &implied, self.args.yes)?;
         }
         flags.accept_implied(&implied, self.args.yes)?;
-        self.carry_out(Goal::Run(artifact.target(&section)), fallback, Some(&artifact))
+        self.change_to(Goal::Run(artifact.target(&section)), Some(&artifact))
     }
 
     /// `handler approve`: the component that waits on the server, with the present section.
@@ -176,7 +175,7 @@ impl Session<'_> {
         let section = self.present_section()?.with_reviewed(self.base.held_attributes);
         let target = artifact::held(section, digest, size, &held.says, origin, self.config.as_ref())?;
         review::show_gains(&held);
-        self.carry_out(Goal::Run(target), self.fallback(), None)
+        self.change_to(Goal::Run(target), None)
     }
 
     /// `handler rollback`. The order has no fallback, because that would be the version that the operator rejects.
@@ -210,8 +209,10 @@ impl Session<'_> {
         self.carry_out(Goal::Removed, None, None)
     }
 
-    fn fallback(&self) -> Option<Goal> {
-        (!self.args.no_fallback).then(|| self.base.fallback().clone())
+    /// Signs an order for `goal` with the usual fallback.
+    fn change_to(&self, goal: Goal, artifact: Option<&Artifact>) -> anyhow::Result<ExitCode> {
+        let fallback = (!self.args.no_fallback).then(|| self.base.fallback(&goal).clone());
+        self.carry_out(goal, fallback, artifact)
     }
 
     /// The section that runs now, as the start of a new one.

@@ -85,8 +85,8 @@ impl Review {
         let old = base.section.as_ref().map(Handler::to_section).unwrap_or_default();
         text += &diff(&readable(&old), &readable(target.map_or("", |target| &target.section)));
         if let Some(inherited) = order.fallback.as_ref().filter(|it| **it != base.current).and_then(Goal::target) {
-            text += "\nthe present version is not proven, so the previous version has this section:";
-            text += &diff(&readable(&inherited.section), &readable(&inherited.section));
+            text += "\nthe present version is not proven, so a rollback would go from it to this section:";
+            text += &diff(&readable(&old), &readable(&inherited.section));
         }
         text += &list("new rights", &gains);
         if let Some((artifact, section)) = artifact.zip(section.as_ref()) {
@@ -180,14 +180,22 @@ fn code(target: &Target) -> Option<(Digest, Arguments)> {
 }
 
 /// The section with its arguments at the end. A script is then compared line by line, and not as one long string.
+///
+/// A setting that looks like a credential is masked, because reviews end up in the logs of CI jobs. A few digits of its hash
+/// show whether it changes.
 fn readable(section: &str) -> String {
-    match Handler::parse_section(section).map(|handler| handler.args) {
-        Ok(args) if !args.is_empty() => {
-            let others = section.replacen(&format!("\n{}", args.to_line()), "\n", 1);
-            format!("{others}\n{}", script_text::arguments(args.texts()))
-        }
-        _ => section.to_owned(),
+    let Ok(handler) = Handler::parse_section(section) else { return section.to_owned() };
+    let mut masked = handler.clone();
+    for (key, value) in handler.credential_settings() {
+        masked.config.insert(key.clone(), format!("[secret {:.4}]", Digest::of(value.as_bytes()).to_string()));
     }
+
+    let section = if masked == handler { section.to_owned() } else { masked.to_section() };
+    if handler.args.is_empty() {
+        return section;
+    }
+    let others = section.replacen(&format!("\n{}", handler.args.to_line()), "\n", 1);
+    format!("{others}\n{}", script_text::arguments(handler.args.texts()))
 }
 
 /// All lines of both texts, with `-` and `+` before those that only one has.

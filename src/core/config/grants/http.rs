@@ -13,7 +13,7 @@ use crate::config::validate::value::path;
 use crate::config::{Handler, MAX_GRANTS, NotDelegated, Operator};
 use crate::permissions::policy::{
     Auth, AuthScheme, Cidr, Grant, GrantAccess, GrantError, Host, HostPattern, Method, Origin, PathPrefix, Proxy,
-    Scheme, TokenEndpoint, closed_range, quoted,
+    Scheme, TokenEndpoint, closed_range, listed, quoted,
 };
 use crate::permissions::wants::{self, WantStatus};
 use crate::types::quoting::toml_list;
@@ -269,7 +269,7 @@ pub(super) fn print_grant(parent: &str, grant: &Grant) -> String {
         allow_encoded_slash,
         host_headers,
         allow_private,
-        auth,
+        auth: _,
         proxy: _,
         ca_file: _,
     } = grant;
@@ -281,10 +281,29 @@ pub(super) fn print_grant(parent: &str, grant: &Grant) -> String {
     }
     text += &fields::print(fields);
     text.extend(access.map(|access| format!("access = {}\n", string(access.as_str()))));
-    match &auth.iter().map(|auth| print_auth(auth, grant)).collect::<Vec<_>>()[..] {
-        [] => text,
-        [only] => format!("{text}auth = {only}\n"),
-        several => format!("{text}auth = [{}]\n", several.join(", ")),
+    text.extend(grant.auth_line().map(|line| line + "\n"));
+    text
+}
+
+impl Grant {
+    /// Its `auth` as the config writes it, if it has one.
+    fn auth_line(&self) -> Option<String> {
+        match &self.auth.iter().map(|auth| print_auth(auth, self)).collect::<Vec<_>>()[..] {
+            [] => None,
+            [only] => Some(format!("auth = {only}")),
+            several => Some(format!("auth = [{}]", several.join(", "))),
+        }
+    }
+
+    /// The `auth` that other `grants` have for the same server. If advice left it out, the operator would paste a grant whose
+    /// requests are allowed, and then get the status 401.
+    pub(crate) fn auth_line_from(&self, grants: &[Self]) -> Option<String> {
+        let has_placeholder = |grant: &Self| grant.paths.iter().any(|path| path.placeholders() > 0);
+        let similar =
+            grants.iter().filter(|it| it.origin == self.origin && has_placeholder(it) == has_placeholder(self));
+        let for_placeholder =
+            has_placeholder(self).then(|| r#"auth = { scheme = "path", secret = "NAME" }"#.to_owned());
+        similar.filter_map(Self::auth_line).next().or(for_placeholder)
     }
 }
 
@@ -293,6 +312,7 @@ pub(super) fn print_auth(Auth { scheme, secret }: &Auth, grant: &Grant) -> Strin
         AuthScheme::Bearer | AuthScheme::Token | AuthScheme::Path | AuthScheme::Ovh | AuthScheme::OAuth2Jwt { .. } => {
             Vec::new()
         }
+        AuthScheme::Hmac(_) | AuthScheme::Jwt(_) => Vec::new(),
         AuthScheme::Query { parameter } => vec![("parameter", parameter)],
         AuthScheme::Form { field } | AuthScheme::Json { field } => vec![("field", field)],
         AuthScheme::Basic { user } => vec![("user", user)],
@@ -312,6 +332,11 @@ pub(super) fn print_auth(Auth { scheme, secret }: &Auth, grant: &Grant) -> Strin
     if let Some(endpoint) = scheme.token_endpoint().filter(|endpoint| !endpoint.parameters.is_empty()) {
         let entries = endpoint.parameters.iter().map(|(name, value)| format!("{} = {}", string(name), string(value)));
         details += &format!(", parameters = {{ {} }}", entries.collect::<Vec<_>>().join(", "));
+    }
+    match scheme {
+        AuthScheme::Hmac(hmac) => details += &format!(", {}", listed(&hmac.entries())),
+        AuthScheme::Jwt(jwt) => details += &format!(", {}", listed(&jwt.entries())),
+        _ => {}
     }
     let is_plaintext = scheme.discloses() && grant.origins().any(|origin| origin.is_exposed());
     let plaintext = if is_plaintext { ", allow_plaintext = true" } else { "" };

@@ -142,3 +142,48 @@ fn reads_of_built_in_handlers_are_declared_without_a_key() {
     assert!(!handler("http = [{ allow = 'https://a.example', methods = ['POST'] }]").has_declared_reads());
     assert!(!http_grant("").unwrap().has_declared_reads());
 }
+
+#[test]
+fn signatures_read_back_and_a_review_shows_each_key() {
+    for keys in [
+        r#"scheme = "hmac", hash = "sha1", secret_encoding = "base64", key = "{secret}&", message = "a\n{json:/b/c}",
+           encoding = "base64url", prefix = "t={expires},", form = "Sig""#,
+        r#"scheme = "jwt", algorithm = "HS256", secret_encoding = "hex", key_id = "k", claims = { a = [1, true], "b.c" = { d = "e" } },
+           lifetime = "90s", header = "x-token", prefix = """#,
+    ] {
+        let handler = http_grant(&format!("auth = {{ {keys}, secret = 's' }}")).unwrap();
+        assert_eq!(Handler::parse_section(&handler.to_section()).unwrap(), handler);
+
+        let (_, others) = keys.split_once(", ").unwrap();
+        let others = Vec::from_iter(others.split_whitespace()).join(" ");
+        for shown in [handler.to_section(), handler.http[0].summary().concat()] {
+            assert!(shown.contains(&others), "{shown}");
+        }
+    }
+}
+
+#[test]
+fn unsafe_or_unclear_signatures_are_refused() {
+    for (keys, words) in [
+        ("'hmac', message = '{bdy}', header = 'S'", "no word {bdy}"),
+        ("'hmac', message = '{query:a b}', header = 'S'", "no word"),
+        ("'hmac', message = '{body', header = 'S'", "not closed"),
+        ("'hmac', message = '', prefix = '{secret}', header = 'S'", "`prefix` cannot be sent"),
+        ("'hmac', message = '', prefix = '{header:A}', header = 'S'", "`prefix` cannot be sent"),
+        ("'hmac', message = '', key = 'pasted-key', header = 'S'", "`key` has no {secret}"),
+        ("'hmac', message = '{header:s}', header = 'S'", "cannot cover itself"),
+        ("'hmac', message = ''", "where the signature goes"),
+        ("'hmac', message = '', header = 'S', query = 's'", "where the signature goes"),
+        ("'hmac', header = 'S'", "has no `message`"),
+        ("'hmac', message = '', header = 'Host'", "cannot be sent in this `header`"),
+        ("'jwt', algorithm = 'none'", "there is no `algorithm`"),
+        ("'jwt', algorithm = 'HS256', claims.exp = 1", "cannot have `exp`"),
+        ("'jwt', algorithm = 'HS256', lifetime = '61m'", "lifetime"),
+        ("'jwt', algorithm = 'HS256', lifetime = '1s'", "lifetime"),
+        ("'jwt', algorithm = 'RS256', secret_encoding = 'hex'", "does not go with RS256"),
+        ("'bearer', message = ''", "does not go with the scheme bearer"),
+    ] {
+        let error = http_grant(&format!("auth = {{ secret = 's', scheme = {keys} }}")).unwrap_err();
+        assert!(error.contains(words) && !error.contains("pasted-key"), "{keys}: {error}");
+    }
+}

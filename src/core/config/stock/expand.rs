@@ -3,7 +3,7 @@
 //!
 //! Only a node's own config is expanded. A signed section is not, because a token's source is a file of this machine.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use toml::Spanned;
 use toml::de::{DeArray, DeTable, DeValue};
@@ -50,6 +50,8 @@ const MIN_PASTED_LEN: usize = 24;
 pub(in crate::config) struct DeferredSection {
     /// The values of its keys that go into `auth`.
     pub(in crate::config) auth: Vec<Option<String>>,
+    /// Its keys that cannot be settings.
+    pub(in crate::config) own_keys: BTreeSet<String>,
 }
 
 /// Expands the short sections of `document`, and returns their handlers' names. A section with a mistake is reported
@@ -68,8 +70,10 @@ pub(in crate::config) fn expand(
         let Ok(form) = Form::of(entries, None, findings) else { continue };
         let Ok(long) = expand_section(&form, entries, &written, &mut secrets, findings) else { continue };
         let auth = grants::AUTH_KEYS.iter().map(|key| as_scalar(entries.get(*key)?.get_ref())).collect();
+        let own_keys =
+            entries.keys().map(|key| key.get_ref().to_string()).filter(|key| is_reserved_setting(key)).collect();
         let name = name_of(&written).unwrap_or_default().to_owned();
-        short.insert(name, form.is_deferred.then_some(DeferredSection { auth }));
+        short.insert(name, form.is_deferred.then_some(DeferredSection { auth, own_keys }));
         sections.push(Spanned::new(written.span(), DeValue::Table(long)));
     }
     for (name, source) in secrets {
@@ -108,6 +112,11 @@ fn expand_section<'t>(
     // Without such a setting, most other ones would be reported as unknown.
     if let Some(want) = form.selecting_settings().find(|want| !has(&want.value)) {
         return Err(missing(form, entries["provider"].span(), &want.value, want.explanation(), findings));
+    }
+    let has_token = TOKEN_KEYS.iter().any(|(key, _)| entries.contains_key(*key));
+    let needs_token = form.wants("secret").next().is_some_and(|(_, is_required)| is_required);
+    if let Some(message) = grants::unsupported_auth(form).filter(|_| has_token || needs_token) {
+        return Err(findings.report(entries["provider"].span(), message, long_form_help(&form.name, entries)));
     }
     let entries = flattened(form, entries, findings)?;
     long_form(&open(form, &entries, written, findings)?, secrets, findings)

@@ -5,14 +5,13 @@
 //! the token.
 
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, Ipv6Addr};
 
 use toml::de::DeTable;
 
 use super::super::error::{Findings, Reported, all};
 use super::form::Form;
 use super::section::{Section, Value, insert};
-use crate::permissions::policy::{Cidr, Grant, Host, Origin, PLACEHOLDER, Scheme, Target, domain, quoted};
+use crate::permissions::policy::{Grant, Host, Origin, PLACEHOLDER, Scheme, Target, domain, quoted};
 use crate::permissions::wants::{filled, keys_of, scheme_keys};
 
 /// The keys of a grant that a short section can set for all of its grants.
@@ -57,15 +56,39 @@ pub(super) fn keys(provider: &Form) -> impl Iterator<Item = &str> {
     let has_http = provider.is_deferred || provider.wants("http").next().is_some();
     let route =
         ROUTE_KEYS.into_iter().chain(["allow_plaintext"]).filter(move |key| has_http || *key == "allow_private");
-    route.chain(of_scheme.map(|(key, _)| *key)).chain(AUTH_KEYS.into_iter().filter(|_| provider.is_deferred))
+    route.chain(of_scheme.map(|(key, _)| key)).chain(AUTH_KEYS.into_iter().filter(|_| provider.is_deferred))
 }
 
-/// The keys of `auth` that only the operator knows, each with an explanation.
-fn operator_keys(scheme: &str) -> &'static [(&'static str, &'static str)] {
-    match scheme.split(':').next() {
-        Some("sigv4") => &[("access_key_id", "the id of the access key")],
+/// The keys of `auth` that a `secret` want with this value leaves to the operator, each with an explanation.
+fn operator_keys(want: &str) -> Vec<(&'static str, &'static str)> {
+    let (scheme, given) = scheme_keys(want);
+    let needed: &[(&str, &str)] = match scheme {
+        "basic" => &[("user", "the user name that goes with the token")],
+        "header" | "hmac-sha256-header" => &[("header", "the name of the header that takes the token")],
+        "query" => &[("parameter", "the name of the query parameter that takes the token")],
+        "form" | "json" => &[("field", "the name of the field that takes the token")],
+        "sigv4" => &[
+            ("access_key_id", "the id of the access key"),
+            ("region", "the region, such as us-east-1"),
+            ("service", "the service, such as route53"),
+        ],
         _ => &[],
+    };
+    needed.iter().copied().filter(|(key, _)| given.iter().all(|(own, _)| own != key)).collect()
+}
+
+/// Why no short section can send the secret that its handler asks for, if that is so.
+pub(super) fn unsupported_auth(provider: &Form) -> Option<String> {
+    let (want, _) = provider.wants("secret").next()?;
+    let (scheme, _) = scheme_keys(&want.value);
+    // Only the operator may say where a secret is exchanged, or what it signs.
+    if matches!(scheme, "oauth2" | "oauth2-jwt" | "hmac" | "jwt") {
+        return Some(format!("a section with `provider` cannot have the scheme {scheme}"));
     }
+
+    let is_setting = |key: &str| provider.settings().any(|(want, _)| want.value == key);
+    let (key, _) = operator_keys(&want.value).into_iter().find(|(key, _)| is_setting(key))?;
+    Some(format!("`{key}` is both a setting of the handler and a key of the scheme {scheme}"))
 }
 
 /// Whether a required request cannot be granted without the setting `key`.
@@ -128,7 +151,7 @@ pub(super) fn dns<'t>(section: &Section<'_, 't>, token: Option<Token<'_>>) -> Ve
         Err(_) => Target::canonical(&format!("http://{server}")).ok().map(|target| target.host().clone()),
     };
     let mut grant = DeTable::new();
-    insert(&mut grant, "allow_private", section.list("server", host.iter().flat_map(spelled_out)));
+    insert(&mut grant, "allow_private", section.list("server", host.iter().flat_map(Grant::private_ranges)));
     section.copy(["server", "zone", "allow_private"], &mut grant);
     let names = settings.get("record").map(|names| section.list("record", names.split_whitespace()));
     if let Some(names) = names.or_else(|| section.entries.get("record").cloned()) {
@@ -216,7 +239,7 @@ fn grant<'t>(
     insert(&mut grant, "allow", section.text(origin_key, Origin::of(target).to_string()));
     insert(&mut grant, "methods", section.list("provider", methods));
     insert(&mut grant, "paths", section.list(origin_key, [request.path()]));
-    let opened = if *is_written { spelled_out(target.host()) } else { Vec::new() };
+    let opened = if *is_written { Grant::private_ranges(target.host()) } else { Vec::new() };
     insert(&mut grant, "allow_private", section.list(origin_key, opened));
     section.copy(ROUTE_KEYS, &mut grant);
     let gets_token =
@@ -227,16 +250,6 @@ fn grant<'t>(
     Ok(section.nested(origin_key, grant))
 }
 
-/// The private addresses that `host` stands for without a lookup.
-fn spelled_out(host: &Host) -> Vec<Cidr> {
-    match host {
-        Host::Name(name) if name == "localhost" || name.ends_with(".localhost") => {
-            vec![Cidr::single(Ipv4Addr::LOCALHOST.into()), Cidr::single(Ipv6Addr::LOCALHOST.into())]
-        }
-        _ => Grant::private_ranges(host),
-    }
-}
-
 fn auth<'t>(
     section: &Section<'_, 't>,
     Request { target, origin_key, .. }: &Request<'_>,
@@ -245,11 +258,6 @@ fn auth<'t>(
 ) -> Result<Value<'t>, Reported> {
     let (scheme, details) = scheme_keys(token.scheme);
     let place = section.place_of(origin_key);
-    // Only the operator may say where a secret is exchanged, and the short form has no key for that.
-    if scheme.starts_with("oauth2") {
-        let help = "write the section with `source` and [[handler.http]], whose `auth` has the `token_url`";
-        return Err(findings.report(place, "a handler that needs OAuth has no short form", help));
-    }
     if scheme == "path" && !target.path().contains("%7Bsecret%7D") {
         let help = format!("move the URL's last part into the token's file, and write {PLACEHOLDER} in its place");
         return Err(findings.report_secret(place, format!("`{origin_key}` has no {PLACEHOLDER}"), help));
@@ -268,7 +276,7 @@ fn auth<'t>(
         let help = "use https://. If a VPN or the like protects the connection, add allow_plaintext = true";
         return Err(findings.report(place, message, help));
     }
-    let own = operator_keys(scheme);
+    let own = operator_keys(token.scheme);
     let absent = own.iter().filter(|(key, _)| !section.entries.contains_key(*key));
     all(absent.map(|(key, explanation)| Err::<(), _>(section.missing(key, explanation, findings))))?;
 

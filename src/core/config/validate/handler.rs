@@ -100,7 +100,8 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
     let memory_limit = MemoryLimit::read(table, findings);
     let args = args(table, source.as_ref().ok(), findings);
     // No stock handler reads a list, so one is a mistake there.
-    let lists = if matches!(source, Ok(Source::Builtin(_))) { Lists::Refused } else { Lists::AsJson };
+    let is_stock = matches!(source, Ok(Source::Builtin(_)));
+    let lists = if is_stock { Lists::Refused } else { Lists::AsJson };
     let config = pairs(table, "config", "[handler.config]", lists, findings);
     let template_file = template_file(table, config.as_ref().ok(), findings);
     let (publishes, dry_run) = (table.truth("publishes", findings), table.truth("dry_run", findings));
@@ -124,7 +125,7 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
         notify_ignore: notify_ignore?,
         derived: Derived {
             has_default_timeout: table.get("timeout").is_none(),
-            events_from: if table.get("on").is_some() { EventsFrom::Section } else { EventsFrom::Default },
+            events_from: if table.get("on").is_some() || is_stock { EventsFrom::Section } else { EventsFrom::Default },
             template_file: template_file?,
             ..Derived::default()
         },

@@ -19,6 +19,7 @@ mod remedy;
 pub(super) mod secret;
 mod selection;
 mod short;
+mod signing;
 pub(super) mod tags;
 mod turns;
 pub(super) mod value;

@@ -9,8 +9,8 @@ use super::super::advice::{did_you_mean, is_repeatable};
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, as_text};
 use super::super::{MAX_SECRETS, SecretSource};
-use super::at_most;
 use super::value::{self, parse_name};
+use super::{at_most, signing};
 use crate::permissions::policy::{
     Auth, AuthScheme, ClientAuth, FieldPlace, HostPattern, Login, Origin, PLACEHOLDER, PathPrefix, Target,
     TokenEndpoint, forbidden_request_header, quoted,
@@ -20,7 +20,7 @@ use crate::types::quoting::{toml_key, toml_string};
 
 /// The keys of a secret, which has exactly one of them.
 pub(super) const SOURCE_KEYS: [&str; 3] = ["file", "env", "credential"];
-pub(super) const AUTH_KEYS: [&str; 16] = [
+pub(super) const AUTH_KEYS: [&str; 29] = [
     "scheme",
     "header",
     "user",
@@ -35,12 +35,25 @@ pub(super) const AUTH_KEYS: [&str; 16] = [
     "parameters",
     "client_id",
     "client_auth",
+    "message",
+    "key",
+    "hash",
+    "encoding",
+    "query",
+    "form",
+    "json",
+    "prefix",
+    "secret_encoding",
+    "algorithm",
+    "claims",
+    "key_id",
+    "lifetime",
     "secret",
     "allow_plaintext",
 ];
 /// The keys that only some schemes have, with these schemes.
-const SCHEMES_OF_KEYS: [(&str, &[&str]); 13] = [
-    ("header", &["header", "hmac-sha256-header"]),
+const SCHEMES_OF_KEYS: [(&str, &[&str]); 26] = [
+    ("header", &["header", "hmac-sha256-header", "hmac", "jwt"]),
     ("user", &["basic"]),
     ("parameter", &["query"]),
     ("field", &["form", "json"]),
@@ -53,6 +66,19 @@ const SCHEMES_OF_KEYS: [(&str, &[&str]); 13] = [
     ("parameters", &["oauth2", "oauth2-jwt"]),
     ("client_id", &["oauth2"]),
     ("client_auth", &["oauth2"]),
+    ("message", &["hmac"]),
+    ("key", &["hmac"]),
+    ("hash", &["hmac"]),
+    ("encoding", &["hmac"]),
+    ("query", &["hmac"]),
+    ("form", &["hmac"]),
+    ("json", &["hmac"]),
+    ("prefix", &["hmac", "jwt"]),
+    ("secret_encoding", &["hmac", "jwt"]),
+    ("algorithm", &["jwt"]),
+    ("claims", &["jwt"]),
+    ("key_id", &["jwt"]),
+    ("lifetime", &["jwt"]),
 ];
 
 /// The fields of a request for a token that follow from the other keys.
@@ -178,12 +204,7 @@ pub(in crate::config) fn auth(
     secrets: &Secrets<'_>,
     findings: &mut Findings,
 ) -> Result<Vec<Auth>, Reported> {
-    let items = grant.get("auth").and_then(|value| value.get_ref().as_array());
-    let tables = match items.is_some_and(|items| items.iter().all(|item| item.get_ref().is_table())) {
-        true => grant.tables("auth", "`auth`", &AUTH_KEYS, findings)?,
-        false => Vec::from_iter(grant.table("auth", "`auth`", Some(&AUTH_KEYS), findings)?),
-    };
-    at_most(MAX_AUTHS, "secrets in one `auth`", tables.iter().map(Table::place), findings)?;
+    let tables = auth_tables(grant, findings)?;
     let names: Vec<_> = tables.iter().map(|table| secret(table, secrets, findings)).collect();
     let schemes = all(tables.iter().map(|table| scheme(table, findings)))?;
     placeholders(grant, paths, schemes.contains(&AuthScheme::Path), findings)?;
@@ -195,6 +216,25 @@ pub(in crate::config) fn auth(
         }
     }
     schemes.into_iter().zip(names).map(|(scheme, secret)| Ok(Auth { scheme, secret: secret? })).collect()
+}
+
+/// The `auth` in `table` of a test case. Its `secret` is no name, but a made-up key.
+pub fn made_up_auth(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<(AuthScheme, String)>, Reported> {
+    all(auth_tables(table, findings)?.iter().map(|auth| {
+        let key = auth.required("secret", "\"a-made-up-key\"", findings);
+        Ok((scheme(auth, findings)?, key?.into_inner().to_owned()))
+    }))
+}
+
+/// The entries of the `auth` in `parent`, which is one table or a list of them.
+fn auth_tables<'t>(parent: &Table<'t>, findings: &mut Findings) -> Result<Vec<Table<'t>>, Reported> {
+    let items = parent.get("auth").and_then(|value| value.get_ref().as_array());
+    let tables = match items.is_some_and(|items| items.iter().all(|item| item.get_ref().is_table())) {
+        true => parent.tables("auth", "`auth`", &AUTH_KEYS, findings)?,
+        false => Vec::from_iter(parent.table("auth", "`auth`", Some(&AUTH_KEYS), findings)?),
+    };
+    at_most(MAX_AUTHS, "secrets in one `auth`", tables.iter().map(Table::place), findings)?;
+    Ok(tables)
 }
 
 /// Checks that only named servers can read the secret of the `auth` in `table`.
@@ -288,19 +328,24 @@ fn scheme(table: &Table<'_>, findings: &mut Findings) -> Result<AuthScheme, Repo
             let (region, service) = (part("region", "us-east-1"), part("service", "route53"));
             Ok(AuthScheme::SigV4 { access_key_id: access_key_id?, region: region?, service: service? })
         }
-        _ => {
-            let signed = name == "hmac-sha256-header";
-            let example = if signed { "\"X-Hub-Signature-256\"" } else { "\"X-API-Key\"" };
-            let text = header.ok_or_else(|| table.missing("header", example, findings))?;
-            let header = text.get_ref().to_ascii_lowercase();
-            if forbidden_request_header(&header) {
-                let message = format!("a secret cannot be sent in this `header`: \"{}\"", quoted(&header));
-                let help = format!("write the name of a header of its own, such as {example}");
-                return Err(findings.report(text.span(), message, help));
-            }
-            Ok(if signed { AuthScheme::HmacSha256Header { header } } else { AuthScheme::Header { header } })
-        }
+        "hmac" => signing::hmac(table, findings).map(|hmac| AuthScheme::Hmac(Box::new(hmac))),
+        "jwt" => signing::jwt(table, findings).map(|jwt| AuthScheme::Jwt(Box::new(jwt))),
+        "hmac-sha256-header" => header_name(table, "\"X-Hub-Signature-256\"", findings)
+            .map(|header| AuthScheme::HmacSha256Header { header }),
+        _ => header_name(table, "\"X-API-Key\"", findings).map(|header| AuthScheme::Header { header }),
     }
+}
+
+/// The value of `header`, in lower case.
+pub(super) fn header_name(table: &Table<'_>, example: &str, findings: &mut Findings) -> Result<String, Reported> {
+    let text = table.required("header", example, findings)?;
+    let header = text.get_ref().to_ascii_lowercase();
+    if forbidden_request_header(&header) {
+        let message = format!("a secret cannot be sent in this `header`: \"{}\"", quoted(&header));
+        let help = format!("write the name of a header of its own, such as {example}");
+        return Err(findings.report(text.span(), message, help));
+    }
+    Ok(header)
 }
 
 fn token_endpoint(table: &Table<'_>, findings: &mut Findings) -> Result<TokenEndpoint, Reported> {
@@ -348,7 +393,12 @@ fn client_auth(table: &Table<'_>, findings: &mut Findings) -> Result<ClientAuth,
 }
 
 /// The name of a query parameter or a body field.
-fn member_name(table: &Table<'_>, key: &str, place: FieldPlace, findings: &mut Findings) -> Result<String, Reported> {
+pub(super) fn member_name(
+    table: &Table<'_>,
+    key: &str,
+    place: FieldPlace,
+    findings: &mut Findings,
+) -> Result<String, Reported> {
     let text = table.required(key, "\"api_key\"", findings)?;
     let name = *text.get_ref();
     let report =

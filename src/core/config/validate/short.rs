@@ -24,10 +24,10 @@ pub(super) fn mark(
     for handler in &mut handlers {
         let Some(deferred) = short.remove(handler.name.as_str()) else { continue };
         handler.derived.is_short = true;
-        handler.derived.deferred = deferred.and_then(|DeferredSection { auth }| {
+        handler.derived.deferred = deferred.and_then(|DeferredSection { auth, own_keys }| {
             let files = shared.get_or_insert_with(|| files.into()).clone();
             let route = handler.http.pop()?;
-            Some(Arc::new(Deferred { route, written_grants: handler.http.len(), auth, files }))
+            Some(Arc::new(Deferred { route, written_grants: handler.http.len(), auth, own_keys, files }))
         });
     }
     handlers

@@ -23,7 +23,7 @@ pub(super) fn withdraw(pass: &Pass<'_>, scheduler: &mut Scheduler, feed: &mut Fe
     for mut event in std::mem::take(&mut feed.owed) {
         // The end of planned work goes with its beginning, so that the remaining events still alternate.
         let ends_planned_work = in_planned_work.remove(&event.subject());
-        let begins_planned_work = mode.only_failures && is_planned(&event);
+        let begins_planned_work = mode.only_failures && is_planned(&event) && !cx.known.is_overdue(&event.member);
         if begins_planned_work {
             in_planned_work.insert(event.subject());
         }

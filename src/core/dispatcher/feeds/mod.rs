@@ -13,6 +13,7 @@
 mod compare;
 mod declined;
 mod doubt;
+mod passes;
 mod planned;
 mod queue;
 mod replicate;
@@ -21,12 +22,10 @@ mod state;
 mod unchanged;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use self::replicate::Lead;
 use self::site::Site;
 use self::unchanged::Compared;
-use crate::boundary::Output;
 use crate::cluster::known::Known;
 use crate::cluster::mode::Mode;
 use crate::cluster::view::Member;
@@ -35,10 +34,8 @@ use crate::dispatcher::facts::{Context, Quorum};
 use crate::dispatcher::instances::{apps, is_planned_absence};
 use crate::dispatcher::ledger::MAX_ATTEMPTS;
 use crate::dispatcher::scheduler::Scheduler;
-use crate::dispatcher::scope;
 use crate::protocol::feed::{Belief, Death, Fate, Feed, MAX_FEED, Stamp, StoredFeed, Term};
 use crate::protocol::node_state::ShortDigest;
-use crate::protocol::vote::MAX_VOTERS;
 use crate::types::ablation::Safeguard;
 use crate::types::delivery::{Delivery, ScopeKey};
 use crate::types::event::{Event, EventKind, Outcome};
@@ -72,6 +69,8 @@ impl Pass<'_> {
 #[derive(Debug, Default)]
 struct Scope {
     tag: ShortDigest,
+    /// The scope of this node's handler that has used it in the last full pass.
+    key: Option<ScopeKey>,
     feed: Option<Feed>,
     /// Whether the feed has changed since its last step, and since it was persisted.
     has_changed: bool,
@@ -108,18 +107,12 @@ pub(crate) struct Feeds {
     /// Whether a pass is needed now, or at the next tick.
     is_due: bool,
     is_timed: bool,
+    /// The only scopes that need a pass, unless a full one is due.
+    changed: BTreeSet<ShortDigest>,
     /// The first change of the feeds since they were persisted.
     dirty_since: Option<Instant>,
     /// Whether the last write had no events and no deaths, so that changes without an event may wait.
     is_batching: bool,
-}
-
-/// How long changes that involve no event are collected for one write, such as the members that join while no handler cares.
-///
-/// A write costs time in proportion to the number of members. Nothing waits in a cluster in which all members vote.
-fn batch_time(known: &Known) -> Duration {
-    const PER_MEMBER: Duration = Duration::from_millis(25);
-    PER_MEMBER * known.view.members().len().saturating_sub(MAX_VOTERS) as u32
 }
 
 fn is_shared(known: &Known, mode: Mode) -> bool {
@@ -372,8 +365,13 @@ impl Feeds {
     /// Whether a pass is needed now.
     pub(crate) fn take_due(&mut self, known: &Known, scheduler: &Scheduler) -> bool {
         let has_work = || handlers(known).next().is_some() || !self.scopes.is_empty() || !scheduler.is_idle();
-        let is_due = self.is_due && known.is_joined() && has_work();
-        self.has_joined |= known.is_joined() && self.is_due && !is_due;
+        if !self.is_due {
+            return !self.changed.is_empty();
+        }
+
+        self.changed.clear();
+        let is_due = known.is_joined() && has_work();
+        self.has_joined |= known.is_joined() && !is_due;
         self.is_due = false;
         is_due
     }
@@ -417,90 +415,6 @@ impl Feeds {
         }
     }
 
-    /// Brings all feeds of this node up to date.
-    pub(super) fn advance(
-        &mut self,
-        cx: Context<'_>,
-        quorum: &Quorum<'_>,
-        is_probing: bool,
-        scheduler: &mut Scheduler,
-        describe: Describe<'_>,
-    ) {
-        let Context { known, facts, now } = cx;
-        let (added, has_joined) = (std::mem::take(&mut self.added), std::mem::replace(&mut self.has_joined, true));
-        let has_majority = known.is_ready() && facts.has_quorum;
-        // The state in which several servers found a cluster is no event.
-        let is_founding = has_majority
-            && !std::mem::replace(&mut self.has_had_majority, true)
-            && known.remembered.is_empty()
-            && known.view.members().len() > 1;
-        self.is_timed = false;
-        self.site.is_waiting = false;
-        self.site.unconfirmed_since = None;
-        scheduler.end_unused_queues(known, now.at);
-        self.scopes.values_mut().for_each(|scope| scope.forget_false_deaths(cx));
-        let mut used = BTreeSet::new();
-        for handler in handlers(known) {
-            let mode = known.mode(handler);
-            let seen = apps(known).into_iter().filter(|app| !mode.has_single_scope() && handler.sees(app));
-            for key in seen.map(Some).chain([None]).map(|app| scope::key(handler, app)) {
-                let pass = Pass { cx, quorum, is_probing, describe, handler, mode, key: &key };
-                let tag = tag(known, &key);
-                let scope = self.scopes.entry(tag).or_insert_with(|| Scope::new(tag));
-                scope.only_failures = mode.only_failures;
-                used.insert(tag);
-                if !has_joined && !is_shared(known, mode) {
-                    scope.start_own(&pass, &mut self.site, scheduler);
-                } else if is_founding && is_shared(known, mode) || added.contains(&handler.name) && known.is_ready() {
-                    scope.start_from_view(&pass, &mut self.site, scheduler, !is_founding);
-                } else if is_shared(known, mode) {
-                    scope.inherit(&pass, &mut self.site, scheduler);
-                }
-                // A component may turn out to be a notifier.
-                let may_lead = has_majority && !scheduler.versions.is_loading(&handler.name);
-                let runner = scheduler.runner(cx, &key).filter(|_| may_lead);
-                if runner == Some(&known.settings.name) {
-                    self.is_timed |= scope.lead(&pass, &mut self.site, scheduler);
-                } else {
-                    scope.lead = None;
-                    if let Some(runner) = runner.filter(|_| queue::queued(scheduler, &key).next().is_some()) {
-                        scope.offer(known, scheduler, &key, runner);
-                        self.is_timed = true;
-                    }
-                }
-                scope.feed.iter().for_each(|feed| queue::settle_letters(scheduler, &key, feed));
-            }
-        }
-        self.is_timed |= self.site.is_waiting;
-        self.prune_and_persist(known, &used, scheduler);
-    }
-
-    /// Drops the feeds that no node uses, and persists the others if they have changed.
-    fn prune_and_persist(&mut self, known: &Known, used: &BTreeSet<ShortDigest>, scheduler: &mut Scheduler) {
-        let mut is_dirty = false;
-        self.scopes.retain(|tag, scope| {
-            scope.lead.take_if(|_| !used.contains(tag));
-            let stays = used.contains(tag) || scope.outlives_its_use(known);
-            is_dirty |= std::mem::take(&mut scope.is_dirty) || !stays && scope.is_stored();
-            stays
-        });
-        if is_dirty {
-            self.dirty_since.get_or_insert(known.seen.at);
-        }
-
-        let Some(since) = self.dirty_since else { return };
-        let may_batch = !known.is_leaving && !self.scopes.values().any(Scope::has_deaths_or_owed_events);
-        if may_batch && self.is_batching && known.seen.at < since + batch_time(known) {
-            self.is_timed = true;
-            return;
-        }
-
-        self.dirty_since = None;
-        self.is_batching = may_batch;
-        let stored = self.scopes.values().filter_map(Scope::to_stored).collect();
-        scheduler.out.output(Output::PersistFeeds(stored));
-    }
-
     /// Whether a delivery must go on waiting, because this node may not send it yet.
     pub(super) fn holds(&self, known: &Known, delivery: &Delivery) -> bool {
         let key = &delivery.key;
@@ -537,7 +451,7 @@ impl Feeds {
         delivery: &Delivery,
         outcome: Outcome,
     ) {
-        self.is_due = true;
+        self.mark_changed(known, tag(known, &delivery.key));
         let mode = known.scope_mode(&delivery.key).filter(|_| delivery.is_of_feed());
         let (Some(mode), Some(event)) = (mode, queue::to_owed(delivery)) else { return };
         let Some(scope) = self.scopes.get_mut(&tag(known, &delivery.key)) else { return };

@@ -280,8 +280,12 @@ impl Feeds {
         if !(has_valid_feed && has_room && term.time < LAST_EPOCH && known.safeguards.has(Safeguard::SharedFeed)) {
             return;
         }
-        self.is_due = true;
-        let key = scheduler.ledger.queues().find(|key| shared_tag(key) == tag).cloned();
+        self.mark_changed(known, tag);
+        let key = match self.scopes.get(&tag).and_then(|scope| scope.key.as_ref()).filter(|key| shared_tag(key) == tag)
+        {
+            Some(key) => Some(key).filter(|key| scheduler.ledger.queued(key).next().is_some()).cloned(),
+            None => scheduler.ledger.queues().find(|key| shared_tag(key) == tag).cloned(),
+        };
         let (key, scope) = (key.as_ref(), self.scopes.entry(tag).or_insert_with(|| Scope::new(tag)));
         if term > scope.promised {
             (scope.promised, scope.lead, scope.claim_at) = (term, None, known.seen.at + CLAIM_PAUSE);

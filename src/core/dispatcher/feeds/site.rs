@@ -127,8 +127,9 @@ impl Site {
         }
 
         for finding in findings.iter_mut().filter(|finding| mode.only_failures && planned::is_hidden(pass, finding)) {
-            // The maintenance of a dead server runs out without any message.
-            self.is_waiting |= members.get(finding.member).is_some_and(|member| member.presence == Presence::Dead);
+            // The maintenance of a dead server runs out without any message, and so does the time for a reboot.
+            let presence = known.view.presence(finding.member);
+            self.is_waiting |= presence.is_some_and(|presence| presence == Presence::Dead || presence.is_stopped());
             finding.kind = None;
         }
         findings

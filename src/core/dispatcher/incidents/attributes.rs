@@ -51,6 +51,10 @@ impl Incidents {
         let member = cx.known.view.members().get(server);
         let app = event.app.as_ref().filter(|app| member.is_none_or(|it| it.apps.contains_key(*app)));
         let mut condition = Condition::of(cx, (records, &self.dead), (server, member), app);
+        // An alert calls such a server unreachable. But a handler that resets dead servers must learn that it was stopped.
+        if cx.known.is_overdue(server) {
+            condition.health = Health::Down(Cause::Stop);
+        }
         let is_current = match event.kind {
             EventKind::AppUp | EventKind::MemberUp => condition.health == Health::Up,
             _ => matches!(condition.health, Health::Down(_) | Health::Standby),

@@ -83,6 +83,8 @@ struct Line {
 #[derive(Debug, Default)]
 pub struct Ledger {
     lines: BTreeMap<ScopeKey, Line>,
+    /// The scopes with a run in progress. There are few, however many deliveries wait.
+    running: BTreeMap<DeliveryId, ScopeKey>,
     next_number: u64,
     /// The handlers that have one run at a time.
     serial: BTreeSet<HandlerName>,
@@ -118,7 +120,12 @@ impl Ledger {
 
     /// The scope in which this delivery is running.
     pub fn running_scope(&self, id: &DeliveryId) -> Option<&ScopeKey> {
-        self.lines.values().filter_map(|line| line.running.as_ref()).find(|it| it.id == *id).map(|it| &it.key)
+        self.running.get(id)
+    }
+
+    /// The delivery with this id, if it is running.
+    pub fn running(&self, id: &DeliveryId) -> Option<&Delivery> {
+        self.lines.get(self.running.get(id)?)?.running.as_ref()
     }
 
     /// Starts no delivery of this scope before `until`.
@@ -153,10 +160,19 @@ impl Ledger {
 
     /// The number of deliveries of `handler` that run or wait.
     pub fn pending(&self, handler: &HandlerName) -> usize {
-        let lines = self.lines.iter().filter(|(key, _)| key.handler == *handler).map(|(_, line)| line);
+        let lines = self.lines_of(handler).map(|(_, line)| line);
         lines
             .map(|line| usize::from(line.running.is_some()) + usize::from(line.waiting.is_some()) + line.backlog.len())
             .sum()
+    }
+
+    fn lines_of<'l>(&'l self, handler: &'l HandlerName) -> impl Iterator<Item = (&'l ScopeKey, &'l Line)> {
+        self.lines.range(first_scope(handler)..).take_while(move |(key, _)| key.handler == *handler)
+    }
+
+    fn lines_of_mut<'l>(&'l mut self, handler: &'l HandlerName) -> impl Iterator<Item = &'l mut Line> {
+        let lines = self.lines.range_mut(first_scope(handler)..);
+        lines.take_while(move |(key, _)| key.handler == *handler).map(|(_, line)| line)
     }
 
     /// All deliveries that run or wait, sorted by scope.
@@ -181,17 +197,44 @@ impl Ledger {
 
     /// When the next delivery is due, of those that could start and that `may_start` lets through.
     pub fn poll_timeout(&self, may_start: impl Fn(&ScopeKey) -> bool) -> Option<Instant> {
-        let waiting = self.lines.iter().filter_map(|(key, line)| Some((key, line.waiting.as_ref()?.0)));
-        waiting.filter(|(key, _)| self.is_free(key) && may_start(key)).map(|(_, due)| due).min()
+        self.next(may_start).map(|(due, _)| due)
+    }
+
+    /// Like [`Self::poll_timeout`], with the scope of that delivery.
+    pub fn next(&self, may_start: impl Fn(&ScopeKey) -> bool) -> Option<(Instant, &ScopeKey)> {
+        let mut best: Option<((Instant, u64), &ScopeKey)> = None;
+        let mut full: Option<&HandlerName> = None;
+        for (key, line) in &self.lines {
+            let Some((due, delivery)) = &line.waiting else { continue };
+            let rank = (*due, delivery.id.number);
+            // In an outage thousands may wait, so the costly questions are asked only of those that could be next.
+            if best.is_some_and(|(best, _)| best <= rank) || full == Some(&key.handler) {
+                continue;
+            }
+            if self.is_full(&key.handler) {
+                full = Some(&key.handler);
+            } else if self.is_free(key) && may_start(key) {
+                best = Some((rank, key));
+            }
+        }
+        best.map(|((due, _), key)| (due, key))
     }
 
     /// Whether a delivery of `key` can start: no run overlaps with it, and its handler does not run too much already.
     pub fn is_free(&self, key: &ScopeKey) -> bool {
-        let runs = |other: &ScopeKey, line: &Line| line.running.is_some() && other.handler == key.handler;
-        let running = || self.lines.iter().filter(|(other, line)| runs(other, line)).map(|(other, _)| other);
         let overlaps = |other: &ScopeKey| other.app == key.app || other.app.is_none() || key.app.is_none();
-        let limit = if self.serial.contains(&key.handler) { 1 } else { MAX_CONCURRENT_RUNS };
-        !running().any(overlaps) && running().count() < limit
+        !self.is_full(&key.handler) && !self.runs_of(&key.handler).any(overlaps)
+    }
+
+    fn is_full(&self, handler: &HandlerName) -> bool {
+        let limit = if self.serial.contains(handler) { 1 } else { MAX_CONCURRENT_RUNS };
+        self.runs_of(handler).count() >= limit
+    }
+
+    /// The scopes in which `handler` is running.
+    fn runs_of(&self, handler: &HandlerName) -> impl Iterator<Item = &ScopeKey> {
+        let id = |number| DeliveryId { handler: handler.clone(), number };
+        self.running.range(id(0)..=id(u64::MAX)).map(|(_, key)| key)
     }
 
     /// Lets `handler` have one run at a time.
@@ -209,7 +252,7 @@ impl Ledger {
     pub fn behind_rate_limit(&self, is_selected: impl Fn(&ScopeKey) -> bool) -> Vec<ScopeKey> {
         let is_limited =
             |it: &&Delivery| it.last.as_deref().is_some_and(LastEnd::is_retry_after) && is_selected(&it.key);
-        if !self.lines.values().filter_map(|line| line.running.as_ref()).any(|it| is_limited(&it)) {
+        if !self.running.keys().filter_map(|id| self.running(id)).any(|it| is_limited(&it)) {
             return Vec::new();
         }
         self.first_waiting().filter(is_limited).map(|it| it.key.clone()).collect()
@@ -217,8 +260,9 @@ impl Ledger {
 
     /// Delays the other retries of `handler`, because one has just started.
     pub fn space_retries(&mut self, now: Instant, handler: &HandlerName) {
-        let lines = self.lines.iter_mut().filter(|(key, _)| key.handler == *handler);
-        for (due, _) in lines.filter_map(|(_, line)| line.waiting.as_mut()).filter(|(_, it)| it.attempt > 1) {
+        for (due, _) in
+            self.lines_of_mut(handler).filter_map(|line| line.waiting.as_mut()).filter(|(_, it)| it.attempt > 1)
+        {
             *due = (now + RETRY_SPACING).max(*due);
         }
     }
@@ -226,18 +270,19 @@ impl Ledger {
     /// Starts the next delivery that `may_start` lets through, if one is due. It runs until [`Ledger::finish`] or
     /// [`Ledger::hand_over`] ends it.
     pub fn start(&mut self, now: Instant, may_start: impl Fn(&ScopeKey) -> bool) -> Option<Delivery> {
-        let waiting = self.lines.iter().filter_map(|(key, line)| {
-            let (due, delivery) = line.waiting.as_ref().filter(|(due, _)| *due <= now)?;
-            Some((*due, delivery.id.number, key))
-        });
-        let (_, _, key) = waiting.filter(|(_, _, key)| self.is_free(key) && may_start(key)).min()?;
-        let key = key.clone();
+        let (_, key) = self.next(may_start).filter(|(due, _)| *due <= now)?;
+        self.start_in(now, key.clone())
+    }
+
+    /// Starts the delivery that waits in a scope which [`Self::next`] has chosen.
+    pub fn start_in(&mut self, now: Instant, key: ScopeKey) -> Option<Delivery> {
         let line = self.lines.get_mut(&key)?;
         let (due, mut delivery) = line.waiting.take()?;
         line.advance(now);
         (delivery.since, delivery.attempt) = (due, delivery.attempt.max(line.failures + 1));
         (line.is_last_try, line.is_reset) = (false, false);
         line.running = Some(delivery.clone());
+        self.running.insert(delivery.id.clone(), key);
         Some(delivery)
     }
 
@@ -250,6 +295,7 @@ impl Ledger {
 
     /// Ends a delivery that was started and turned out to be another node's, or no longer needed.
     pub fn hand_over(&mut self, delivery: &Delivery) {
+        self.running.remove(&delivery.id);
         if let Some(line) = self.lines.get_mut(&delivery.key) {
             line.running = None;
         }
@@ -271,7 +317,7 @@ impl Ledger {
     /// Forgets the failures of `handler`, because it has a new value, config or version, and retries its deliveries now.
     /// A pause that the handler asked for still holds.
     pub fn reset(&mut self, now: Instant, handler: &HandlerName) {
-        self.lines.iter_mut().filter(|(key, _)| key.handler == *handler).for_each(|(_, line)| line.reset());
+        self.lines_of_mut(handler).for_each(Line::reset);
         self.hurry(now, handler);
     }
 
@@ -283,7 +329,7 @@ impl Ledger {
 
     /// Lets the deliveries of `handler` start as soon as their scopes allow.
     pub fn hurry(&mut self, now: Instant, handler: &HandlerName) {
-        for (_, line) in self.lines.iter_mut().filter(|(key, _)| key.handler == *handler) {
+        for line in self.lines_of_mut(handler) {
             let earliest = line.earliest(now);
             line.waiting.iter_mut().for_each(|(due, _)| *due = earliest.min(*due));
         }
@@ -312,7 +358,7 @@ impl Ledger {
         (end, backoff): (&RunEnd, Backoff),
         rng: &mut impl RngExt,
     ) -> Option<(Delivery, Outcome)> {
-        let line = self.lines.values_mut().find(|line| line.running.as_ref().is_some_and(|run| run.id == *id))?;
+        let line = self.lines.get_mut(&self.running.remove(id)?)?;
         let delivery = line.running.take()?;
         let outcome = line.after(now, &delivery, (end, backoff), rng);
         if line.is_last_try && line.waiting.is_none() {
@@ -359,6 +405,11 @@ impl Ledger {
         }
         line.insert(due, delivery)
     }
+}
+
+/// The scope of `handler` that sorts before its others.
+fn first_scope(handler: &HandlerName) -> ScopeKey {
+    ScopeKey { handler: handler.clone(), app: None }
 }
 
 fn to_stored(delivery: &Delivery, outcome: Outcome, last: LastEnd) -> StoredDelivery {

@@ -82,9 +82,10 @@ impl Ledger {
 
     /// Removes the oldest delivery from the longest backlog of `handler`, if it has too many.
     pub fn overflow(&mut self, handler: &HandlerName) -> Option<Delivery> {
-        let is_full = self.pending(handler) > MAX_QUEUED;
-        let lines = self.lines.iter_mut().filter(|(key, _)| is_full && key.handler == *handler);
-        Some(lines.max_by_key(|(_, line)| line.backlog.len())?.1.backlog.pop_first()?.1)
+        if self.pending(handler) <= MAX_QUEUED {
+            return None;
+        }
+        Some(self.lines_of_mut(handler).max_by_key(|line| line.backlog.len())?.backlog.pop_first()?.1)
     }
 
     /// The scopes that have queued deliveries.

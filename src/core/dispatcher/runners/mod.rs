@@ -10,19 +10,19 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::boundary::Notice;
-use crate::boundary::effect::Outbox;
+use crate::boundary::effect::{Effect, Outbox};
 use crate::cluster::agreement::Difference;
 use crate::cluster::known::Known;
 use crate::cluster::mode::{Mode, RunsOn};
 use crate::cluster::rendezvous;
 use crate::config::Handler;
 use crate::dispatcher::candidates::{
-    Candidate, MAX_FAILING_NODES, agreed_version, claim_of, claims, find_mismatches, include,
+    Candidate, MAX_FAILING_NODES, agreed_version, claim_of, claims, find_mismatches, include, standing,
 };
 use crate::dispatcher::facts::Context;
 use crate::dispatcher::scope::{self, follow_config, has_place};
 use crate::dispatcher::versions::Versions;
-use crate::protocol::node_state::{HandlerTag, NodeState, Version};
+use crate::protocol::node_state::{HandlerTag, NodeState, ShortDigest, Version};
 use crate::types::delivery::ScopeKey;
 use crate::types::name::{HandlerName, NodeName};
 
@@ -45,6 +45,8 @@ pub(crate) struct Runners {
     failures: BTreeMap<ScopeKey, stand_in::Failures>,
     /// For each handler, the nodes whose version or config differs from the majority's.
     mismatches: BTreeMap<HandlerName, BTreeMap<NodeName, Difference>>,
+    /// For each handler in which the nodes differ, whether most members have this node's version.
+    standings: Vec<ShortDigest>,
 }
 
 impl Runners {
@@ -132,6 +134,20 @@ impl Runners {
             HandlerTag { component: stock.or(tag.component), ..tag }
         });
         tags.collect()
+    }
+
+    /// Follows how this node stands with each handler, and announces a change.
+    pub(super) fn update_standings(&mut self, known: &Known, out: &mut Outbox) {
+        let shared = known.settings.handlers.iter().filter(|handler| !known.mode(handler).is_per_node());
+        let standings = Vec::from_iter(shared.filter_map(|handler| standing(known, &handler.name)));
+        if standings != self.standings {
+            self.standings = standings;
+            out.push(Effect::Announce);
+        }
+    }
+
+    pub(super) fn standings(&self) -> &[ShortDigest] {
+        &self.standings
     }
 
     /// Reports nodes that start to differ from the majority, and nodes that no longer do.

@@ -51,7 +51,7 @@ impl Scheduler {
     }
 
     /// Makes a dead letter of a delivery without another try.
-    pub(super) fn give_up(&mut self, now: Now, mut delivery: Delivery, reason: &str) {
+    pub(in crate::dispatcher) fn give_up(&mut self, now: Now, mut delivery: Delivery, reason: &str) {
         let end = RunEnd::Stopped(StopReason::Host, reason.to_owned());
         delivery.attempt = delivery.attempt.saturating_sub(1);
         self.keep(now, &delivery, Outcome::Dead, &end);

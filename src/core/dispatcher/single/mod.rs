@@ -13,9 +13,10 @@ mod faults;
 mod proxies;
 mod recovery;
 mod rolling;
+mod stale;
 mod value_result;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +32,7 @@ use crate::dispatcher::scheduler::Scheduler;
 use crate::dispatcher::scope::{backoff_of, follow_config};
 use crate::dispatcher::snapshot::{granted_values, snapshot, with_revision};
 use crate::dispatcher::versions::Versions;
+use crate::protocol::node_state::ShortDigest;
 use crate::types::delivery::{Delivery, ScopeKey};
 use crate::types::event::{Outcome, RunEnd, StopReason};
 use crate::types::name::{HandlerName, NodeName, ValueKey};
@@ -60,6 +62,11 @@ struct Runs {
     done: Option<Ended>,
     /// The latest run, if it failed.
     failed: Option<Ended>,
+    /// Whether the latest run is known to have failed without a failed action. After a restart, or on a new runner, that
+    /// is not known.
+    may_retry_late: bool,
+    /// The id of the event whose run has failed last, and the actions that have succeeded in its tries.
+    done_actions: (String, BTreeSet<ShortDigest>),
     /// Whether a run has succeeded without a warning.
     has_worked: bool,
     fault: Option<Fault>,

@@ -411,7 +411,6 @@ impl Locked {
             reason,
             is_older: own.is_some_and(|own| held.is_older_than(own)),
             gains,
-            advice: None,
         })
     }
 }

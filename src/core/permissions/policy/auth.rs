@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::{FieldPlace, Origin, PolicyError, Target, fields_overlap};
+use super::{FieldPlace, Hmac, Jwt, Origin, PolicyError, SignaturePlace, Target, fields_overlap};
 use crate::types::name::SecretName;
 
 /// The text in a component's URL, and in a grant's `paths`, that the secret replaces.
@@ -39,6 +39,8 @@ impl fmt::Display for Auth {
             AuthScheme::Json { field } => write!(f, "sent in the JSON field {field}"),
             AuthScheme::Ovh => write!(f, "signs for OVH, and its application and consumer keys are sent"),
             AuthScheme::HmacSha256Header { header } => write!(f, "only signs the body, in the header {header}"),
+            AuthScheme::Hmac(hmac) => write!(f, "only signs, with {}", listed(&hmac.entries())),
+            AuthScheme::Jwt(jwt) => write!(f, "only signs a JWT, with {}", listed(&jwt.entries())),
             AuthScheme::SigV4 { region, service, .. } => write!(f, "only signs, for AWS {service} in {region}"),
             AuthScheme::OAuth2 { endpoint, .. } | AuthScheme::OAuth2Jwt { endpoint } => {
                 write!(f, "exchanged at {}", endpoint.url())?;
@@ -49,6 +51,11 @@ impl fmt::Display for Auth {
         }?;
         f.write_str(")")
     }
+}
+
+/// Keys and their values as the inside of an inline table.
+pub(crate) fn listed(entries: &[(&str, String)]) -> String {
+    Vec::from_iter(entries.iter().map(|(key, value)| format!("{key} = {value}"))).join(", ")
 }
 
 /// How a secret is sent with a request. If the component sets the same header, its value is dropped.
@@ -94,6 +101,10 @@ pub enum AuthScheme {
         /// The header, in lower case.
         header: String,
     },
+    /// An HMAC of the parts of the request that a template names.
+    Hmac(Box<Hmac>),
+    /// A JWT that the secret signs.
+    Jwt(Box<Jwt>),
     /// AWS Signature Version 4 in `Authorization`, over the method, path, query, body and time of the request. The
     /// secret is the secret access key.
     SigV4 {
@@ -165,7 +176,7 @@ impl ClientAuth {
 
 impl AuthScheme {
     /// The schemes as the config writes them.
-    pub const NAMES: [&'static str; 13] = [
+    pub const NAMES: [&'static str; 15] = [
         "bearer",
         "token",
         "basic",
@@ -176,6 +187,8 @@ impl AuthScheme {
         "json",
         "ovh",
         "hmac-sha256-header",
+        "hmac",
+        "jwt",
         "sigv4",
         "oauth2",
         "oauth2-jwt",
@@ -194,6 +207,8 @@ impl AuthScheme {
             Self::Json { .. } => "json",
             Self::Ovh => "ovh",
             Self::HmacSha256Header { .. } => "hmac-sha256-header",
+            Self::Hmac(_) => "hmac",
+            Self::Jwt(_) => "jwt",
             Self::SigV4 { .. } => "sigv4",
             Self::OAuth2 { .. } => "oauth2",
             Self::OAuth2Jwt { .. } => "oauth2-jwt",
@@ -218,6 +233,11 @@ impl AuthScheme {
             | Self::OAuth2 { .. }
             | Self::OAuth2Jwt { .. } => Some("authorization"),
             Self::Header { header } | Self::HmacSha256Header { header } => Some(header),
+            Self::Hmac(hmac) => match &hmac.place {
+                SignaturePlace::Header(header) => Some(header),
+                SignaturePlace::Field(..) => None,
+            },
+            Self::Jwt(jwt) => Some(&jwt.header),
             Self::Ovh => Some("x-ovh-signature"),
             Self::Path | Self::Query { .. } | Self::Form { .. } | Self::Json { .. } => None,
         }
@@ -229,6 +249,10 @@ impl AuthScheme {
             Self::Query { parameter } => Some((FieldPlace::Query, parameter)),
             Self::Form { field } => Some((FieldPlace::Form, field)),
             Self::Json { field } => Some((FieldPlace::Json, field)),
+            Self::Hmac(hmac) => match &hmac.place {
+                SignaturePlace::Field(place, name) => Some((*place, name)),
+                SignaturePlace::Header(_) => None,
+            },
             _ => None,
         }
     }
@@ -240,7 +264,8 @@ impl AuthScheme {
             || self.field().zip(other.field()).is_some_and(|((_, a), (_, b))| fields_overlap(a, b))
     }
 
-    /// Whether a reader of the request learns the secret, a part of it or a token for it, or could compute it.
+    /// Whether a reader of the request learns the secret, a part of it or a token for it, or could compute it. The
+    /// signature of `hmac` counts as a token: if it does not cover the body, as with DingTalk, it fits other requests too.
     pub const fn discloses(&self) -> bool {
         !matches!(self, Self::HmacSha256Header { .. } | Self::SigV4 { .. })
     }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use std::str::FromStr;
 
@@ -111,6 +111,9 @@ impl Grant {
     pub fn private_ranges(host: &Host) -> Vec<Cidr> {
         match host {
             Host::Address(address) if closed_range(*address).is_some() => vec![Cidr::single(*address)],
+            Host::Name(name) if name == "localhost" || name.ends_with(".localhost") => {
+                vec![Cidr::single(Ipv4Addr::LOCALHOST.into()), Cidr::single(Ipv6Addr::LOCALHOST.into())]
+            }
             _ => Vec::new(),
         }
     }
@@ -416,7 +419,19 @@ impl PathPrefix {
             respelled(|written, _| encode_domain(written)),
             respelled(|_, name| name.to_owned()),
             respelled(|_, name| format!("{name}.")),
+            self.with_encoded_values(config),
         ]
+    }
+
+    /// This prefix as a handler writes it that percent-encodes its settings, as in `/users/ops%40example.org`.
+    fn with_encoded_values(&self, config: &BTreeMap<String, String>) -> Self {
+        // A second encoding of an escape would name another path.
+        let is_setting = |segment: &str| !segment.contains('%') && config.values().any(|value| value.trim() == segment);
+        let encode = |segment: &str| match is_setting(segment) {
+            true => url::form_urlencoded::byte_serialize(segment.as_bytes()).collect(),
+            false => segment.to_owned(),
+        };
+        Self(Vec::from_iter(self.0.split('/').map(encode)).join("/"))
     }
 
     /// Whether it has `%2F`.

@@ -22,23 +22,27 @@ mod field;
 mod grant;
 mod host_header;
 mod proxy;
+mod signing;
 mod target;
+mod template;
 
 use std::fmt;
 use std::net::IpAddr;
 
 pub use self::address_syntax::{Slip, port_slip, url_help};
 pub use address::{Cidr, closed_range};
-pub(crate) use auth::CANONICAL_PLACEHOLDER;
 pub use auth::{Auth, AuthScheme, ClientAuth, PLACEHOLDER, TokenEndpoint, path_with_secret, same_header};
+pub(crate) use auth::{CANONICAL_PLACEHOLDER, listed};
 pub use dns::{DnsGrant, DnsName, DnsServer, MAX_DNS_NAMES, check_dns};
 pub(crate) use field::fields_overlap;
 pub use field::{FieldPlace, RequiredField, field_path, same_field};
 pub use grant::{Grant, GrantAccess, GrantError, HostPattern, Method, Origin, PathPrefix};
 pub use host_header::{HostHeader, check_with_host};
 pub use proxy::{Login, Proxy};
+pub use signing::{Claim, Encoding, Hash, Hmac, Jwt, JwtAlgorithm, SignaturePlace};
 pub(crate) use target::host_name_problem;
 pub use target::{Host, MAX_URL_LEN, Scheme, Target};
+pub use template::{Template, TemplatePart};
 
 use crate::types::redact::without_passwords;
 use crate::types::text::{printable, truncate};
@@ -102,7 +106,11 @@ pub fn check<'g>(grants: &'g [Grant], method: &str, target: &Target) -> Result<&
         let path = quoted(target.path());
         let grant = match grants.iter().find(|grant| grant.covers(&method, target)) {
             Some(near) => format!("allow_encoded_slash = true to the grant for {}", near.origin),
-            None => Grant::for_request(method.clone(), target).in_one_line(),
+            None => {
+                let wanted = Grant::for_request(method.clone(), target);
+                let auth = wanted.auth_line_from(grants).map(|line| format!(", {line}"));
+                wanted.in_one_line() + &auth.unwrap_or_default()
+            }
         };
         PolicyError {
             kind: PolicyErrorKind::Denied,

@@ -107,6 +107,8 @@ pub fn auth_lines(value: &str) -> Option<String> {
         "basic" => &[("user", "picored")],
         "header" => &[("header", "X-API-Key")],
         "hmac-sha256-header" => &[("header", "X-Hub-Signature-256")],
+        "hmac" => &[("message", "{body}"), ("header", "X-Signature")],
+        "jwt" => &[("algorithm", "HS256"), ("lifetime", "60s")],
         "sigv4" => &[("access_key_id", "AKIAIOSFODNN7EXAMPLE"), ("region", "us-east-1"), ("service", "route53")],
         "query" => &[("parameter", "api_key")],
         "form" | "json" => &[("field", "api_key")],
@@ -196,11 +198,12 @@ fn try_http(value: &str, handler: &Handler) -> Result<WantStatus, WantStatus> {
         return Ok(WantStatus::Granted);
     }
     let narrowest = vec![PathPrefix::of(&asked.target)];
-    let lines = asked.grant(narrowest).to_string().replace(OPEN, "{").replace(CLOSE, "}");
+    let grant = asked.grant(narrowest);
+    let lines = grant.to_string().replace(OPEN, "{").replace(CLOSE, "}");
     let open = unfilled(&lines.replace(PLACEHOLDER, "")).map(|key| format!("\n# replace {{{key}}} with its value"));
-    let auth = "\nauth = { scheme = \"path\", secret = \"NAME\" } # NAME is a name in [secrets]";
-    let auth = if lines.contains(PLACEHOLDER) { auth } else { "" };
-    Ok(WantStatus::Missing(format!("{lines}{auth}{}", open.unwrap_or_default())))
+    let auth = grant.auth_line_from(&handler.http).map(|line| format!("\n{line}")).unwrap_or_default();
+    let name = if auth.contains(r#"secret = "NAME""#) { " # NAME is a name in [secrets]" } else { "" };
+    Ok(WantStatus::Missing(format!("{lines}{auth}{name}{}", open.unwrap_or_default())))
 }
 
 /// An ask of the kind `http`: `METHOD URL`, where the URL is a prefix.
@@ -315,7 +318,7 @@ pub fn unfilled(text: &str) -> Option<&str> {
 mod tests {
     use super::*;
     use crate::config::Config;
-    use crate::permissions::policy::AuthScheme;
+    use crate::permissions::policy::{self, AuthScheme};
 
     fn standing(kind: &str, value: &str, handler: &Handler) -> WantStatus {
         match kind {
@@ -465,6 +468,38 @@ auth = { scheme = \"bearer\", secret = \"token\" }";
             let handler = config(&format!("[[handler.http]]\nallow = \"https://api.example.org\"\n{lines}"));
             assert_eq!(standing("secret", scheme, &handler), WantStatus::Granted, "{lines}");
         }
+    }
+
+    #[test]
+    fn advice_for_another_path_keeps_the_auth_of_each_scheme() {
+        for scheme in AuthScheme::NAMES {
+            let lines = auth_lines(scheme).unwrap();
+            let paths = if scheme == "path" { "" } else { "paths = ['/a']\n" };
+            let section = format!("[[handler.http]]\nallow = 'https://api.example.org'\n{paths}{lines}\n");
+            let url = format!("https://api.example.org/b{}", if scheme == "path" { "/{secret}" } else { "" });
+
+            let status = http(&format!("POST {url}"), &config(&section));
+            let denial = policy::check(&config(&section).http, "POST", &Target::canonical(&url).unwrap()).unwrap_err();
+            let (_, keys) = denial.reason.split_once("[[handler.http]] ").unwrap();
+            let first = config(&section).http.remove(0);
+            for pasted in [status.remedy(), &format!("http = [{{ {keys} }}]")] {
+                assert_eq!(config(pasted).http[0].auth, first.auth, "{pasted}");
+            }
+            assert!(!http("POST https://other.example/b", &config(&section)).remedy().contains("auth"), "{scheme}");
+        }
+    }
+
+    #[test]
+    fn setting_in_a_path_may_be_percent_encoded() {
+        let handler = config(
+            "config.mailbox = 'a+b@example.org'\n[[handler.http]]\nallow = 'https://a.example'\npaths = ['/a+b@example.org/c@d']",
+        );
+        let is_allowed = |path| {
+            let target = Target::canonical(&format!("https://a.example{path}")).unwrap();
+            policy::check(&handler.http_for_run(), "GET", &target).is_ok()
+        };
+        assert!(is_allowed("/a+b@example.org/c@d") && is_allowed("/a%2Bb%40example.org/c@d"));
+        assert!(!is_allowed("/a%2Bb%40example.com/c@d") && !is_allowed("/a%2Bb%40example.org/c%40d"));
     }
 
     #[test]

@@ -110,9 +110,6 @@ pub struct HeldStatus {
     pub is_older: bool,
     /// What it imports or asks for, and what runs does not.
     pub gains: Vec<GainStatus>,
-    /// What to change in the section, if the component would get events that it does not ask for.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub advice: Option<String>,
 }
 
 impl HeldStatus {

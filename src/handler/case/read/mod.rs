@@ -75,11 +75,12 @@ const CASE_KEYS: [&str; 23] = [
     "recorded_failure",
 ];
 const EVENT_KEYS: [&str; 7] = ["kind", "app", "member", "attributes", "id", "time", "attempt"];
-const HTTP_KEYS: [&str; 12] = [
+const HTTP_KEYS: [&str; 13] = [
     "request",
     "sends",
     "sends_file",
     "sends_headers",
+    "auth",
     "status",
     "headers",
     "body",
@@ -300,6 +301,7 @@ fn exchange(
         })
     });
     let sends_headers = any_headers(table, "sends_headers", findings);
+    let auth = reader::made_up_auth(table, findings);
     let has_all_headers = table.get("sends_headers").is_some_and(|value| value.get_ref().is_array());
     let reason = table.text("reason", findings).and_then(|reason| match reason {
         Some(reason) if table.get("error").is_none() => {
@@ -340,6 +342,7 @@ fn exchange(
         headers: sends_headers?,
         has_all_headers,
         body: sends?,
+        auth: auth?,
         is_unanswered,
         answer,
     })

@@ -27,6 +27,24 @@ pub(super) struct Sent {
     pub(super) error: Option<Kind>,
     /// Whether the guest cancelled it before the answer arrived.
     pub(super) is_cancelled: bool,
+    /// What the case's `auth` would do to it, or why it cannot be signed.
+    pub(super) signed: Option<Result<Vec<String>, String>>,
+}
+
+impl Sent {
+    pub(super) const fn new(request: Request) -> Self {
+        Self { request, exchange: None, error: None, is_cancelled: false, signed: None }
+    }
+}
+
+/// The notes about the requests that the case has an `auth` for.
+pub(super) fn signed(sent: &[Sent]) -> Vec<String> {
+    let mut notes = Vec::new();
+    for (index, sent) in sent.iter().enumerate() {
+        let lines = sent.signed.iter().flatten().flatten();
+        notes.extend(lines.map(|line| format!("request {} {line}", index + 1)));
+    }
+    notes
 }
 
 /// The case's reply to `sent[index]`, and its delay.
@@ -71,7 +89,7 @@ pub(super) fn replayed(exchanges: &[Exchange], sent: &[Sent], replayed: &mut Rep
         replayed.got_error |= is_used && is_error;
         replayed.skipped_response |= !is_used && !is_error;
     }
-    for Sent { request, exchange, error, is_cancelled } in sent {
+    for Sent { request, exchange, error, is_cancelled, .. } in sent {
         let why = match exchange {
             Some(at) if exchanges[*at].is_unanswered && !is_cancelled => "has no recorded answer".to_owned(),
             Some(_) => continue,
@@ -124,6 +142,9 @@ pub(super) fn differences(expected: &[Exchange], sent: &[Sent]) -> Vec<Differenc
         match (expected.get(index), sent.get(index)) {
             (Some(expected), Some(sent)) if is_same(expected, &sent.request) && is_allowed(expected, sent) => {
                 found.extend(message(&place, expected, &sent.request));
+                if let Some(Err(reason)) = &sent.signed {
+                    found.push(Difference::new(format!("{place}, auth"), "a request that can be signed", reason));
+                }
             }
             (expected, sent) => {
                 let expected = expected.map_or(NOTHING.into(), |it| line(it.method.as_str(), Some(&it.target), ""));
@@ -206,12 +227,7 @@ mod tests {
             .map(|(method, url, body)| {
                 let headers = vec![("X-Key".to_owned(), b"value".to_vec())];
                 let (method, url, body) = ((*method).to_owned(), (*url).to_owned(), (*body).to_owned().into());
-                Sent {
-                    request: Request { method, url, headers, body },
-                    exchange: None,
-                    error: None,
-                    is_cancelled: false,
-                }
+                Sent::new(Request { method, url, headers, body })
             })
             .collect();
         super::differences(&case.http, &sent).into_iter().map(|it| [it.place, it.expected, it.found]).collect()

@@ -208,10 +208,12 @@ impl Client {
         let traced = self.tracer.begin(&request);
         let target = Target::canonical(&request.url);
         let mut delay = None;
-        let result = self.count_error(self.check_and_send(index, request, &mut delay).await);
+        let mut signatures = Known::default();
+        let result = self.count_error(self.check_and_send(index, request, &mut delay, &mut signatures).await);
         let is_disclosed = target.as_ref().is_ok_and(|target| self.discloses_to(target));
         // An invalid URL was never sent, so no secret can come back.
         let known = target.map(|target| self.egress.secrets().sent_to(&target, &self.grants)).unwrap_or_default();
+        let known = known.with(signatures);
         let result = match result {
             Ok(response) if is_disclosed => self.count_error(self.redact_compressed(&known, response).await),
             result => result,
@@ -226,17 +228,23 @@ impl Client {
         result.inspect_err(|error| self.metrics.http_error(error.kind.as_str()))
     }
 
-    /// A stubbed reply comes at once, and sets `simulated_delay` to the time that it would have taken.
+    /// A stubbed reply comes at once, and sets `simulated_delay` to the time that it would have taken. The request's
+    /// `signatures` must be redacted from the outcome.
     async fn check_and_send(
         &self,
         index: usize,
         mut request: Request,
         simulated_delay: &mut Option<Duration>,
+        signatures: &mut Known,
     ) -> Outcome {
         let target = Target::canonical(&request.url)?;
         let selected = select(&self.grants, &mut request, &target).await;
         let Selected { grant, site, is_write } = selected.map_err(|error| self.refusal(&request, &target, error))?;
-        let message = self.message(request, &target, site.as_ref(), grant)?;
+        let mut message = self.message(request, &target, site.as_ref())?;
+        self.stub.show_signed(index, &target, &message).await?;
+        *signatures =
+            auth::attach(self.egress.secrets(), &grant.auth, &target, &mut message, clock::now()).await?.known;
+        self.address_to_proxy(&mut message, &target, grant)?;
         let tls_name = site.as_ref().map_or(target.host(), HostHeader::host);
         let write = is_write.then(|| self.writes.begin(message.method().clone(), &target));
         let route = Route { grant, target: &target, tls_name, write };
@@ -343,14 +351,8 @@ impl Client {
         self.grants.iter().any(|grant| grant.discloses() && grant.origins().any(|origin| origin.matches(target)))
     }
 
-    /// The message to send: the guest's headers, checked, the host's own, and the secrets of the grant.
-    fn message(
-        &self,
-        request: Request,
-        target: &Target,
-        site: Option<&HostHeader>,
-        grant: &Grant,
-    ) -> Result<Message, EgressError> {
+    /// The message to send: the guest's headers, checked, and the host's own. It has no secrets yet.
+    fn message(&self, request: Request, target: &Target, site: Option<&HostHeader>) -> Result<Message, EgressError> {
         let invalid = |reason: String| Kind::Invalid.because(reason);
         let limits = &self.limits;
         if request.body.len() > limits.request_body_bytes {
@@ -391,8 +393,6 @@ impl Client {
         if self.discloses_to(target) {
             auth::request_default_encoding(headers);
         }
-        auth::attach(self.egress.secrets(), &grant.auth, target, request.body, &mut message)?;
-        self.address_to_proxy(&mut message, target, grant)?;
         Ok(message)
     }
 

@@ -12,6 +12,7 @@ mod oauth;
 pub(crate) mod properties;
 pub(crate) mod queue;
 mod select;
+mod signed;
 mod stub;
 mod trace;
 mod trouble;

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::Full;
-use picored_core::permissions::policy::MAX_URL_LEN;
+use picored_core::permissions::policy::{MAX_URL_LEN, Target};
 use picored_core::types::dry_run::RecordedRequest;
 
 use super::case::{self, Sent};
-use super::client::{Request, Response};
+use super::client::{Message, Request, Response};
+use super::signed;
 use crate::handler::case::Case;
 use crate::handler::compare::{Difference, Replayed};
 use crate::handler::egress::EgressError;
@@ -60,7 +61,7 @@ impl Stub {
                 requests.len() - 1
             }
             Transcript::Case(_, sent) => {
-                sent.push(Sent { request: request.clone(), exchange: None, error: None, is_cancelled: false });
+                sent.push(Sent::new(request.clone()));
                 sent.len() - 1
             }
             Transcript::Replay(_, requests) => {
@@ -68,6 +69,32 @@ impl Stub {
                 requests.len() - 1
             }
         }
+    }
+
+    /// Records how the request would be sent, if a test case has an `auth` for it. It fails as it would in the daemon.
+    pub(super) async fn show_signed(
+        &self,
+        index: usize,
+        target: &Target,
+        message: &Message,
+    ) -> Result<(), EgressError> {
+        let Some(case) = self.case() else { return Ok(()) };
+        let Some(exchange) = case.http.get(index).filter(|exchange| !exchange.auth.is_empty()) else { return Ok(()) };
+
+        let lines = signed::lines(&exchange.auth, target, message, case.event.time).await;
+        if let Transcript::Case(_, sent) = &mut *self.transcript() {
+            sent[index].signed = Some(lines.as_ref().cloned().map_err(|error| error.reason.clone()));
+        }
+        lines.map(drop)
+    }
+
+    fn case(&self) -> Option<Arc<Case>> {
+        if let Transcript::Case(case, _) = &*self.transcript() { Some(case.clone()) } else { None }
+    }
+
+    /// How the requests of a test case were signed.
+    pub(crate) fn signed(&self) -> Vec<String> {
+        if let Transcript::Case(_, sent) = &*self.transcript() { case::signed(sent) } else { Vec::new() }
     }
 
     /// Records that the request really leaves the daemon.

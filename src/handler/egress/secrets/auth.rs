@@ -9,43 +9,119 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
-use http_body_util::Full;
+use http_body_util::{BodyExt, Full};
 use hyper::Request;
 use hyper::header::{
     ACCEPT_CHARSET, ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue,
     PROXY_AUTHORIZATION, RANGE,
 };
-use picored_core::permissions::policy::{Auth, AuthScheme, Login, Target, path_with_secret, same_header};
+use picored_core::permissions::policy::{
+    Auth, AuthScheme, FieldPlace, Hmac, Login, SignaturePlace, Target, path_with_secret, same_header,
+};
 use picored_core::types::name::SecretName;
-use ring::hmac;
+use picored_core::types::time::Wall;
 use zeroize::Zeroizing;
 
-use crate::handler::egress::fields::{self, FORM_TYPE};
+use crate::handler::egress::fields::FORM_TYPE;
+use crate::handler::egress::secrets::redact::Needles;
 use crate::handler::egress::secrets::sigv4::{self, Scope};
 use crate::handler::egress::secrets::value::Value;
-use crate::handler::egress::secrets::{Secrets, insert, ovh};
+use crate::handler::egress::secrets::{Known, Secrets, hmac, insert, jwt, ovh};
 use crate::handler::egress::{EgressError, Kind};
-use crate::sys::clock::now;
 
-/// Adds the secrets of a grant to `message`, which goes to `target` with `body`.
-pub(crate) fn attach(
+/// What the scheme `hmac` has signed for one request.
+#[derive(Default)]
+pub(crate) struct Signatures {
+    /// The signed texts. They may contain the secret.
+    pub(crate) messages: Vec<Zeroizing<Vec<u8>>>,
+    /// The signatures, to redact them from the response.
+    pub(crate) known: Known,
+}
+
+/// Adds the secrets of a grant to `message`, which goes to `target` at the time `now`.
+pub(crate) async fn attach(
     secrets: &Secrets,
     auths: &[Auth],
     target: &Target,
-    mut body: Bytes,
     message: &mut Request<Full<Bytes>>,
-) -> Result<(), EgressError> {
+    now: Wall,
+) -> Result<Signatures, EgressError> {
     let mut ordered: Vec<&Auth> = auths.iter().collect();
     // The path replaces the whole URI, and a signature must cover the request as it is sent.
     ordered.sort_by_key(|auth| match auth.scheme {
         AuthScheme::Path => 0,
-        AuthScheme::Ovh | AuthScheme::HmacSha256Header { .. } => 2,
-        AuthScheme::SigV4 { .. } => 3,
+        AuthScheme::Hmac(_) if auth.scheme.field().is_some() => 2,
+        AuthScheme::Hmac(_) | AuthScheme::Ovh | AuthScheme::HmacSha256Header { .. } => 3,
+        AuthScheme::SigV4 { .. } => 4,
         _ => 1,
     });
-    ordered.into_iter().try_for_each(|auth| attach_one(secrets, auth, target, &mut body, message))?;
+
+    let Ok(mut body) = std::mem::take(message.body_mut()).collect().await.map(|it| it.to_bytes());
+    let mut signatures = Signatures::default();
+    for auth in ordered {
+        if auth.scheme.discloses() {
+            request_plain_response(message.headers_mut());
+        }
+        match &auth.scheme {
+            AuthScheme::Hmac(scheme) => {
+                let key = value(secrets, &auth.secret)?.key(scheme.secret_encoding);
+                let key =
+                    key.map_err(|advice| Kind::Denied.because(format!("the secret {}: {advice}", auth.secret)))?;
+                signatures.add(attach_hmac(scheme, &key, &mut body, message, now)?);
+            }
+            AuthScheme::Jwt(scheme) => {
+                let token = jwt::token(secrets, auth, scheme, now).await?;
+                let value = Zeroizing::new([scheme.prefix.as_bytes(), token.text.as_bytes()].concat());
+                replace(message.headers_mut(), &scheme.header, &value)?;
+            }
+            _ => attach_one(secrets, auth, target, &mut body, message, now)?,
+        }
+    }
     *message.body_mut() = Full::new(body);
-    Ok(())
+    Ok(signatures)
+}
+
+impl Signatures {
+    fn add(&mut self, signature: hmac::Signature) {
+        let needles = Needles::of_each([signature.tag.as_ref(), signature.encoded.as_bytes()]);
+        self.known.0.push(Arc::new(needles));
+        self.messages.push(signature.message);
+    }
+}
+
+fn attach_hmac(
+    scheme: &Hmac,
+    key: &[u8],
+    body: &mut Bytes,
+    message: &mut Request<Full<Bytes>>,
+    now: Wall,
+) -> Result<hmac::Signature, EgressError> {
+    if let SignaturePlace::Field(place, _) = scheme.place {
+        // A template reads the fields of the body by this type.
+        set_media_type(message.headers_mut(), place)?;
+    }
+
+    let signature = hmac::sign(scheme, key, message, body, now)?;
+    match &scheme.place {
+        SignaturePlace::Header(header) => replace(message.headers_mut(), header, &signature.value)?,
+        SignaturePlace::Field(place, name) => insert_field((*place, name), &signature.value, body, message)?,
+    }
+    Ok(signature)
+}
+
+fn insert_field(
+    (place, name): (FieldPlace, &str),
+    value: &[u8],
+    body: &mut Bytes,
+    message: &mut Request<Full<Bytes>>,
+) -> Result<(), EgressError> {
+    let query = message.uri().query().unwrap_or_default();
+    match place {
+        FieldPlace::Query => set_uri(message, &insert::in_query(uri(message), name, value)?)?,
+        FieldPlace::Form => *body = Bytes::from_owner(insert::in_form(body, query, name, value)?),
+        FieldPlace::Json => *body = Bytes::from_owner(insert::in_json(body, name, value)?),
+    }
+    set_media_type(message.headers_mut(), place)
 }
 
 fn attach_one(
@@ -54,28 +130,20 @@ fn attach_one(
     target: &Target,
     body: &mut Bytes,
     message: &mut Request<Full<Bytes>>,
+    now: Wall,
 ) -> Result<(), EgressError> {
     let value = value(secrets, &auth.secret)?;
     let secret = value.bytes();
-    if auth.scheme.discloses() {
-        request_plain_response(message.headers_mut());
-    }
     match &auth.scheme {
         AuthScheme::Path => set_uri(message, &Zeroizing::new(path_with_secret(target, secret)?)),
-        AuthScheme::Query { parameter } => set_uri(message, &insert::in_query(uri(message), parameter, secret)?),
-        AuthScheme::Form { field } => {
-            *body = Bytes::from_owner(insert::in_form(body, fields::query(target), field, secret)?);
-            set_media_type(message.headers_mut(), FORM_TYPE)
-        }
-        AuthScheme::Json { field } => {
-            *body = Bytes::from_owner(insert::in_json(body, field, secret)?);
-            set_media_type(message.headers_mut(), "application/json")
-        }
+        AuthScheme::Query { parameter } => insert_field((FieldPlace::Query, parameter), secret, body, message),
+        AuthScheme::Form { field } => insert_field((FieldPlace::Form, field), secret, body, message),
+        AuthScheme::Json { field } => insert_field((FieldPlace::Json, field), secret, body, message),
         AuthScheme::Ovh => {
             let keys = ovh::Keys::parse(secret);
             let keys = keys.ok_or_else(|| Kind::Invalid.because(format!("the secret is not {}", ovh::FORM)))?;
             let url = format!("{}://{}{}", target.scheme(), target.authority(), uri(message));
-            let timestamp = (now().0 / 1000).to_string();
+            let timestamp = (now.0 / 1000).to_string();
             let signature = keys.sign(message.method().as_str(), &url, body, &timestamp);
             let headers = message.headers_mut();
             replace(headers, "x-ovh-application", keys.application_key)?;
@@ -85,6 +153,7 @@ fn attach_one(
         }
         // The client adds the token once it is certain that the request leaves the daemon.
         AuthScheme::OAuth2 { .. } | AuthScheme::OAuth2Jwt { .. } => Ok(()),
+        AuthScheme::Hmac(_) | AuthScheme::Jwt(_) => unreachable!("`attach` signs with these"),
         AuthScheme::Bearer => set(message.headers_mut(), &auth.scheme, &[b"Bearer ", secret].concat()),
         AuthScheme::Token => set(message.headers_mut(), &auth.scheme, &[b"Token ", secret].concat()),
         AuthScheme::Basic { user } => {
@@ -92,7 +161,7 @@ fn attach_one(
         }
         AuthScheme::Header { .. } => set(message.headers_mut(), &auth.scheme, secret),
         AuthScheme::HmacSha256Header { .. } => {
-            let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), body);
+            let signature = ring::hmac::sign(&ring::hmac::Key::new(ring::hmac::HMAC_SHA256, secret), body);
             set(
                 message.headers_mut(),
                 &auth.scheme,
@@ -100,7 +169,7 @@ fn attach_one(
             )
         }
         AuthScheme::SigV4 { access_key_id, region, service } => {
-            let scope = Scope { access_key_id, region, service, time: now() };
+            let scope = Scope { access_key_id, region, service, time: now };
             let value = sigv4::sign(&scope, secret, message, body);
             set(message.headers_mut(), &auth.scheme, value.as_bytes())
         }
@@ -145,7 +214,12 @@ pub(crate) fn request_default_encoding(headers: &mut HeaderMap) {
 }
 
 /// Read as another type or in another encoding, a secret in the body could become part of a value that the guest chose.
-fn set_media_type(headers: &mut HeaderMap, media_type: &str) -> Result<(), EgressError> {
+fn set_media_type(headers: &mut HeaderMap, place: FieldPlace) -> Result<(), EgressError> {
+    let media_type = match place {
+        FieldPlace::Query => return Ok(()),
+        FieldPlace::Form => FORM_TYPE,
+        FieldPlace::Json => "application/json",
+    };
     remove(headers, CONTENT_ENCODING.as_str());
     replace(headers, CONTENT_TYPE.as_str(), media_type.as_bytes())
 }

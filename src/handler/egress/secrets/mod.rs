@@ -8,7 +8,9 @@ pub(crate) mod auth;
 pub(crate) mod compressed;
 #[cfg(test)]
 mod fuzz;
+mod hmac;
 mod insert;
+mod jwt;
 pub(crate) mod oauth;
 mod ovh;
 mod redact;
@@ -17,6 +19,7 @@ mod sigv4;
 mod tokens;
 pub(crate) mod tsig;
 mod value;
+mod written;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,10 +31,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use picored_core::config::{AuthFormat, Check, CheckAuth, Config, Handler, SecretSource};
-use picored_core::permissions::policy::{AuthScheme, Grant, Target};
+use picored_core::permissions::policy::{Auth, AuthScheme, Grant, JwtAlgorithm, Target};
 use picored_core::protocol::config_digests::fingerprint;
 use picored_core::protocol::node_state::ShortDigest;
 use picored_core::types::name::SecretName;
+use picored_core::types::redact::without_url_passwords;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
@@ -40,10 +44,12 @@ pub use self::value::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError};
 
 pub(crate) use self::redact::MARK;
 pub(crate) use self::tokens::{MAX_TOKEN_BYTES, Token};
+pub(crate) use self::written::without_credentials;
 
 use self::redact::Needles;
 use self::tokens::Tokens;
 use self::value::{Format, Value};
+use self::written::Written;
 use crate::sys::file_stamp::Stamp;
 use crate::sys::shell::shell_word;
 use crate::sys::threads::blocking;
@@ -60,6 +66,10 @@ pub struct Secrets {
     entries: Entries,
     /// The secrets of health checks. They are only redacted here, because the prober has its own copy.
     of_checks: Entries,
+    /// The other secrets of the config that this process can read. They are only redacted.
+    unused: Entries,
+    /// What looks like credentials in the config's own text. They are only redacted.
+    written: Written,
     /// Allows only one large body to be scanned at a time.
     scan_permit: Arc<Semaphore>,
 }
@@ -105,11 +115,26 @@ impl Secrets {
     }
 
     fn of(entries: Entries) -> Arc<Self> {
-        Self::with_checks(entries, Entries::new())
+        Arc::new(Self::bare(entries))
     }
 
-    fn with_checks(entries: Entries, of_checks: Entries) -> Arc<Self> {
-        Arc::new(Self { entries, of_checks, scan_permit: Arc::new(Semaphore::new(1)) })
+    fn bare(entries: Entries) -> Self {
+        let (of_checks, unused, written) = Default::default();
+        Self { entries, of_checks, unused, written, scan_permit: Arc::new(Semaphore::new(1)) }
+    }
+
+    /// The made-up keys of a test case, and the `auth` that uses them.
+    pub(crate) fn made_up(keys: &[(AuthScheme, String)]) -> Result<(Self, Vec<Auth>), SecretError> {
+        let mut entries = Entries::new();
+        let mut auths = Vec::new();
+        for (index, (scheme, key)) in keys.iter().enumerate() {
+            let secret = SecretName::new(&format!("key{}", index + 1)).expect("this is a valid name");
+            let format = format_in_grant(scheme);
+            let value = Value::new(&secret, "the case's `auth`".to_owned(), key.as_bytes(), format)?;
+            entries.insert(secret.clone(), Mutex::new(Entry::new(Place::Env(String::new()), format, value, None)));
+            auths.push(Auth { scheme: scheme.clone(), secret });
+        }
+        Ok((Self::bare(entries), auths))
     }
 
     /// Reads each secret of `sources` that one of `handlers` uses.
@@ -123,8 +148,8 @@ impl Secrets {
         read_entries(sources, formats(handlers)).map(Self::of)
     }
 
-    /// Like [`Self::read`], and also redacts the secrets of the health checks. An application may log the password of its
-    /// check, and an action may print that log for a handler.
+    /// Like [`Self::read`], and also redacts all other secrets of the config that can be read, and the settings that look
+    /// like credentials. An application may log the password of its check, and an action may print that log for a handler.
     ///
     /// # Errors
     /// As for [`Self::read`]. A check's unusable secret is left to the prober, which refuses the config.
@@ -140,7 +165,19 @@ impl Secrets {
                 }
             }
         }
-        Ok(Self::with_checks(entries, of_checks))
+
+        let mut unused = Entries::new();
+        for (name, source) in &config.secrets {
+            if !entries.contains_key(name)
+                && !of_checks.contains_key(name)
+                && let Ok(entry) = Entry::read(name, source, Format::Any)
+            {
+                unused.insert(name.clone(), Mutex::new(entry));
+            }
+        }
+
+        let written = Written::of_config(config, handlers);
+        Ok(Arc::new(Self { of_checks, unused, written, ..Self::bare(entries) }))
     }
 
     /// Reads the secrets of a health check.
@@ -226,17 +263,22 @@ impl Secrets {
     /// Redacts all secrets from `text`, in every supported encoding. Only for output to operators: a guest that saw the
     /// result could test guesses against the secrets.
     pub(crate) fn scrub<'t>(&self, text: &'t str) -> Cow<'t, str> {
-        self.known(|_| true).scrub(text)
+        self.written.scrub_short(self.all().scrub(text))
+    }
+
+    /// Redacts what a check or an application reports, which no guest has a part in.
+    pub(crate) fn scrub_output(&self, printed: &str) -> String {
+        self.written.scrub_short(self.absent_from(&[]).scrub_output(printed).into()).into_owned()
     }
 
     /// Redacts all secrets from `bytes`. Returns `None` if there are none.
     pub(crate) fn scrub_bytes(&self, bytes: &[u8]) -> Option<Vec<u8>> {
-        self.known(|_| true).scrub_bytes(bytes)
+        self.all().scrub_bytes(bytes)
     }
 
     /// Redacts the tail of a longer text, including the remainder of a secret whose start was truncated.
     pub(crate) fn scrub_end(&self, bytes: &[u8]) -> Vec<u8> {
-        let Known(needles) = self.known(|_| true);
+        let Known(needles) = self.all();
         let rest = &bytes[redact::cut_at_start(bytes, &needles)..];
         redact::without(rest, &needles).unwrap_or_else(|| rest.to_vec())
     }
@@ -245,11 +287,11 @@ impl Secrets {
     /// out: a command may echo it, and a marker in its place would confirm a guess.
     pub(crate) fn absent_from(&self, input: &[&[u8]]) -> Known {
         // A command can print a new value before any request has used it.
-        for (name, entry) in self.entries.iter().chain(&self.of_checks) {
+        for (name, entry) in self.all_entries() {
             lock(entry).refresh(name);
         }
 
-        Known(vec![Arc::new(redact::absent_from(input, &self.known(|_| true).0))])
+        Known(vec![Arc::new(redact::absent_from(input, &self.all().0))])
     }
 
     /// Returns the secrets that `grants` send to `target`, which its responses could echo.
@@ -270,14 +312,22 @@ impl Secrets {
 
     /// All secrets, and `more` values of at least [`MIN_SECRET_BYTES`]. Only for output to operators.
     pub(crate) fn known_with<'v>(&self, more: impl Iterator<Item = &'v [u8]>) -> Known {
-        let Known(mut needles) = self.known(|_| true);
+        let Known(mut needles) = self.all();
         needles.extend(more.map(|value| Arc::new(Needles::new(value))));
         Known(needles)
     }
 
+    fn all_entries(&self) -> impl Iterator<Item = (&SecretName, &Mutex<Entry>)> {
+        self.entries.iter().chain(&self.of_checks).chain(&self.unused)
+    }
+
+    fn all(&self) -> Known {
+        self.known(|_| true).with(self.written.long.clone())
+    }
+
     fn known(&self, include: impl Fn(&SecretName) -> bool) -> Known {
         let mut needles = Vec::new();
-        for (_, entry) in self.entries.iter().chain(&self.of_checks).filter(|(name, _)| include(name)) {
+        for (_, entry) in self.all_entries().filter(|(name, _)| include(name)) {
             let entry = lock(entry);
             needles.extend_from_slice(&entry.needles);
             entry.tokens.add_needles(&mut needles);
@@ -287,6 +337,18 @@ impl Secrets {
 }
 
 impl Known {
+    /// These values and `more`.
+    pub(crate) fn with(mut self, more: Self) -> Self {
+        self.0.extend(more.0);
+        self
+    }
+
+    /// Redacts these values and the passwords in URLs from what a check or a command has printed. All such output passes
+    /// through here before it is shortened, because a part of a secret would not be recognized.
+    pub(crate) fn scrub_output(&self, printed: &str) -> String {
+        without_url_passwords(&self.scrub(printed))
+    }
+
     /// Redacts these values from `text`, in every supported encoding.
     pub(crate) fn scrub<'t>(&self, text: &'t str) -> Cow<'t, str> {
         match self.scrub_bytes(text.as_bytes()) {
@@ -341,6 +403,9 @@ fn format_in_grant(scheme: &AuthScheme) -> Format {
         AuthScheme::Header { header } if header == "cookie" => Format::Prefixed,
         AuthScheme::Header { .. } => Format::Header,
         AuthScheme::Bearer | AuthScheme::Token => Format::Token,
+        AuthScheme::Hmac(hmac) => hmac.secret_encoding.map_or(Format::Plain, Format::Encoded),
+        AuthScheme::Jwt(jwt) if jwt.algorithm != JwtAlgorithm::Hs256 => Format::PrivateKey(jwt.algorithm),
+        AuthScheme::Jwt(jwt) => jwt.secret_encoding.map_or(Format::Plain, Format::Encoded),
         AuthScheme::Ovh => Format::Ovh,
         AuthScheme::OAuth2Jwt { .. } => Format::ServiceKey,
         _ => Format::Bare,
@@ -371,8 +436,12 @@ impl Entry {
             Place::File(path) => value::from_file(name, path, format)?,
             Place::Env(variable) => (value::from_environment(name, variable, format)?, None),
         };
+        Ok(Self::new(place, format, value, stamp))
+    }
+
+    fn new(place: Place, format: Format, value: Value, stamp: Option<Stamp>) -> Self {
         let needles = vec![Arc::new(value.needles())];
-        Ok(Self { place, format, value: Arc::new(value), stamp, needles, tokens: Arc::default(), last_warning: None })
+        Self { place, format, value: Arc::new(value), stamp, needles, tokens: Arc::default(), last_warning: None }
     }
 
     /// Reloads the value if the file has changed and is valid.
@@ -424,7 +493,7 @@ mod tests {
         let clean = |before: usize| Some(("x".repeat(before) + "[secret]").into_bytes());
 
         let scan_permit = secrets.scan_permit.clone().acquire_owned().await.unwrap();
-        let known = secrets.known(|_| true);
+        let known = secrets.all();
         assert_eq!(secrets.scrub_body(&known, &body(1)).await.unwrap(), clean(1));
         let long = body(MAX_INLINE_SCAN_BYTES);
         assert!(tokio::time::timeout(Duration::from_millis(20), secrets.scrub_body(&known, &long)).await.is_err());

@@ -3,16 +3,13 @@
 //! The key is the JSON file that Google issues. Its `token_uri` is ignored, because the grant says where an assertion
 //! goes. This module reads no clock and sends nothing, and its errors never quote the key.
 
-use base64::Engine;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use picored_core::permissions::policy::TokenEndpoint;
-use ring::rand::SystemRandom;
-use ring::signature::{RSA_PKCS1_SHA256, RsaKeyPair};
+use picored_core::permissions::policy::{JwtAlgorithm, TokenEndpoint};
 use serde::Deserialize;
 use serde_json::json;
 use zeroize::Zeroizing;
 
 use super::MIN_SECRET_BYTES;
+use super::jwt::Signer;
 
 const FORM: &str =
     "the scheme oauth2-jwt needs a service account's key: a JSON file with `client_email` and `private_key`";
@@ -64,7 +61,7 @@ pub(super) fn pem_lines(line: &[u8]) -> impl Iterator<Item = &[u8]> {
 pub(super) struct Key<'a> {
     issuer: &'a str,
     id: &'a str,
-    pair: RsaKeyPair,
+    signer: Signer,
 }
 
 impl<'a> Key<'a> {
@@ -72,16 +69,12 @@ impl<'a> Key<'a> {
     pub(super) fn parse(line: &'a [u8]) -> Result<Self, &'static str> {
         let parts: Vec<&str> = str::from_utf8(line).map_err(|_| FORM)?.split(' ').collect();
         let [issuer, id, body] = parts[..] else { return Err(FORM) };
-        let der = Zeroizing::new(STANDARD.decode(body).map_err(|_| KEY_FORM)?);
-        Ok(Self { issuer, id, pair: RsaKeyPair::from_pkcs8(&der).map_err(|_| KEY_FORM)? })
+        let signer = Signer::of_private_key(body.as_bytes(), JwtAlgorithm::Rs256).map_err(|_| KEY_FORM)?;
+        Ok(Self { issuer, id, signer })
     }
 
     /// An assertion for `endpoint`, issued at `now` in seconds since 1970.
     pub(super) fn assertion(&self, endpoint: &TokenEndpoint, now: u64) -> Result<Zeroizing<String>, &'static str> {
-        let mut header = json!({ "alg": "RS256", "typ": "JWT" });
-        if !self.id.is_empty() {
-            header["kid"] = self.id.into();
-        }
         let mut claims =
             json!({ "iss": self.issuer, "aud": endpoint.url(), "iat": now, "exp": now + ASSERTION_SECONDS });
         // Google reads the scope here, and not from the form.
@@ -91,12 +84,7 @@ impl<'a> Key<'a> {
         if let Some(subject) = &endpoint.subject {
             claims["sub"] = subject.as_str().into();
         }
-        let signed = [header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
-        let mut signature = Zeroizing::new(vec![0; self.pair.public().modulus_len()]);
-        self.pair
-            .sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), signed.as_bytes(), &mut signature)
-            .map_err(|_| KEY_FORM)?;
-        Ok(Zeroizing::new(format!("{signed}.{}", URL_SAFE_NO_PAD.encode(&*signature))))
+        self.signer.encode(Some(self.id).filter(|id| !id.is_empty()), &claims)
     }
 }
 

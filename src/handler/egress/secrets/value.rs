@@ -16,12 +16,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use picored_core::permissions::policy::{Encoding, JwtAlgorithm};
 use picored_core::types::name::SecretName;
 use picored_core::types::text::{is_invisible, trim_invisible};
 use zeroize::Zeroizing;
 
 use super::redact::Needles;
-use super::{ovh, service_key, tsig};
+use super::{jwt, ovh, service_key, tsig};
 use crate::sys::file_stamp::Stamp;
 use crate::sys::small_file;
 
@@ -118,6 +119,10 @@ pub(super) enum Format {
     Header,
     /// A line, OVH's keys or a TSIG key, whichever the content has. For a token whose handler is not loaded yet.
     Any,
+    /// A key of any bytes, which are written in this encoding.
+    Encoded(Encoding),
+    /// A private key in PEM format, for this algorithm.
+    PrivateKey(JwtAlgorithm),
     /// OVH's three keys.
     Ovh,
     /// A service account's key in JSON.
@@ -156,6 +161,7 @@ impl Value {
         let key = match format {
             Format::Tsig => tsig::normalize(bytes).map(Some),
             Format::ServiceKey => service_key::normalize(bytes).map(Some),
+            Format::PrivateKey(algorithm) => jwt::normalize(bytes, algorithm).map(Some),
             _ => Ok(None),
         };
         let key = key.map_err(|advice| unusable(advice.to_owned()))?;
@@ -166,6 +172,9 @@ impl Value {
         };
         if format == Format::Ovh && ovh::Keys::parse(value.as_bytes()).is_none() {
             return Err(unusable(format!("the scheme ovh needs all three keys in one line, as {}", ovh::FORM)));
+        }
+        if let Format::Encoded(encoding) = format {
+            decode(value, encoding).map_err(|advice| unusable(advice.to_owned()))?;
         }
         let reason = match value.len() {
             0 => "it is empty".to_owned(),
@@ -179,6 +188,12 @@ impl Value {
 
     pub(super) fn bytes(&self) -> &[u8] {
         &self.0
+    }
+
+    /// The key of an HMAC: the secret as it is, or the bytes that it has in `encoding`.
+    pub(super) fn key(&self, encoding: Option<Encoding>) -> Result<Zeroizing<Vec<u8>>, &'static str> {
+        let Some(encoding) = encoding else { return Ok(self.0.clone()) };
+        decode(str::from_utf8(&self.0).unwrap_or_default(), encoding)
     }
 
     /// What a token seems to have brought along when it was copied. This is no error, because its server has the last word.
@@ -197,10 +212,26 @@ impl Value {
             }
             Format::Tsig => 1,
             Format::Ovh => 2,
-            Format::ServiceKey => return Needles::of_each(service_key::pem_lines(self.bytes())),
+            Format::Encoded(encoding) => return self.needles_with_key(encoding),
+            Format::ServiceKey | Format::PrivateKey(_) => {
+                return Needles::of_each(service_key::pem_lines(self.bytes()));
+            }
         };
         Needles::of_parts(parts.take(confidential).chain([self.bytes()]))
     }
+
+    /// The patterns of the secret, and of the key that it encodes.
+    fn needles_with_key(&self, encoding: Encoding) -> Needles {
+        let key = self.key(Some(encoding)).unwrap_or_default();
+        // The search skips line breaks, which a binary key may have.
+        let unbroken = Zeroizing::new(Vec::from_iter(key.iter().copied().filter(|byte| !b"\r\n".contains(byte))));
+        Needles::of_parts([self.bytes(), &key, &unbroken].into_iter().filter(|part| part.len() >= MIN_SECRET_BYTES))
+    }
+}
+
+fn decode(text: &str, encoding: Encoding) -> Result<Zeroizing<Vec<u8>>, &'static str> {
+    let key = encoding.decode(text).map(Zeroizing::new).filter(|key| key.len() >= MIN_SECRET_BYTES);
+    key.ok_or("it is no key of at least 8 bytes in the grant's `secret_encoding`: write only the key, without a prefix such as whsec_")
 }
 
 fn doubt_about_token(token: &str, format: Format) -> Option<&'static str> {

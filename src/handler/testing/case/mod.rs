@@ -18,7 +18,7 @@ use crate::handler::run::loaded::Loaded;
 pub struct Verdict {
     /// Where the run differs from the case, calls first because the others often follow from them. Empty if it passed.
     pub differences: Vec<Difference>,
-    /// What the replay of a recorded failure had to assume, and the run's warning.
+    /// What the replay of a recorded failure had to assume, the signed requests, and the run's warning.
     pub notes: Vec<String>,
     /// What the handler logged and printed.
     pub log: Vec<String>,
@@ -40,6 +40,7 @@ impl Loaded {
         tracing::info!(target: "picored::guest", "ended as {}", compare::whole(&end));
         let differences = [report.call_differences, compare::outcome(case, &end), report.state_differences].concat();
         let mut verdict = Verdict { differences, notes: report.replayed.unrecorded.clone(), log: report.log };
+        verdict.notes.extend(report.signed);
         verdict.notes.extend(end.attribute("warning").map(|warning| format!("the run warns: {warning}")));
         if let (Some(recorded), None) = (&case.recorded_failure, &case.end) {
             match replay::judge(recorded, &end, &report.replayed) {

@@ -134,7 +134,7 @@ fn short_section_is_refused_if_it_cannot_express_what_its_component_needs() {
     let dependent = Want { applies: "required if kind=a".into(), ..Want::new("config", "zone", "") };
 
     for (wants, part) in [
-        (vec![Want::new("secret", "oauth2", ""), request], "needs OAuth has no short form"),
+        (vec![Want::new("secret", "oauth2", ""), request], "cannot have the scheme oauth2"),
         (vec![Want::new("config", "timeout", "")], "cannot have the setting `timeout`"),
         (vec![Want::new("config", "other", ""), Want::new("config", "kind", ""), dependent], "needs `kind`"),
     ] {

@@ -52,6 +52,7 @@ impl Capability for Http {
     }
 
     async fn finish(self, _: bool, report: &mut Report) {
+        report.signed = self.client.stub.signed();
         self.client.stub.report(&mut report.requests, &mut report.call_differences, &mut report.replayed);
         report.has_met_outage = self.client.trouble.has_met_outage();
 

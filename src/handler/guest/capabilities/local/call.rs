@@ -29,7 +29,7 @@ impl Call {
             Self::Run { arguments, .. } => vec![arguments.join(" "), arguments.concat()],
         };
         let input: Vec<&[u8]> = input.iter().map(String::as_bytes).collect();
-        secrets.absent_from(&input).scrub(printed).into_owned()
+        secrets.absent_from(&input).scrub_output(printed)
     }
 
     /// The bytes of memory that the call holds.
@@ -47,7 +47,7 @@ impl Call {
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) enum Reply {
     Changed,
-    /// The file had the text already, or the rolling action was made before.
+    /// The file had the text already, or the action was made before.
     Unchanged,
     /// What an action has printed, for a guest that reads it.
     Output(String),

@@ -48,7 +48,7 @@ impl Transcript {
                 None => client.read(&name).await?,
             };
             let compared = tokio::task::spawn_blocking(move || diff(name.as_str(), &old, &text, &secrets)).await;
-            compared.map_err(|fault| apply::Error { kind: apply::ErrorKind::Failed, reason: fault.to_string() })
+            compared.map_err(apply::Error::failed)
         })
         .await?;
         self.texts.insert(file, new);

@@ -31,7 +31,7 @@ use crate::apply::{self, Client, ErrorKind};
 use crate::handler::bindings::picored::handler::local::{self, Error};
 use crate::handler::egress::Egress;
 use crate::handler::egress::stub::Mode;
-use crate::handler::guest::report::TracedCall;
+use crate::handler::guest::report::{FailedAction, TracedCall};
 use crate::handler::guest::store::State;
 use crate::handler::text::{SHORT, clean};
 
@@ -80,6 +80,8 @@ pub(crate) struct Local {
     output: Vec<(String, String)>,
     /// The rolling actions that were made, each with the failure of its last try.
     rolling_calls: BTreeMap<ShortDigest, Option<String>>,
+    succeeded_actions: Vec<ShortDigest>,
+    last_failed_action: Option<FailedAction>,
     /// Whether it has asked for output in a mode that runs no action.
     lacks_output: bool,
     dry_run: dry_run::Transcript,
@@ -113,6 +115,8 @@ impl Capability for Local {
             written: BTreeMap::new(),
             output: Vec::new(),
             rolling_calls: BTreeMap::new(),
+            succeeded_actions: Vec::new(),
+            last_failed_action: None,
             lacks_output: false,
             dry_run: dry_run::Transcript::default(),
             case: case::Transcript::default(),
@@ -127,6 +131,8 @@ impl Capability for Local {
         report.lacks_output = self.lacks_output;
         report.actions = self.rolling_calls.keys().copied().collect();
         report.failed_action = self.rolling_calls.into_values().flatten().next();
+        report.succeeded_actions = self.succeeded_actions;
+        report.last_failed_action = self.last_failed_action;
         report.calls = self.dry_run.into_calls();
         if let Mode::Case(case) = self.egress.mode() {
             self.case.report(case, report);
@@ -234,7 +240,8 @@ impl Local {
                 let digest = ShortDigest::of_call(action.as_str(), arguments);
                 if rolling.has_turn {
                     let made = self.make(&managed.client, Granted::Run(action, arguments), call).await;
-                    self.rolling_calls.insert(digest, made.as_ref().err().map(|error| error.reason.clone()));
+                    let failure = made.as_ref().err().map(|error| self.for_operators(error));
+                    self.rolling_calls.insert(digest, failure);
                     made
                 } else if rolling.done_calls.contains(&digest) {
                     Ok(Reply::Unchanged)
@@ -243,6 +250,16 @@ impl Local {
                     egress.record_busy(&reason);
                     Err(Error { kind: "busy".to_owned(), reason })
                 }
+            }
+            (Mode::Live { rolling, .. }, Granted::Run(action, arguments)) if !call.reads_output() => {
+                let digest = ShortDigest::of_call(action.as_str(), arguments);
+                if rolling.done_calls.contains(&digest) {
+                    return Ok(Reply::Unchanged);
+                }
+
+                let reply = self.make(&managed.client, Granted::Run(action, arguments), call).await?;
+                self.succeeded_actions.push(digest);
+                Ok(reply)
             }
             (Mode::Live { .. }, granted) => {
                 let made = self.make(&managed.client, granted, call).await;
@@ -360,11 +377,35 @@ impl Local {
         if !output.is_empty() {
             self.output.push((format!("{kind} `{name}`"), shorten(&output, MAX_REASON_BYTES)));
         }
-        made.map(|(reply, _)| reply).map_err(|error| self.failure(call, &error))
+        let error = match made {
+            Ok((reply, _)) => return Ok(reply),
+            Err(error) => error,
+        };
+
+        let told = self.failure(call, &error);
+        if named == Named::Action {
+            let whole = shorten(&output, MAX_REASON_BYTES);
+            self.last_failed_action = Some(FailedAction { told: told.reason.clone(), whole });
+        }
+        Err(told)
+    }
+
+    /// The reason of an action's `error`, with the output that the guest has not got.
+    fn for_operators(&self, error: &Error) -> String {
+        let failed = self.last_failed_action.as_ref().filter(|failed| failed.told == error.reason);
+        failed.map_or(&error.reason, |failed| &failed.whole).clone()
     }
 
     /// An error of the privileged part, for the guest. It may quote a command or a file, and so any secret.
-    fn failure(&self, call: &Call, apply::Error { kind, reason }: &apply::Error) -> Error {
+    fn failure(&self, call: &Call, apply::Error { kind, reason, summary }: &apply::Error) -> Error {
+        let is_private = match (call, &self.managed) {
+            (Call::Run { action, .. }, Some(managed)) => {
+                !managed.actions.get(action.as_str()).is_some_and(|action| action.shares_output)
+            }
+            _ => false,
+        };
+        // Otherwise a handler could read what a command prints, such as a customer's data, by making it fail.
+        let reason = summary.as_ref().filter(|_| is_private).unwrap_or(reason);
         error(*kind, &call.redact(self.egress.secrets(), reason))
     }
 }
@@ -441,7 +482,7 @@ async fn in_task<T: Send + 'static>(
     task.spawn(request);
     match task.join_next().await {
         Some(Ok(result)) => result,
-        _ => Err(apply::Error { kind: ErrorKind::Failed, reason: "a fault in the host".to_owned() }),
+        _ => Err(apply::Error::failed("a fault in the host")),
     }
 }
 
