@@ -97,7 +97,7 @@ def check_edit(project: Path) -> None:
 
 def check_waiting(project: Path) -> None:
     """Tests the manual's script that promotes a replica."""
-    page = (TESTS.parent / "docs/languages/other.md").read_text()
+    page = (TESTS.parent / "docs/languages/python.md").read_text()
     [script] = [block for block in re.findall(r"```python\n(.*?)```", page, re.DOTALL) if '"promote"' in block]
     (project / "promote.py").write_text(script)
 
