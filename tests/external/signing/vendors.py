@@ -1,7 +1,7 @@
-"""Imitations of APIs that want signed requests. Each verifies them as its vendor documents it, with Python's own HMAC or Authlib.
+"""Imitations of APIs that want signed requests. Each verifies them with Python's own HMAC, or with Authlib.
 
-Usage: vendors.py FOLDER. Writes each vendor's key into FOLDER, and prints its port. A refusal has the status 401. An accepted request
-is echoed with its headers, so that a test can see what is redacted.
+Usage: vendors.py FOLDER. Writes each vendor's key into FOLDER, and prints its port. A refusal has the status 401. Each
+request is echoed with its headers, so that a test can see what is redacted.
 """
 
 import base64
@@ -53,7 +53,8 @@ def nextcloud(request: Request) -> bool:
 
 def dingtalk(request: Request) -> bool:
     message = request.query["timestamp"].encode() + b"\n" + TEXT_KEY
-    return request.query["access_token"] == "token-of-the-robot" and request.query["sign"] == in_base64(digest(TEXT_KEY, message))
+    has_token = request.query["access_token"] == "token-of-the-robot"
+    return has_token and request.query["sign"] == in_base64(digest(TEXT_KEY, message))
 
 
 def feishu(request: Request) -> bool:
@@ -139,13 +140,14 @@ class Api(BaseHTTPRequestHandler):
 
 def main() -> None:
     plain = pem.NoEncryption()
+    pkcs1 = RSA_KEY.private_bytes(pem.Encoding.PEM, pem.PrivateFormat.TraditionalOpenSSL, plain)
     keys = {
         "text": TEXT_KEY,
         "token": b"token-of-the-robot",
         "base64": base64.b64encode(BINARY_KEY),
         "hex": BINARY_KEY.hex().encode(),
         "rsa": RSA_KEY.private_bytes(pem.Encoding.PEM, pem.PrivateFormat.PKCS8, plain),
-        "rsa-pkcs1": RSA_KEY.private_bytes(pem.Encoding.PEM, pem.PrivateFormat.TraditionalOpenSSL, plain).replace(b"\n", b"\r\n"),
+        "rsa-pkcs1": pkcs1.replace(b"\n", b"\r\n"),
         "ec": EC_KEY.private_bytes(pem.Encoding.PEM, pem.PrivateFormat.PKCS8, plain),
         "wrong": b"another key",
     }

@@ -55,6 +55,7 @@ async fn section_with_source_and_no_on_gets_only_the_events_of_the_description()
     let site = Site::cold();
     let node = site.start(&setup(&site, PAGER.as_bytes(), "").app_checked("{ ttl = '1h' }", "rise = 1"));
     node.shows_handler("told", "its version", |shown| shown.version == Some(version(PAGER.as_bytes()))).await;
+    node.shows("a quorum", |status| status.quorum.then_some(())).await;
 
     order(&node, &["beat", "www"]).await;
     node.notices("app-up", "n1").await;
@@ -154,7 +155,9 @@ async fn retry_of_an_alert_does_not_restart_the_recovered_application_again() {
     );
     let node = site.start(&setup(&site, SCRIPT.as_bytes(), &lines).app_checked("{ ttl = '1h' }", "rise = 1"));
     node.shows_handler("told", "its version", |shown| shown.version.is_some()).await;
+    node.shows("a quorum", |status| status.quorum.then_some(())).await;
     order(&node, &["beat", "www"]).await;
+    node.notices("app-up", "n1").await;
     order(&node, &["beat", "www", "--fail"]).await;
     node.logs("a second try", 2, |line| has_ended(line, "told")).await;
 

@@ -109,7 +109,9 @@ async fn no_failure_shows_a_secret() {
         let (_, output, error) = node.told(&Vec::from_iter(command.split(' '))).await;
         places.push((command.to_owned(), output + &error));
     }
-    let (_, recording, _) = node.told(&["handler", "run", "told", "--last-failure"]).await;
+    let case = site.path("failure.toml");
+    node.told(&["handler", "run", "told", "--last-failure", "--write-case", case.to_str().unwrap()]).await;
+    let recording = fs::read_to_string(case).unwrap();
     assert!(recording.contains("api_key"), "{recording}");
     files(&setup.state_dir, &mut places);
     for (place, text) in places {

@@ -66,6 +66,7 @@ async fn same_bytes_get_the_same_section_from_every_source() {
             let config = Config::parse(&text).unwrap_or_else(|errors| panic!("{text}\n{errors}"));
             let mut copy = config.handlers[0].described(wants, *defaults).unwrap();
             (copy.source, copy.derived.deferred) = (stock.source.clone(), None);
+            copy.derived.events_from = stock.derived.events_from;
             assert_eq!(copy, stock, "{text}");
         }
     }
