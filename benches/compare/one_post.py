@@ -15,15 +15,15 @@ import statistics
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
 
 from agents import NODE, Agent, Picored, Serf, name
 from cluster import Cluster
-from network import Namespace, address, network
+from network import address, network
 from usage import children_cpu_seconds, cpu_seconds
+from website import receiving
 
 NATIVE = Path(__file__).resolve().with_name("native")
 PORT = 8090
@@ -154,21 +154,9 @@ def build_peer(peer: str, directory: Path) -> list[str]:
 
 
 @contextlib.contextmanager
-def receiving(host: Namespace) -> Iterator[None]:
-    with host.entered():
-        server = http.server.HTTPServer(("127.0.0.1", PORT), Receiver)
-    with server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        try:
-            yield
-        finally:
-            server.shutdown()
-
-
-@contextlib.contextmanager
 def running(agent: Agent) -> Iterator[Cluster]:
     """Runs the agent as a cluster of one, beside a receiver."""
-    with network(1) as hosts, receiving(hosts[1]), contextlib.closing(Cluster(agent, hosts)) as cluster:
+    with network(1) as hosts, receiving(hosts[1], PORT, Receiver), contextlib.closing(Cluster(agent, hosts)) as cluster:
         cluster.start_all()
         yield cluster
 

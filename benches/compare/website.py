@@ -1,9 +1,11 @@
-"""A website in a network namespace that fails on demand."""
+"""A website in a network namespace that fails on demand, and a server for the requests of handlers."""
 
 import contextlib
+import http.server
 import socket
 import threading
 import time
+from collections.abc import Iterator
 
 from network import Namespace
 
@@ -55,3 +57,21 @@ class Website:
             status = "503 Service Unavailable" if client in self.fail_once_for else self.status
             self.fail_once_for.discard(client)
             connection.sendall(f"HTTP/1.1 {status}\r\nContent-Length: 2\r\nConnection: close\r\n\r\nhi".encode())
+
+
+class ReceivingServer(http.server.HTTPServer):
+    # Many handlers may connect at the same moment.
+    request_queue_size = 1024
+
+
+@contextlib.contextmanager
+def receiving(host: Namespace, port: int, receiver: type[http.server.BaseHTTPRequestHandler]) -> Iterator[None]:
+    """Lets `receiver` answer the requests to this port of the host's loopback address."""
+    with host.entered():
+        server = ReceivingServer(("127.0.0.1", port), receiver)
+    with server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield
+        finally:
+            server.shutdown()
