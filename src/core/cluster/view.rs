@@ -234,6 +234,11 @@ impl View {
         self.claimed.keys()
     }
 
+    /// Whether `app` is one of [`Self::all_apps`].
+    pub(crate) fn has_had_app(&self, app: &AppName) -> bool {
+        self.claimed.contains_key(app)
+    }
+
     /// The applications that a member has now, up or down.
     pub fn apps(&self) -> impl Iterator<Item = &AppName> {
         self.claimed.keys().filter(|app| !self.claims(app).is_empty())

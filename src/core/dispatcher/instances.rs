@@ -21,6 +21,11 @@ pub(super) fn apps(known: &Known) -> BTreeSet<&AppName> {
     apps
 }
 
+/// Whether `app` is one of [`apps`].
+pub(super) fn is_known_app(known: &Known, app: &AppName) -> bool {
+    known.view.has_had_app(app) || known.claims.contains_key(app)
+}
+
 /// The instances of `app` without their tags, sorted by member.
 pub(super) fn instances(cx: Context<'_>, app: &AppName) -> Vec<Instance> {
     let mut names = BTreeSet::new();

@@ -31,7 +31,7 @@ use crate::cluster::mode::Mode;
 use crate::cluster::view::Member;
 use crate::config::Handler;
 use crate::dispatcher::facts::{Context, Quorum};
-use crate::dispatcher::instances::{apps, is_planned_absence};
+use crate::dispatcher::instances::{apps, is_known_app, is_planned_absence};
 use crate::dispatcher::ledger::MAX_ATTEMPTS;
 use crate::dispatcher::scheduler::Scheduler;
 use crate::protocol::feed::{Belief, Death, Fate, Feed, MAX_FEED, Stamp, StoredFeed, Term};
@@ -58,7 +58,14 @@ struct Pass<'a> {
     key: &'a ScopeKey,
 }
 
-impl Pass<'_> {
+impl<'a> Pass<'a> {
+    /// The applications on which the scope's events can depend.
+    fn apps(&self) -> BTreeSet<&'a AppName> {
+        let known = self.cx.known;
+        let Some(app) = &self.key.app else { return apps(known) };
+        is_known_app(known, app).then_some(app).into_iter().collect()
+    }
+
     /// Whether the handler may run for `app`. A publisher has nothing to publish for one that was never up.
     fn has_set(&self, app: &AppName) -> bool {
         !self.mode.has_role || self.cx.facts.governor.wanted(app).is_some()

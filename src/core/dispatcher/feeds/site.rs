@@ -86,7 +86,7 @@ impl Site {
 
         let is_in_scope =
             |app: &&AppName| key.app.as_ref() == Some(app) || mode.has_single_scope() && handler.sees(app);
-        let mut apps_with_set = super::apps(known);
+        let mut apps_with_set = pass.apps();
         let apps: Vec<_> = apps_with_set.iter().copied().filter(is_in_scope).collect();
         apps_with_set.retain(|app| pass.has_set(app));
 

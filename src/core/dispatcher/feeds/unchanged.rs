@@ -3,9 +3,9 @@
 //! When a comparison has left nothing open, an alive member needs no further look until the view updates it, or until the feed
 //! or the applications change. So a newcomer costs a feed the same at any size of the cluster.
 
+use super::Pass;
 use super::site::{Finding, Site};
 use super::state::belief_after;
-use super::{Pass, apps};
 use crate::cluster::presence::{Presence, Reach};
 use crate::cluster::view::Member;
 use crate::protocol::feed::{Belief, Fate, Feed, Stamp};
@@ -17,7 +17,7 @@ pub(super) struct Compared {
     stamp: Stamp,
     /// The revision of the view.
     revision: u64,
-    /// All applications, and whether the handler may run for each.
+    /// The applications of the pass, and whether the handler may run for each.
     apps: Vec<(AppName, bool)>,
 }
 
@@ -34,14 +34,14 @@ impl Compared {
         }
 
         let known = pass.cx.known;
-        let apps = apps(known).into_iter().map(|app| (app.clone(), pass.has_set(app))).collect();
+        let apps = pass.apps().into_iter().map(|app| (app.clone(), pass.has_set(app))).collect();
         Some(Self { stamp: feed.stamp, revision: known.view.revision(), apps })
     }
 
     /// Whether it still holds for the members that it [covers](Self::covers).
     pub(super) fn holds(&self, pass: &Pass<'_>, feed: &Feed) -> bool {
         let known = pass.cx.known;
-        let present = apps(known).into_iter().map(|app| (app, pass.has_set(app)));
+        let present = pass.apps().into_iter().map(|app| (app, pass.has_set(app)));
         let has_same_apps = present.eq(self.apps.iter().map(|(app, has_set)| (app, *has_set)));
 
         self.stamp == feed.stamp && known.view.last_removal() <= self.revision && has_same_apps
