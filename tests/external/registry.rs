@@ -300,6 +300,25 @@ async fn a_component_without_the_required_signature_is_refused() {
     );
 }
 
+#[tokio::test]
+async fn add_warns_if_no_section_of_the_registry_covers_the_component() {
+    let registry = Registry::start();
+    registry.push("1.0", &fs::read(fixture("ok")).unwrap()).await;
+    let host = format!("127.0.0.1:{}", registry.port);
+
+    for (path, warns) in [("acme/tol", true), ("acme/told", false), ("acme", false)] {
+        let site = Site::new();
+        let rules = registry.section("").replace(&host, &format!("{host}/{path}"));
+        let setup = site.setup("n1", "127.0.0.1:0").handler_from("told", &registry.reference("1.0"), &rules);
+        let node = site.start(&setup);
+        node.shows_handler("told", "that it waits", |shown| shown.state.starts_with("not here yet")).await;
+
+        let added = handler(&site.write(&setup), &["add", "told"]).await;
+        let stderr = String::from_utf8_lossy(&added.stderr);
+        assert_eq!(stderr.contains("no [[registry]] covers"), warns, "{path}: {stderr}");
+    }
+}
+
 /// Needs `PICORED_COSIGN`, the paths of one or more versions of cosign (`.ci/long`), because their signatures differ.
 #[tokio::test]
 async fn a_signature_of_cosign_is_accepted() {

@@ -269,6 +269,20 @@ mod tests {
     use crate::operator::testing::TestKey;
 
     #[test]
+    fn key_in_a_setting_is_masked_but_its_change_shows() {
+        let shown = |key: &str| {
+            let goal = goal("1", &format!("config = {{ api_key = \"{key}\", zone = \"example.org\" }}"));
+            readable(&goal.target().unwrap().section)
+        };
+        let old = shown("k7Qp2Zr9Xw4Lm8Vt3Bn6");
+        let new = shown("f3Hs8Jd1Ky5Pc9Wa2Ue7");
+
+        assert!(!old.contains("k7Qp2Zr9Xw4Lm8Vt3Bn6"), "{old}");
+        assert!(old.contains("example.org"), "{old}");
+        assert_ne!(old, new);
+    }
+
+    #[test]
     fn step_from_a_signed_to_an_unsigned_component_warns() {
         let component = |version: &str, evidence| {
             let digest = Some(picored_core::types::digest::Digest::of(version.as_bytes()));
