@@ -21,6 +21,7 @@ from urllib.response import addinfourl
 SCRIPT = "handler.py"
 # picored sets these headers itself.
 OWN_HEADERS = ("connection", "content-length", "transfer-encoding")
+MAX_CAUSES = 10
 
 # The input of this run: `event`, `config`, `node`, `members`, `apps`, `instances` and `values`.
 run: dict[str, Any] = json.loads(input())
@@ -181,6 +182,15 @@ def _script_failure(error: Exception, source: str) -> dict[str, Any]:
     return failure
 
 
+def _refusal_behind(error: BaseException) -> _HostError | None:
+    """Finds a request that picored will never send, also if a library has wrapped its exception."""
+    for _ in range(MAX_CAUSES):
+        if isinstance(error, _HostError) and error.kind in ("denied", "invalid"):
+            return error
+        error = error.__cause__ or error.__context__ or error
+    return None
+
+
 def failure_of(error: Exception) -> dict[str, Any]:
     """The result of a run that ends with this exception."""
     if isinstance(error, Failure):
@@ -189,9 +199,10 @@ def failure_of(error: Exception) -> dict[str, Any]:
         return {"text": str(error), "permanent": True}
     if isinstance(error, HTTPError):
         return _status_failure(error)
+    if refusal := _refusal_behind(error):
+        return {"text": str(refusal.reason), "permanent": True}
     if isinstance(error, URLError):
-        is_permanent = isinstance(error, _HostError) and error.kind in ("denied", "invalid")
-        return {"text": str(error.reason), "permanent": is_permanent}
+        return {"text": str(error.reason)}
     return _script_failure(error, _source)
 
 
