@@ -16,9 +16,9 @@ use crate::diagnostics::explain::when::clock;
 
 /// Keep an application or a server in DNS, even when it fails
 ///
-/// No server removes its addresses because of a failed check or a dead server, until `picored release` on this server or
-/// until the time is over. A restart does not end it. Maintenance, `picored leave` and `picored forget` still remove
-/// them.
+/// The held addresses stay in DNS even if a check fails or a server dies. The hold lasts until its time is over, or until
+/// you run `picored release` on this server. A restart does not end it. Maintenance, `picored leave` and `picored forget`
+/// still remove the addresses, except a name's last one.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored hold www --for 2h    # all servers of the application\n  \
                         picored hold web3            # all applications of one server\n  picored release www")]
