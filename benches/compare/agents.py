@@ -146,14 +146,19 @@ class Picored:
 
     def get(self, node: int, path: str, timeout: float = 60) -> Any:
         """Returns the JSON at a path of the node's admin API, or None if the node does not answer with 200."""
+        body = self.request(node, "GET", path, timeout)
+        return None if body is None else json.loads(body)
+
+    def request(self, node: int, method: str, path: str, timeout: float = 60) -> bytes | None:
+        """Returns the body of the admin API's answer, or None if that is not 200."""
         with contextlib.closing(http.client.HTTPConnection("picored")) as api:
             api.sock = socket.socket(socket.AF_UNIX)
             api.sock.settimeout(timeout)
             try:
                 api.sock.connect(self.socket(node))
-                api.request("GET", path)
+                api.request(method, path)
                 response = api.getresponse()
-                return json.load(response) if response.status == http.client.OK else None
+                return response.read() if response.status == http.client.OK else None
             except OSError:
                 return None
 

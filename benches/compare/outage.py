@@ -71,9 +71,11 @@ class CrowdedPicored(Picored):
         text += "".join(APP.format(number=number, address=own) for number in range(self.app_count))
         text += "".join(WEBHOOK.format(number=number, port=PORT) for number in range(self.webhook_count))
 
-        config = self.directory / f"{name(node)}.toml"
-        config.write_text(text)
-        return [self.program, "run", "--log-format", "json", "--config", str(config)]
+        self.config(node).write_text(text)
+        return [self.program, "run", "--log-format", "json", "--config", str(self.config(node))]
+
+    def config(self, node: int) -> Path:
+        return self.directory / f"{name(node)}.toml"
 
     def application(self, node: int) -> None:
         return None
