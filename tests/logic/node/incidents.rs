@@ -195,6 +195,7 @@ fn server_that_a_gate_keeps_is_reported_again_when_it_leaves_dns() {
     net.set_apps(0, true);
     let messages = net.messages(230);
     let all_clear = ALL_CLEAR.replacen("web3", "web1", 2) + " It was down for TIME: the check failed (timed out).";
+    assert_eq!(messages.len(), 5, "{messages:#?}");
     assert!(messages.contains(&all_clear), "{messages:?}");
     assert_eq!(messages.iter().filter(|it| it.contains("share a failure")).count(), 1, "{messages:?}");
     assert!(messages.last().unwrap().ends_with("is out of DNS: www.example.org has web1."), "{messages:?}");

@@ -146,6 +146,7 @@ fn reload_restart_or_reboot_of_the_watchers_neither_prevents_nor_ends_the_alert(
                 }
                 net.run(300_000);
                 assert_eq!(without_updates(&net), [format!("{incident} open")], "{:#?}", net.chat());
+                assert!(alerts(&net).len() <= 2, "at most one update: {:#?}", net.chat());
             }
 
             net.visits.paths.clear();
