@@ -428,6 +428,7 @@ impl Node {
             election.poll_timeout(known, &wiring::election_facts(now, known, peers, local, publisher, dispatcher)),
             publisher.poll_timeout(known),
             dispatcher.poll_timeout(),
+            dispatcher.feeds.poll_timeout(known),
             values.poll_timeout(),
             self.rollouts.poll_timeout(),
             self.turns.poll_timeout(),

@@ -291,6 +291,9 @@ impl Driver {
             if let Some(ended) = self.ended.take() {
                 return ended;
             }
+            // In a large outage an input is always ready, and the admin socket would get no turn.
+            tokio::task::yield_now().await;
+
             let wake = [self.node.poll_timeout(), self.tell_alive()].into_iter().flatten().min();
             let wake = wake.map(|at| self.clock.to_tokio(at));
             let sleep = async {

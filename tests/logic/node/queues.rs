@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use picored_core::config::{Handler, RunOn, TwoNode};
+use picored_core::config::{App, Handler, RunOn, TwoNode};
 use picored_core::dispatcher::ledger::MAX_QUEUED;
 use picored_core::protocol::vote::MAX_VOTERS;
 use picored_core::types::ablation::{Safeguard, Safeguards};
@@ -422,6 +422,36 @@ fn only_voters_keep_a_copy_of_the_feed_in_a_large_cluster() {
     net.run(5000);
     assert_eq!(net.received_about(other), caused);
     assert!(net.disk(other).feeds.is_empty() && !net.disk(0).feeds.is_empty());
+}
+
+/// With this many feeds, changes that follow each other closely share a pass.
+#[test]
+fn many_applications_that_fail_together_give_each_handler_each_event_once() {
+    let mut net = Net::new(1);
+    net.configure(|it| *it = it.clone().with_hook(&[EventKind::AppDown, EventKind::AppUp]));
+    net.settle_with(3, |_, settings| {
+        let hook = settings.handlers.pop().unwrap();
+        let named = |number| Handler { name: format!("hook{number}").parse().unwrap(), ..hook.clone() };
+        settings.handlers.extend((0..20).map(named));
+
+        let app = settings.apps[0].clone();
+        let named = |number| App { name: format!("site{number}").parse().unwrap(), ..app.clone() };
+        settings.apps.extend((1..12).map(named));
+    });
+    let told = |net: &Net, kind| {
+        let runs = net.runs().into_iter().map(|(.., run)| &run.delivery);
+        let runs = runs.filter(|it| it.event.kind == kind && it.key.handler.as_str().starts_with("hook"));
+        Vec::from_iter(runs.map(|it| it.key.clone()))
+    };
+    assert_eq!(told(&net, EventKind::AppUp), [], "the state at the start is no event");
+
+    for (is_up, kind) in [(false, EventKind::AppDown), (true, EventKind::AppUp)] {
+        net.set_apps(1, is_up);
+        net.run(40_000);
+        let scopes = told(&net, kind);
+        assert_eq!(scopes.len(), 12 * 20);
+        assert_eq!(BTreeSet::from_iter(scopes).len(), 12 * 20);
+    }
 }
 
 #[test]

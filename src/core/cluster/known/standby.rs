@@ -64,7 +64,8 @@ impl Known {
 
     /// Whether `app` is the [`Self::primary_check`] of another application.
     pub(crate) fn is_primary_check(&self, app: &AppName) -> bool {
-        self.view.apps().any(|other| self.primary_check(other) == Some(app))
+        let site = app.as_str().strip_suffix(PRIMARY_SUFFIX).and_then(|site| self.app_named(site));
+        site.is_some_and(|site| self.primary_check(site) == Some(app))
     }
 
     /// Whether a passing check of `app` only shows that there are saved pages, because no server is known to accept writes.

@@ -114,6 +114,8 @@ pub(crate) struct Feeds {
     /// Whether a pass is needed now, or at the next tick.
     is_due: bool,
     is_timed: bool,
+    /// No full pass begins before this time.
+    paused_until: Instant,
     /// The only scopes that need a pass, unless a full one is due.
     changed: BTreeSet<ShortDigest>,
     /// The first change of the feeds since they were persisted.
@@ -372,7 +374,7 @@ impl Feeds {
     /// Whether a pass is needed now.
     pub(crate) fn take_due(&mut self, known: &Known, scheduler: &Scheduler) -> bool {
         let has_work = || handlers(known).next().is_some() || !self.scopes.is_empty() || !scheduler.is_idle();
-        if !self.is_due {
+        if !self.is_due || self.is_pausing(known) {
             return !self.changed.is_empty();
         }
 

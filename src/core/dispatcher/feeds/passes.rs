@@ -15,6 +15,7 @@ use crate::dispatcher::scheduler::Scheduler;
 use crate::dispatcher::scope;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::vote::MAX_VOTERS;
+use crate::types::time::Instant;
 
 /// With up to this many feeds a full pass is cheap, so each change gets one, and is persisted at once. With thousands, a pass
 /// and a write for each delivery would keep the node from answering its peers, which would take it for dead.
@@ -26,6 +27,13 @@ const MAX_EAGER_FEEDS: usize = 32;
 fn batch_time(known: &Known) -> Duration {
     const PER_MEMBER: Duration = Duration::from_millis(25);
     PER_MEMBER * known.view.members().len().saturating_sub(MAX_VOTERS) as u32
+}
+
+/// After a full pass, changes of the site are collected for this long. If sixty applications fail at once, a pass for each of
+/// them would silence the node for many seconds. A change after a quiet time is not delayed.
+fn pause_after_pass(feeds: usize) -> Duration {
+    const PER_FEED: Duration = Duration::from_micros(250);
+    PER_FEED * feeds.saturating_sub(MAX_EAGER_FEEDS) as u32
 }
 
 impl Scope {
@@ -59,6 +67,18 @@ impl Feeds {
         } else {
             self.changed.insert(tag);
         }
+    }
+
+    /// Whether the next full pass must wait. One that starts feeds never does, or a pass over one scope could start that
+    /// feed empty, and report each healthy server as new.
+    pub(super) fn is_pausing(&self, known: &Known) -> bool {
+        let starts_feeds = !self.has_had_majority || !self.added.is_empty();
+        known.seen.at < self.paused_until && !starts_feeds && !known.is_leaving
+    }
+
+    /// When a full pass that has had to wait can begin.
+    pub(crate) fn poll_timeout(&self, known: &Known) -> Option<Instant> {
+        (self.is_due && self.is_pausing(known)).then_some(self.paused_until)
     }
 
     /// Brings the feeds of this node up to date.
@@ -119,6 +139,7 @@ impl Feeds {
         }
         self.is_timed |= self.site.is_waiting;
         self.prune_and_persist(known, &used, scheduler);
+        self.paused_until = now.at + pause_after_pass(self.scopes.len());
     }
 
     /// Drops the feeds that no node uses, and persists the others if they have changed.

@@ -166,6 +166,12 @@ impl Ledger {
             .sum()
     }
 
+    /// The handlers that have lines, found without visiting each line.
+    fn handlers(&self) -> impl Iterator<Item = &HandlerName> {
+        let last = self.lines.keys().next_back().map(|key| &key.handler);
+        std::iter::successors(last, |handler| Some(&self.lines.range(..first_scope(handler)).next_back()?.0.handler))
+    }
+
     fn lines_of<'l>(&'l self, handler: &'l HandlerName) -> impl Iterator<Item = (&'l ScopeKey, &'l Line)> {
         self.lines.range(first_scope(handler)..).take_while(move |(key, _)| key.handler == *handler)
     }
@@ -203,17 +209,12 @@ impl Ledger {
     /// Like [`Self::poll_timeout`], with the scope of that delivery.
     pub fn next(&self, may_start: impl Fn(&ScopeKey) -> bool) -> Option<(Instant, &ScopeKey)> {
         let mut best: Option<((Instant, u64), &ScopeKey)> = None;
-        let mut full: Option<&HandlerName> = None;
-        for (key, line) in &self.lines {
+        let with_room = self.handlers().filter(|handler| !self.is_full(handler));
+        for (key, line) in with_room.flat_map(|handler| self.lines_of(handler)) {
             let Some((due, delivery)) = &line.waiting else { continue };
             let rank = (*due, delivery.id.number);
             // In an outage thousands may wait, so the costly questions are asked only of those that could be next.
-            if best.is_some_and(|(best, _)| best <= rank) || full == Some(&key.handler) {
-                continue;
-            }
-            if self.is_full(&key.handler) {
-                full = Some(&key.handler);
-            } else if self.is_free(key) && may_start(key) {
+            if best.is_none_or(|(best, _)| rank < best) && self.is_free(key) && may_start(key) {
                 best = Some((rank, key));
             }
         }

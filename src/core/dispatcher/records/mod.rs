@@ -272,18 +272,21 @@ impl RecordStore {
 
     /// What the publishers that this node or another one has now maintain, in DNS or elsewhere.
     pub(super) fn maintained<'a>(&'a self, known: &'a Known) -> Vec<Records<'a>> {
-        self.reported(known, |scope| known.is_published_by(scope))
+        let mut records = self.reported(known, |handler| known.mode(handler).has_role);
+        records.retain(|it| known.is_published_by(&it.scope));
+        records
     }
 
-    fn reported<'a>(&'a self, known: &'a Known, counts: impl Fn(&Scope) -> bool) -> Vec<Records<'a>> {
+    /// The records of the own handlers that `counts` accepts, and of those that only other nodes have.
+    fn reported<'a>(&'a self, known: &'a Known, counts: impl Fn(&Handler) -> bool) -> Vec<Records<'a>> {
         let (apps, remote): (Vec<_>, _) = (known.view.apps().collect(), known.remote_handlers());
-        let own = known.settings.handlers.iter().flat_map(|handler| {
+        let own = known.settings.handlers.iter().filter(|it| counts(it)).flat_map(|handler| {
             let tag = ShortDigest::of_name(&handler.name);
             apps.iter().filter(|app| handler.sees(app)).map(move |app| (tag, (*app).clone()))
         });
         let others = self.reports.keys().filter(|(tag, app)| remote.contains_key(tag) && apps.contains(&app));
         let scopes: BTreeSet<_> = own.chain(others.cloned()).collect();
-        scopes.into_iter().filter(counts).filter_map(|scope| self.records_of(known, scope)).collect()
+        scopes.into_iter().filter_map(|scope| self.records_of(known, scope)).collect()
     }
 
     pub(super) fn records_of<'a>(&'a self, known: &'a Known, scope: Scope) -> Option<Records<'a>> {
@@ -348,8 +351,7 @@ impl RecordStore {
             warning: it.warning().filter(|_| !it.is_dns() && !self.warns_needlessly(known, &it.scope)),
             unusable: self.unusable(known, &it.scope).into_iter().map(ToString::to_string).collect(),
         };
-        let all =
-            self.reported(known, |scope| handler_of(known, scope).is_none_or(|it| !it.dry_run)).into_iter().map(status);
+        let all = self.reported(known, |handler| !handler.dry_run).into_iter().map(status);
         all.filter(|it| it.warning.is_some() || !it.unusable.is_empty()).collect()
     }
 

@@ -73,12 +73,20 @@ impl Runners {
     /// Determines the scopes that this node runs, and returns those that it did not run before.
     pub(super) fn claim_scopes(&mut self, cx: Context<'_>, versions: &Versions) -> Vec<ScopeKey> {
         let known = cx.known;
-        let keys = known.settings.handlers.iter().filter(|_| known.is_ready()).flat_map(|handler| {
+        let mut own = BTreeSet::new();
+        for handler in known.settings.handlers.iter().filter(|_| known.is_ready()) {
             let is_per_app = !known.mode(handler).has_single_scope();
-            let apps = known.view.apps().filter(move |app| is_per_app && handler.sees(app));
-            apps.map(Some).chain([None]).map(|app| scope::key(handler, app))
-        });
-        let own: BTreeSet<_> = keys.filter(|key| self.runs(cx, versions, key, None)).collect();
+            let apps = known.view.apps().filter(|app| is_per_app && handler.sees(app));
+            let keys = apps.map(Some).chain([None]).map(|app| scope::key(handler, app));
+
+            let runs_all = runner_of_all_scopes(cx, handler).map(|runner| *runner == known.settings.name);
+            own.extend(keys.filter(|key| {
+                let runs = || self.runs(cx, versions, key, None);
+                debug_assert!(runs_all.is_none_or(|it| it == runs()), "a choice for each scope has the same result");
+                runs_all.unwrap_or_else(runs)
+            }));
+        }
+
         let new = own.difference(&self.own).cloned().collect();
         self.own = own;
         new
@@ -167,6 +175,18 @@ impl Runners {
             }
         }
     }
+}
+
+/// The leader, if it can run each scope of `handler`. That is the usual case, and spares a choice for each application.
+fn runner_of_all_scopes<'a>(cx: Context<'a>, handler: &Handler) -> Option<&'a NodeName> {
+    let Context { known, facts, .. } = cx;
+    if !known.mode(handler).has_one_runner() {
+        return None;
+    }
+
+    let claim = claim_of(known, &handler.name, facts.leader?)?;
+    let is_able = claim.failing.is_empty() && agreed_version(known, &handler.name)?.includes(claim.tag);
+    is_able.then_some(claim.node)
 }
 
 fn choose<'a>(cx: Context<'a>, versions: &Versions, key: &ScopeKey) -> Option<&'a NodeName> {
