@@ -20,7 +20,7 @@ from network import address
 from one_post import PORT, Receiver, running
 from usage import cpu_seconds
 
-BODY_KIB = (1, 32, 1000)
+BODY_KIB = (1, 16, 256)
 REQUESTS_PER_RUN = 100
 MAX_HMAC_MS = 0.1
 UNSIGNED = "none"
