@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::StatusCode;
-use picored_core::config::{Derived, Handler};
+use picored_core::config::{Derived, EventsFrom, Handler};
 use picored_core::lifecycle::{self, Authority, Event, Origin, Request, Takeover, Task, Ticket};
 use picored_core::node::{ActionResults, Input, Invocation};
 use picored_core::permissions::lock::Locked;
@@ -44,6 +44,13 @@ pub(super) struct Handlers {
     metrics: Metrics,
     reports: mpsc::Sender<Report>,
     pub(super) runs: Runs,
+}
+
+/// Whether the description of `version` may decline the event of a run that began before it was loaded. The node must then look
+/// at that event again. Otherwise a script that resets failed servers could get a maintenance, at the moment of its approval.
+fn may_decline(version: &Loaded, run: &Invocation) -> bool {
+    let derived = &version.handler().derived;
+    run.delivery.is_of_feed() && (derived.only_failures || derived.events_from == EventsFrom::Description)
 }
 
 impl Handlers {
@@ -126,13 +133,16 @@ impl Handlers {
     fn start_waiting(&mut self, name: &HandlerName, reason: &str) {
         let Some(slot) = self.slots.get_mut(name) else { return };
         for (run, since) in std::mem::take(&mut slot.waiting) {
-            if let Some(version) = &slot.current {
+            if let Some(version) = slot.current.as_ref().filter(|version| !may_decline(version, &run)) {
                 if let LogEvent::Started(delivery, waited, version) = self.runs.start(version, run, since) {
                     notices::started(&delivery, waited, Some(version));
                 }
                 continue;
             }
-            let (end, waited) = (RunEnd::Stopped(StopReason::Load, reason.to_owned()), run.queued + since.elapsed());
+
+            let reason = if slot.current.is_some() { "it was still being loaded" } else { reason };
+            let end = RunEnd::Stopped(StopReason::Load, reason.to_owned());
+            let waited = run.queued + since.elapsed();
             notices::started(&run.delivery, waited, None);
             self.metrics.run_began(name.as_str(), waited);
             self.metrics.run_ended(name.as_str(), Duration::ZERO);

@@ -118,6 +118,33 @@ async fn new_handler_gets_no_declined_event_from_the_time_before_it_was_loaded()
 }
 
 #[tokio::test]
+async fn retry_that_loads_a_repaired_script_gives_it_no_declined_event() {
+    let site = Site::cold();
+    let path = site.path("pager.js");
+    fs::write(&path, "export default (").unwrap();
+    let pager = format!("name = 'pager'\nprovider = 'file:{}'", path.display());
+    let setup = setup(&site, PAGE.as_bytes(), "").short_handler(&pager).app_checked("{ ttl = '1h' }", "rise = 1");
+    let node = site.start(&setup);
+    node.shows_handler("told", "its version", |shown| shown.version.is_some()).await;
+    order(&node, &["beat", "www"]).await;
+    said(&node, "healthy").await;
+    order(&node, &["maintenance", "on"]).await;
+    node.shows_handler("pager", "a failed run", |shown| shown.last.is_some()).await;
+
+    fs::write(&path, PAGER).unwrap();
+    node.shows_handler("pager", "its version", |shown| shown.version.is_some()).await;
+    node.told(&["maintenance", "off"]).await;
+    order(&node, &["beat", "www"]).await;
+    said(&node, "healthy").await;
+    order(&node, &["beat", "www", "--fail"]).await;
+
+    node.shows_handler("pager", "one event", |shown| {
+        shown.last.as_ref().is_some_and(|it| it.text == "app-down check;")
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn check_and_reload_ask_whether_a_script_with_endpoints_publishes() {
     const ADVICE: &str = "handler balancer reads the published addresses, but a drain does not wait for it";
     let site = Site::cold();
