@@ -226,7 +226,10 @@ def refuse_in_the_dry_run(site: PushSite) -> None:
 
 def restore_after_a_failure(site: PushSite) -> None:
     broken_check = f"sed -i -E 's|^(check = . http = \"http://[^/]*/)[^\"]*|\\1missing|' {MAIN}"
+    refuse_edit(site, broken_check, "web1: www is up, but would fail its new check")
+    site.web1.run("touch /var/www/html/missing")
     refuse_edit(site, broken_check, "web2 is back on its old config: www is up, but would fail its new check")
+    site.web1.run("rm /var/www/html/missing")
     wrong_zone = f"sed -i 's/^zone = .*/zone = \"org\"/' {MAIN}"
     refuse_edit(site, wrong_zone, "web2 is back on its old config: the handler dns worked")
 
@@ -266,6 +269,26 @@ def keep_an_own_script(site: PushSite) -> None:
     assert site.push().count("except for /usr/local/bin/probe") == 2
     assert all(server.ipv4 in server.run("cat /usr/local/bin/probe") for server in site.servers)
     site.web1.run("rm /etc/picored.d/probe.toml")
+    site.push()
+
+
+def healthy_servers(server: Machine, app: str) -> list[str]:
+    members = status(server)["members"]
+    return [member["name"] for member in members for it in member["apps"] if (it["name"], it["state"]) == (app, "up")]
+
+
+def refuse_a_second_primary(site: PushSite) -> None:
+    path = "/etc/picored.d/db.toml"
+    site.web1.run("touch /srv/primary")
+    site.web1.write(path, '[[app]]\nname = "db"\nmode = "primary"\ncheck.exec = ["/usr/bin/test", "-e", "/srv/primary"]\n')
+    site.push()
+    wait_for("web1 is the primary", lambda: healthy_servers(site.web2, "db") == ["web1"])
+
+    refuse_edit(site, f"sed -i 's|/srv/primary|/srv|' {path}", "db has another primary, but its new check passes here too")
+    site.web1.run(f"sed -i 's/\"-e\"/\"-f\"/' {path}")
+    site.push()
+
+    site.web1.run(f"rm {path}")
     site.push()
 
 
@@ -323,6 +346,7 @@ def failures(site: PushSite) -> None:
                       push_twice_at_once, refuse_a_hostile_export, join_with_a_wrong_password):
             trial(site)
             report(trial.__name__)
+    refuse_a_second_primary(site)
     site.wait_until_well()
 
 

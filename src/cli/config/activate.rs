@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, bail, ensure};
 use picored_core::config::diff::Subject;
-use picored_core::config::{App, Check, Config, Handler};
+use picored_core::config::{App, Check, Config, Handler, Mode};
 use picored_core::types::event::EventKind;
 use picored_core::types::status::{Status, state};
 
@@ -45,16 +45,7 @@ pub(super) fn run(
         return Ok("picored is not running, and will use the new config at its next start".to_owned());
     };
 
-    let mut activation = Activation {
-        plan,
-        review,
-        status,
-        layout,
-        daemon,
-        is_in_force: false,
-        passing: Vec::new(),
-        results: Vec::new(),
-    };
+    let mut activation = Activation::new(plan, review, status, layout, daemon);
     let publishers = activation.changed_publishers();
     let working: Vec<_> = publishers.iter().filter(|new| activation.has_worked(new)).map(|it| &it.name).collect();
 
@@ -76,6 +67,14 @@ pub(super) fn run(
     }
 }
 
+/// Tries the changed checks if this server has the new files already, as the source of a push has.
+///
+/// A standby fails any check, so it would accept a mistyped one. The active server must refuse that before any server changes.
+pub(super) fn try_present_checks(plan: &Plan, review: &Review, layout: &Layout, daemon: &Daemon) -> anyhow::Result<()> {
+    let Some(status) = review.status.as_ref().filter(|_| plan.changes.is_empty()) else { return Ok(()) };
+    Activation::new(plan, review, status, layout, daemon).try_checks().with_context(|| plan.after.node.name.to_string())
+}
+
 struct Activation<'a> {
     plan: &'a Plan,
     review: &'a Review,
@@ -91,6 +90,16 @@ struct Activation<'a> {
 }
 
 impl<'a> Activation<'a> {
+    const fn new(
+        plan: &'a Plan,
+        review: &'a Review,
+        status: &'a Status,
+        layout: &'a Layout,
+        daemon: &'a Daemon,
+    ) -> Self {
+        Self { plan, review, status, layout, daemon, is_in_force: false, passing: Vec::new(), results: Vec::new() }
+    }
+
     fn try_checks(&mut self) -> anyhow::Result<()> {
         for app in self.plan.after.apps.iter().filter(|app| self.has_new_check(app)).collect::<Vec<_>>() {
             let name = &app.name;
@@ -100,6 +109,10 @@ impl<'a> Activation<'a> {
                 tried.error.map_or(Ok(()), |reason| Err(anyhow!(reason)))
             });
             self.results.push(match result {
+                // With a check that the web server answers by itself, DNS could move to a standby whose application is stopped.
+                Ok(()) if is_replica(self.status, name.as_str()) && app.selection.mode == Mode::Primary => {
+                    bail!("{name} has another primary, but its new check passes here too: it must pass only on the primary")
+                }
                 Ok(()) => {
                     self.passing.push(app);
                     format!("{name} passes its check")
@@ -250,6 +263,11 @@ fn own_apps(status: &Status) -> impl Iterator<Item = (&str, &state::Health)> {
 
 fn is_up(status: &Status, app: &str) -> bool {
     own_apps(status).any(|(name, health)| name == app && *health == state::Health::Up)
+}
+
+/// Whether `app` has the primary mode, and another server is its primary.
+fn is_replica(status: &Status, app: &str) -> bool {
+    status.primaries(app).is_some_and(|primaries| !primaries.is_empty() && !primaries.contains(&status.node.as_str()))
 }
 
 /// What a restarted daemon had `before`, and does not have `now`.

@@ -65,6 +65,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
     let review = Review::new(&plan, &bundle, &daemon, store.staging(), args.overwrite)?;
     let id = report::plan_id(&bundle, &plan, &review);
     if args.dry_run {
+        activate::try_present_checks(&plan, &review, &layout, &daemon)?;
         return output::print(&format!("{}plan: {id}\n", report::text(&plan, &review, &layout)));
     }
 
