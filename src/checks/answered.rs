@@ -40,6 +40,11 @@ impl Target {
         Self { place: format!("{}/certificate", self.place), address: self.address.clone() }
     }
 
+    /// The site that has answered in this target's place, although it has another name.
+    pub(super) fn other_site(&self) -> Self {
+        Self { place: format!("{}/other-site", self.place), address: self.address.clone() }
+    }
+
     /// The page behind this target's port, which a reload does not forget. An operator may close a port on purpose, but a web
     /// server that accepts a request and never responds has a frozen application.
     pub(super) fn page(&self) -> Self {
@@ -57,9 +62,9 @@ pub(super) struct Answered {
 struct State {
     /// The address that has answered in each place.
     addresses: BTreeMap<String, String>,
-    /// When it last did so, since this process started.
+    /// When it last did so. The start of this process stands for an earlier time.
     times: BTreeMap<String, Instant>,
-    /// Until when nothing is demanded of a place: a slow page, an untrusted certificate, or a name that the check covers.
+    /// Until when nothing is demanded of a place: a slow page, an untrusted certificate, another site, or a name that the check covers.
     excused: BTreeMap<String, Instant>,
 }
 
@@ -67,7 +72,9 @@ impl Answered {
     /// Continues with what `values`, the content of `journal`, have.
     pub(super) fn restore(journal: Journal, values: &Values) -> Self {
         let stored = values.get(JOURNAL_KEY).and_then(|value| serde_json::from_slice(value).ok());
-        let state = State { addresses: stored.unwrap_or_default(), ..State::default() };
+        let addresses: BTreeMap<String, String> = stored.unwrap_or_default();
+        let times = addresses.keys().map(|place| (place.clone(), Instant::now())).collect();
+        let state = State { addresses, times, ..State::default() };
         Self { journal: Some(journal), state: Mutex::new(state) }
     }
 
@@ -135,6 +142,18 @@ impl Answered {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn restart_counts_as_the_time_of_an_earlier_answer() {
+        let directory = tempfile::tempdir().unwrap();
+        let (journal, mut values) = Journal::open(&directory.path().join("journal"), &[7; 32]).unwrap();
+        values.insert(JOURNAL_KEY.to_owned(), br#"{"www/1/page": "http://www.example.org"}"#.to_vec());
+        let page = |step| Target::new(&"www".parse().unwrap(), step, "http://www.example.org".into()).page();
+
+        let answered = Answered::restore(journal, &values);
+        assert!(answered.last_time(&page(1)).is_some());
+        assert!(answered.last_time(&page(2)).is_none());
+    }
 
     #[test]
     fn slow_page_is_due_after_a_pause_and_a_quick_one_at_once() {

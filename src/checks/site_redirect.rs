@@ -79,12 +79,20 @@ impl Prober {
             let explain = |reason: String| route.explain(&origin, &reason);
             let target = route.target(app, redirects, origin.clone());
             let page = target.page();
+            if self.answered.is_excused(&target.other_site()) {
+                break;
+            }
 
             let mut is_connected = false;
             let deadline = started + app.timeout;
             let answer = match self.visit_with_any_certificate(app, &next, &target, deadline, &mut is_connected).await {
                 Ok(answer) => answer,
                 Err(failure) if has_expired(&failure) => return Err(failure.map_text(explain)),
+                // A CDN speaks HTTP to this site, and port 443 has only another one, whose failure must remove no server.
+                Err(failure) if is_of_other_site(&failure) => {
+                    self.answered.excuse(&target.other_site(), VERIFICATION_PAUSE);
+                    break;
+                }
                 Err(failure) if is_connected && failure.kind == FailureKind::Timeout => {
                     if self.answered.is_due(&page) {
                         return Err(failure.map_text(explain));
@@ -102,7 +110,7 @@ impl Prober {
                 *certificate = Certificate::Expiring { host: tls.server_name.to_string(), until };
             }
 
-            let pause = self.answered.last_time(&target).map(|time| time.elapsed());
+            let pause = self.answered.last_time(&page).map(|time| time.elapsed());
             let is_other_page = route == Route::Name || next.url.path() != check.url.path();
             if is_other_page && may_be_rate_limit(&answer, pause) {
                 return Ok(Arrival::Page);
@@ -153,7 +161,8 @@ impl Prober {
     }
 
     /// Like [`Self::visit_target`], but a certificate fails only by expiring after it has been valid. certbot often renews it on
-    /// only one of the servers. Any other fault may be an origin certificate that the operator has installed for a CDN.
+    /// only one of the servers. A trusted one for other names is an error too. Any other fault may be an origin certificate that
+    /// the operator has installed for a CDN.
     async fn visit_with_any_certificate(
         &self,
         app: &App,
@@ -174,6 +183,7 @@ impl Prober {
                     return Ok(answer);
                 }
                 Err(failure) if has_expired(&failure) && self.answered.contains(&certificate) => return Err(failure),
+                Err(failure) if is_of_other_site(&failure) => return Err(failure),
                 Err(Failure { kind: FailureKind::Certificate { .. }, .. }) => {
                     self.answered.excuse(&certificate, VERIFICATION_PAUSE);
                 }
@@ -214,6 +224,10 @@ impl Prober {
 
 const fn has_expired(failure: &Failure) -> bool {
     matches!(failure.kind, FailureKind::Certificate { fault: CertificateFault::Expired, .. })
+}
+
+const fn is_of_other_site(failure: &Failure) -> bool {
+    matches!(failure.kind, FailureKind::Certificate { fault: CertificateFault::WrongName, .. })
 }
 
 /// A login page often has a rate limit that the checks exceed, and nginx then answers with 503. It reports a dead application

@@ -154,12 +154,14 @@ async fn rate_limit_of_nginx_at_a_login_passes() {
             _ => response(302, "location: /login\r\n", ""),
         });
         let app = checking(&server, HOST);
-        let prober = stepping_prober(&[]);
+        let mut prober = stepping_prober(&[]);
         assert_eq!(prober.probe(&app).await, Ok(()));
 
         status.store(502, Ordering::SeqCst);
         assert!(prober.probe(&app).await.is_err());
         status.store(503, Ordering::SeqCst);
         assert_eq!(prober.probe(&app).await.is_ok(), is_spared, "{software}");
+        prober.reload(stepping_prober(&[]));
+        assert_eq!(prober.probe(&app).await.is_ok(), is_spared, "{software}, after a reload");
     }
 }

@@ -122,17 +122,45 @@ async fn certificates_are_refused_for_a_reason() {
     }
 }
 
+async fn serve_forever(listener: &TcpListener, certificate: &str, answer: &str) {
+    loop {
+        let (stream, _) = listener.accept().await.unwrap();
+        let Ok(mut stream) = acceptor(certificate).accept(stream).await else { continue };
+        read_head(&mut stream).await;
+        stream.write_all(answer.as_bytes()).await.unwrap();
+    }
+}
+
 #[tokio::test]
-async fn certificate_behind_a_redirect_fails_only_by_expiring_after_it_was_valid() {
-    async fn serve(listener: &TcpListener, certificate: &str, answer: &str) {
-        loop {
-            let (stream, _) = listener.accept().await.unwrap();
-            let Ok(mut stream) = acceptor(certificate).accept(stream).await else { continue };
-            read_head(&mut stream).await;
-            stream.write_all(answer.as_bytes()).await.unwrap();
+async fn server_error_behind_a_redirect_passes_only_if_the_certificate_is_of_another_site() {
+    let front = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let target = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let mut check = super::configured(
+        &format!("http = 'https://{}/', headers = {{ Host = 'localhost' }}", front.local_addr().unwrap()),
+        "",
+    );
+    check.tls.as_mut().unwrap().trust = trusting("ca.pem");
+    let app = app(&check, PATIENT);
+
+    // The first certificate is trusted, and has only the name localhost.
+    for (certificate, host, passes) in
+        [("cert.pem", "127.0.0.1", true), ("cert.pem", "localhost", false), ("self.pem", "127.0.0.1", false)]
+    {
+        let location = format!("https://{host}:{}/", target.local_addr().unwrap().port());
+        let redirect = format!("HTTP/1.1 301 Moved\r\nLocation: {location}\r\nContent-Length: 0\r\n\r\n");
+        let prober = stepping_prober(std::slice::from_ref(&app));
+        for _ in 0..2 {
+            tokio::select! {
+                verdict = prober.probe(&app) => assert_eq!(verdict.is_ok(), passes, "{certificate} as {host}: {verdict:?}"),
+                () = serve_forever(&front, "cert.pem", &redirect) => {}
+                () = serve_forever(&target, certificate, "HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\n\r\n") => {}
+            }
         }
     }
+}
 
+#[tokio::test]
+async fn certificate_behind_a_redirect_fails_only_by_expiring_after_it_was_valid() {
     let front = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let target = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let location = format!("https://localhost:{}/", target.local_addr().unwrap().port());
@@ -150,8 +178,8 @@ async fn certificate_behind_a_redirect_fails_only_by_expiring_after_it_was_valid
         for certificate in certificates {
             tokio::select! {
                 verdict = prober.probe(&app) => verdicts.push(verdict),
-                () = serve(&front, "address.pem", &redirect) => {}
-                () = serve(&target, certificate, GOOD) => {}
+                () = serve_forever(&front, "address.pem", &redirect) => {}
+                () = serve_forever(&target, certificate, GOOD) => {}
             }
         }
         assert_eq!([verdicts[0].is_ok(), verdicts[1].is_ok()], [true, passes], "{certificates:?}: {verdicts:?}");

@@ -42,7 +42,9 @@ pub enum CertificateFault {
     Expired,
     /// It is self-signed, or its issuer is not trusted.
     UnknownIssuer,
-    /// Anything else, such as a wrong name.
+    /// It is trusted, but only for other names.
+    WrongName,
+    /// Anything else.
     Other,
 }
 

@@ -68,6 +68,9 @@ fn of_certificate(wrong: &CertificateError, name: &str) -> Failure {
     let fault = match wrong {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => CertificateFault::Expired,
         CertificateError::UnknownIssuer => CertificateFault::UnknownIssuer,
+        CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
+            CertificateFault::WrongName
+        }
         _ if is_authority(wrong) => CertificateFault::UnknownIssuer,
         _ => CertificateFault::Other,
     };
