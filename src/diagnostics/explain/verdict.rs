@@ -81,8 +81,11 @@ pub(crate) fn problems(status: &Status, deliveries: &Deliveries, now: Wall) -> V
         let remedy = || format!("`picored why {app}` shows what happened.");
         // A planned removal is a problem only if a gate delays it. Maintenance is not meant to remove a primary.
         servers.retain(|it| !it.is_maintained_primary && (!it.is_planned() || it.reason.is_some()));
+        // Right after a restart, a server knows neither its own health nor that of the others.
+        let knows_site = status.state != state::Node::Joining;
         // An application without a primary has an alarm.
-        if status.primaries(app).is_none() && !servers.is_empty() && !servers.iter().any(Standing::serves) {
+        if knows_site && status.primaries(app).is_none() && !servers.is_empty() && !servers.iter().any(Standing::serves)
+        {
             found.push(ProblemKind::NoHealthyServer.about(app, format!("{app} is healthy on no server"), remedy()));
         }
         found.extend(super::shared_address::finding(app, &servers));
@@ -196,7 +199,7 @@ pub(crate) fn all_well(status: &Status) -> String {
 mod tests {
     use picored_core::types::status::FailedUpdate;
 
-    use super::super::tests::{noon, site};
+    use super::super::tests::{noon, server, site};
     use super::*;
 
     fn failing(mut status: Status) -> Status {
@@ -204,6 +207,15 @@ mod tests {
             DnsFailure { node: "web4".into(), since: "2026-01-31T11:58:00.000Z".into(), reason: "status 401".into() };
         status.dns = vec![DnsStatus { failure: Some(failure), ..status.dns[0].clone() }];
         status
+    }
+
+    #[test]
+    fn only_a_server_that_has_joined_says_that_none_is_healthy() {
+        for (state, says_so) in [(state::Node::Joining, false), (state::Node::Joined, true)] {
+            let status = Status { state, members: vec![server(1, "alive", "unknown")], ..site() };
+            let found = problems(&status, &Deliveries::default(), noon());
+            assert_eq!(found.iter().any(|it| it.kind == ProblemKind::NoHealthyServer), says_so, "{found:?}");
+        }
     }
 
     #[test]

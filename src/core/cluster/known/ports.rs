@@ -39,7 +39,7 @@ impl ClosedPort {
     pub(crate) fn text(&self) -> String {
         let Self { app, server, address, watchers, is_shared } = self;
         let watchers = list(watchers, MAX_NAMED);
-        let others = if *is_shared { ", and the port is closed on all other servers too" } else { "" };
+        let others = if *is_shared { ", and the port is closed on all other healthy servers too" } else { "" };
         format!("{watchers} cannot connect to {app} at {address} ({server}), whose check passes{others}")
     }
 

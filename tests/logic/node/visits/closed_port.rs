@@ -205,7 +205,7 @@ fn port_that_closes_on_all_servers_is_one_alert_until_it_opens_or_is_accepted() 
         let mut net = servers(count);
         net.checks.broken.extend((0..count).map(v4));
         net.run(180_000);
-        assert_eq!(said(&net, "closed on all other servers too"), 1);
+        assert_eq!(said(&net, "closed on all other healthy servers too"), 1);
 
         for machine in 0..count {
             net.stop_for_restart(machine);
