@@ -45,6 +45,11 @@ impl Target {
         Self { place: format!("{}/other-site", self.place), address: self.address.clone() }
     }
 
+    /// This target's page while it has answered only with errors for a long time. A reload does not forget that either.
+    fn broken_page(&self) -> Self {
+        Self { place: format!("{}/broken{PAGE}", self.place), address: self.address.clone() }
+    }
+
     /// The page behind this target's port, which a reload does not forget. An operator may close a port on purpose, but a web
     /// server that accepts a request and never responds has a frozen application.
     pub(super) fn page(&self) -> Self {
@@ -62,7 +67,7 @@ pub(super) struct Answered {
 struct State {
     /// The address that has answered in each place.
     addresses: BTreeMap<String, String>,
-    /// When it last did so. The start of this process stands for an earlier time.
+    /// When it last did so, or was first asked by this process.
     times: BTreeMap<String, Instant>,
     /// Until when nothing is demanded of a place: a slow page, an untrusted certificate, another site, or a name that the check covers.
     excused: BTreeMap<String, Instant>,
@@ -72,9 +77,7 @@ impl Answered {
     /// Continues with what `values`, the content of `journal`, have.
     pub(super) fn restore(journal: Journal, values: &Values) -> Self {
         let stored = values.get(JOURNAL_KEY).and_then(|value| serde_json::from_slice(value).ok());
-        let addresses: BTreeMap<String, String> = stored.unwrap_or_default();
-        let times = addresses.keys().map(|place| (place.clone(), Instant::now())).collect();
-        let state = State { addresses, times, ..State::default() };
+        let state = State { addresses: stored.unwrap_or_default(), ..State::default() };
         Self { journal: Some(journal), state: Mutex::new(state) }
     }
 
@@ -82,8 +85,27 @@ impl Answered {
         self.state().addresses.get(&target.place) == Some(&target.address)
     }
 
-    pub(super) fn last_time(&self, target: &Target) -> Option<Instant> {
-        self.state().times.get(&target.place).copied()
+    /// Records a response of the page of `target`, and returns whether it has had nothing but errors for `limit`. That is stored,
+    /// or a restart would put a broken server back into DNS for so long.
+    pub(super) fn is_broken(&self, target: &Target, is_error: bool, limit: Duration) -> bool {
+        let broken = target.broken_page();
+        if !is_error {
+            self.forget(&broken);
+            return false;
+        }
+
+        let since = *self.state().times.entry(target.page().place).or_insert_with(Instant::now);
+        if since.elapsed() >= limit {
+            self.record(&broken);
+        }
+        self.contains(&broken)
+    }
+
+    fn forget(&self, target: &Target) {
+        let mut state = self.state();
+        if state.addresses.remove(&target.place).is_some() {
+            self.persist(&state);
+        }
     }
 
     pub(super) fn record(&self, target: &Target) {
@@ -144,15 +166,22 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn restart_counts_as_the_time_of_an_earlier_answer() {
+    async fn page_with_lasting_errors_stays_broken_through_a_restart_until_it_answers() {
+        const LIMIT: Duration = Duration::from_secs(3600);
+        let target = Target::new(&"www".parse().unwrap(), 1, "http://www.example.org".into());
+        let before = Answered::default();
+        assert!(!before.is_broken(&target, true, LIMIT));
+        assert!(before.is_broken(&target, true, Duration::ZERO));
+
         let directory = tempfile::tempdir().unwrap();
         let (journal, mut values) = Journal::open(&directory.path().join("journal"), &[7; 32]).unwrap();
-        values.insert(JOURNAL_KEY.to_owned(), br#"{"www/1/page": "http://www.example.org"}"#.to_vec());
-        let page = |step| Target::new(&"www".parse().unwrap(), step, "http://www.example.org".into()).page();
+        values.insert(JOURNAL_KEY.to_owned(), serde_json::to_vec(&before.state().addresses).unwrap());
+        let after = Answered::restore(journal, &values);
+        after.forget_ports();
+        assert!(after.is_broken(&target, true, LIMIT));
 
-        let answered = Answered::restore(journal, &values);
-        assert!(answered.last_time(&page(1)).is_some());
-        assert!(answered.last_time(&page(2)).is_none());
+        assert!(!after.is_broken(&target, false, LIMIT));
+        assert!(!after.is_broken(&target, true, LIMIT));
     }
 
     #[test]

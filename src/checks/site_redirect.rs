@@ -22,6 +22,8 @@ use super::request::MAX_REDIRECTS;
 const MAX_RATE_LIMIT_PAUSE: Duration = Duration::from_secs(65);
 /// Some web servers log each failed handshake, so a certificate that is not trusted is tried only this often.
 const VERIFICATION_PAUSE: Duration = Duration::from_secs(3600);
+/// The same for a certificate with other names. This is shorter, because the site may get its own at any time.
+const OTHER_SITE_PAUSE: Duration = Duration::from_secs(60);
 
 /// Why the requests are made.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -90,7 +92,7 @@ impl Prober {
                 Err(failure) if has_expired(&failure) => return Err(failure.map_text(explain)),
                 // A CDN speaks HTTP to this site, and port 443 has only another one, whose failure must remove no server.
                 Err(failure) if is_of_other_site(&failure) => {
-                    self.answered.excuse(&target.other_site(), VERIFICATION_PAUSE);
+                    self.answered.excuse(&target.other_site(), OTHER_SITE_PAUSE);
                     break;
                 }
                 Err(failure) if is_connected && failure.kind == FailureKind::Timeout => {
@@ -110,12 +112,13 @@ impl Prober {
                 *certificate = Certificate::Expiring { host: tls.server_name.to_string(), until };
             }
 
-            let pause = self.answered.last_time(&page).map(|time| time.elapsed());
             let is_other_page = route == Route::Name || next.url.path() != check.url.path();
-            if is_other_page && may_be_rate_limit(&answer, pause) {
+            let is_error = (500..600).contains(&answer.status);
+            let is_broken = self.answered.is_broken(&target, is_error, MAX_RATE_LIMIT_PAUSE);
+            if is_other_page && !is_broken && may_be_rate_limit(&answer) {
                 return Ok(Arrival::Page);
             }
-            if (500..600).contains(&answer.status) {
+            if is_error {
                 return Err(explain(format!("status {}", answer.status)).into());
             }
 
@@ -161,8 +164,8 @@ impl Prober {
     }
 
     /// Like [`Self::visit_target`], but a certificate fails only by expiring after it has been valid. certbot often renews it on
-    /// only one of the servers. A trusted one for other names is an error too. Any other fault may be an origin certificate that
-    /// the operator has installed for a CDN.
+    /// only one of the servers. A trusted one for other names is an error if the site has never had its own. Any other
+    /// fault may be an origin certificate that the operator has installed for a CDN.
     async fn visit_with_any_certificate(
         &self,
         app: &App,
@@ -183,7 +186,9 @@ impl Prober {
                     return Ok(answer);
                 }
                 Err(failure) if has_expired(&failure) && self.answered.contains(&certificate) => return Err(failure),
-                Err(failure) if is_of_other_site(&failure) => return Err(failure),
+                Err(failure) if is_of_other_site(&failure) && !self.answered.contains(&certificate) => {
+                    return Err(failure);
+                }
                 Err(Failure { kind: FailureKind::Certificate { .. }, .. }) => {
                     self.answered.excuse(&certificate, VERIFICATION_PAUSE);
                 }
@@ -231,9 +236,9 @@ const fn is_of_other_site(failure: &Failure) -> bool {
 }
 
 /// A login page often has a rate limit that the checks exceed, and nginx then answers with 503. It reports a dead application
-/// with 502 or 504, and a rate limit lets a request through at times. `pause` is the time since the last one got through.
-fn may_be_rate_limit(answer: &Answer, pause: Option<Duration>) -> bool {
-    answer.status == 503 && answer.is_from_nginx && pause.is_some_and(|pause| pause < MAX_RATE_LIMIT_PAUSE)
+/// with 502 or 504.
+const fn may_be_rate_limit(answer: &Answer) -> bool {
+    answer.status == 503 && answer.is_from_nginx
 }
 
 /// Whether a check of the application's own port or socket is sent to the proxy in front of it. The application has then
@@ -249,13 +254,6 @@ fn leaves_own_port(check: &HttpCheck, next: &HttpCheck) -> bool {
 mod tests {
     use super::*;
     use crate::checks::tests::configured;
-
-    #[test]
-    fn lasting_503_is_no_rate_limit() {
-        let answer = Answer { is_from_nginx: true, ..Answer::bare(503, Ok(())) };
-        let pauses = [Some(Duration::from_secs(60)), Some(Duration::from_secs(70)), None];
-        assert_eq!(pauses.map(|pause| may_be_rate_limit(&answer, pause)), [true, false, false]);
-    }
 
     #[test]
     fn check_of_the_application_is_not_led_to_its_proxy() {

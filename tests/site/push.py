@@ -285,8 +285,13 @@ def refuse_a_second_primary(site: PushSite) -> None:
     wait_for("web1 is the primary", lambda: healthy_servers(site.web2, "db") == ["web1"])
 
     refuse_edit(site, f"sed -i 's|/srv/primary|/srv|' {path}", "db has another primary, but its new check passes here too")
-    site.web1.run(f"sed -i 's/\"-e\"/\"-f\"/' {path}")
+
+    # A push must be able to repair a check that passes on two servers.
+    site.web2.run("ln -s /etc/hostname /srv/primary")
+    wait_for("two primaries", lambda: healthy_servers(site.web2, "db") == ["web1", "web2"])
+    site.web1.run(f"""sed -i 's|"-e"|"!", "-L", "/srv/primary", "-a", "-e"|' {path}""")
     site.push()
+    wait_for("one primary", lambda: healthy_servers(site.web2, "db") == ["web1"])
 
     site.web1.run(f"rm {path}")
     site.push()

@@ -145,6 +145,15 @@ async fn target_gets_no_secret_and_no_post() {
 }
 
 #[tokio::test]
+async fn rate_limit_that_is_used_up_before_the_first_check_passes() {
+    let server = Recorder::start(|request| match path(request) {
+        "/login" => response(503, "server: nginx\r\n", ""),
+        _ => response(302, "location: /login\r\n", ""),
+    });
+    assert_eq!(stepping_prober(&[]).probe(&checking(&server, HOST)).await, Ok(()));
+}
+
+#[tokio::test]
 async fn rate_limit_of_nginx_at_a_login_passes() {
     for (software, is_spared) in [("nginx/1.22.1", true), ("Apache/2.4", false)] {
         let status = Arc::new(AtomicU16::new(200));

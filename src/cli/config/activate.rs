@@ -103,7 +103,7 @@ impl<'a> Activation<'a> {
     fn try_checks(&mut self) -> anyhow::Result<()> {
         for app in self.plan.after.apps.iter().filter(|app| self.has_new_check(app)).collect::<Vec<_>>() {
             let name = &app.name;
-            let must_pass = is_up(self.status, name.as_str());
+            let must_pass = is_up(self.status, name.as_str()) && !is_surplus_primary(self.status, name.as_str());
             let result = repeated(must_pass, || {
                 let tried = self.daemon.send(&TryCheck { app: name.clone() })?;
                 tried.error.map_or(Ok(()), |reason| Err(anyhow!(reason)))
@@ -268,6 +268,13 @@ fn is_up(status: &Status, app: &str) -> bool {
 /// Whether `app` has the primary mode, and another server is its primary.
 fn is_replica(status: &Status, app: &str) -> bool {
     status.primaries(app).is_some_and(|primaries| !primaries.is_empty() && !primaries.contains(&status.node.as_str()))
+}
+
+/// Whether `app` has several primaries, and visitors go to another one. A check that fails here then repairs that.
+fn is_surplus_primary(status: &Status, app: &str) -> bool {
+    let own = status.members.iter().filter(|member| member.name == status.node);
+    let is_published = own.flat_map(|member| &member.apps).any(|it| it.name == app && it.wanted);
+    !is_published && status.primaries(app).is_some_and(|primaries| primaries.len() > 1)
 }
 
 /// What a restarted daemon had `before`, and does not have `now`.
