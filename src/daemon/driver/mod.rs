@@ -76,8 +76,9 @@ use crate::telemetry::status::StatusReaders;
 
 /// How many task results may be queued. Senders wait when the queue is full, so no result is lost.
 const REPORTS: usize = 256;
-/// How many datagrams are read before the other inputs get their turn.
-const DATAGRAMS_AT_ONCE: usize = 64;
+/// How many datagrams are read before the other inputs get their turn: about as many as the socket holds. A busy node that read
+/// fewer would lose its peers' answers, and send its messages again and again.
+const DATAGRAMS_AT_ONCE: usize = 1024;
 /// Time limit of a lookup, so that a silent resolver does not block the name's next one.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a shutdown waits for deliveries and the node's state to be persisted.
