@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use picored_core::config::{RunOn, TwoNode};
+use picored_core::config::{Handler, RunOn, TwoNode};
 use picored_core::types::event::{EventKind, RunEnd, StopReason};
 use picored_sim::{Invariant, Simulation, System, Template, version};
 use rand::RngExt;
@@ -152,6 +152,26 @@ fn two_servers_that_act_alone_end_with_true_events() {
         let template = Template { two_node: TwoNode::TrustSurvivor, ..site(seed) };
         let (mut simulation, mut troubles) =
             (settled(seed, System::Picored, template, 2), Troubles::without_disk_loss());
+        (0..12).for_each(|_| stir(&mut simulation, &mut troubles));
+        troubles.end(&mut simulation);
+        ends_true(&mut simulation);
+    });
+}
+
+/// These feeds take two slices of a pass, so faults also come in the middle of one. A seed is costly, so every tenth runs.
+#[test]
+fn many_webhooks_end_with_true_events() {
+    storms(1, |seed| {
+        if seed % 10 != 1 {
+            return;
+        }
+        let mut template = site(seed / 10);
+        let hook = template.handlers[1].clone();
+        let named = |number| Handler { name: format!("hook{number}").parse().unwrap(), ..hook.clone() };
+        template.handlers.extend((1..24).map(named));
+
+        let mut simulation = settled(seed, System::Picored, template, 3);
+        let mut troubles = Troubles::default();
         (0..12).for_each(|_| stir(&mut simulation, &mut troubles));
         troubles.end(&mut simulation);
         ends_true(&mut simulation);

@@ -10,7 +10,7 @@ use crate::diagnostics::explain::when::moment;
 use crate::terminal::{Style, Text, View};
 
 pub(in crate::cli) fn ask(daemon: &Daemon) -> anyhow::Result<(NodeStatus, Deliveries)> {
-    daemon.ask(async |socket| Ok((client::status(&socket).await?, client::deliveries(&socket).await?)))
+    daemon.ask(async |socket| tokio::try_join!(client::status(&socket), client::deliveries(&socket)))
 }
 
 pub(in crate::cli) fn add_problems<'a>(

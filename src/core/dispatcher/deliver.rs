@@ -3,7 +3,7 @@
 //! A handler that writes the whole state gets the view's events directly, on the node that runs it. For all others the view's
 //! events only mark the moment: `feeds` and `incidents` compare states.
 
-use super::{Context, Dispatcher, Quorum, scope};
+use super::{Context, Dispatcher, Quorum, feeds, scope};
 use crate::boundary::Notice;
 use crate::boundary::effect::{Listing, TurnNews};
 use crate::cluster::known::Known;
@@ -135,7 +135,8 @@ impl Dispatcher {
     /// Makes, copies and queues the events of all feeds.
     pub(crate) fn advance_feeds(&mut self, cx: Context<'_>, quorum: &Quorum<'_>) {
         let describe = |event: &Event, is_past_death| self.incidents.cause_attributes(cx, event, is_past_death);
-        self.feeds.advance(cx, quorum, self.guards.is_probing(cx), &mut self.scheduler, &describe);
+        let sources = feeds::Sources { cx, quorum, is_probing: self.guards.is_probing(cx), describe: &describe };
+        self.feeds.advance(sources, &mut self.scheduler);
     }
 
     /// Handles the report of a run on `node`, which may be this one.

@@ -424,9 +424,8 @@ fn only_voters_keep_a_copy_of_the_feed_in_a_large_cluster() {
     assert!(net.disk(other).feeds.is_empty() && !net.disk(0).feeds.is_empty());
 }
 
-/// With this many feeds, changes that follow each other closely share a pass.
-#[test]
-fn many_applications_that_fail_together_give_each_handler_each_event_once() {
+/// Three servers with 12 applications and 20 webhooks, whose feeds take several slices of a pass.
+fn crowded_site() -> Net {
     let mut net = Net::new(1);
     net.configure(|it| *it = it.clone().with_hook(&[EventKind::AppDown, EventKind::AppUp]));
     net.settle_with(3, |_, settings| {
@@ -438,6 +437,32 @@ fn many_applications_that_fail_together_give_each_handler_each_event_once() {
         let named = |number| App { name: format!("site{number}").parse().unwrap(), ..app.clone() };
         settings.apps.extend((1..12).map(named));
     });
+    net
+}
+
+/// A burst would overflow the sockets, and the messages of the election would be lost with it.
+#[test]
+fn new_leader_takes_many_feeds_over_without_a_burst_of_datagrams() {
+    let mut net = crowded_site();
+    net.run(10_000);
+    let leader = net.leader();
+    net.kill(leader);
+
+    let sent = |net: &Net| net.running().map(|machine| net.node(machine).status().datagrams["sent"]).sum::<u64>();
+    let at_start = sent(&net);
+    let mut before = at_start;
+    for _ in 0..1500 {
+        net.run(10);
+        let after = sent(&net);
+        assert!(after - before < 200, "{} datagrams in 10 ms", after - before);
+        before = after;
+    }
+    assert!(before - at_start > 4 * 12 * 20, "each feed is asked for, shown, copied and confirmed");
+}
+
+#[test]
+fn many_applications_that_fail_together_give_each_handler_each_event_once() {
+    let mut net = crowded_site();
     let told = |net: &Net, kind| {
         let runs = net.runs().into_iter().map(|(.., run)| &run.delivery);
         let runs = runs.filter(|it| it.event.kind == kind && it.key.handler.as_str().starts_with("hook"));

@@ -21,7 +21,7 @@ mod site;
 mod state;
 mod unchanged;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use self::replicate::Lead;
 use self::site::Site;
@@ -45,12 +45,28 @@ use crate::types::time::Instant;
 /// Gives an event its cause. The flag marks a death that is over by now.
 pub(super) type Describe<'a> = &'a dyn Fn(&Event, bool) -> Vec<(String, String)>;
 
-/// All that a pass over one scope reads.
+/// What the passes over all scopes read.
+#[derive(Clone, Copy)]
+pub(super) struct Sources<'a> {
+    pub(super) cx: Context<'a>,
+    pub(super) quorum: &'a Quorum<'a>,
+    /// Whether the silent members are being probed again.
+    pub(super) is_probing: bool,
+    pub(super) describe: Describe<'a>,
+}
+
+impl<'a> Sources<'a> {
+    fn pass(self, handler: &'a Handler, key: &'a ScopeKey) -> Pass<'a> {
+        let Self { cx, quorum, is_probing, describe } = self;
+        Pass { cx, quorum, is_probing, describe, handler, mode: cx.known.mode(handler), key }
+    }
+}
+
+/// All that a pass over one scope reads: the [`Sources`], and its handler.
 #[derive(Clone, Copy)]
 struct Pass<'a> {
     cx: Context<'a>,
     quorum: &'a Quorum<'a>,
-    /// Whether the silent members are being probed again.
     is_probing: bool,
     describe: Describe<'a>,
     handler: &'a Handler,
@@ -114,9 +130,11 @@ pub(crate) struct Feeds {
     /// Whether a pass is needed now, or at the next tick.
     is_due: bool,
     is_timed: bool,
-    /// No full pass begins before this time.
+    /// The scopes that the current full pass has yet to visit, in their order.
+    unvisited: VecDeque<ShortDigest>,
+    /// No slice of a full pass begins before this time.
     paused_until: Instant,
-    /// The only scopes that need a pass, unless a full one is due.
+    /// The scopes that need a pass of their own.
     changed: BTreeSet<ShortDigest>,
     /// The first change of the feeds since they were persisted.
     dirty_since: Option<Instant>,
@@ -369,20 +387,6 @@ impl Feeds {
             self.site.unconfirmed_since = None;
             self.is_due = true;
         }
-    }
-
-    /// Whether a pass is needed now.
-    pub(crate) fn take_due(&mut self, known: &Known, scheduler: &Scheduler) -> bool {
-        let has_work = || handlers(known).next().is_some() || !self.scopes.is_empty() || !scheduler.is_idle();
-        if !self.is_due || self.is_pausing(known) {
-            return !self.changed.is_empty();
-        }
-
-        self.changed.clear();
-        let is_due = known.is_joined() && has_work();
-        self.has_joined |= known.is_joined() && !is_due;
-        self.is_due = false;
-        is_due
     }
 
     pub(super) fn on_configured(&mut self, handler: &HandlerName) {

@@ -1,15 +1,17 @@
 //! The passes over the feeds: which scopes each one looks at, and when it persists them.
 //!
 //! A change of the site needs a full pass. The end of a run or a peer's message concerns one scope.
+//!
+//! A full pass over many feeds is made in slices. If a new leader claimed two thousand feeds at once, it would be silent for
+//! seconds, and the answers would overflow its socket. It would lose the lead, and so would the next leader.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::site::Site;
-use super::{Describe, Feeds, Pass, Scope, handlers, is_shared, queue, tag};
+use super::{Feeds, Pass, Scope, Sources, handlers, is_shared, queue, tag};
 use crate::boundary::Output;
 use crate::cluster::known::Known;
-use crate::dispatcher::facts::{Context, Quorum};
+use crate::dispatcher::facts::Context;
 use crate::dispatcher::instances::apps;
 use crate::dispatcher::scheduler::Scheduler;
 use crate::dispatcher::scope;
@@ -17,9 +19,10 @@ use crate::protocol::node_state::ShortDigest;
 use crate::protocol::vote::MAX_VOTERS;
 use crate::types::time::Instant;
 
-/// With up to this many feeds a full pass is cheap, so each change gets one, and is persisted at once. With thousands, a pass
-/// and a write for each delivery would keep the node from answering its peers, which would take it for dead.
-const MAX_EAGER_FEEDS: usize = 32;
+/// The number of feeds in one slice. With no more than that, each change gets a full pass, and is persisted at once.
+const SLICE_SIZE: usize = 32;
+/// The time between two slices, in which the node answers its peers and its operator.
+const SLICE_PAUSE: Duration = Duration::from_millis(20);
 
 /// How long changes that involve no event are collected for one write, such as the members that join while no handler cares.
 ///
@@ -27,13 +30,6 @@ const MAX_EAGER_FEEDS: usize = 32;
 fn batch_time(known: &Known) -> Duration {
     const PER_MEMBER: Duration = Duration::from_millis(25);
     PER_MEMBER * known.view.members().len().saturating_sub(MAX_VOTERS) as u32
-}
-
-/// After a full pass, changes of the site are collected for this long. If sixty applications fail at once, a pass for each of
-/// them would silence the node for many seconds. A change after a quiet time is not delayed.
-fn pause_after_pass(feeds: usize) -> Duration {
-    const PER_FEED: Duration = Duration::from_micros(250);
-    PER_FEED * feeds.saturating_sub(MAX_EAGER_FEEDS) as u32
 }
 
 impl Scope {
@@ -62,48 +58,69 @@ impl Scope {
 impl Feeds {
     /// Asks for a pass over the scope with this `tag`.
     pub(super) fn mark_changed(&mut self, known: &Known, tag: ShortDigest) {
-        if self.scopes.len() <= MAX_EAGER_FEEDS || known.is_leaving {
+        if self.scopes.len() <= SLICE_SIZE || known.is_leaving {
             self.is_due = true;
         } else {
             self.changed.insert(tag);
         }
     }
 
-    /// Whether the next full pass must wait. One that starts feeds never does, or a pass over one scope could start that
-    /// feed empty, and report each healthy server as new.
-    pub(super) fn is_pausing(&self, known: &Known) -> bool {
-        let starts_feeds = !self.has_had_majority || !self.added.is_empty();
-        known.seen.at < self.paused_until && !starts_feeds && !known.is_leaving
+    /// Whether [`Self::advance`] is needed now.
+    pub(crate) fn take_due(&mut self, known: &Known, scheduler: &Scheduler) -> bool {
+        if !self.is_due || self.is_pausing(known) {
+            return !self.changed.is_empty() || self.is_slice_due(known);
+        }
+
+        let has_work = handlers(known).next().is_some() || !self.scopes.is_empty() || !scheduler.is_idle();
+        if known.is_joined() && has_work {
+            return true;
+        }
+
+        self.has_joined |= known.is_joined();
+        self.is_due = false;
+        self.changed.clear();
+        self.unvisited.clear();
+        false
     }
 
-    /// When a full pass that has had to wait can begin.
+    /// Whether the next full pass must wait. One that starts feeds never does, or a pass over one scope could start that
+    /// feed empty, and report each healthy server as new.
+    fn is_pausing(&self, known: &Known) -> bool {
+        let is_busy = !self.unvisited.is_empty() || known.seen.at < self.paused_until;
+        let starts_feeds = !self.has_had_majority || !self.added.is_empty();
+        is_busy && !starts_feeds && !known.is_leaving
+    }
+
+    fn is_slice_due(&self, known: &Known) -> bool {
+        !self.unvisited.is_empty() && self.paused_until <= known.seen.at
+    }
+
+    /// When the next slice is due, or a full pass that has had to wait.
     pub(crate) fn poll_timeout(&self, known: &Known) -> Option<Instant> {
-        (self.is_due && self.is_pausing(known)).then_some(self.paused_until)
+        let is_waiting = !self.unvisited.is_empty() || self.is_due && self.is_pausing(known);
+        is_waiting.then_some(self.paused_until)
     }
 
     /// Brings the feeds of this node up to date.
-    pub(in crate::dispatcher) fn advance(
-        &mut self,
-        cx: Context<'_>,
-        quorum: &Quorum<'_>,
-        is_probing: bool,
-        scheduler: &mut Scheduler,
-        describe: Describe<'_>,
-    ) {
-        let Context { known, facts, now } = cx;
-        if !self.changed.is_empty() {
-            for tag in std::mem::take(&mut self.changed) {
-                let Some(scope) = self.scopes.get_mut(&tag) else { continue };
-                let Some(key) = scope.key.clone() else { continue };
-                let Some(handler) = known.handler(&key) else { continue };
-                let pass = Pass { cx, quorum, is_probing, describe, handler, mode: known.mode(handler), key: &key };
-                scope.advance(&pass, &mut self.site, scheduler);
-            }
-            // The next tick's full pass persists them.
-            self.is_timed = true;
-            return;
+    pub(in crate::dispatcher) fn advance(&mut self, sources: Sources<'_>, scheduler: &mut Scheduler) {
+        let known = sources.cx.known;
+        if self.is_due && !self.is_pausing(known) {
+            self.begin_full_pass(sources, scheduler);
+            self.advance_slice(sources, scheduler);
+        } else if self.is_slice_due(known) {
+            self.advance_slice(sources, scheduler);
         }
 
+        for tag in std::mem::take(&mut self.changed) {
+            self.advance_scope(sources, scheduler, tag);
+            // The next tick's full pass persists it.
+            self.is_timed = true;
+        }
+    }
+
+    /// Lists the scopes of this node's handlers, and starts the feeds that they lack.
+    fn begin_full_pass(&mut self, sources: Sources<'_>, scheduler: &mut Scheduler) {
+        let Context { known, facts, now } = sources.cx;
         let (added, has_joined) = (std::mem::take(&mut self.added), std::mem::replace(&mut self.has_joined, true));
         let has_majority = known.is_ready() && facts.has_quorum;
         // The state in which several servers found a cluster is no event.
@@ -111,22 +128,26 @@ impl Feeds {
             && !std::mem::replace(&mut self.has_had_majority, true)
             && known.remembered.is_empty()
             && known.view.members().len() > 1;
+
+        self.is_due = false;
         self.is_timed = false;
         self.site.is_waiting = false;
         self.site.unconfirmed_since = None;
+        self.unvisited.clear();
         scheduler.end_unused_queues(known, now.at);
-        self.scopes.values_mut().for_each(|scope| scope.forget_false_deaths(cx));
-        let mut used = BTreeSet::new();
+        for scope in self.scopes.values_mut() {
+            scope.forget_false_deaths(sources.cx);
+            scope.key = None;
+        }
+
         for handler in handlers(known) {
             let mode = known.mode(handler);
             let seen = apps(known).into_iter().filter(|app| !mode.has_single_scope() && handler.sees(app));
             for key in seen.map(Some).chain([None]).map(|app| scope::key(handler, app)) {
-                let pass = Pass { cx, quorum, is_probing, describe, handler, mode, key: &key };
+                let pass = sources.pass(handler, &key);
                 let tag = tag(known, &key);
                 let scope = self.scopes.entry(tag).or_insert_with(|| Scope::new(tag));
                 scope.only_failures = mode.only_failures;
-                scope.key = Some(key.clone());
-                used.insert(tag);
                 if !has_joined && !is_shared(known, mode) {
                     scope.start_own(&pass, &mut self.site, scheduler);
                 } else if is_founding && is_shared(known, mode) || added.contains(&handler.name) && known.is_ready() {
@@ -134,21 +155,48 @@ impl Feeds {
                 } else if is_shared(known, mode) {
                     scope.inherit(&pass, &mut self.site, scheduler);
                 }
-                self.is_timed |= scope.advance(&pass, &mut self.site, scheduler);
+                scope.key = Some(key);
+                self.unvisited.push_back(tag);
             }
         }
-        self.is_timed |= self.site.is_waiting;
-        self.prune_and_persist(known, &used, scheduler);
-        self.paused_until = now.at + pause_after_pass(self.scopes.len());
+
+        for unused in self.scopes.values_mut().filter(|scope| scope.key.is_none()) {
+            unused.lead = None;
+        }
+    }
+
+    /// Continues the full pass, and ends it after the last scope. A node that leaves has no time for pauses.
+    fn advance_slice(&mut self, sources: Sources<'_>, scheduler: &mut Scheduler) {
+        let Context { known, now, .. } = sources.cx;
+        let size = if known.is_leaving { self.unvisited.len() } else { self.unvisited.len().min(SLICE_SIZE) };
+        for tag in Vec::from_iter(self.unvisited.drain(..size)) {
+            self.is_timed |= self.advance_scope(sources, scheduler, tag);
+        }
+
+        if self.unvisited.is_empty() {
+            self.is_timed |= self.site.is_waiting;
+            self.prune_and_persist(known, scheduler);
+        }
+        if self.scopes.len() > SLICE_SIZE {
+            self.paused_until = now.at + SLICE_PAUSE;
+        }
+    }
+
+    /// Returns whether time alone may bring more.
+    fn advance_scope(&mut self, sources: Sources<'_>, scheduler: &mut Scheduler, tag: ShortDigest) -> bool {
+        let known = sources.cx.known;
+        let Some(scope) = self.scopes.get_mut(&tag) else { return false };
+        let Some(key) = scope.key.clone() else { return false };
+        // Its component may have turned out to be a notifier since the full pass began.
+        let Some(handler) = known.handler(&key).filter(|it| known.mode(it).queues_events) else { return false };
+        scope.advance(&sources.pass(handler, &key), &mut self.site, scheduler)
     }
 
     /// Drops the feeds that no node uses, and persists the others if they have changed.
-    fn prune_and_persist(&mut self, known: &Known, used: &BTreeSet<ShortDigest>, scheduler: &mut Scheduler) {
+    fn prune_and_persist(&mut self, known: &Known, scheduler: &mut Scheduler) {
         let mut is_dirty = false;
-        self.scopes.retain(|tag, scope| {
-            scope.lead.take_if(|_| !used.contains(tag));
-            scope.key.take_if(|_| !used.contains(tag));
-            let stays = used.contains(tag) || scope.outlives_its_use(known);
+        self.scopes.retain(|_, scope| {
+            let stays = scope.key.is_some() || scope.outlives_its_use(known);
             is_dirty |= std::mem::take(&mut scope.is_dirty) || !stays && scope.is_stored();
             stays
         });
