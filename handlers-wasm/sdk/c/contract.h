@@ -192,7 +192,7 @@ typedef struct picored_handler_local_error_t {
   // long. `limit`: the run has made too many calls. `busy`: a rolling action waits for this server's turn, and the
   // handler runs again when that has come, whatever it returns now. Expect unknown values.
   contract_string_t   kind;
-  // A human-readable message, with the output of the command that failed.
+  // A human-readable message. It has the output of a command that failed only with `share_output`.
   contract_string_t   reason;
 } picored_handler_local_error_t;
 

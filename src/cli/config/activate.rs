@@ -11,7 +11,7 @@ use anyhow::{Context, anyhow, bail, ensure};
 use picored_core::config::diff::Subject;
 use picored_core::config::{App, Check, Config, Handler, Mode};
 use picored_core::types::event::EventKind;
-use picored_core::types::status::{Status, state};
+use picored_core::types::status::{AppStatus, Status, state};
 
 use super::bundle::Bundle;
 use super::layout::Layout;
@@ -256,13 +256,13 @@ fn repeated(must_pass: bool, test: impl Fn() -> anyhow::Result<()>) -> anyhow::R
     test()
 }
 
-fn own_apps(status: &Status) -> impl Iterator<Item = (&str, &state::Health)> {
+fn own_apps(status: &Status) -> impl Iterator<Item = &AppStatus> {
     let own = status.members.iter().filter(|member| member.name == status.node);
-    own.flat_map(|member| &member.apps).map(|app| (app.name.as_str(), &app.state))
+    own.flat_map(|member| &member.apps)
 }
 
 fn is_up(status: &Status, app: &str) -> bool {
-    own_apps(status).any(|(name, health)| name == app && *health == state::Health::Up)
+    own_apps(status).any(|it| it.name == app && it.state == state::Health::Up)
 }
 
 /// Whether `app` has the primary mode, and another server is its primary.
@@ -272,8 +272,7 @@ fn is_replica(status: &Status, app: &str) -> bool {
 
 /// Whether `app` has several primaries, and visitors go to another one. A check that fails here then repairs that.
 fn is_surplus_primary(status: &Status, app: &str) -> bool {
-    let own = status.members.iter().filter(|member| member.name == status.node);
-    let is_published = own.flat_map(|member| &member.apps).any(|it| it.name == app && it.wanted);
+    let is_published = own_apps(status).any(|it| it.name == app && it.wanted);
     !is_published && status.primaries(app).is_some_and(|primaries| primaries.len() > 1)
 }
 
@@ -289,6 +288,6 @@ fn lack(before: &Status, now: &Status) -> Option<String> {
         return Some("it has no leader".to_owned());
     }
 
-    let (app, _) = own_apps(now).find(|(app, _)| is_up(before, app) && !is_up(now, app))?;
+    let app = own_apps(now).map(|it| &it.name).find(|app| is_up(before, app) && !is_up(now, app))?;
     Some(format!("{app} is not up"))
 }

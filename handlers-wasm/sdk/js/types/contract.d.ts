@@ -198,7 +198,7 @@ declare module "picored:handler/local" {
      * handler runs again when that has come, whatever it returns now. Expect unknown values.
      */
     kind: string;
-    /** A human-readable message, with the output of the command that failed. */
+    /** A human-readable message. It has the output of a command that failed only with `share_output`. */
     reason: string;
   }
   /** The sorted names of the files that this handler may write. */
