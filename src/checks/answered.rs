@@ -94,6 +94,7 @@ impl Answered {
             return false;
         }
 
+        self.state().times.insert(broken.place.clone(), Instant::now());
         let since = *self.state().times.entry(target.page().place).or_insert_with(Instant::now);
         if since.elapsed() >= limit {
             self.record(&broken);
@@ -101,8 +102,21 @@ impl Answered {
         self.contains(&broken)
     }
 
+    /// Whether the page of `target` is broken, if it has had an error within `limit` and no other response since.
+    pub(super) fn after_recent_error(&self, target: &Target, limit: Duration) -> Option<bool> {
+        let broken = target.broken_page();
+        let is_broken = self.contains(&broken);
+
+        let mut state = self.state();
+        if is_broken {
+            state.times.entry(broken.place.clone()).or_insert_with(Instant::now);
+        }
+        (state.times.get(&broken.place)?.elapsed() < limit).then_some(is_broken)
+    }
+
     fn forget(&self, target: &Target) {
         let mut state = self.state();
+        state.times.remove(&target.place);
         if state.addresses.remove(&target.place).is_some() {
             self.persist(&state);
         }
@@ -178,10 +192,14 @@ mod tests {
         values.insert(JOURNAL_KEY.to_owned(), serde_json::to_vec(&before.state().addresses).unwrap());
         let after = Answered::restore(journal, &values);
         after.forget_ports();
+        assert_eq!(after.after_recent_error(&target, LIMIT), Some(true));
         assert!(after.is_broken(&target, true, LIMIT));
+        assert_eq!(after.after_recent_error(&target, Duration::ZERO), None);
 
         assert!(!after.is_broken(&target, false, LIMIT));
+        assert_eq!(after.after_recent_error(&target, LIMIT), None);
         assert!(!after.is_broken(&target, true, LIMIT));
+        assert_eq!(after.after_recent_error(&target, LIMIT), Some(false));
     }
 
     #[test]

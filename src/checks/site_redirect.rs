@@ -112,6 +112,14 @@ impl Prober {
                 *certificate = Certificate::Expiring { host: tls.server_name.to_string(), until };
             }
 
+            // A rate limit lets only some checks through to a dead application, and the others must not count as its recovery.
+            if answer.status == 429
+                && let Some(is_broken) = self.answered.after_recent_error(&target, MAX_RATE_LIMIT_PAUSE)
+            {
+                let failure = explain("status 429, and a server error for each request that gets through".to_owned());
+                return if is_broken { Err(failure.into()) } else { Ok(Arrival::Page) };
+            }
+
             let is_other_page = route == Route::Name || next.url.path() != check.url.path();
             let is_error = (500..600).contains(&answer.status);
             let is_broken = self.answered.is_broken(&target, is_error, MAX_RATE_LIMIT_PAUSE);

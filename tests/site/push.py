@@ -286,6 +286,13 @@ def refuse_a_second_primary(site: PushSite) -> None:
 
     refuse_edit(site, f"sed -i 's|/srv/primary|/srv|' {path}", "db has another primary, but its new check passes here too")
 
+    # The primary's application may be restarting just then.
+    site.web1.run("rm /srv/primary")
+    wait_for("no primary", lambda: healthy_servers(site.web2, "db") == [])
+    refuse_edit(site, f"sed -i 's|/srv/primary|/srv|' {path}", "db has another primary, but its new check passes here too")
+    site.web1.run("touch /srv/primary")
+    wait_for("web1 is the primary", lambda: healthy_servers(site.web2, "db") == ["web1"])
+
     # A push must be able to repair a check that passes on two servers.
     site.web2.run("ln -s /etc/hostname /srv/primary")
     wait_for("two primaries", lambda: healthy_servers(site.web2, "db") == ["web1", "web2"])

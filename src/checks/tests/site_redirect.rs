@@ -154,6 +154,23 @@ async fn rate_limit_that_is_used_up_before_the_first_check_passes() {
 }
 
 #[tokio::test]
+async fn status_429_passes_after_a_single_server_error() {
+    let status = Arc::new(AtomicU16::new(0));
+    let login = status.clone();
+    let server = Recorder::start(move |request| match path(request) {
+        "/login" => response(login.load(Ordering::SeqCst), "", ""),
+        _ => response(302, "location: /login\r\n", ""),
+    });
+    let app = checking(&server, HOST);
+    let prober = stepping_prober(&[]);
+
+    for (answer, passes) in [(429, true), (502, false), (429, true), (429, true), (200, true)] {
+        status.store(answer, Ordering::SeqCst);
+        assert_eq!(prober.probe(&app).await.is_ok(), passes, "{answer}");
+    }
+}
+
+#[tokio::test]
 async fn rate_limit_of_nginx_at_a_login_passes() {
     for (software, is_spared) in [("nginx/1.22.1", true), ("Apache/2.4", false)] {
         let status = Arc::new(AtomicU16::new(200));

@@ -11,7 +11,7 @@ use anyhow::{Context, anyhow, bail, ensure};
 use picored_core::config::diff::Subject;
 use picored_core::config::{App, Check, Config, Handler, Mode};
 use picored_core::types::event::EventKind;
-use picored_core::types::status::{AppStatus, Status, state};
+use picored_core::types::status::{AppStatus, MemberStatus, Status, state};
 
 use super::bundle::Bundle;
 use super::layout::Layout;
@@ -103,7 +103,7 @@ impl<'a> Activation<'a> {
     fn try_checks(&mut self) -> anyhow::Result<()> {
         for app in self.plan.after.apps.iter().filter(|app| self.has_new_check(app)).collect::<Vec<_>>() {
             let name = &app.name;
-            let must_pass = is_up(self.status, name.as_str()) && !is_surplus_primary(self.status, name.as_str());
+            let must_pass = must_stay_up(self.status, name.as_str());
             let result = repeated(must_pass, || {
                 let tried = self.daemon.send(&TryCheck { app: name.clone() })?;
                 tried.error.map_or(Ok(()), |reason| Err(anyhow!(reason)))
@@ -117,6 +117,10 @@ impl<'a> Activation<'a> {
                     self.passing.push(app);
                     format!("{name} passes its check")
                 }
+                Err(error) if must_pass && has_several_primaries(self.status, name.as_str()) => bail!(
+                    "{name} would fail its new check on the primary that is in DNS: {error:#}. If this server should be no \
+                     primary, change its check here, and run `picored reload`"
+                ),
                 Err(error) if must_pass => bail!("{name} is up, but would fail its new check: {error:#}"),
                 Err(error) => format!("{name} fails its check ({error:#})"),
             });
@@ -265,29 +269,40 @@ fn is_up(status: &Status, app: &str) -> bool {
     own_apps(status).any(|it| it.name == app && it.state == state::Health::Up)
 }
 
-/// Whether `app` has the primary mode, and another server is its primary.
+/// Whether `app` has the primary mode, and another server is its primary. While the check passes nowhere, that is the running
+/// server which is still in DNS: its application may only be restarting.
 fn is_replica(status: &Status, app: &str) -> bool {
-    status.primaries(app).is_some_and(|primaries| !primaries.is_empty() && !primaries.contains(&status.node.as_str()))
+    let Some(mut primaries) = status.primaries(app) else { return false };
+    if primaries.is_empty() {
+        let published = running(status).filter(|member| member.apps.iter().any(|it| it.name == app && it.wanted));
+        primaries.extend(published.map(|member| member.name.as_str()));
+    }
+    !primaries.is_empty() && !primaries.contains(&status.node.as_str())
 }
 
-/// Whether `app` has several primaries, and visitors go to another one. A check that fails here then repairs that.
-fn is_surplus_primary(status: &Status, app: &str) -> bool {
+fn has_several_primaries(status: &Status, app: &str) -> bool {
+    status.primaries(app).is_some_and(|primaries| primaries.len() > 1)
+}
+
+/// Whether `app` is up, and a new config must keep it so. A second primary that gets no visitors is repaired by failing.
+fn must_stay_up(status: &Status, app: &str) -> bool {
     let is_published = own_apps(status).any(|it| it.name == app && it.wanted);
-    !is_published && status.primaries(app).is_some_and(|primaries| primaries.len() > 1)
+    is_up(status, app) && (is_published || !has_several_primaries(status, app))
+}
+
+fn running(status: &Status) -> impl Iterator<Item = &MemberStatus> {
+    status.members.iter().filter(|it| matches!(it.state, state::Member::Alive | state::Member::Degraded))
 }
 
 /// What a restarted daemon had `before`, and does not have `now`.
 fn lack(before: &Status, now: &Status) -> Option<String> {
-    let running = |status: &Status| {
-        status.members.iter().filter(|it| matches!(it.state, state::Member::Alive | state::Member::Degraded)).count()
-    };
-    if running(now) < running(before) {
+    if running(now).count() < running(before).count() {
         return Some("it has not joined the other servers".to_owned());
     }
     if before.leader.is_some() && now.leader.is_none() {
         return Some("it has no leader".to_owned());
     }
 
-    let app = own_apps(now).map(|it| &it.name).find(|app| is_up(before, app) && !is_up(now, app))?;
+    let app = own_apps(now).map(|it| &it.name).find(|app| must_stay_up(before, app) && !is_up(now, app))?;
     Some(format!("{app} is not up"))
 }
