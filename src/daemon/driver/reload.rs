@@ -208,6 +208,7 @@ impl Driver {
         }
         if !orders.is_empty() {
             let done = prepared.and_then(|prepared| self.apply(prepared));
+            self.retry_broken_files();
             self.report_config();
             notices::reloaded(
                 &self.reload.path,
@@ -231,6 +232,20 @@ impl Driver {
     }
 
     /// Answers dry runs, once the changed templates are rendered beside the loop.
+    /// A file that has never loaded has no digest with which a reload could see its repair.
+    fn retry_broken_files(&mut self) {
+        let is_broken = |name: &HandlerName| {
+            let has_failed = self.node.lifecycle(name).is_some_and(|it| !it.is_unloaded() && it.file().is_none());
+            has_failed && self.handlers.current(name).is_none()
+        };
+        let files = self.handlers.configs().filter(|handler| matches!(handler.source, Source::File(_)));
+        let broken: Vec<_> = files.map(|handler| handler.name.clone()).filter(is_broken).collect();
+
+        for name in broken {
+            self.request_version(name, lifecycle::Request::Load);
+        }
+    }
+
     fn answer_dry_runs(&mut self, requests: Vec<Request>, prepared: &Prepared) {
         let (plan, warnings, now) = (prepared.plan.clone(), prepared.warnings.clone(), self.clock.now());
         let with_snapshot = |loaded: &Arc<Loaded>| (loaded.clone(), self.node.snapshot_for(now, loaded.handler()));

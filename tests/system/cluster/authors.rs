@@ -68,6 +68,18 @@ async fn watched_script_that_does_not_load_needs_attention_until_it_does() {
 }
 
 #[tokio::test]
+async fn script_that_was_broken_at_the_start_runs_after_its_repair_and_a_reload() {
+    let (site, script) = (Site::cold(), b"export default () => 'fine';");
+    let node = site.start(&setup(&site, b"export default (", "on = [\"member-down\"]"));
+    node.shows_handler("told", "the error", |shown| shown.state.contains("SyntaxError")).await;
+
+    fs::write(site.path("hook.js"), script).unwrap();
+    assert_eq!(node.reload(&[]).await.0, Some(0));
+    runs(&node, script).await;
+    stop(node).await;
+}
+
+#[tokio::test]
 async fn programming_error_is_reported_until_a_real_run_succeeds() {
     let site = Site::cold();
     let script = b"export default (event) => event.id === 'rehearsal' ? evnt.app : 'fine';";
