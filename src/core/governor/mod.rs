@@ -206,7 +206,7 @@ struct Governed {
     published_in_outage: BTreeSet<NodeName>,
     /// Since when the first published set has waited for untested members.
     awaits_tests_since: Option<Instant>,
-    /// The untested members that were published because no other one was healthy.
+    /// The untested members that this leader has published because no other one was healthy.
     stopgaps: BTreeSet<NodeName>,
     /// See [`Governor::set_abandoned`].
     is_abandoned: bool,

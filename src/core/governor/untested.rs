@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{Governed, Governor, Published};
+use super::{Governed, Published};
 use crate::cluster::app_health::{AppCondition, AppHealth};
-use crate::types::name::{AppName, NodeName};
+use crate::types::name::NodeName;
 use crate::types::time::Instant;
 
 /// How long the first published set waits for the other untested members. Servers that start together pass a moment apart, and
@@ -15,18 +15,6 @@ use crate::types::time::Instant;
 const GATHER: Duration = Duration::from_secs(3);
 /// How long a backup waits then for an untested primary, whose test takes at most 90 seconds unless it fails.
 const MAX_PRIMARY_TEST: Duration = Duration::from_secs(100);
-
-impl Governor {
-    /// Counts the published members as stopgaps, if all of them are among the `untested` ones that another leader has just added.
-    ///
-    /// A leader that stops leaves such a member in its place, which would otherwise stay in DNS with its closed port.
-    pub(crate) fn inherit_stopgaps(&mut self, app: &AppName, untested: &[&NodeName]) {
-        let Some(Governed { published, stopgaps, .. }) = self.apps.get_mut(app) else { return };
-        if published.keys().all(|member| untested.contains(&member) || stopgaps.contains(member)) {
-            stopgaps.extend(published.keys().cloned());
-        }
-    }
-}
 
 impl Governed {
     /// Whether the `untested` members must enter, given that no other member is up.

@@ -237,7 +237,7 @@ impl Publisher {
         let mut awaits_recorded = false;
         for app in apps {
             let claims = known.view.claims(&app);
-            self.adopt_decisions(known, facts, time, &app, claims);
+            self.adopt_with_policy(known, facts, time, &app, claims);
             self.governor.restart_recovery(&app, &known.settings.name, facts.awake_since);
             let mode = self.governor.policy(&app).map_or(Mode::All, |policy| policy.mode);
             if mode != Mode::All && role == Role::Leads {

@@ -69,22 +69,7 @@ fn policy(known: &Known, app: &AppName) -> Option<Policy> {
 
 impl Publisher {
     /// Updates the policy of `app`, and takes over what the leader has decided about it.
-    pub(super) fn adopt_decisions(
-        &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        time: Now,
-        app: &AppName,
-        claims: &BTreeMap<NodeName, AppHealth>,
-    ) {
-        let untested = claims.iter().filter(|(member, it)| it.is_untested && !self.governor.is_published(app, member));
-        let untested: Vec<_> = untested.map(|(member, _)| member).collect();
-
-        self.adopt_with_policy(known, facts, time, app, claims);
-        self.governor.inherit_stopgaps(app, &untested);
-    }
-
-    fn adopt_with_policy(
+    pub(super) fn adopt_with_policy(
         &mut self,
         known: &Known,
         facts: &Facts<'_>,
