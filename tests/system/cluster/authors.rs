@@ -69,7 +69,8 @@ async fn watched_script_that_does_not_load_needs_attention_until_it_does() {
 
 #[tokio::test]
 async fn script_that_was_broken_at_the_start_runs_after_its_repair_and_a_reload() {
-    let (site, script) = (Site::cold(), b"export default () => 'fine';");
+    let site = Site::cold();
+    let script = b"export default () => 'fine';";
     let node = site.start(&setup(&site, b"export default (", "on = [\"member-down\"]"));
     node.shows_handler("told", "the error", |shown| shown.state.contains("SyntaxError")).await;
 
