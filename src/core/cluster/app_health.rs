@@ -62,6 +62,8 @@ pub struct AppHealth {
     pub is_unusable: bool,
     /// Whether its addresses are new, and have not answered another member yet.
     pub is_untested: bool,
+    /// Whether it is untested because others get no response from it, although it reaches them. Only the leader sets this.
+    pub fails_test: bool,
     /// Whether an operator holds it: then it stays published even if it fails.
     pub is_held: bool,
     /// Whether its member still answers most of the voters, although the leader does not hear it.

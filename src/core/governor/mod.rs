@@ -206,8 +206,6 @@ struct Governed {
     published_in_outage: BTreeSet<NodeName>,
     /// Since when the first published set has waited for untested members.
     awaits_tests_since: Option<Instant>,
-    /// The untested members that this leader has published because no other one was healthy.
-    stopgaps: BTreeSet<NodeName>,
     /// See [`Governor::set_abandoned`].
     is_abandoned: bool,
 }
@@ -373,7 +371,6 @@ impl Governed {
             available.append(&mut flapping);
         }
         if leads && published.is_empty() && available.is_empty() && self.needs_untested(claims, &untested) {
-            self.stopgaps.extend(untested.iter().copied().cloned());
             available.append(&mut untested);
         }
         self.await_first_tests(now, &mut available, &untested);

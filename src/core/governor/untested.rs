@@ -27,24 +27,24 @@ impl Governed {
         untested.len() == 1 && claims.values().all(|claim| claim.standing != AppCondition::Unknown)
     }
 
-    /// Once a tested member is `published` or `available` again, removes the members that have stood in for it and are still
-    /// untested. Returns them.
+    /// Once a tested member is `published` or `available` again, removes the members that have stood in for it and fail their
+    /// test. Returns them.
+    ///
+    /// Being untested is not enough: a published server is untested for a moment after it has lost its disk.
     pub(super) fn retire_stopgaps<'a>(
         &mut self,
         claims: &'a BTreeMap<NodeName, AppHealth>,
         published: &mut Published,
         available: &[&NodeName],
     ) -> Vec<&'a NodeName> {
-        self.stopgaps.retain(|member| claims.get(member).is_some_and(|claim| claim.is_untested));
         let mut healthy = published.keys().chain(available.iter().copied());
-        if self.stopgaps.is_empty() || healthy.all(|member| claims[member].is_untested) {
+        if healthy.all(|member| claims[member].is_untested) {
             return Vec::new();
         }
 
         let mut retired = Vec::new();
         for (member, claim) in claims {
-            if self.stopgaps.contains(member) && !claim.is_held && published.remove(member).is_some() {
-                self.stopgaps.remove(member);
+            if claim.fails_test && !claim.is_held && published.remove(member).is_some() {
                 self.published.remove(member);
                 retired.push(member);
             }

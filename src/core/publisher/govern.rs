@@ -104,6 +104,7 @@ impl Publisher {
         let may_add = needs_other && (known.recognised.contains(app) || !known.safeguards.has(Safeguard::SitePage));
 
         for (member, claim) in &mut claims {
+            claim.fails_test = claim.is_untested && known.fails_test(app, member);
             match claim.standing {
                 // The view keeps it up through a restart or a pause. That is enough to stay, but not to enter.
                 AppCondition::Up if !published.contains(member) && is_unchecked(member) => {

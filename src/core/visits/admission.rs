@@ -57,6 +57,10 @@ impl Visited {
         // A member that has just died says nothing about firewalls.
         let mut visited = self.addresses.as_ref()?.members();
         visited.retain(|it| known.view.presence(it).is_some_and(Presence::answers));
+        // Nor does another new server, which may have the same mistake. While the working one fails, no other is visited.
+        if test == Test::Failed {
+            visited.retain(|it| known.view.claims(&self.app).get(*it).is_some_and(|claim| !claim.is_untested));
+        }
         let results = Vec::from_iter(visited.into_iter().map(|it| self.reaches(it)));
         if !results.is_empty() && results.iter().all(|result| *result == Some(false)) {
             return None;

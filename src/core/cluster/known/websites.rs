@@ -63,7 +63,23 @@ impl Known {
 
     /// Whether the addresses of this node respond to the visits of `visitor`, if that says so.
     pub(crate) fn responds_to(&self, visitor: &NodeName) -> Option<bool> {
-        let report = self.node_states.get(visitor)?.visit_report(ShortDigest::of_visited(&self.settings.name))?;
+        self.reaches(visitor, &self.settings.name)
+    }
+
+    /// Whether `visitor` gets a response from the addresses of `member`, if it says so.
+    fn reaches(&self, visitor: &NodeName, member: &NodeName) -> Option<bool> {
+        let report = self.node_states.get(visitor)?.visit_report(ShortDigest::of_visited(member))?;
         Some(report == VisitReport::SiteAnswers)
+    }
+
+    /// Whether the others get no response from `app` on `member`, which does get one from them. Behind firewalls that admit only
+    /// a CDN, nobody gets one.
+    pub(crate) fn fails_test(&self, app: &AppName, member: &NodeName) -> bool {
+        let others = || self.view.claims(app).keys().filter(|it| *it != member && self.is_running(it));
+        let responses = Vec::from_iter(others().filter_map(|other| self.reaches(other, member)));
+        if responses.is_empty() || responses.contains(&true) {
+            return false;
+        }
+        others().any(|other| self.reaches(member, other) == Some(true))
     }
 }

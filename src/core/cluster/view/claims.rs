@@ -67,6 +67,7 @@ impl Claims {
                 is_shared: false,
                 is_unusable: false,
                 is_untested: app.is_untested,
+                fails_test: false,
                 is_held: is_held(app_name.as_str()) || is_held(name.as_str()),
                 is_unconfirmed: false,
                 is_answering: false,

@@ -169,6 +169,34 @@ fn last_healthy_server_is_never_kept_out_but_leaves_when_the_other_recovers() {
 }
 
 #[test]
+fn stand_in_behind_a_closed_port_leaves_although_another_leader_has_published_it() {
+    let mut net = with_closed_newcomer(prepared(1, 2, |_| {}), 2, 60_000);
+    net.stop(0);
+    net.run_until("web2 serves", 40_000, |net| net.record() == names([1]));
+    net.run(120_000);
+
+    net.start(0);
+    net.run(120_000);
+    assert_eq!(net.record(), names([0]));
+}
+
+#[test]
+fn two_new_servers_behind_closed_ports_do_not_take_each_other_for_a_sign_of_a_cdn() {
+    let mut net = with_closed_newcomer(prepared(1, 3, |_| {}), 2, 60_000);
+    net.checks.broken.insert(v4(2));
+    net.start(2);
+    net.run(150_000);
+    assert_eq!(net.record(), names([0]));
+
+    net.set_apps(0, false);
+    net.run_until("the new ones serve", 40_000, |net| net.record() == names([1, 2]));
+    net.run(120_000);
+    net.set_apps(0, true);
+    net.run(120_000);
+    assert_eq!(net.record(), names([0]));
+}
+
+#[test]
 fn broken_link_does_not_let_the_new_server_in() {
     let mut net = with_closed_newcomer(prepared(1, 2, |_| {}), 2, 60_000);
     net.cut([(0, 1), (1, 0)]);
