@@ -112,10 +112,17 @@ impl Jobs {
 
     /// The choice of both servers, if the silent one is a candidate: the better priority, and then the first name.
     fn choice_in_split<'a>(&self, known: &'a Known, facts: &Facts<'a>, app: &'a AppName) -> Option<&'a NodeName> {
-        let peer = facts.silent_peer.filter(|peer| is_silent_candidate(known, facts, peer, app))?;
+        let peer = facts.silent_peer.filter(|_| known.safeguards.has(Safeguard::SilentCandidate))?;
+        if !known.site_answers(app, peer) {
+            return None;
+        }
         if self.unhealthy_at_split.contains(app) {
-            // The peer does not ask for a site that it last saw failing. So it never learns of a recovery, and keeps the job.
+            // The peer does not ask for a site that it last saw failing. So it never learns of a recovery, and keeps the job,
+            // even if this node has replaced it in DNS.
             return Some(peer);
+        }
+        if !is_silent_candidate(known, facts, peer, app) {
+            return None;
         }
 
         let policy = facts.governor.policy(app);
@@ -268,11 +275,8 @@ fn candidates<'a>(known: &'a Known, facts: &Facts<'a>, app: &'a AppName) -> impl
     facts.governor.published(app).filter(move |member| is_healthy(known, member, app))
 }
 
-/// Whether the silent `peer` takes itself for healthy and published, as far as this node can tell.
+/// Whether the silent `peer`, whose site answers, takes itself for published, as far as this node can tell.
 fn is_silent_candidate(known: &Known, facts: &Facts<'_>, peer: &NodeName, app: &AppName) -> bool {
-    if !known.site_answers(app, peer) || !known.safeguards.has(Safeguard::SilentCandidate) {
-        return false;
-    }
     if known.node_states.get(peer).is_none() {
         // This node has restarted since, so only the receipts tell.
         return known.published_last().any(|(receipt, _)| receipt.app == *app && receipt.has_published(peer));
