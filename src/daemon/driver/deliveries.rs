@@ -166,9 +166,12 @@ impl DeliveryStore {
         self.deferred.pop_front().map(|(_, event, time)| (event, time))
     }
 
-    /// Waits for a write to finish, and returns its number. `None` if no write is in progress.
+    /// Waits for a write to finish, and returns the number of the latest one that has. `None` if no write is in progress.
     pub(super) async fn next_write(&mut self) -> Option<u64> {
-        self.waits.join_next().await.map(|number| number.unwrap_or(self.written))
+        let first = self.waits.join_next().await?;
+        // A delivery needs several writes. With one in each turn of the loop, the log would fall ever further behind.
+        let others = std::iter::from_fn(|| self.waits.try_join_next());
+        others.chain([first]).map(|number| number.unwrap_or(self.written)).max()
     }
 
     /// Marks the writes up to `number` as durable, and returns the log events that waited for them.

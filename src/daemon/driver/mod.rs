@@ -99,10 +99,6 @@ impl Clock {
     pub fn now(&self) -> Now {
         Now { at: Instant::from_origin(ORIGIN + uptime().saturating_sub(self.0)), wall: wall() }
     }
-
-    fn to_tokio(&self, at: Instant) -> tokio::time::Instant {
-        tokio::time::Instant::now() + at.since(self.now().at)
-    }
 }
 
 /// How long before the start of the process the core's clock begins, so that earlier events have a time too.
@@ -111,6 +107,18 @@ const ORIGIN: Duration = Duration::from_secs(24 * 3600);
 /// The wall clock.
 pub fn wall() -> Wall {
     clock::now()
+}
+
+/// Sleeps for `time`, or for ever without one.
+///
+/// A new timer of tokio is not ready before its next millisecond. In a large outage another input always comes first, so the
+/// node's timers would never fire, and the leader would lose its lease.
+async fn sleep(time: Option<Duration>) {
+    match time {
+        Some(Duration::ZERO) => {}
+        Some(time) => tokio::time::sleep(time).await,
+        None => std::future::pending().await,
+    }
 }
 
 /// The result of a task.
@@ -296,13 +304,7 @@ impl Driver {
             tokio::task::yield_now().await;
 
             let wake = [self.node.poll_timeout(), self.tell_alive()].into_iter().flatten().min();
-            let wake = wake.map(|at| self.clock.to_tokio(at));
-            let sleep = async {
-                match wake {
-                    Some(at) => tokio::time::sleep_until(at).await,
-                    None => std::future::pending().await,
-                }
-            };
+            let sleep = sleep(wake.map(|at| at.since(self.clock.now().at)));
             tokio::select! {
                 readable = self.socket.readable() => {
                     readable?;
