@@ -137,7 +137,7 @@ impl Node {
             rollouts: Rollouts::new(rng()),
             turns: Turns::new(&known, stored.turns, rng()),
             jobs: Jobs::new(rng()),
-            visits: Visits::new(stored.ports),
+            visits: Visits::new(&known, stored.ports),
             drift: Drift::new(stored.agreements),
             next_look: now.at,
             next_review: now.at,

@@ -90,7 +90,20 @@ fn is_unnamed(known: &Known, app: &AppName, others: &[&NodeName]) -> bool {
 /// Whether this node's `app` is in DNS only because no other member was healthy. If that admitted it, one short failure of the
 /// working server would send half of the visitors to a closed port for good.
 fn is_last_resort(known: &Known, app: &AppName, test: Test) -> bool {
-    test == Test::Failed && known.view.claims(app).len() > 1 && known.is_in_receipt(app, &known.settings.name)
+    let own = &known.settings.name;
+    // After a restart, this node knows a server that is off only from its disk.
+    let mut remembered = known.remembered.iter().map(|(name, _)| name);
+    let has_other = known.view.claims(app).len() > 1
+        || remembered.any(|name| name != own && known.has_claimed(name, app) && known.may_return_with_addresses(name));
+    test == Test::Failed && has_other && known.is_in_receipt(app, own)
+}
+
+/// The tests that had failed before this node's start. Only then has a run published a server that was never admitted.
+pub(super) fn failed_before_start(known: &Known) -> BTreeMap<AppName, Test> {
+    let own = &known.settings.name;
+    let published = known.stored_receipts.iter().filter(|receipt| receipt.published.names(own));
+    let failed = published.filter(|receipt| !known.has_claimed(own, &receipt.app));
+    failed.map(|receipt| (receipt.app.clone(), Test::Failed)).collect()
 }
 
 impl Visits {
@@ -112,9 +125,12 @@ impl Visits {
                 _ if is_accepted || is_in_dns(&app.name) && !is_last_resort(known, &app.name, test) => None,
                 // Only a published name makes it a website.
                 None => None,
-                // Nobody visits an application whose check fails, so its test has not begun.
-                Some(_) if !known.passes_check(&known.settings.name, &app.name) => continue,
-                Some(visited) => visited.advance(known, now, test),
+                Some(visited) if known.passes_check(&known.settings.name, &app.name) => {
+                    visited.advance(known, now, test)
+                }
+                // Nobody visits an application whose check fails. That neither ends a failed test nor begins one.
+                Some(_) if test == Test::Failed => Some(test),
+                Some(_) => continue,
             };
             match next {
                 Some(test) => drop(self.tests.insert(app.name.clone(), test)),

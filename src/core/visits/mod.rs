@@ -28,6 +28,7 @@ use self::watch::Watch;
 use crate::boundary::effect::{AddressNews, Doubt, Effect, Outbox};
 use crate::boundary::visit::{Question, Visit};
 use crate::boundary::{Notice, Output};
+use crate::cluster::app_health::AppCondition;
 use crate::cluster::known::Known;
 use crate::cluster::known::ports::ClosedPort;
 use crate::config::{App, Mode};
@@ -130,8 +131,8 @@ pub(crate) struct Visits {
 }
 
 impl Visits {
-    pub(crate) fn new(stored_ports: Vec<WatchedPort>) -> Self {
-        Self { stored_ports, has_new_config: true, ..Self::default() }
+    pub(crate) fn new(known: &Known, stored_ports: Vec<WatchedPort>) -> Self {
+        Self { stored_ports, tests: admission::failed_before_start(known), has_new_config: true, ..Self::default() }
     }
 
     /// Follows the config and the members, and starts one visit that is due. `names` lists the published names, each with
@@ -389,9 +390,11 @@ impl Visits {
             visited.redirect.as_ref().and_then(OwnCheck::other_site).map(|host| Doubt::Redirect(host.into()));
         let lost = closed.or_else(|| visited.watch.as_ref()?.unanswered());
         let unanswered = lost.or_else(|| visited.addresses.as_ref()?.unanswered());
-        // A new server reaches the other one, and would call the site protected although visitors cannot reach it.
-        let is_barred = self.tests.get(&app.name) == Some(&Test::Failed);
-        let unanswered = unanswered.or(is_barred.then_some(&known.settings.name));
+        // A new server reaches the other one, and would call the site protected although visitors cannot reach it. So would the
+        // other one after a restart, until its first visit has failed.
+        let mut claims = known.view.claims(&app.name).iter();
+        let untested = claims.find(|(_, claim)| claim.is_untested && claim.standing == AppCondition::Up);
+        let unanswered = unanswered.or(untested.map(|(member, _)| member));
         check.or(redirect).or(unanswered.cloned().map(Doubt::Address))
     }
 

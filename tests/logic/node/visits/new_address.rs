@@ -181,6 +181,45 @@ fn stand_in_behind_a_closed_port_leaves_although_another_leader_has_published_it
 }
 
 #[test]
+fn stand_in_behind_a_closed_port_leaves_although_it_has_restarted_or_failed_meanwhile() {
+    type Step = fn(&mut Net);
+    let failures: [(Step, Step); 2] =
+        [(|net| net.set_apps(0, false), |net| net.set_apps(0, true)), (|net| net.kill(0), |net| net.start(0))];
+    let troubles: [(Step, Step); 2] =
+        [(|net| net.set_apps(1, false), |net| net.set_apps(1, true)), (|net| net.kill(1), |net| net.start(1))];
+    for (failure, (fail, recover)) in failures.into_iter().enumerate() {
+        for (trouble, (begin, end)) in troubles.into_iter().enumerate() {
+            let mut net = with_closed_newcomer(prepared(1, 2, |_| {}), 2, 60_000);
+            fail(&mut net);
+            net.run_until("web2 serves", 40_000, |net| net.record() == names([1]));
+            net.run(10_000);
+            begin(&mut net);
+            net.run(30_000);
+            end(&mut net);
+            net.run(150_000);
+
+            recover(&mut net);
+            net.run(120_000);
+            assert_eq!(net.record(), names([0]), "failure {failure}, trouble {trouble}");
+        }
+    }
+}
+
+#[test]
+fn restart_never_calls_a_site_protected_whose_spare_has_not_answered() {
+    for machine in 0..2 {
+        let mut net = with_closed_newcomer(prepared(1, 2, |_| {}), 2, 60_000);
+        net.kill(machine);
+        net.start(machine);
+        for _ in 0..60 {
+            net.run(500);
+            let protection = net.node(machine).status().protection;
+            assert!(protection.iter().all(|it| !it.text.starts_with("protected")), "{protection:?}");
+        }
+    }
+}
+
+#[test]
 fn two_new_servers_behind_closed_ports_do_not_take_each_other_for_a_sign_of_a_cdn() {
     let mut net = with_closed_newcomer(prepared(1, 3, |_| {}), 2, 60_000);
     net.checks.broken.insert(v4(2));
