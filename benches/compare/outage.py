@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Lets many applications fail at once on three servers that have many webhooks, and watches how the daemons cope.
 
-Exits with 1 if `picored status` takes more than a second, or if a server is taken for dead. Needs root, ip and util-linux.
+In a second outage, the leader dies at the same moment. Exits with 1 if `picored status` takes more than a second, or if a
+running server is taken for dead. Needs root, ip and util-linux.
 """
 
 import argparse
@@ -104,6 +105,13 @@ def watch(cluster: Cluster, picored: Picored, kind: str, expected: int) -> float
     return max(answers)
 
 
+def kill_leader(cluster: Cluster) -> str:
+    """Returns its name."""
+    leaders = [event.subject for event in cluster.events if event.reaction == Reaction.LEADER]
+    cluster.kill(next(node for node in cluster.nodes if name(node) == leaders[-1]))
+    return leaders[-1]
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("picored", type=os.path.abspath)
@@ -131,10 +139,14 @@ def main() -> None:
         for website in websites:
             website.recover()
         in_recovery = watch(cluster, picored, "app-up", events)
+        for website in websites:
+            website.refuse()
+        killed = kill_leader(cluster)
+        without_leader = watch(cluster, picored, "app-down", events)
 
-    deaths = sum(event.reaction == Reaction.DETECTED for event in cluster.events)
-    print(f"\nservers taken for dead: {deaths}\nload average: {os.getloadavg()[1]:.1f}")
-    if deaths or max(in_outage, in_recovery) > MAX_STATUS_SECONDS:
+    deaths = sum(event.reaction == Reaction.DETECTED and event.subject != killed for event in cluster.events)
+    print(f"\nrunning servers taken for dead: {deaths}\nload average: {os.getloadavg()[1]:.1f}")
+    if deaths or max(in_outage, in_recovery, without_leader) > MAX_STATUS_SECONDS:
         sys.exit("missed the target: status must answer within a second, and no server may be taken for dead")
 
 

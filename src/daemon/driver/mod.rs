@@ -574,3 +574,17 @@ impl Driver {
         });
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn due_timer_does_not_wait_for_a_pause_in_the_input() {
+        tokio::select! {
+            biased;
+            () = sleep(Some(Duration::ZERO)) => {}
+            () = std::future::ready(()) => panic!("the input came first"),
+        }
+    }
+}
