@@ -360,15 +360,17 @@ impl Governed {
                 _ => {}
             }
         }
-        if leads {
-            untested.extend(self.retire_stopgaps(claims, &mut published, &available));
-        }
-        let others = || Vec::from_iter(published.keys().chain(available.iter().copied()));
+        // A stopgap behind a closed port serves nobody, so the only working member must not wait for being flaky.
+        let serves = |member: &&NodeName| !claims[*member].fails_test;
+        let others = || Vec::from_iter(published.keys().chain(available.iter().copied()).filter(serves));
         if leads
             && !flapping.is_empty()
             && (self.needs_flapping(others(), &flapping) || family::adds_ipv4(claims, &others(), &flapping))
         {
             available.append(&mut flapping);
+        }
+        if leads {
+            untested.extend(self.retire_stopgaps(claims, &mut published, &available));
         }
         if leads && published.is_empty() && available.is_empty() && self.needs_untested(claims, &untested) {
             available.append(&mut untested);

@@ -20,7 +20,11 @@ impl Governed {
     /// Whether the `untested` members must enter, given that no other member is up.
     pub(super) fn needs_untested(&self, claims: &BTreeMap<NodeName, AppHealth>, untested: &[&NodeName]) -> bool {
         if !self.wanted.is_empty() {
-            return !claims.iter().any(|it| self.is_reserved(it));
+            // A member that is stopping or in maintenance has not failed, and its site may go on working.
+            let may_work = |(member, claim): (&NodeName, &AppHealth)| {
+                claim.standing == AppCondition::TakenOut && claim.is_running && self.published.contains_key(member)
+            };
+            return !claims.iter().any(|it| self.is_reserved(it) || may_work(it));
         }
 
         // Servers that start together are all new, and are about to test each other. Until then the record stays as it is.

@@ -9,6 +9,8 @@
 //! | cannot be tested, as behind a firewall that admits only a CDN | web1 and web2 |
 //! | is off, or a stranger's | web2 |
 //!
+//! An untested member does not count as healthy here, because its port may be closed.
+//!
 //! This rule never adds a member. It does not apply to the modes `single` and `primary`, which have no room for both servers.
 
 use std::borrow::Cow;
@@ -35,7 +37,8 @@ impl Publisher {
         app: &AppName,
         claims: &mut Cow<'_, BTreeMap<NodeName, AppHealth>>,
     ) {
-        if claims.iter().any(|(name, claim)| claim.standing == AppCondition::Up && !is_away(known, name)) {
+        let is_healthy = |claim: &AppHealth| claim.standing == AppCondition::Up && !claim.is_untested;
+        if claims.iter().any(|(name, claim)| is_healthy(claim) && !is_away(known, name)) {
             return;
         }
 

@@ -381,8 +381,13 @@ impl Visits {
     /// Why the visits do not confirm that the checks of `app` mean what visitors get.
     pub(crate) fn doubt(&self, known: &Known, app: &AppName) -> Option<Doubt> {
         let closed = self.closed_ports.iter().find(|it| it.app == *app).map(|it| &it.server);
+        // A new server reaches the other one, and would call the site protected although visitors cannot reach it. So would the
+        // other one after a restart, until its first visit has failed.
+        let mut claims = known.view.claims(app).iter();
+        let untested =
+            claims.find_map(|(name, it)| (it.is_untested && it.standing == AppCondition::Up).then_some(name));
         let Some(visited) = self.apps.iter().find(|it| it.app == *app) else {
-            return closed.cloned().map(Doubt::Address);
+            return closed.or(untested).cloned().map(Doubt::Address);
         };
         let app = known.settings.apps.iter().find(|it| it.name == *app)?;
         let check = visited.check.as_ref().and_then(|it| it.problem(app)).map(|_| Doubt::Check);
@@ -390,12 +395,7 @@ impl Visits {
             visited.redirect.as_ref().and_then(OwnCheck::other_site).map(|host| Doubt::Redirect(host.into()));
         let lost = closed.or_else(|| visited.watch.as_ref()?.unanswered());
         let unanswered = lost.or_else(|| visited.addresses.as_ref()?.unanswered());
-        // A new server reaches the other one, and would call the site protected although visitors cannot reach it. So would the
-        // other one after a restart, until its first visit has failed.
-        let mut claims = known.view.claims(&app.name).iter();
-        let untested = claims.find(|(_, claim)| claim.is_untested && claim.standing == AppCondition::Up);
-        let unanswered = unanswered.or(untested.map(|(member, _)| member));
-        check.or(redirect).or(unanswered.cloned().map(Doubt::Address))
+        check.or(redirect).or(unanswered.or(untested).cloned().map(Doubt::Address))
     }
 
     /// The notes for a cluster of two servers that may each act alone.

@@ -67,12 +67,16 @@ impl ClosedPort {
         const STEPS: &str = "Check its firewall, its uplink and whether its web server listens at that address";
 
         let server = &self.server;
+        let is_untested = known.view.claims(&self.app).get(server).is_some_and(|claim| claim.is_untested);
         match self.consequence(known) {
             Consequence::Removed => format!("{server} is out of DNS until the port opens. {STEPS}."),
             Consequence::NotAdded => format!("{server} is new, and stays out of DNS until it answers. {STEPS}."),
             Consequence::Withdrawn => format!("picored withdraws that address from DNS until the port opens. {STEPS}."),
             Consequence::Nothing if self.is_shared => {
                 "Visitors may fail on all of them. Check their firewalls and web servers.".to_owned()
+            }
+            Consequence::Nothing if is_untested => {
+                format!("{server} is new, and is in DNS only while no other server is healthy. {STEPS}.")
             }
             Consequence::Nothing => format!(
                 "Visitors may fail there too, and picored does not keep {server} out of DNS for this. {STEPS}, or run \

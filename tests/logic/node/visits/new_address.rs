@@ -206,13 +206,40 @@ fn stand_in_behind_a_closed_port_leaves_although_it_has_restarted_or_failed_mean
 }
 
 #[test]
+fn only_working_server_does_not_wait_for_being_flaky_while_a_closed_one_stands_in() {
+    let mut net = prepared(1, 2, |template| template.governor = Template::website().governor);
+    net = with_closed_newcomer(net, 2, 60_000);
+    for _ in 0..4 {
+        net.set_apps(0, false);
+        net.run_until("web2 serves", 40_000, |net| net.record() == names([1]));
+        net.set_apps(0, true);
+        net.run_until("web1 serves alone", 20_000, |net| net.record() == names([0]));
+    }
+}
+
+#[test]
+fn site_that_outlives_its_daemon_is_not_replaced_by_a_server_behind_a_closed_port() {
+    for (count, is_crash) in [(2, false), (2, true), (3, false), (3, true)] {
+        let mut net = prepared(1, count, |_| {});
+        net.checks.broken.extend((1..count).map(v4));
+        net = with_closed_newcomer(net, 2, 60_000);
+        (2..count).for_each(|machine| net.start(machine));
+        net.run(150_000);
+
+        net.end_daemon_only(0, is_crash);
+        net.run(120_000);
+        assert!((1..count).all(|machine| !was_ever_wanted(&net, machine)), "{count} servers, crash: {is_crash}");
+    }
+}
+
+#[test]
 fn restart_never_calls_a_site_protected_whose_spare_has_not_answered() {
     for machine in 0..2 {
         let mut net = with_closed_newcomer(prepared(1, 2, |_| {}), 2, 60_000);
         net.kill(machine);
         net.start(machine);
-        for _ in 0..60 {
-            net.run(500);
+        for _ in 0..300 {
+            net.run(100);
             let protection = net.node(machine).status().protection;
             assert!(protection.iter().all(|it| !it.text.starts_with("protected")), "{protection:?}");
         }
