@@ -80,6 +80,20 @@ struct Standing {
     baseline: Option<Baseline>,
 }
 
+impl Standing {
+    /// What a reload says about a handler that does not run. Its file may have been repaired since the failure.
+    fn warning(&self) -> Option<String> {
+        let name = &self.config.name;
+        let failure = self.failure.as_ref()?;
+        if self.source.is_none() && matches!(self.config.source, Source::File(_)) {
+            return Some(format!(
+                "a reload tries handler {name} again, so see `picored status`. Its last error: {failure}"
+            ));
+        }
+        Some(format!("handler {name} cannot run: {failure}"))
+    }
+}
+
 /// A config that can be applied, unless its plan forbids it.
 pub(super) struct Prepared {
     plan: Plan,
@@ -231,7 +245,6 @@ impl Driver {
         self.begin_reload();
     }
 
-    /// Answers dry runs, once the changed templates are rendered beside the loop.
     /// A file that has never loaded has no digest with which a reload could see its repair.
     fn retry_broken_files(&mut self) {
         let is_broken = |name: &HandlerName| {
@@ -246,6 +259,7 @@ impl Driver {
         }
     }
 
+    /// Answers dry runs, once the changed templates are rendered beside the loop.
     fn answer_dry_runs(&mut self, requests: Vec<Request>, prepared: &Prepared) {
         let (plan, warnings, now) = (prepared.plan.clone(), prepared.warnings.clone(), self.clock.now());
         let with_snapshot = |loaded: &Arc<Loaded>| (loaded.clone(), self.node.snapshot_for(now, loaded.handler()));
@@ -415,8 +429,7 @@ async fn prepare(
         if let Some(loaded) = &unchanged.current {
             warnings.extend(lint(loaded, &config, &apps).await);
         }
-        warnings
-            .extend(unchanged.failure.iter().map(|why| format!("handler {} cannot run: {why}", unchanged.config.name)));
+        warnings.extend(unchanged.warning());
     }
     if !plan.needs_restart() {
         let current = |handler: &Handler| standing.get(&handler.name).and_then(|standing| standing.current.clone());

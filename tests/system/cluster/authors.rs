@@ -75,7 +75,9 @@ async fn script_that_was_broken_at_the_start_runs_after_its_repair_and_a_reload(
     node.shows_handler("told", "the error", |shown| shown.state.contains("SyntaxError")).await;
 
     fs::write(site.path("hook.js"), script).unwrap();
-    assert_eq!(node.reload(&[]).await.0, Some(0));
+    let (code, output, errors) = node.reload(&[]).await;
+    assert_eq!(code, Some(0));
+    assert!(format!("{output}{errors}").contains("a reload tries handler told again"), "{output}{errors}");
     runs(&node, script).await;
     stop(node).await;
 }
