@@ -19,16 +19,16 @@ const MAX_PRIMARY_TEST: Duration = Duration::from_secs(100);
 impl Governed {
     /// Whether the `untested` members must enter, given that no other member is up.
     pub(super) fn needs_untested(&self, claims: &BTreeMap<NodeName, AppHealth>, untested: &[&NodeName]) -> bool {
+        // A member that is stopping or in maintenance has not failed, and its site may go on working.
+        let may_work = |claim: &AppHealth| claim.standing == AppCondition::TakenOut && claim.is_running;
         if !self.wanted.is_empty() {
-            // A member that is stopping or in maintenance has not failed, and its site may go on working.
-            let may_work = |(member, claim): (&NodeName, &AppHealth)| {
-                claim.standing == AppCondition::TakenOut && claim.is_running && self.published.contains_key(member)
-            };
-            return !claims.iter().any(|it| self.is_reserved(it) || may_work(it));
+            return !claims
+                .iter()
+                .any(|it| self.is_reserved(it) || may_work(it.1) && self.published.contains_key(it.0));
         }
 
         // Servers that start together are all new, and are about to test each other. Until then the record stays as it is.
-        untested.len() == 1 && claims.values().all(|claim| claim.standing != AppCondition::Unknown)
+        untested.len() == 1 && claims.values().all(|claim| claim.standing != AppCondition::Unknown && !may_work(claim))
     }
 
     /// Once a tested member is `published` or `available` again, removes the members that have stood in for it and fail their

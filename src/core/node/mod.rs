@@ -311,6 +311,8 @@ impl Node {
             }),
             Input::Rollout(end) => self.rollouts(now, |it, known, _| it.on_task_end(known, now.at, *end)),
             Input::Stop => {
+                // A member that has joined a moment ago is not on the disk yet, and the next start would lead without it.
+                self.peers(now, |it, known| it.remember(known, now.at));
                 let listing = self.own_listing();
                 self.local(now, |it, known| it.stop(known, now.at, &listing));
             }

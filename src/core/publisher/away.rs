@@ -11,7 +11,7 @@
 //!
 //! An untested member does not count as healthy here, because its port may be closed.
 //!
-//! This rule never adds a member. It does not apply to the modes `single` and `primary`, which have no room for both servers.
+//! This rule adds a member only before the first run, when any of them may be in the record. It does not apply to the modes `single` and `primary`, which have no room for both servers.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,7 +42,9 @@ impl Publisher {
             return;
         }
 
-        for name in self.governor.published(app) {
+        let is_unwritten = self.governor.wanted(app).is_none() && known.newest_receipt(known.seen, app).is_none();
+        let members = known.view.claims(app).keys();
+        for name in members.filter(|name| is_unwritten || self.governor.is_published(app, name)) {
             if !is_away(known, name) || known.last_passing_report(app, name).is_none() {
                 continue;
             }

@@ -252,7 +252,7 @@ impl Addresses {
         let faults = failures().filter(|it| it.verdict == Verdict::Fault);
         match faults.map(|it| if it.is_reported { RECHECK } else { RETRY }).min() {
             Some(pause) => self.schedule.finish(now, pause),
-            None if self.awaits_untested() => self.schedule.finish(now, RECHECK),
+            None if self.awaits_untested() && failures().all(|it| it.visits > 1) => self.schedule.finish(now, RECHECK),
             None if failures().next().is_some() => self.schedule.back_off(now),
             None => self.schedule.finish(now, INTERVAL),
         }

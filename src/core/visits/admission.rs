@@ -5,7 +5,8 @@
 //! responds. web2 itself ends that state, so neither a restart nor a change of leader does.
 //!
 //! Silence alone proves nothing, because all firewalls may admit only a CDN. So it keeps web2 out only if web2 reaches another
-//! member's site. The governor publishes an untested member anyway for as long as no other one is healthy.
+//! member's site. The governor publishes an untested member anyway for as long as no other one is healthy. Such a *stopgap* has
+//! still to pass its test, or one short failure of the working server would send half of the visitors to a closed port for good.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,6 +28,8 @@ const MAX_UNNAMED: Duration = Duration::from_secs(10);
 /// How far the test of one of this node's applications has got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Test {
+    /// Its check does not pass, or the servers to compare it with are away. No time limit runs.
+    Postponed,
     Waiting {
         since: Instant,
     },
@@ -54,23 +57,31 @@ impl Visited {
             return None;
         }
 
-        // A member that has just died says nothing about firewalls.
-        let mut visited = self.addresses.as_ref()?.members();
-        visited.retain(|it| known.view.presence(it).is_some_and(Presence::answers));
+        // A member that has just died or failed says nothing about firewalls.
+        let addresses = self.addresses.as_ref()?;
+        let mut visited = addresses.members();
+        visited
+            .retain(|it| known.view.presence(it).is_some_and(Presence::answers) && known.passes_check(it, &self.app));
         // Nor does another new server, which may have the same mistake. While the working one fails, no other is visited.
-        if test == Test::Failed {
+        let is_stopgap = is_stopgap(known, &self.app);
+        if test == Test::Failed || is_stopgap {
             visited.retain(|it| known.view.claims(&self.app).get(*it).is_some_and(|claim| !claim.is_untested));
         }
-        let results = Vec::from_iter(visited.into_iter().map(|it| self.reaches(it)));
-        if !results.is_empty() && results.iter().all(|result| *result == Some(false)) {
+        let is_closed = |it: &&NodeName| self.reaches(it) == Some(false) && !addresses.may_be_failing(it, now);
+        if !visited.is_empty() && visited.iter().all(is_closed) {
             return None;
         }
 
+        // A site that has outlived its daemon keeps the visitors. The time limit must not hand them to a closed port.
+        let are_others_away = !others.is_empty() && !others.iter().any(|it| known.is_running(it));
+        let reaches_other = visited.iter().any(|it| self.reaches(it) == Some(true));
         let max_wait = if is_unnamed(known, &self.app, &others) { MAX_UNNAMED } else { MAX_UNREPORTED };
         match test {
-            _ if results.contains(&Some(true)) && reports().next().is_some() => Some(Test::Failed),
-            Test::Waiting { since } if now.since(since) >= max_wait => None,
-            test => Some(test),
+            _ if reaches_other && reports().next().is_some() => Some(Test::Failed),
+            Test::Failed => Some(test),
+            _ if are_others_away || is_stopgap && visited.is_empty() => Some(Test::Postponed),
+            Test::Postponed => Some(Test::Waiting { since: now }),
+            Test::Waiting { since } => (now.since(since) < max_wait).then_some(test),
         }
     }
 }
@@ -87,23 +98,27 @@ fn is_unnamed(known: &Known, app: &AppName, others: &[&NodeName]) -> bool {
     !handlers.any(|handler| known.is_published_by(&(handler.name, app.clone())))
 }
 
-/// Whether this node's `app` is in DNS only because no other member was healthy. If that admitted it, one short failure of the
-/// working server would send half of the visitors to a closed port for good.
-fn is_last_resort(known: &Known, app: &AppName, test: Test) -> bool {
+/// Whether a run has published this node's untested `app`, although it is not the only server.
+fn is_stopgap(known: &Known, app: &AppName) -> bool {
     let own = &known.settings.name;
     // After a restart, this node knows a server that is off only from its disk.
     let mut remembered = known.remembered.iter().map(|(name, _)| name);
     let has_other = known.view.claims(app).len() > 1
         || remembered.any(|name| name != own && known.has_claimed(name, app) && known.may_return_with_addresses(name));
-    test == Test::Failed && has_other && known.is_in_receipt(app, own)
+    has_other && known.is_in_receipt(app, own)
 }
 
-/// The tests that had failed before this node's start. Only then has a run published a server that was never admitted.
-pub(super) fn failed_before_start(known: &Known) -> BTreeMap<AppName, Test> {
+/// Whether `app` is healthy on a tested server. No stopgap is published then.
+fn has_tested_server(known: &Known, app: &AppName) -> bool {
+    known.view.claims(app).iter().any(|(name, claim)| !claim.is_untested && known.passes_check(name, app))
+}
+
+/// The tests of the applications that were stopgaps before this node's start.
+pub(super) fn unfinished_tests(known: &Known) -> BTreeMap<AppName, Test> {
     let own = &known.settings.name;
     let published = known.stored_receipts.iter().filter(|receipt| receipt.published.names(own));
-    let failed = published.filter(|receipt| !known.has_claimed(own, &receipt.app));
-    failed.map(|receipt| (receipt.app.clone(), Test::Failed)).collect()
+    let untested = published.filter(|receipt| !known.has_claimed(own, &receipt.app));
+    untested.map(|receipt| (receipt.app.clone(), Test::Postponed)).collect()
 }
 
 impl Visits {
@@ -117,12 +132,16 @@ impl Visits {
         let mut tests = std::mem::take(&mut self.tests);
         let is_failure_accepted = std::mem::take(&mut self.is_failure_accepted);
         for app in known.settings.apps.iter().filter(|app| known.is_untested(app)) {
-            let test = tests.remove(&app.name).unwrap_or(Test::Waiting { since: now });
+            // A server that finds itself in DNS beside a tested one was published before it lost its disk.
+            let was_published = !tests.contains_key(&app.name) && has_tested_server(known, &app.name);
+            let needs_no_test = is_in_dns(&app.name) && (was_published || !is_stopgap(known, &app.name));
+
+            let test = tests.remove(&app.name).unwrap_or(Test::Postponed);
             let is_accepted = known.are_ports_closed_on_purpose() || is_failure_accepted && test == Test::Failed;
             let visited = self.apps.iter().find(|it| it.app == app.name && it.addresses.is_some());
 
             let next = match visited {
-                _ if is_accepted || is_in_dns(&app.name) && !is_last_resort(known, &app.name, test) => None,
+                _ if is_accepted || needs_no_test => None,
                 // Only a published name makes it a website.
                 None => None,
                 Some(visited) if known.passes_check(&known.settings.name, &app.name) => {
@@ -130,7 +149,7 @@ impl Visits {
                 }
                 // Nobody visits an application whose check fails. That neither ends a failed test nor begins one.
                 Some(_) if test == Test::Failed => Some(test),
-                Some(_) => continue,
+                Some(_) => Some(Test::Postponed),
             };
             match next {
                 Some(test) => drop(self.tests.insert(app.name.clone(), test)),

@@ -132,7 +132,7 @@ pub(crate) struct Visits {
 
 impl Visits {
     pub(crate) fn new(known: &Known, stored_ports: Vec<WatchedPort>) -> Self {
-        Self { stored_ports, tests: admission::failed_before_start(known), has_new_config: true, ..Self::default() }
+        Self { stored_ports, tests: admission::unfinished_tests(known), has_new_config: true, ..Self::default() }
     }
 
     /// Follows the config and the members, and starts one visit that is due. `names` lists the published names, each with

@@ -2,6 +2,7 @@
 
 mod changed_address;
 pub(crate) mod closed_port;
+mod first_seconds;
 mod new_address;
 mod port_removal;
 mod stranger;

@@ -27,7 +27,7 @@ impl AwaySite {
 }
 
 impl Known {
-    /// The last report of `member` about `app`, if its check passed then, and no operator had taken it out.
+    /// The last report of `member` about `app`, if its check passed then or had never run, and no operator had taken it out.
     pub(crate) fn last_passing_report(&self, app: &AppName, member: &NodeName) -> Option<&AppReport> {
         let state = self.node_states.get(member)?;
         let report = state.app(app)?;
@@ -38,7 +38,9 @@ impl Known {
             && report.maintenance.is_none()
             && state.turn.is_none_or(|turn| !turn.has_failed)
             && self.check_failure(app, member).is_none();
-        (report.state == AppState::Up || is_only_stopped).then_some(report)
+        // A daemon that has ended before its very first check says nothing against a site that worked without it.
+        let is_unchecked = report.state == AppState::Unknown && report.is_untested;
+        (report.state == AppState::Up || is_only_stopped || is_unchecked).then_some(report)
     }
 
     /// What the running members find at the site of `member`. One answer outweighs any silence, which may be the visitor's fault.

@@ -9,6 +9,7 @@ use super::{Addresses, Target};
 use crate::cluster::known::Known;
 use crate::types::address::Family;
 use crate::types::name::NodeName;
+use crate::types::time::Instant;
 
 impl Addresses {
     /// The other members that are visited.
@@ -34,6 +35,12 @@ impl Addresses {
             }
             None => targets.filter_map(|it| it.has_responded).find(|has_responded| *has_responded),
         }
+    }
+
+    /// Whether the silence of `member` may be a restart of its web server, or a failure that its own check has yet to notice.
+    pub(in crate::visits) fn may_be_failing(&self, member: &NodeName, now: Instant) -> bool {
+        let mut failures = self.targets.iter().filter(|it| it.member == *member).filter_map(|it| it.failure.as_ref());
+        failures.any(|failure| failure.visits == 1 || now.since(failure.since) <= self.detection)
     }
 
     /// Whether a member has not responded yet, and stays out of DNS for that.

@@ -13,7 +13,7 @@ use crate::survivor::said;
 use crate::turns::site;
 
 /// A site of `count` servers. Its visits to silent addresses take their time.
-fn prepared(seed: u64, count: usize, change: impl FnOnce(&mut Template)) -> Net {
+pub(super) fn prepared(seed: u64, count: usize, change: impl FnOnce(&mut Template)) -> Net {
     let mut net = site(seed, change);
     net.configure(|template| template.seeds = 1);
     net.set_witness(count == 2);
