@@ -17,6 +17,7 @@ use crate::cluster::presence::Presence;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::visit_reports::VisitReport;
 use crate::types::name::{AppName, NodeName};
+use crate::types::status::{ProblemKind, ProblemStatus};
 use crate::types::time::Instant;
 
 /// How long an untested application waits for any report, as from a member without its address family. A visit to three silent
@@ -157,6 +158,23 @@ impl Visits {
             }
         }
         admitted
+    }
+
+    /// The warning of a stopgap that has failed its test. The members that have warned of that are away, and the site may be down.
+    pub(super) fn stopgap_problem(&self, known: &Known, app: &AppName) -> Option<ProblemStatus> {
+        let own = &known.settings.name;
+        if self.tests.get(app) != Some(&Test::Failed) || !is_stopgap(known, app) {
+            return None;
+        }
+        if known.view.claims(app).keys().any(|name| name != own && known.is_running(name)) {
+            return None;
+        }
+
+        let text =
+            format!("{own} is in DNS for {app}, although it did not answer the last test visit of another server");
+        let remedy = "Visitors may get no page. Check its firewall, and whether its web server listens at the published \
+                      address. The test is repeated when another server is back.";
+        Some(ProblemKind::UnreachableAddress.about(app, text, remedy))
     }
 
     /// Whether a member waits for a visit that this node cannot make yet. Without the DNS handler, it learns the site's name

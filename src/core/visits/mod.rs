@@ -361,6 +361,10 @@ impl Visits {
         for visited in &self.apps {
             let Some(app) = known.settings.apps.iter().find(|app| app.name == visited.app) else { continue };
             found.extend(visited.check.as_ref().and_then(|it| it.problem(app)));
+            if let Some(problem) = self.stopgap_problem(known, &app.name) {
+                found.push(problem);
+                continue;
+            }
             if closed.iter().any(|it| it.app == app.name) {
                 continue;
             }

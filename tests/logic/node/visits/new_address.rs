@@ -181,6 +181,41 @@ fn stand_in_behind_a_closed_port_leaves_although_another_leader_has_published_it
 }
 
 #[test]
+fn stand_in_warns_while_it_is_alone_only_if_it_has_failed_its_test() {
+    let mut net = with_closed_newcomer(prepared(1, 2, |_| {}), 2, 60_000);
+    net.stop(0);
+    net.run(90_000);
+    let warning = found(&net, 1, &UnreachableAddress).unwrap();
+    assert!(warning.text.starts_with("web2 is in DNS for www, although it did not answer"), "{warning:?}");
+
+    net.checks.broken.clear();
+    net.start(0);
+    net.run(90_000);
+    assert_eq!((net.record(), showing(&net, &UnreachableAddress)), (names(0..2), Vec::new()));
+
+    let mut net = prepared(1, 2, |_| {});
+    net.start(0);
+    net.run(60_000);
+    net.start(1);
+    net.run(500);
+    net.stop(0);
+    net.run(120_000);
+    assert_eq!(net.record(), names([1]));
+    assert_never_warned(&net);
+}
+
+#[test]
+fn warning_about_a_stand_in_says_why_it_is_in_dns() {
+    let mut net = with_closed_newcomer(prepared(1, 2, |_| {}), 2, 60_000);
+    net.set_apps(0, false);
+    net.run_until("web2 serves", 40_000, |net| net.record() == names([1]));
+    net.run(5000);
+
+    let warning = found(&net, 0, &UnreachableAddress).unwrap();
+    assert!(warning.remedy.starts_with("web2 is new, and is in DNS only while no other"), "{warning:?}");
+}
+
+#[test]
 fn stand_in_behind_a_closed_port_leaves_although_it_has_restarted_or_failed_meanwhile() {
     type Step = fn(&mut Net);
     let failures: [(Step, Step); 2] =
