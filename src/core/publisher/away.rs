@@ -55,6 +55,8 @@ impl Publisher {
                 Some(AwaySite::Answers) => {
                     claim.standing = AppCondition::Up;
                     claim.is_answering = true;
+                    // Its daemon cannot end its test any more. If the others are new too, the name would get no record.
+                    claim.is_untested = false;
                 }
                 Some(AwaySite::Gone) => {}
                 None => {

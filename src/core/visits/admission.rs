@@ -160,20 +160,19 @@ impl Visits {
         admitted
     }
 
-    /// The warning of a stopgap that has failed its test. The members that have warned of that are away, and the site may be down.
+    /// The warning of a stopgap that has all visitors, while no other member could report its closed port.
     pub(super) fn stopgap_problem(&self, known: &Known, app: &AppName) -> Option<ProblemStatus> {
         let own = &known.settings.name;
-        if self.tests.get(app) != Some(&Test::Failed) || !is_stopgap(known, app) {
+        if !self.tests.contains_key(app) || !is_stopgap(known, app) {
             return None;
         }
         if known.view.claims(app).keys().any(|name| name != own && known.is_running(name)) {
             return None;
         }
 
-        let text =
-            format!("{own} is in DNS for {app}, although it did not answer the last test visit of another server");
+        let text = format!("{own} is in DNS for {app}, but is new and has not answered another server's test visit");
         let remedy = "Visitors may get no page. Check its firewall, and whether its web server listens at the published \
-                      address. The test is repeated when another server is back.";
+                      address. The warning lasts until another server is back to test it.";
         Some(ProblemKind::UnreachableAddress.about(app, text, remedy))
     }
 

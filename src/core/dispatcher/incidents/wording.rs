@@ -132,6 +132,9 @@ fn dns_sentence(known: &Known, group: &[&Condition<'_>]) -> String {
     };
     match why {
         None => format!("{server} {place}: {}.", contents(known, &records)),
+        Some(Obstacle::Unwritten) if records.iter().any(|it| passes_somewhere(known, &it.scope.1)) => {
+            format!("picored has written nothing to {} yet, because it is still testing new servers.", names(&records))
+        }
         Some(Obstacle::Unwritten) => unwritten(&records),
         // No gate keeps a server that this node has not seen since its start, but no run removes it either.
         Some(Obstacle::Pending) if matches!(health, Health::Down(Cause::Link(_))) => {
@@ -143,6 +146,10 @@ fn dns_sentence(known: &Known, group: &[&Condition<'_>]) -> String {
         }
         Some(why) => format!("{server} {place} ({}): {}.", names(&records), obstacle(*why)),
     }
+}
+
+fn passes_somewhere(known: &Known, app: &AppName) -> bool {
+    known.view.claims(app).keys().any(|server| known.passes_check(server, app))
 }
 
 /// Describes records that wait for the first check to pass. A new name may in turn need its record to get a certificate.

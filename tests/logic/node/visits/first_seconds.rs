@@ -5,6 +5,7 @@ use picored_sim::Disk;
 use super::new_address::prepared;
 use super::{silent, v4};
 use crate::net::{Net, names, www};
+use crate::survivor::said;
 
 type Step = fn(&mut Net);
 
@@ -97,6 +98,30 @@ fn site_that_outlives_its_daemon_keeps_its_visitors() {
             }
         }
     }
+}
+
+#[test]
+fn name_gets_its_first_record_although_one_daemon_has_ended() {
+    for moment in MOMENTS {
+        for is_crash in [false, true] {
+            let mut net = prepared(1, 2, |_| {});
+            (0..2).for_each(|machine| net.start(machine));
+            net.run(moment);
+            net.end_daemon_only(0, is_crash);
+            net.run_until(&format!("at {moment}, crash: {is_crash}"), 30_000, |net| !net.record().is_empty());
+        }
+    }
+}
+
+#[test]
+fn notice_before_the_first_record_does_not_blame_a_check_that_passes() {
+    let mut net = with_newcomer(false, admit_only_a_cdn);
+    net.run(6000);
+    net.stop(0);
+    net.run(30_000);
+
+    assert_eq!(said(&net, "because it is still testing new servers"), 1, "{:#?}", net.chat());
+    assert_eq!(said(&net, "until the check passes"), 0);
 }
 
 /// Its firewall admits only a CDN, so it would fail a test.

@@ -181,25 +181,41 @@ fn stand_in_behind_a_closed_port_leaves_although_another_leader_has_published_it
 }
 
 #[test]
-fn stand_in_warns_while_it_is_alone_only_if_it_has_failed_its_test() {
-    let mut net = with_closed_newcomer(prepared(1, 2, |_| {}), 2, 60_000);
-    net.stop(0);
-    net.run(90_000);
-    let warning = found(&net, 1, &UnreachableAddress).unwrap();
-    assert!(warning.text.starts_with("web2 is in DNS for www, although it did not answer"), "{warning:?}");
+fn stand_in_warns_while_it_is_alone_and_untested() {
+    for head_start in [500, 150_000] {
+        let mut net = prepared(1, 2, |_| {});
+        net.checks.broken.insert(v4(1));
+        net.start(0);
+        net.run(60_000);
+        net.start(1);
+        net.run(head_start);
+        net.stop(0);
 
-    net.checks.broken.clear();
-    net.start(0);
-    net.run(90_000);
-    assert_eq!((net.record(), showing(&net, &UnreachableAddress)), (names(0..2), Vec::new()));
+        for _ in 0..2 {
+            net.run(40_000);
+            let warning = found(&net, 1, &UnreachableAddress).unwrap();
+            assert!(warning.text.starts_with("web2 is in DNS for www, but is new"), "{warning:?}");
+            net.kill(1);
+            net.start(1);
+        }
 
+        net.checks.broken.clear();
+        net.start(0);
+        net.run(90_000);
+        assert_eq!((net.record(), showing(&net, &UnreachableAddress)), (names(0..2), Vec::new()));
+    }
+}
+
+#[test]
+fn first_server_and_tested_survivor_do_not_warn_of_being_untested() {
     let mut net = prepared(1, 2, |_| {});
     net.start(0);
     net.run(60_000);
     net.start(1);
-    net.run(500);
+    net.run(20_000);
     net.stop(0);
     net.run(120_000);
+
     assert_eq!(net.record(), names([1]));
     assert_never_warned(&net);
 }
