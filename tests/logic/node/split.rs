@@ -268,6 +268,11 @@ fn server_that_loses_ipv4_leaves_and_removes_nobody() {
 fn ipv6_keeps_a_server_that_was_never_reached_over_ipv4() {
     let closed = [0, 1].map(|it| ((it, published(1 - it, 0)[0]), Reply::Silent("timed out".into())));
     let mut net = dual_stack(&[], |net| net.visits.paths.extend(closed));
+    // Servers that do not reach each other enter only after a second visit.
+    net.run(30_000);
+    assert_eq!(net.record(), names(0..2));
+    net.trace.lines.clear();
+
     net.cut([(0, 1)]);
     net.run(120_000);
     assert_no_writes(&net);
