@@ -22,9 +22,8 @@ impl Governed {
         // A member that is stopping or in maintenance has not failed, and its site may go on working.
         let may_work = |claim: &AppHealth| claim.standing == AppCondition::TakenOut && claim.is_running;
         if !self.wanted.is_empty() {
-            return !claims
-                .iter()
-                .any(|it| self.is_reserved(it) || may_work(it.1) && self.published.contains_key(it.0));
+            let mut published = self.published.keys().filter_map(|member| claims.get(member));
+            return !published.any(may_work) && !claims.iter().any(|it| self.is_reserved(it));
         }
 
         // Servers that start together are all new, and are about to test each other. Until then the record stays as it is.

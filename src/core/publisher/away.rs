@@ -11,7 +11,8 @@
 //!
 //! An untested member does not count as healthy here, because its port may be closed.
 //!
-//! This rule adds a member only before the first run, when any of them may be in the record. It does not apply to the modes `single` and `primary`, which have no room for both servers.
+//! This rule adds a member only before the first run, when any of them may be in the record. It does not apply to the modes
+//! `single` and `primary`, which have no room for both servers.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};

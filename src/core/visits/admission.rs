@@ -5,8 +5,8 @@
 //! responds. web2 itself ends that state, so neither a restart nor a change of leader does.
 //!
 //! Silence alone proves nothing, because all firewalls may admit only a CDN. So it keeps web2 out only if web2 reaches another
-//! member's site. The governor publishes an untested member anyway for as long as no other one is healthy. Such a *stopgap* has
-//! still to pass its test, or one short failure of the working server would send half of the visitors to a closed port for good.
+//! member's site. The governor publishes an untested member anyway for as long as no other one is healthy. Such a *stopgap* must
+//! still pass its test, or one short failure of the working server would send half of the visitors to a closed port for good.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -61,8 +61,8 @@ impl Visited {
         // A member that has just died or failed says nothing about firewalls.
         let addresses = self.addresses.as_ref()?;
         let mut visited = addresses.members();
-        visited
-            .retain(|it| known.view.presence(it).is_some_and(Presence::answers) && known.passes_check(it, &self.app));
+        visited.retain(|it| known.view.presence(it).is_some_and(Presence::answers));
+        visited.retain(|it| known.passes_check(it, &self.app));
         // Nor does another new server, which may have the same mistake. While the working one fails, no other is visited.
         let is_stopgap = is_stopgap(known, &self.app);
         if test == Test::Failed || is_stopgap {
