@@ -52,7 +52,12 @@ impl Publisher {
 
             self.away.insert((name.clone(), app.clone()));
             let Some(claim) = claims.to_mut().get_mut(name).filter(|claim| !claim.is_running) else { continue };
-            match known.away_site(app, name) {
+            let deadline = first_visit_deadline(known, now, name);
+            let is_just_stopped = claim.standing == AppCondition::TakenOut && now < deadline;
+
+            // During a shutdown, a site outlives its daemon for a moment. That is enough to stay, but not to enter.
+            let site = known.away_site(app, name);
+            match site.filter(|site| !(is_unwritten && is_just_stopped && *site == AwaySite::Answers)) {
                 Some(AwaySite::Answers) => {
                     claim.standing = AppCondition::Up;
                     claim.is_answering = true;
@@ -65,8 +70,7 @@ impl Publisher {
 
                     // A stop has no suspicion during which the site is asked. Its answer would remove the failing members
                     // again after seconds, but resolvers would cache them.
-                    let deadline = first_visit_deadline(known, now, name);
-                    if claim.standing == AppCondition::TakenOut && now < deadline {
+                    if is_just_stopped {
                         claim.is_running = true;
                         self.awaits_site_until = self.awaits_site_until.max(deadline);
                     }

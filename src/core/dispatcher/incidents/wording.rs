@@ -133,7 +133,7 @@ fn dns_sentence(known: &Known, group: &[&Condition<'_>]) -> String {
     match why {
         None => format!("{server} {place}: {}.", contents(known, &records)),
         Some(Obstacle::Unwritten) if records.iter().any(|it| passes_somewhere(known, &it.scope.1)) => {
-            format!("picored has written nothing to {} yet, because it is still testing new servers.", names(&records))
+            format!("picored writes nothing to {} while it is testing new servers.", names(&records))
         }
         Some(Obstacle::Unwritten) => unwritten(&records),
         // No gate keeps a server that this node has not seen since its start, but no run removes it either.

@@ -114,13 +114,28 @@ fn name_gets_its_first_record_although_one_daemon_has_ended() {
 }
 
 #[test]
+fn server_that_is_shutting_down_does_not_enter_the_first_record() {
+    for moment in [2000, 3000] {
+        let mut net = prepared(1, 2, |_| {});
+        (0..2).for_each(|machine| net.start(machine));
+        net.run(moment);
+        net.end_daemon_only(0, false);
+        net.run(2000);
+        net.set_apps(0, false);
+
+        net.run_until("a first record", 30_000, |net| !net.record().is_empty());
+        assert_eq!(net.record(), names([1]), "at {moment}");
+    }
+}
+
+#[test]
 fn notice_before_the_first_record_does_not_blame_a_check_that_passes() {
     let mut net = with_newcomer(false, admit_only_a_cdn);
     net.run(6000);
     net.stop(0);
     net.run(30_000);
 
-    assert_eq!(said(&net, "because it is still testing new servers"), 1, "{:#?}", net.chat());
+    assert_eq!(said(&net, "while it is testing new servers"), 1, "{:#?}", net.chat());
     assert_eq!(said(&net, "until the check passes"), 0);
 }
 
