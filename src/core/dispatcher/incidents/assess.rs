@@ -292,6 +292,17 @@ impl<'a> Assessment<'a> {
         condition.health == Health::Down(Cause::Unreachable) && self.answered.contains(&key(condition))
     }
 
+    /// Whether a stopped server is in DNS while a new one awaits its test. No other server has failed, whose notice would say so.
+    fn serves_for_new_server(&self, condition: &Condition<'_>) -> bool {
+        let known = self.cx.known;
+        let Some(app) = condition.app else { return false };
+
+        condition.health == Health::Down(Cause::Stop)
+            && condition.obstacle == Some(Obstacle::Gate(Gate::SiteAnswers))
+            && condition.is_in_dns == Some(true)
+            && known.view.claims(app).iter().any(|(name, claim)| claim.is_untested && known.passes_check(name, app))
+    }
+
     /// Failed applications that have stopped answering or left DNS since their last notice, or have returned because no server
     /// is healthy.
     pub(super) fn dns_update(&mut self, server: &NodeName, conditions: &[Condition<'_>]) -> Option<Notice> {
@@ -300,7 +311,7 @@ impl<'a> Assessment<'a> {
             let is_in_dns = match condition.obstacle {
                 None => false,
                 Some(Obstacle::Gate(Gate::NeverEmpty)) => true,
-                Some(_) if self.has_stopped_answering(condition) => true,
+                Some(_) if self.has_stopped_answering(condition) || self.serves_for_new_server(condition) => true,
                 Some(_) => continue,
             };
             if let (Health::Down(cause), Some(before)) = (condition.health, self.open.get(&key(condition)).copied())

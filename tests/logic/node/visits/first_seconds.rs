@@ -129,6 +129,18 @@ fn server_that_is_shutting_down_does_not_enter_the_first_record() {
 }
 
 #[test]
+fn chat_hears_that_the_first_record_has_a_server_whose_daemon_is_stopped() {
+    let mut net = prepared(1, 2, |_| {});
+    (0..2).for_each(|machine| net.start(machine));
+    net.run(3000);
+    net.end_daemon_only(0, false);
+    net.run(60_000);
+
+    assert_eq!(net.record(), names([0]));
+    assert_eq!((net.chat().len(), said(&net, "Update: web1 is back in DNS")), (2, 1), "{:#?}", net.chat());
+}
+
+#[test]
 fn notice_before_the_first_record_does_not_blame_a_check_that_passes() {
     let mut net = with_newcomer(false, admit_only_a_cdn);
     net.run(6000);
