@@ -351,7 +351,9 @@ impl<'a> Assessment<'a> {
         };
         let is_unsettled =
             over.iter().any(|it| self.is_unsettled(it)) || left.iter().any(|it| self.open[&key(it)].is_server_wide);
-        if is_unsettled && self.may_wait(Some(server)) {
+        // A new server mostly passes its test within seconds, and no later notice would say that it has entered DNS.
+        let awaits_test = over.iter().any(|it| it.obstacle == Some(Obstacle::Gate(Gate::Untested)));
+        if (is_unsettled || awaits_test) && self.may_wait(Some(server)) {
             return None;
         }
         // An application that was removed meanwhile ends with the others.

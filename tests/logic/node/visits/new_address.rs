@@ -221,6 +221,21 @@ fn first_server_and_tested_survivor_do_not_warn_of_being_untested() {
 }
 
 #[test]
+fn all_clear_for_a_new_server_waits_for_its_test() {
+    let mut net = prepared(1, 2, |_| {});
+    net.start(0);
+    net.run(60_000);
+    net.start(1);
+    net.set_apps(1, false);
+    net.run_until("the chat hears of it", 200_000, |net| said(net, "down on web2") == 1);
+
+    net.set_apps(1, true);
+    net.run(60_000);
+    let chat = net.chat();
+    assert!(chat.len() == 2 && chat[1].starts_with("All clear: www is up on web2. web2 is in DNS"), "{chat:#?}");
+}
+
+#[test]
 fn warning_about_a_stand_in_says_why_it_is_in_dns() {
     let mut net = with_closed_newcomer(prepared(1, 2, |_| {}), 2, 60_000);
     net.set_apps(0, false);
