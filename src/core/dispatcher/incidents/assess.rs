@@ -28,6 +28,8 @@ use crate::types::time::Instant;
 
 /// How long a notice waits for DNS to follow, or for the other applications of a returning server.
 pub(super) const MAX_WAIT: Duration = Duration::from_secs(30);
+/// How long an all-clear waits for a new server's test. By then, a closed port has an alert and an all-clear of its own.
+const MAX_TEST_WAIT: Duration = Duration::from_secs(150);
 /// A rollback is reported only if it happened this recently, so that a new notifier does not report old ones.
 const RECENT_ROLLBACK: Duration = Duration::from_secs(3600);
 
@@ -107,6 +109,8 @@ pub(super) enum Wait {
     Refusal(NodeName),
     /// The other servers of an application that one of them serves again.
     Recovery(AppName),
+    /// The test of a new server that has recovered.
+    Test(NodeName),
     /// The last notice about a lost member.
     Lost(NodeName),
     /// The servers whose failures a shared one covers.
@@ -349,11 +353,15 @@ impl<'a> Assessment<'a> {
         } else {
             EventKind::MemberUp
         };
+        // No later notice would say that a new server has entered DNS.
+        let awaits_test = over.iter().any(|it| it.obstacle == Some(Obstacle::Gate(Gate::Untested)));
+        if awaits_test && self.waited(Wait::Test(server.clone())) < MAX_TEST_WAIT {
+            return None;
+        }
+
         let is_unsettled =
             over.iter().any(|it| self.is_unsettled(it)) || left.iter().any(|it| self.open[&key(it)].is_server_wide);
-        // A new server mostly passes its test within seconds, and no later notice would say that it has entered DNS.
-        let awaits_test = over.iter().any(|it| it.obstacle == Some(Obstacle::Gate(Gate::Untested)));
-        if (is_unsettled || awaits_test) && self.may_wait(Some(server)) {
+        if is_unsettled && self.may_wait(Some(server)) {
             return None;
         }
         // An application that was removed meanwhile ends with the others.

@@ -222,17 +222,23 @@ fn first_server_and_tested_survivor_do_not_warn_of_being_untested() {
 
 #[test]
 fn all_clear_for_a_new_server_waits_for_its_test() {
-    let mut net = prepared(1, 2, |_| {});
-    net.start(0);
-    net.run(60_000);
-    net.start(1);
-    net.set_apps(1, false);
-    net.run_until("the chat hears of it", 200_000, |net| said(net, "down on web2") == 1);
+    for closed_for in [0, 20_000, 40_000, 70_000, 100_000, 200_000] {
+        let mut net = prepared(1, 2, |_| {});
+        net.start(0);
+        net.run(60_000);
+        net.checks.broken.insert(v4(1));
+        net.start(1);
+        net.set_apps(1, false);
+        net.run_until("the chat hears of it", 200_000, |net| said(net, "down on web2") == 1);
 
-    net.set_apps(1, true);
-    net.run(60_000);
-    let chat = net.chat();
-    assert!(chat.len() == 2 && chat[1].starts_with("All clear: www is up on web2. web2 is in DNS"), "{chat:#?}");
+        net.set_apps(1, true);
+        net.run(closed_for);
+        net.checks.broken.clear();
+        net.run(120_000);
+        let chat = net.chat();
+        assert!(chat.last().unwrap().starts_with("All clear"), "{closed_for} ms: {chat:#?}");
+        assert_eq!(said(&net, "www is up on web2"), 1, "{closed_for} ms: {chat:#?}");
+    }
 }
 
 #[test]
