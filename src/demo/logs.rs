@@ -244,7 +244,7 @@ fn read(line: &str) -> Option<(SystemTime, FactKind)> {
 }
 
 fn timestamp(text: &str) -> Option<SystemTime> {
-    humantime::parse_rfc3339(text).ok()
+    text.parse::<jiff::Timestamp>().ok().map(SystemTime::from)
 }
 
 #[cfg(test)]

@@ -13,7 +13,6 @@ use std::fmt::{self, Write as _};
 use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::SystemTime;
 
 use picored_core::types::text::is_printable;
 use picored_core::types::text::printable;
@@ -180,7 +179,7 @@ fn text(event: &Event<'_>, colour: bool, missing: u64) -> String {
 }
 
 fn json(event: &Event<'_>, missing: u64) -> String {
-    let time = humantime::format_rfc3339_micros(SystemTime::now()).to_string();
+    let time = format!("{:.6}", jiff::Timestamp::now());
     let mut fields = Fields(String::new());
     fields.put("timestamp", time);
     fields.put("level", event.metadata().level().as_str());
