@@ -244,7 +244,7 @@ fn read(line: &str) -> Option<(SystemTime, FactKind)> {
 }
 
 fn timestamp(text: &str) -> Option<SystemTime> {
-    text.parse::<jiff::Timestamp>().ok().map(SystemTime::from)
+    text.parse::<jiff::Timestamp>().ok()?.try_into().ok()
 }
 
 #[cfg(test)]
