@@ -18,7 +18,6 @@ use crate::permissions::policy::{Grant, quoted};
 use crate::permissions::token;
 use crate::permissions::wants::Want;
 use crate::types::credential::is_credential;
-use crate::types::redact::passwords_in;
 
 /// The `timeout` of a handler if neither its section nor its description has one.
 pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -174,12 +173,6 @@ impl Handler {
     /// The settings that look like credentials, with their values.
     pub fn credential_settings(&self) -> impl Iterator<Item = (&String, &String)> {
         self.config.iter().filter(|(key, value)| is_credential(key.as_bytes(), value.as_bytes()))
-    }
-
-    /// The values of those settings, and the passwords of the URLs in other settings.
-    pub fn credentials(&self) -> impl Iterator<Item = &str> {
-        let urls = self.config.values().filter(|value| value.contains("://"));
-        self.credential_settings().map(|(_, value)| value.as_str()).chain(urls.flat_map(|url| passwords_in(url)))
     }
 
     /// The settings among `wants` that never arrive, because this short section has a key of its own with their name.

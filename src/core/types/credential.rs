@@ -27,6 +27,8 @@ const SWITCHES: [&str; 10] = ["true", "false", "yes", "no", "on", "off", "none",
 pub const SCHEMES: [&str; 3] = ["basic", "bearer", "token"];
 /// A shorter value does not look random.
 const MIN_RANDOM_BYTES: usize = 16;
+/// A shorter value of only letters or only digits is probably a word or a number, as in `SORT_KEY=name`.
+const MIN_PLAIN_KEY_BYTES: usize = 8;
 
 /// Whether `value` is a credential, judging by its `name`.
 pub fn is_credential(name: &[u8], value: &[u8]) -> bool {
@@ -42,6 +44,21 @@ pub fn is_credential(name: &[u8], value: &[u8]) -> bool {
         || (has_ending(&name, &POSSIBLE) && looks_random(value))
         // A colon marks the URL or the time in `token_url` and `token_expires`.
         || (CERTAIN.iter().any(|word| name.contains(word)) && looks_random(value) && !value.contains(&b':'))
+}
+
+/// Whether `value` may be a key although it is too short to look random. That is too eager for a request's fields, but a command
+/// seldom gets another value under such a name.
+pub fn is_short_key(name: &str, value: &str) -> bool {
+    let is_location = value.starts_with('/') || value.contains("://");
+    if is_location || value.contains(char::is_whitespace) {
+        return false;
+    }
+
+    let is_mixed = value.contains(|c: char| c.is_ascii_digit()) && value.contains(|c: char| c.is_ascii_alphabetic());
+    if has_ending(&letters(name.as_bytes()), &["key", "pw"]) {
+        return is_mixed || value.len() >= MIN_PLAIN_KEY_BYTES;
+    }
+    is_mixed && is_suspect(name.as_bytes())
 }
 
 /// Whether some values of `name` are credentials.

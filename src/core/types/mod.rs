@@ -10,6 +10,7 @@ pub mod dirty;
 pub mod dns_report;
 pub mod drill;
 pub mod dry_run;
+pub mod embedded_credentials;
 pub mod event;
 pub mod failure;
 pub mod instance;
