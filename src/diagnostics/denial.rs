@@ -1,5 +1,5 @@
-//! The remedy in a denial, as lines that can be pasted into a config. A denial's reason is one line, so it lists the
-//! grant's entries with commas.
+//! The remedy in a denial, as lines that can be pasted into a config. A denial's reason is one line, so it has each of
+//! the grant's lines in backticks.
 
 use picored_core::config::Handler;
 use picored_core::types::status::MissingAsk;
@@ -9,14 +9,10 @@ const REMEDY: &str = "; to allow it add ";
 /// Splits a text that ends with a denial into what precedes the remedy, and the remedy as TOML.
 pub(crate) fn split(text: &str) -> Option<(&str, String)> {
     let (denial, grant) = text.rsplit_once(REMEDY)?;
-    let (header, entries) = grant.split_once(' ').filter(|(header, _)| header.starts_with("[[handler."))?;
-    let is_entry = |part: &str| {
-        part.split_once(" = ").is_some_and(|(key, _)| key.bytes().all(|it| it.is_ascii_lowercase() || it == b'_'))
-    };
-    let mut lines = header.to_owned();
-    for part in entries.split(", ") {
-        lines += if is_entry(part) { "\n" } else { ", " };
-        lines += part;
+    let (_, quoted) = grant.split_once('`')?;
+    let lines = quoted.strip_suffix('`')?.replace("` `", "\n");
+    if !lines.starts_with("[[handler.") {
+        return None;
     }
     // A handler may have cut the text, or added to it.
     Handler::parse_section(&format!("[[handler]]\nname = \"any\"\nsource = \"file:any\"\n{lines}")).ok()?;

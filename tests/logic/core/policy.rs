@@ -145,8 +145,8 @@ fn a_denial_names_the_lines_that_would_allow_it() {
     let target = Target::canonical("http://api.example.org/x?y=1").unwrap();
     assert_eq!(
         check(&[], "GET", &target).unwrap_err().reason,
-        "no grant allows GET http://api.example.org:80/x; to allow it add [[handler.http]] \
-         allow = \"http://api.example.org\", methods = [\"GET\"], paths = [\"/x\"]"
+        "no grant allows GET http://api.example.org:80/x; to allow it add these 4 lines below the handler's section: \
+         `[[handler.http]]` `allow = \"http://api.example.org\"` `methods = [\"GET\"]` `paths = [\"/x\"]`"
     );
 }
 
@@ -167,10 +167,7 @@ fn the_suggestion_of_a_denial_works() {
         let target = Target::canonical(url).unwrap();
         let reason = check(&[], method, &target).unwrap_err().reason;
         let advised = Grant::for_request(method.parse().unwrap(), &target);
-        let lines = advised.to_string();
-        for line in lines.lines() {
-            assert!(reason.contains(line), "{line} in {reason}");
-        }
+        let lines = Vec::from_iter(reason.split('`').skip(1).step_by(2)).join("\n");
         // The operator adds the suggested lines.
         let config = format!(
             "[node]\nname = \"a\"\nbind = \"127.0.0.1:7946\"\n[cluster]\nname = \"c\"\n[[handler]]\nname = \"h\"\n\

@@ -103,7 +103,7 @@ async fn a_missing_grant_is_reported_before_and_during_a_run() {
     .await;
 
     let refused = run_when_ready(&site, &setup, "fetch", false).await;
-    let line = format!("add [[handler.http]] allow = \"http://{}\"", website.address());
+    let line = format!("`[[handler.http]]` `allow = \"http://{}\"`", website.address());
     assert!(refused.text.contains("error denied") && refused.text.contains(&line), "{refused:?}");
     let lines = node.logs("the refusal", 1, |line| is(line, "picored::handler", "a call was refused")).await;
     assert!(lines[0]["reason"].as_str().unwrap().contains(&line), "{}", lines[0]);

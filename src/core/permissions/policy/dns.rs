@@ -207,10 +207,7 @@ impl fmt::Display for DnsGrant {
 pub fn check_dns<'g>(grants: &'g [DnsGrant], needed: &DnsGrant) -> Result<&'g DnsGrant, PolicyError> {
     grants.iter().find(|grant| grant.covers(needed)).ok_or_else(|| PolicyError {
         kind: PolicyErrorKind::Denied,
-        reason: format!(
-            "no grant allows this DNS name; to allow it add [[handler.dns]] {}",
-            needed.entries().join(", ")
-        ),
+        reason: format!("no grant allows this DNS name; to allow it add {}", super::quote_lines(&needed.to_string())),
     })
 }
 

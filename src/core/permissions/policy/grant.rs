@@ -155,11 +155,6 @@ impl Grant {
         entries
     }
 
-    /// The whole grant in one line, for a reason: `[[handler.http]] allow = ..., methods = ...`.
-    pub(super) fn in_one_line(&self) -> String {
-        format!("[[handler.http]] {}", self.entries().join(", "))
-    }
-
     /// Whether it allows `method` on `target`, without a look at the addresses and the required fields.
     pub fn allows(&self, method: &Method, target: &Target) -> bool {
         self.covers(method, target) && (self.allow_encoded_slash || !target.has_encoded_slash())

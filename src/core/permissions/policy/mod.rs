@@ -108,8 +108,8 @@ pub fn check<'g>(grants: &'g [Grant], method: &str, target: &Target) -> Result<&
             Some(near) => format!("allow_encoded_slash = true to the grant for {}", near.origin),
             None => {
                 let wanted = Grant::for_request(method.clone(), target);
-                let auth = wanted.auth_line_from(grants).map(|line| format!(", {line}"));
-                wanted.in_one_line() + &auth.unwrap_or_default()
+                let auth = wanted.auth_line_from(grants).map(|line| format!("\n{line}"));
+                quote_lines(&format!("{wanted}{}", auth.unwrap_or_default()))
             }
         };
         PolicyError {
@@ -117,6 +117,12 @@ pub fn check<'g>(grants: &'g [Grant], method: &str, target: &Target) -> Result<&
             reason: format!("no grant allows {method} {scheme}://{host}:{port}{path}; to allow it add {grant}"),
         }
     })
+}
+
+/// Names the lines of a config section in a reason, which must fit into one line itself.
+fn quote_lines(section: &str) -> String {
+    let lines = Vec::from_iter(section.lines().map(|line| format!("`{line}`")));
+    format!("these {} lines below the handler's section: {}", lines.len(), lines.join(" "))
 }
 
 /// The `resolved` addresses of a host that `grant` opens, in their order. Addresses in [closed ranges](closed_range)

@@ -480,9 +480,9 @@ auth = { scheme = \"bearer\", secret = \"token\" }";
 
             let status = http(&format!("POST {url}"), &config(&section));
             let denial = policy::check(&config(&section).http, "POST", &Target::canonical(&url).unwrap()).unwrap_err();
-            let (_, keys) = denial.reason.split_once("[[handler.http]] ").unwrap();
+            let lines = Vec::from_iter(denial.reason.split('`').skip(1).step_by(2)).join("\n");
             let first = config(&section).http.remove(0);
-            for pasted in [status.remedy(), &format!("http = [{{ {keys} }}]")] {
+            for pasted in [status.remedy(), &lines] {
                 assert_eq!(config(pasted).http[0].auth, first.auth, "{pasted}");
             }
             assert!(!http("POST https://other.example/b", &config(&section)).remedy().contains("auth"), "{scheme}");
