@@ -164,6 +164,7 @@ impl Prober {
         let rank =
             |reply: &Reply| (reply.grade(), matches!(reply, Reply::Status(_)), matches!(reply, Reply::Failed(_)));
         let mut best = None;
+        let mut by_port = Vec::new();
         for url in &site.urls {
             let check = request_at(url, address, &site.trust);
             let answer = self.fetch_within(app, &check, kept_bytes, Some(BODY_WAIT)).await;
@@ -185,9 +186,18 @@ impl Prober {
             if reply.grade() == Grade::Good {
                 return (reply, response);
             }
+            by_port.extend(url.port_or_known_default().map(|port| (port, reply.to_string())));
             best = best.filter(|(best, _)| rank(best) >= rank(&reply)).or(Some((reply, response)));
         }
-        best.unwrap_or((Reply::NoRoute, None))
+
+        let (mut reply, response) = best.unwrap_or((Reply::NoRoute, None));
+        // If a firewall drops port 80 of a site without HTTPS, the refusal at port 443 alone would blame the web server.
+        if let Reply::Failed(reason) = &mut reply
+            && by_port.iter().any(|(_, other)| other != reason)
+        {
+            *reason = Vec::from_iter(by_port.iter().map(|(port, reason)| format!("port {port}: {reason}"))).join(", ");
+        }
+        (reply, response)
     }
 
     /// Follows the redirects among the site's names, with or without `www`. Each request goes to `address` again.

@@ -65,6 +65,28 @@ async fn each_address_is_asked_for_the_name_at_the_first_port_that_answers() {
 }
 
 #[tokio::test]
+async fn dropped_port_is_named_beside_one_that_refuses() {
+    // A backlog of one holds two connections on Linux, and the kernel then drops further ones.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let full = socket.listen(1).unwrap();
+    let dropping = full.local_addr().unwrap();
+    let _queued = [(); 2].map(|()| std::net::TcpStream::connect(dropping).unwrap());
+    let (closed, _socket) = closed_port();
+
+    let urls = [closed, dropping].map(|it| format!("http://{WWW}:{}/", it.port()).parse().unwrap());
+    let site = Site { urls: urls.into(), aliases: Vec::new(), trust: Trust::Anyone };
+    let question = Question::Addresses { site, addresses: vec![dropping.ip()], stays_local: true };
+    let visit = Visit { number: 1, app: app(Check::Ttl(PATIENT), std::time::Duration::from_secs(5)), question };
+    let finding = Prober::new(&[], Arc::default()).unwrap().visit(&visit).await;
+
+    let Finding::Addresses(results) = finding else { panic!("another finding") };
+    let reason =
+        format!("port {}: connection refused, port {}: timed out after 5s connecting", closed.port(), dropping.port());
+    assert_eq!(results[0].reply, Reply::Failed(reason));
+}
+
+#[tokio::test]
 async fn an_address_lacks_a_name_only_if_another_one_serves_it() {
     let lacks = Reply::LacksName("it does not serve example.org: status 502".into());
     let rows: [(Pages, Reply); 3] = [
