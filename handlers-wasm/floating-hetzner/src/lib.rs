@@ -181,7 +181,7 @@ impl ApiError {
 fn explain(body: &[u8]) -> Option<Explained> {
     let Refusal { error } = json(body, Hetzner::PROVIDER).ok()?;
     let remedy = match error.code.as_str() {
-        "unauthorized" | "token_readonly" => ": use a token of the address's project, with Read & Write",
+        "unauthorized" | "forbidden" | "token_readonly" => ": use a token of the address's project, with Read & Write",
         _ => "",
     };
     Some(Explained { text: error.text() + remedy, passing: TRANSIENT.contains(&error.code.as_str()) })

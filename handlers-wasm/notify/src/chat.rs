@@ -8,6 +8,8 @@ use picored_handler::http::Request;
 use picored_handler::{Event, Failure, config};
 use serde_json::{Value, json};
 
+use crate::{post, refuse_page};
+
 /// Discord refuses a message with more characters.
 const MAX_DISCORD_LENGTH: usize = 2000;
 /// Discord asks for a user agent in this form.
@@ -36,7 +38,10 @@ pub(crate) fn ntfy(text: &str) -> Result<Request, Failure> {
 pub(crate) fn send_to_telegram(text: &str) -> Result<(), Failure> {
     let chat = config::required("chat_id")?;
     let request = telegram(&chat, text)?;
-    let Err(failed) = request.clone().send() else { return Ok(()) };
+    let failed = match request.clone().send() {
+        Ok(response) => return refuse_page(&response),
+        Err(failed) => failed,
+    };
 
     let is_basic_group = chat.parse().is_ok_and(|id: i64| BASIC_GROUPS.contains(&id));
     if !is_basic_group || !failed.is_refusal() {
@@ -45,8 +50,7 @@ pub(crate) fn send_to_telegram(text: &str) -> Result<(), Failure> {
 
     let refusal: Value = serde_json::from_slice(&request.exchange()?.body).unwrap_or_default();
     let supergroup = refusal["parameters"]["migrate_to_chat_id"].as_i64().ok_or(failed)?;
-    telegram(&supergroup.to_string(), text)?.send()?;
-    Ok(())
+    post(telegram(&supergroup.to_string(), text)?)
 }
 
 fn telegram(chat: &str, text: &str) -> Result<Request, Failure> {

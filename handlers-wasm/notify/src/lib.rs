@@ -6,11 +6,12 @@
 mod chat;
 mod pagerduty;
 
-use picored_handler::http::Request;
+use picored_handler::http::{Request, Response};
 use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, config};
 
 /// The maximum number of addresses in the description of a plain event.
 const MAX_ADDRESSES: usize = 20;
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 const SERVICES: &str = "slack, discord, ntfy, telegram, matrix, teams or pagerduty";
 
 /// The kind, value, need and reason of each want.
@@ -175,8 +176,22 @@ fn sender(service: &str) -> Result<Sender, Failure> {
 }
 
 fn post(request: Request) -> Result<(), Failure> {
-    request.send()?;
-    Ok(())
+    refuse_page(&request.send()?)
+}
+
+/// Fails for an HTML page, with which no service confirms a message. A login page in front of the service has status 200, and
+/// the alert would be lost. The content type does not tell, because Slack calls its `ok` HTML.
+fn refuse_page(response: &Response) -> Result<(), Failure> {
+    let body = response.body.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&response.body);
+    if !body.trim_ascii_start().starts_with(b"<") {
+        return Ok(());
+    }
+
+    Err(Failure::Retry(format!(
+        "the answer is an HTML page with status {}, and no confirmation of the message: check the URL, and let picored past any \
+         login in front of the service",
+        response.status
+    )))
 }
 
 /// ntfy counts a refused mail against its daily limit of messages, so retries would silence the phone's topic too.

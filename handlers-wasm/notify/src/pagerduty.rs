@@ -16,8 +16,7 @@ const MAX_GROUP: usize = 100;
 pub(crate) fn send(event: &Event, text: &str) -> Result<(), Failure> {
     let api = config::optional("api")?.unwrap_or_else(|| "https://events.pagerduty.com".into());
     let post = |path: &str, body| -> Result<(), Failure> {
-        Request::new("POST", &format!("{}/v2/{path}", api.trim_end_matches('/'))).json(&body)?.send()?;
-        Ok(())
+        crate::post(Request::new("POST", &format!("{}/v2/{path}", api.trim_end_matches('/'))).json(&body)?)
     };
     let group = config::optional("group")?.unwrap_or_else(|| "picored".into());
     if group.len() > MAX_GROUP {
