@@ -1,6 +1,7 @@
 //! The status that a node reports when asked.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::Node;
 use crate::cluster::known::websites::origins;
@@ -20,6 +21,9 @@ use crate::types::status::{
 };
 use crate::types::time::Wall;
 use crate::types::uptime::length;
+
+/// How long a node may need after its start to join the others and to find their leader.
+const JOIN_GRACE: Duration = Duration::from_secs(10);
 
 impl Node {
     /// The names under which any member's handlers publish `app`.
@@ -61,6 +65,7 @@ impl Node {
             node: self.known.settings.name.to_string(),
             cluster: self.known.settings.cluster.to_string(),
             state,
+            just_started: self.known.seen.at.since(self.known.started) < JOIN_GRACE,
             members: members.collect(),
             quorum: self.election.has_quorum(&self.known, self.known.seen.at),
             known_size: self.election.known_size(&self.known),

@@ -134,7 +134,8 @@ fn not_returned(status @ Status { node, state, unseen, .. }: &Status) -> Option<
     let text = format!("{node} has not seen {} since it started: such servers {effect}", all(unseen));
     let remedy =
         format!("Start them. If you know that they are switched off, run `picored forget {}`.", unseen.join(" "));
-    (*state == state::Node::Joined).then_some(ProblemKind::Unseen.about(unseen.first()?, text, remedy))
+    let has_looked = *state == state::Node::Joined && !super::is_starting(status);
+    has_looked.then_some(ProblemKind::Unseen.about(unseen.first()?, text, remedy))
 }
 
 /// Reports a node whose handler differs from the majority's.

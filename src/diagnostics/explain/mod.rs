@@ -306,8 +306,18 @@ fn seen(status: &Status) -> usize {
     status.members.iter().filter(is_seen).count()
 }
 
+/// Whether a node lacks a majority as it does after every restart. A monitor must not page for that, and nobody should forget
+/// servers that are about to answer.
+fn is_starting(status: &Status) -> bool {
+    status.just_started && !status.quorum
+}
+
 /// Why a node without a majority changes nothing, and what to do; none if it sees a majority.
 pub(crate) fn cut_off(status: &Status) -> Option<String> {
+    if is_starting(status) {
+        return Some(format!("{} has just started, and changes nothing until it has found a majority.", status.node));
+    }
+
     let why = |name: &String| match status.members.iter().find(|member| member.name == *name) {
         Some(member) if member.state == state::Member::Left => format!("{name} (stopped)"),
         Some(member) => format!("{name} ({})", member.state),

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::standing::{Standing, receipts};
 use super::when::moment;
-use super::{apps, attention, cut_off, plural, selection, standings};
+use super::{apps, attention, cut_off, is_starting, plural, selection, standings};
 use crate::admin::Deliveries;
 use crate::sys::clock;
 
@@ -113,10 +113,18 @@ pub(crate) fn problems(status: &Status, deliveries: &Deliveries, now: Wall) -> V
 pub(crate) fn alarms(status: &Status, app: Option<&str>, now: Wall) -> Vec<ProblemStatus> {
     let failures = dns_failure(status, app, now).into_iter().chain(update_failure(status, app, now));
     failures
-        .chain(cut_off(status).map(|text| ProblemKind::NoMajority.about(&status.node, text, "")))
+        .chain(no_majority(status))
         .chain(selection::alarms(status, app))
         .chain(selection::primary_alarms(status, app))
         .collect()
+}
+
+fn no_majority(status: &Status) -> Option<ProblemStatus> {
+    let mut problem = ProblemKind::NoMajority.about(&status.node, cut_off(status)?, "");
+    if is_starting(status) {
+        problem.level = Level::Note;
+    }
+    Some(problem)
 }
 
 /// One line for all failing handlers that have no records.
@@ -185,6 +193,10 @@ pub(crate) fn worst(problems: &[ProblemStatus]) -> Option<&ProblemStatus> {
 
 /// The summary of a site without problems.
 pub(crate) fn all_well(status: &Status) -> String {
+    if is_starting(status) {
+        return format!("{} has just started", status.node);
+    }
+
     let members = Vec::from_iter(status.members.iter().filter(|member| !member.is_gone()));
     let running = members.iter().filter(|it| !matches!(it.state, state::Member::Down | state::Member::Left)).count();
 
@@ -215,6 +227,24 @@ mod tests {
             let status = Status { state, members: vec![server(1, "alive", "unknown")], ..site() };
             let found = problems(&status, &Deliveries::default(), noon());
             assert_eq!(found.iter().any(|it| it.kind == ProblemKind::NoHealthyServer), says_so, "{found:?}");
+        }
+    }
+
+    #[test]
+    fn missing_majority_is_a_note_without_advice_only_in_the_first_seconds() {
+        for state in [state::Node::Joining, state::Node::Joined] {
+            let members = vec![server(1, "alive", "up")];
+            let unseen = vec!["web2".into(), "web3".into()];
+            let later = Status { state, members, unseen, known_size: 3, quorum: false, ..site() };
+            let found = problems(&later, &Deliveries::default(), noon());
+            assert_eq!(Verdict::of(&found), Verdict::Critical);
+            assert!(found[0].text.contains("picored forget"), "{found:?}");
+
+            let starting = Status { just_started: true, ..later };
+            let found = problems(&starting, &Deliveries::default(), noon());
+            assert_eq!(Verdict::of(&found), Verdict::Ok, "{found:?}");
+            assert_eq!(found[0].kind, ProblemKind::NoMajority);
+            assert!(!format!("{found:?}").contains("forget"), "{found:?}");
         }
     }
 

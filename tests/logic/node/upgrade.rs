@@ -279,6 +279,19 @@ fn a_node_on_which_both_versions_fail_does_not_keep_others_from_running() {
 }
 
 #[test]
+fn node_counts_as_just_started_for_ten_seconds() {
+    let mut net = Net::settled(1, 3);
+    (0..3).for_each(|machine| net.tell(machine, picored_core::node::Input::Leave));
+    net.run(5000);
+
+    net.start(0);
+    net.run(9000);
+    assert!(net.node(0).status().just_started);
+    net.run(3000);
+    assert!(!net.node(0).status().just_started);
+}
+
+#[test]
 fn unsupported_release_stays_in_dns_with_a_warning_until_it_is_forgotten() {
     let warnings = |net: &Net| {
         let problems = net.node(0).status().problems.into_iter().filter(|it| it.kind == ProblemKind::OldServer);

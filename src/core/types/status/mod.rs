@@ -50,6 +50,9 @@ pub struct Status {
     pub cluster: String,
     /// This node's state.
     pub state: state::Node,
+    /// Whether this node has started so recently that it may not have met the others yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub just_started: bool,
     /// All known members, this node among them, by name.
     pub members: Vec<MemberStatus>,
     /// Whether a majority of the cluster is alive and has a leader. Without one nothing is removed from DNS, and no

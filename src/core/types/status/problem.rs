@@ -14,7 +14,7 @@ pub struct ProblemStatus {
     pub kind: ProblemKind,
     /// The name of what it concerns, such as a server, an application, a handler or a file.
     pub subject: String,
-    /// The level of its kind. It is sent too, because the reader may not know the kind.
+    /// As a rule, the level of its kind. It is sent too, because the reader may not know the kind.
     pub level: Level,
     /// Since when this node reports it: RFC 3339, UTC. Empty if it is derived from the rest of the status.
     pub since: String,
