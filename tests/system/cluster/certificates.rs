@@ -23,7 +23,7 @@ use tokio_rustls::TlsAcceptor;
 const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
 
 /// A website that reads its certificate for each connection. The key is that of `tests/fixtures/tls`. It ends with the test.
-fn website(certificate: &Path) -> SocketAddr {
+pub(super) fn website(certificate: &Path) -> SocketAddr {
     let certificate = certificate.to_owned();
     let serving = Listener::new().serve(move |stream| {
         let handshake = TlsAcceptor::from(server_config(&certificate)).accept(stream);

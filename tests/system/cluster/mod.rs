@@ -39,6 +39,7 @@ mod recording;
 mod refusal;
 mod registry;
 mod released;
+mod released_0_12;
 mod releases;
 mod reload;
 mod replacement;

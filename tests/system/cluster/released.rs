@@ -24,10 +24,10 @@ use serde_json::Value;
 
 use super::record::{KEY, RECORD, provider};
 
-const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/released");
+pub(super) const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/released");
 /// An event that does not come: a handler does what it owes, and nothing else.
 const QUIET: &str = "on = [\"member-left\"]";
-const APP: &str = "interval = \"100ms\"\nrise = 1";
+pub(super) const APP: &str = "interval = \"100ms\"\nrise = 1";
 
 /// The directory of a node that ended for a restart.
 struct Release {
@@ -69,7 +69,7 @@ fn redated(json: &[u8], keys: &[&str]) -> Vec<u8> {
 
 /// Copies the state directory of `release`. Deliveries expire after three days, so they are appended to the journal again
 /// with the present time.
-async fn restore(release: &str, state_dir: &Path) {
+pub(super) async fn restore(release: &str, state_dir: &Path) {
     copy(&Path::new(RELEASED).join(release), state_dir);
     let node_key = read_key(&state_dir.join("node.key")).unwrap();
     let (journal, values) = Journal::open(&state_dir.join("journal"), &node_key).unwrap();
@@ -85,7 +85,7 @@ fn start<'s>(site: &'s Site, setup: &Setup) -> Node<'s> {
     site.start_by(command, setup)
 }
 
-fn assert_undamaged(node: &Node<'_>, state_dir: &Path) {
+pub(super) fn assert_undamaged(node: &Node<'_>, state_dir: &Path) {
     let complaints = node.logged(|line| line["target"] == "picored::store" && line["level"] != "INFO");
     assert_eq!(complaints, Vec::<Line>::new());
     let files = fs::read_dir(state_dir).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
@@ -413,6 +413,12 @@ async fn state_directory_of_0_10_0_opens_whole() {
 #[tokio::test]
 async fn state_directory_of_0_11_0_opens_whole() {
     assert_incident_and_value_survive("0.11.0").await;
+}
+
+/// The same. `released_0_12` tests what else this directory has.
+#[tokio::test]
+async fn state_directory_of_0_12_0_opens_whole() {
+    assert_incident_and_value_survive("0.12.0").await;
 }
 
 async fn assert_incident_and_value_survive(release: &str) {
