@@ -1,15 +1,13 @@
 #!/usr/bin/env python3
-"""Upgrades both scripts of 0.11.0 with the documented commands, while saved pages are on and Gitea has a visitor.
+"""Upgrades both scripts of an earlier release with the documented commands, while saved pages are on and Gitea has a visitor.
 
 Usage: PICORED=target/debug/picored tests/site/readable_upgrade.py
 """
 
-import subprocess
 import time
 
 from internet import SERVICES, Internet
 from machines import USER, network, report
-from pages import ROOT
 from readable import (
     CONFIRMED_ON,
     CRAWL,
@@ -23,8 +21,8 @@ from readable import (
 )
 from readable_sites import Forge, ReadableSite, Visitor, ask
 from standby import UPGRADE
+from standby_upgrade import last_release_with_other, released
 
-RELEASE = "add369b335f318b6835dbcf33eefe4ad6beb20a6"
 PROGRAMS = {"standby.sh": "/usr/local/bin/standby", "standby-pages.py": "/usr/local/bin/standby-pages"}
 CHAT = f"""[[handler]]
 name = "people"
@@ -37,9 +35,9 @@ QUIET_SECONDS = 170
 
 
 def set_up_release(site: ReadableSite) -> None:
+    version = last_release_with_other(*PROGRAMS)
     for name, program in PROGRAMS.items():
-        text = subprocess.check_output(["git", "show", f"{RELEASE}:examples/recipes/{name}"], cwd=ROOT, text=True)
-        site.active.run(f"install /dev/stdin {program}", stdin=text)
+        site.active.run(f"install /dev/stdin {program}", stdin=released(version, name))
     site.active.write("/etc/picored.d/chat.toml", CHAT)
     set_up_standby(site)
     site.active.run(f"{CONFIRMED_ON} {site.flags}", USER)

@@ -4,7 +4,7 @@
 Usage: PICORED=target/debug/picored tests/site/standby_rounds.py
 
 The site may lose only writes from before a forced takeover that the copy did not have. The visitor writes to both servers
-all the time, whatever DNS says. The site begins with the script of 0.11.0.
+all the time, whatever DNS says. The site begins with the script of an earlier release.
 """
 
 import time
@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from internet import Internet
 from machines import USER, Machine, network, report, wait_for
 from standby import FORCE, PRINT, STATE, UNBLOCK, UPGRADE, Site, block, join
-from standby_upgrade import PROGRAM, released
+from standby_upgrade import PROGRAM, last_release_with_other, released
 from writers import Radicale
 
 # The manual gives a server this long to notice that it is cut off.
@@ -115,7 +115,7 @@ def main() -> None:
     with network() as lan:
         site = Site(Internet(lan), Radicale())
         site.writer.pause = 1
-        site.active.run(f"cat > {PROGRAM}", stdin=released("0.11.0", "standby.sh"))
+        site.active.run(f"cat > {PROGRAM}", stdin=released(last_release_with_other("standby.sh"), "standby.sh"))
         join(site)
         for number, events in enumerate(ROUNDS, 1):
             for event in events:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Upgrades a running standby from the script of 0.11.0, while a visitor counts the writes.
+"""Upgrades a running standby from the script of an earlier release, while a visitor counts the writes.
 
 Usage: PICORED=target/debug/picored tests/site/standby_upgrade.py active|standby|both
 
@@ -18,7 +18,6 @@ from standby import FORCE, SET_UP, STATUS, TAKE_OVER, UNBLOCK, UPGRADE, block, j
 from standby_databases import DatabaseSite
 
 PROGRAM, CONFIG = "/usr/local/bin/standby", "/etc/standby.conf"
-RELEASE = "0.11.0"
 NEW_SCRIPT = "/mnt/recipes/standby.sh"
 INDEX = "/var/lib/gitea/data/indexers"
 
@@ -28,9 +27,18 @@ def released(version: str, name: str) -> str:
     return subprocess.check_output(["git", "show", f"{commit}:examples/recipes/{name}"], cwd=ROOT, text=True)
 
 
-def set_up_release(site: DatabaseSite) -> None:
-    site.active.run(f"cat > {PROGRAM}", stdin=released(RELEASE, "standby.sh"))
-    site.active.write(CONFIG, released(RELEASE, "standby.conf"))
+def last_release_with_other(*names: str) -> str:
+    """The newest release in which one of these recipes differs. An upgrade from an equal script would test nothing."""
+    lines = (ROOT / "contrib/released.txt").read_text().splitlines()
+    for version in reversed([line.split()[0] for line in lines if not line.startswith("#")]):
+        if any(released(version, name) != (ROOT / "examples/recipes" / name).read_text() for name in names):
+            return version
+    raise AssertionError(f"all releases have the present {names}")
+
+
+def set_up_release(site: DatabaseSite, version: str) -> None:
+    site.active.run(f"cat > {PROGRAM}", stdin=released(version, "standby.sh"))
+    site.active.write(CONFIG, released(version, "standby.conf"))
     site.configure(SERVICE="gitea", DATA="(/var/lib/gitea /etc/gitea)", DATABASE="postgresql:gitea")
     join(site)
 
@@ -125,7 +133,7 @@ def main() -> None:
 
     with network() as lan:
         site = DatabaseSite(Internet(lan), Gitea())
-        set_up_release(site)
+        set_up_release(site, "0.11.0" if first == "both" else last_release_with_other("standby.sh"))
         configs = [it.run(f"cat {CONFIG}") for it in site.reader.servers]
 
         if first == "both":

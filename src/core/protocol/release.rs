@@ -24,7 +24,7 @@ impl Release {
     /// Whether nodes of this release can run beside this one. Older ones are still accepted, because the others would take a
     /// refused node for dead, and remove it from DNS.
     pub fn is_supported(self) -> bool {
-        (self.major, self.minor) >= (0, 11)
+        (self.major, self.minor) >= (0, 12)
     }
 
     /// Whether nodes of this release report if a new address answers their visits.

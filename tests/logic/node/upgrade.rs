@@ -304,11 +304,11 @@ fn unsupported_release_stays_in_dns_with_a_warning_until_it_is_forgotten() {
     };
     let mut net = Net::settled(1, 3);
 
-    report_release(&mut net, 11);
+    report_release(&mut net, 12);
     assert_eq!(warnings(&net), [""; 0]);
 
-    report_release(&mut net, 10);
-    let expected = ["web3 runs picored 0.10.0, which is too old to run beside this release"];
+    report_release(&mut net, 11);
+    let expected = ["web3 runs picored 0.11.0, which is too old to run beside this release"];
     assert_eq!(warnings(&net), expected);
     assert_eq!(net.record().len(), 3);
 
