@@ -148,20 +148,23 @@ impl Records for Ovh {
 impl Ovh {
     /// The ids of the records of all names.
     fn ids(&self, zone: &Zone) -> Result<BTreeSet<u64>, Failure> {
+        // Each query, and whether the handler may have to change what it finds.
         let mut queries = Vec::new();
         for target in &zone.targets {
             // The apex has no CNAME but many other records.
             if target.relative().is_empty() {
-                let families = Family::ALL.into_iter().filter(|family| target.wanted.concerns(*family));
-                queries.extend(families.map(|family| format!("?fieldType={}&subDomain=", family.name())));
+                // Visitors also get a leftover AAAA record if the application has only IPv4, so it must be reported.
+                for family in Family::ALL {
+                    queries.push((format!("?fieldType={}&subDomain=", family.name()), target.wanted.concerns(family)));
+                }
             } else {
-                queries.push(format!("?subDomain={}", encoded(target.relative())));
+                queries.push((format!("?subDomain={}", encoded(target.relative())), true));
             }
         }
-        let listings = self.get_all::<Vec<u64>>(queries.iter().cloned(), false)?;
+        let listings = self.get_all::<Vec<u64>>(queries.iter().map(|(query, _)| query.clone()), false)?;
 
         let mut ids = BTreeSet::new();
-        for (query, mut listed) in queries.iter().zip(listings) {
+        for ((query, is_needed), mut listed) in queries.iter().zip(listings) {
             // The empty filter of the apex may match the whole zone. The pattern `_%` matches all other names.
             if query.ends_with('=') && listed.len() > MAX_APEX_IDS {
                 let others: BTreeSet<u64> = match self.api.get(&format!("/record{query}{}", encoded("_%"))) {
@@ -170,7 +173,10 @@ impl Ovh {
                 };
                 listed.retain(|id| !others.contains(id));
             }
-            ids.extend(listed);
+            // The records of a whole zone would exceed the limit, and so stop the updates for the sake of a report.
+            if *is_needed || listed.len() <= MAX_APEX_IDS {
+                ids.extend(listed);
+            }
         }
         Ok(ids)
     }

@@ -133,7 +133,11 @@ impl Batches for Powerdns {
         outcome: Outcome,
     ) -> Result<Outcome, Failure> {
         let ttl = written.iter().map(Patch::max_ttl).fold(found.max_ttl(&name.wanted), u32::max);
-        let outcome = outcome.with_dns_record(&name.record, name.wanted.foreign(found.addresses())).with_dns_ttl(ttl);
+        let mut outcome =
+            outcome.with_dns_record(&name.record, name.wanted.foreign(found.addresses())).with_dns_ttl(ttl);
+        if let Some(kind) = &found.foreign_type {
+            outcome = outcome.with_dns_foreign_record(&name.record, kind);
+        }
         Ok(outcome.with_dns_missing(found.withheld(&name.wanted)?))
     }
 }

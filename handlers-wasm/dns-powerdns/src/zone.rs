@@ -1,7 +1,7 @@
 //! The formats of the PowerDNS API: parses a zone and builds the change. It sends nothing.
 //!
-//! Other names and types are skipped, because old servers ignore the query's filter and send the whole zone. Disabled
-//! records are written back unchanged, because PowerDNS replaces all records of a type at once.
+//! Other names are skipped, because old servers ignore the query's filter and send the whole zone. Disabled records are
+//! written back unchanged, because PowerDNS replaces all records of a type at once.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -24,6 +24,8 @@ pub(crate) struct Target {
 #[derive(Debug, Default)]
 pub(crate) struct Found {
     sets: Vec<(Family, Set)>,
+    /// The type of a record from which PowerDNS computes further addresses for the name.
+    pub(crate) foreign_type: Option<String>,
     /// Whether other servers fetch the zone from this one, and are notified of changes.
     pub(crate) is_primary: bool,
     /// How an API change updates the zone's serial; empty if it does not. Old servers omit it.
@@ -96,6 +98,19 @@ impl Patch {
     /// The largest TTL that it writes.
     pub(crate) fn max_ttl(&self) -> u32 {
         self.rrsets.iter().filter_map(|rrset| rrset.ttl).fold(0, u32::max)
+    }
+}
+
+impl Entry {
+    /// Whether PowerDNS answers queries for addresses from this record of type `kind`, although it is no A or AAAA record.
+    fn computes_addresses(&self, kind: &str) -> bool {
+        if self.disabled {
+            return false;
+        }
+
+        // A LUA record begins with the type that it answers.
+        let answered = self.content.split_whitespace().next().unwrap_or_default().to_ascii_uppercase();
+        kind == "ALIAS" || (kind == "LUA" && matches!(answered.as_str(), "A" | "AAAA" | "CNAME"))
     }
 }
 
@@ -176,7 +191,7 @@ impl Target {
         });
         let mut found = Found { is_primary, soa_edit_api: zone.soa_edit_api, ..Found::default() };
         for rrset in zone.rrsets.into_iter().filter(|rrset| canonical(&rrset.name) == self.record) {
-            rrset.records.iter().try_for_each(|entry| self.refuse_alias(&rrset.r#type, entry))?;
+            rrset.records.iter().try_for_each(|entry| self.check_type(&rrset.r#type, entry, &mut found))?;
             found.add(&rrset.r#type, rrset.ttl, rrset.records)?;
         }
         Ok(found)
@@ -190,7 +205,7 @@ impl Target {
         }
         let mut found = Found::default();
         let is_own = |hit: &&Hit| canonical(&hit.name) == self.record && canonical(&hit.zone) == self.zone;
-        hits.iter().filter(is_own).try_for_each(|hit| self.refuse_alias(&hit.r#type, &hit.entry))?;
+        hits.iter().filter(is_own).try_for_each(|hit| self.check_type(&hit.r#type, &hit.entry, &mut found))?;
         for family in Family::ALL {
             let own: Vec<&Hit> = hits.iter().filter(is_own).filter(|hit| hit.r#type == family.name()).collect();
             if let Some(first) = own.first() {
@@ -200,10 +215,14 @@ impl Target {
         Ok(found)
     }
 
-    /// Fails if this record of the name is an enabled CNAME.
-    fn refuse_alias(&self, kind: &str, entry: &Entry) -> Result<(), Failure> {
+    /// Fails if this record of the name is an enabled CNAME. A record that can keep a failed server in the answers is added to
+    /// `found`.
+    fn check_type(&self, kind: &str, entry: &Entry, found: &mut Found) -> Result<(), Failure> {
         if kind == "CNAME" && !entry.disabled {
             return Err(beside_alias(self.record.trim_end_matches('.'), &entry.content, "PowerDNS"));
+        }
+        if entry.computes_addresses(kind) {
+            found.foreign_type = Some(kind.to_string());
         }
         Ok(())
     }

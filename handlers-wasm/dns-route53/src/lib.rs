@@ -67,7 +67,16 @@ impl Handler for Route53 {
 
 /// Updates the records that differ from the published addresses of `app`.
 fn publish(app: &str) -> Result<Outcome, Failure> {
-    Zone::configured(app, 60, TTLS)?.write_sets(&mut Route53 { api: Api::new()?, sets: Vec::new() })
+    let zone = Zone::configured(app, 60, TTLS)?;
+    let mut provider = Route53 { api: Api::new()?, sets: Vec::new() };
+    let mut outcome = zone.write_sets(&mut provider)?;
+
+    for target in &zone.targets {
+        if let Some(kind) = rrsets::foreign_type(target, &provider.sets) {
+            outcome = outcome.with_dns_foreign_record(&target.record, kind);
+        }
+    }
+    Ok(outcome)
 }
 
 impl RecordSets for Route53 {

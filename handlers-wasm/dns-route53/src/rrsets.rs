@@ -1,7 +1,7 @@
 //! The XML formats of Route 53: a page of record sets, and the batch that changes them. It sends nothing.
 //!
 //! Only simple sets are changed. An alias or a set with a routing policy is an error if the application has an address
-//! of its type, because its owner must decide what to keep.
+//! of its type, because its owner must decide what to keep. Otherwise it is reported as foreign.
 
 use std::fmt::Write as _;
 
@@ -117,6 +117,12 @@ pub(crate) fn read(target: &Target, sets: &[Rrset]) -> Result<Found, Failure> {
     }
     let simple = sets.iter().filter(|set| set.besides.is_none());
     target.find("Route 53", simple.map(|set| (set.kind.as_str(), set.ttl, set.values.iter().map(String::as_str))))
+}
+
+/// The type of a set that gives visitors of the name addresses which [`read`] has left out.
+pub(crate) fn foreign_type<'a>(target: &Target, sets: &'a [Rrset]) -> Option<&'a str> {
+    let not_simple = sets.iter().filter(|set| set.besides.is_some() && is_own(target, &set.name));
+    not_simple.map(|set| set.kind.as_str()).find(|kind| matches!(*kind, "A" | "AAAA"))
 }
 
 /// The batch for the sets that differ. A deletion repeats the set's values, so the whole batch fails if they have

@@ -342,6 +342,8 @@ pub(crate) enum Doubt {
     Redirect(String),
     /// This name has an address that picored does not control.
     Foreign(String, IpAddr),
+    /// This name gets addresses from a record of this type, which picored does not control.
+    ForeignRecord(String, String),
     /// This name resolves to an address that picored has not written.
     Stray(String, IpAddr),
     /// This name resolves to no address.

@@ -39,7 +39,10 @@ impl Node {
         }
 
         let doubts = self.dispatcher.records.doubts(&self.known);
-        if doubts.iter().any(|(_, doubt)| matches!(doubt, Doubt::Foreign(..) | Doubt::Stray(..))) {
+        if doubts
+            .iter()
+            .any(|(_, doubt)| matches!(doubt, Doubt::Foreign(..) | Doubt::ForeignRecord(..) | Doubt::Stray(..)))
+        {
             warnings.insert(Warning::FOREIGN);
         }
 

@@ -211,6 +211,9 @@ impl Gap<'_> {
             Self::Unproven(handler) => format!("the provider has refused the last change of {}", describe(handler)),
             Self::NoIpv4Spare(server) => format!("if {server} fails, no server with an IPv4 address takes over"),
             Self::Doubt(Doubt::Foreign(name, address)) => format!("{name} has {address}, which picored never removes"),
+            Self::Doubt(Doubt::ForeignRecord(name, kind)) => {
+                format!("{name} has a record of type {kind}, whose addresses picored never removes")
+            }
             Self::Doubt(Doubt::Stray(name, address)) => {
                 format!("{name} resolves to {address}, which picored has not written")
             }
@@ -288,6 +291,7 @@ impl Gap<'_> {
                 "If one of your servers has that address, add it to `publish` there. Otherwise delete it at the provider."
                     .to_owned()
             }
+            Self::Doubt(Doubt::ForeignRecord(..)) => "Delete that record at the provider.".to_owned(),
             Self::Doubt(Doubt::Stray(name, _)) => format!(
                 "If that lasts longer than the old TTL, check with `dig +trace {name}` that the domain is delegated to the \
                  provider that picored updates. If visitors get other answers than this server, set `resolver` in [cluster]."

@@ -11,6 +11,7 @@ use crate::types::text::shorten;
 
 const RECORD: &str = "dns-record";
 const FOREIGN: &str = "dns-foreign";
+const FOREIGN_RECORD: &str = "dns-foreign-record";
 const MISSING: &str = "dns-missing";
 const PROXIED: &str = "dns-proxied";
 const TTL: &str = "dns-ttl";
@@ -28,6 +29,8 @@ pub(crate) const MAX_RECORDS: usize = 8;
 /// The maximum length of a domain name, and of all names in a report together.
 const MAX_NAME: usize = 253;
 const MAX_NAMES: usize = 400;
+/// The maximum length of a record type's name.
+const MAX_TYPE: usize = 10;
 /// The maximum length of a warning, in bytes.
 pub(crate) const MAX_WARNING: usize = 240;
 /// Resolvers keep no record longer than this.
@@ -56,6 +59,9 @@ pub struct DnsReport {
     pub warning: Option<String>,
     /// Those of the names whose visitors go through the provider's proxy.
     pub proxied: Vec<String>,
+    /// The first of the names that gets further addresses from a record which the handler cannot read, such as an alias, and
+    /// that record's type.
+    pub foreign_record: Option<(String, String)>,
 }
 
 impl DnsReport {
@@ -78,6 +84,9 @@ impl DnsReport {
                 report.disabled.extend(value.parse::<IpAddr>());
             } else if key == PROXIED {
                 report.proxied.push(value.trim_end_matches('.').to_owned());
+            } else if key == FOREIGN_RECORD {
+                let Some((name, kind)) = value.split_once(' ') else { continue };
+                report.foreign_record.get_or_insert_with(|| (name.trim_end_matches('.').to_owned(), kind.to_owned()));
             } else if key == TTL {
                 report.ttl = report.ttl.max(value.parse().ok().map(Duration::from_secs));
             } else if let Some(address) = value.parse().ok().filter(|_| key == FOREIGN)
@@ -114,7 +123,15 @@ impl DnsReport {
             }
             valid.foreign.extend(foreign);
         }
+        valid.foreign_record = valid.names.iter().find_map(|(name, _)| Some((name.clone(), self.foreign_type(name)?)));
         valid
+    }
+
+    /// The type of the foreign record, if `name` has it.
+    pub fn foreign_type(&self, name: &str) -> Option<String> {
+        let (owner, kind) = self.foreign_record.as_ref()?;
+        let is_type = (1..=MAX_TYPE).contains(&kind.len()) && kind.bytes().all(|it| it.is_ascii_alphanumeric());
+        (is_type && owner.eq_ignore_ascii_case(name)).then(|| kind.clone())
     }
 
     /// Each record's name, if it has one, and its foreign addresses.
@@ -154,6 +171,22 @@ mod tests {
             let report = report(words).unwrap();
             let records = report.records().map(|(name, foreign)| format!("{} {foreign:?}", name.unwrap_or("-")));
             assert_eq!(records.collect::<Vec<_>>().join("; "), expected, "{words}");
+        }
+    }
+
+    #[test]
+    fn foreign_record_needs_a_reported_name_and_a_type() {
+        for (value, expected) in [
+            ("B.org. LUA", Some(("b.org", "LUA"))),
+            ("c.org LUA", None),
+            ("b.org", None),
+            ("b.org L\nUA", None),
+            ("b.org MUCHTOOLONG", None),
+        ] {
+            let attributes = [(RECORD, "a.org"), (RECORD, "b.org"), (FOREIGN_RECORD, value)];
+            let report =
+                DnsReport::from_attributes(&attributes.map(|(key, value)| (key.into(), value.into()))).unwrap();
+            assert_eq!(report.foreign_record, expected.map(|(name, kind)| (name.into(), kind.into())), "{value}");
         }
     }
 

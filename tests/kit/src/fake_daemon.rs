@@ -183,6 +183,7 @@ pub fn status() -> Status {
             node: "web1".into(),
             time: "2026-01-31T12:00:00.000Z".into(),
             addresses: vec!["198.51.100.9".parse().unwrap(), "2001:db8::9".parse().unwrap()],
+            record_type: None,
         }],
         operator_holds: vec![OperatorHoldStatus { name: "www".into(), node: "web1".into(), until: None }],
         holds: vec![HoldStatus { app: "www".into(), member: "web2".into(), reason: "budget".into() }],

@@ -177,6 +177,28 @@ fn foreign_address_in_the_record_is_not_called_protected() {
 }
 
 #[test]
+fn foreign_record_is_not_called_protected_and_reaches_the_chat() {
+    let mut net = Net::new(1);
+    net.resolver.forced = Some(LookupResult::Skipped);
+    report(&mut net, ("dns-foreign-record", "www.example.org LUA"));
+    (0..3).for_each(|machine| net.start_with_chat(machine, |_, _| {}));
+    net.run(50_000);
+    assert_protection(&net, "www.example.org has a record of type LUA, whose addresses picored never removes");
+    for machine in 0..3 {
+        let shown = net.node(machine).status().foreign[0].to_string();
+        assert!(shown.starts_with("www.example.org also has a record of type LUA"), "{shown}");
+    }
+
+    picored_sim::run_with_problems(&mut net, 700, &[]);
+    let messages = net.messages(1);
+    assert!(messages.len() == 1 && messages[0].contains("an address that picored does not control"), "{messages:?}");
+
+    report(&mut net, ("dns-ttl", "60"));
+    net.run(400_000);
+    assert!((0..3).all(|machine| net.node(machine).status().foreign.is_empty()));
+}
+
+#[test]
 fn address_of_another_application_under_the_same_name_is_not_foreign() {
     let mut net = Net::new(1);
     let other = published(0, 0)[1];

@@ -75,6 +75,12 @@ impl Outcome {
         self
     }
 
+    /// Reports that `name` has a record of type `kind` whose addresses the handler can neither read nor remove, such as an alias.
+    pub fn with_dns_foreign_record(mut self, name: &str, kind: &str) -> Self {
+        self.attributes.push(("dns-foreign-record".to_string(), format!("{} {kind}", name.trim_end_matches('.'))));
+        self
+    }
+
     /// Reports a lasting problem of the zone, in one line with its remedy. Repeat it in every run until it is fixed.
     /// The text is cut to 200 bytes, so a provider's own words belong at its end.
     pub fn with_dns_warning(mut self, text: &str) -> Self {

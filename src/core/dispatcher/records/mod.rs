@@ -368,6 +368,7 @@ impl RecordStore {
             let Some(success) = runs.success.as_ref().filter(|it| it.expires > known.seen.at) else { continue };
             let config = handler_of(known, scope).map(|handler| &handler.config);
             all.extend(success.dns.records().map(|(name, foreign)| {
+                let record_type = name.and_then(|name| success.dns.foreign_type(name));
                 let name = name.map(str::to_owned).or_else(|| configured::records(config?, app).into_iter().next());
                 let mut addresses = foreign.to_vec();
                 // An address that a member had before this node started may stay in the DNS record for a while.
@@ -378,10 +379,11 @@ impl RecordStore {
                     node: success.node.to_string(),
                     time: success.time.wall.rfc3339(),
                     addresses,
+                    record_type,
                 }
             }));
         }
-        all.retain(|status| !status.addresses.is_empty());
+        all.retain(|status| !status.addresses.is_empty() || status.record_type.is_some());
         all
     }
 }

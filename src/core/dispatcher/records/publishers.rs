@@ -46,7 +46,9 @@ impl RecordStore {
         let mut doubts = Vec::new();
         for foreign in self.foreign_status(known) {
             let name = foreign.record.as_deref().unwrap_or("its record").trim_end_matches('.');
-            doubts.push((foreign.app, Doubt::Foreign(name.to_owned(), foreign.addresses[0])));
+            let of_address = foreign.addresses.first().map(|address| Doubt::Foreign(name.to_owned(), *address));
+            let of_record = foreign.record_type.map(|kind| Doubt::ForeignRecord(name.to_owned(), kind));
+            doubts.extend(of_address.or(of_record).map(|doubt| (foreign.app, doubt)));
         }
         for watched in &self.served.names {
             doubts.extend(watched.doubt().map(|doubt| (watched.app.to_string(), doubt)));

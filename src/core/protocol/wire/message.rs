@@ -25,13 +25,17 @@ fields!(fixed Notified { handler, epoch, open });
 fields!(fixed JobRelay { id, app, asker, choice });
 kinds!(JobChoice { 0 Node(name), 1 Changing, 2 NoCandidate });
 
-/// The proxied names travel as one bit for each name, the lowest for the first.
+/// The proxied names travel as one bit for each name, the lowest for the first. The foreign record has its name's index.
 impl Wire for DnsReport {
     fn write(&self, to: &mut Vec<u8>) {
         let mut proxied = 0_u8;
         for (index, (name, _)) in self.names.iter().take(MAX_RECORDS).enumerate() {
             proxied |= u8::from(self.proxied.contains(name)) << index;
         }
+        let foreign_record = self.foreign_record.as_ref().and_then(|(owner, kind)| {
+            let index = self.names.iter().position(|(name, _)| name == owner)?;
+            Some((u8::try_from(index).ok()?, kind.clone()))
+        });
 
         write_sized(to, |to| {
             self.foreign.write(to);
@@ -39,7 +43,7 @@ impl Wire for DnsReport {
             self.ttl.write(to);
             self.warning.write(to);
             self.disabled.write(to);
-            write_optional(to, &[bytes(&proxied)], &Later::default());
+            write_optional(to, &[bytes(&proxied), bytes(&foreign_record)], &Later::default());
         });
     }
 
@@ -52,6 +56,7 @@ impl Wire for DnsReport {
             warning: Wire::read(fields)?,
             disabled: Wire::read(fields)?,
             proxied: Vec::new(),
+            foreign_record: None,
         };
 
         let proxied: u8 = super::read_optional(fields)?;
@@ -61,6 +66,11 @@ impl Wire for DnsReport {
             if is_first && proxied & 1 << index != 0 {
                 report.proxied.push(name.clone());
             }
+        }
+
+        let foreign_record: Option<(u8, String)> = super::read_optional(fields)?;
+        if let Some((index, kind)) = foreign_record {
+            report.foreign_record = report.names.get(usize::from(index)).map(|(name, _)| (name.clone(), kind));
         }
         Some(report)
     }

@@ -148,6 +148,7 @@ fn largest_reports_fit_into_a_datagram() {
         ttl: Some(Duration::MAX),
         warning: Some("x".repeat(999)),
         proxied: vec!["x".repeat(50)],
+        foreign_record: Some(("x".repeat(50), "X".repeat(10))),
     };
     let (app, dns) = (AppName::new(&longest).unwrap(), found.validated());
     let failure = Some(RunFailure {

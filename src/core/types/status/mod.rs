@@ -294,14 +294,25 @@ pub struct ForeignStatus {
     pub time: String,
     /// The addresses.
     pub addresses: Vec<IpAddr>,
+    /// The type of a record of that name whose addresses the handler cannot read, such as an alias.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub record_type: Option<String>,
 }
 
 impl fmt::Display for ForeignStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { app, record, addresses, .. } = self;
+        let Self { app, record, addresses, record_type, .. } = self;
         let list = addresses.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(" ");
         let record = record.as_ref().map_or_else(|| format!("the DNS record of {app}"), Clone::clone);
         let record = record.trim_end_matches('.');
+        if let Some(kind) = record_type.as_ref().filter(|_| addresses.is_empty()) {
+            return write!(
+                f,
+                "{record} also has a record of type {kind}, whose addresses picored never removes. It can keep a failed \
+                 server in the answers, so delete it at the DNS provider"
+            );
+        }
+
         let (belongs, them) = if addresses.len() == 1 { ("belongs", "it") } else { ("belong", "them") };
         write!(
             f,
