@@ -135,7 +135,9 @@ class PushSite:
         return [server.run(script) for server in self.servers]
 
     def wait_until_well(self) -> None:
-        wait_for("all servers say OK", lambda: all(server.succeeds("picored status --check") for server in self.servers))
+        # A daemon that has just started says OK too, but counts no servers yet.
+        says_ok = "picored status --check | grep '^OK: [0-9]'"
+        wait_for("all servers say OK", lambda: all(server.succeeds(says_ok) for server in self.servers))
 
     @contextmanager
     def undisturbed(self) -> Iterator[None]:
