@@ -12,15 +12,26 @@ usage() {
     exit 2
 }
 
+# Start of the logins. The script of `picored join-script` has this part too.
 fail() {
     printf '%s\n' "$1" >&2
     exit 1
 }
 
-# All commands for a server share one connection, so a firewall's limit for logins is not reached.
+# All commands for a server share one connection, so a firewall's limit for logins is not reached. On Windows, ssh cannot do that.
+connect() {
+    case $(uname -s) in
+        MINGW* | MSYS* | CYGWIN*) set -- -- "$@" ;;
+        *) set -- -o ControlMaster=auto -o ControlPersist=120 -o "ControlPath=$sockets/%C" -- "$@" ;;
+    esac
+    ssh -a -T -o ConnectTimeout=10 -o ServerAliveInterval=10 "$@"
+}
+
+# Runs the commands $3 in sh on the server $1, with the prefix $2. The login shell may be fish, which has another syntax, and reads
+# a backslash even between single quotes. The PATH of Red Hat's sudo lacks /usr/local/bin.
 remote() {
-    ssh -a -T -o ConnectTimeout=10 -o ServerAliveInterval=10 \
-        -o ControlMaster=auto -o ControlPersist=120 -o "ControlPath=$sockets/%C" -- "$@"
+    quoted=$(printf %s "PATH=\$PATH:/usr/local/bin:/usr/sbin; $3" | sed "s/['\\\\]/'\\\\&'/g")
+    connect "$1" "$2 sh -c '$quoted'"
 }
 
 clean_up() {
@@ -31,43 +42,75 @@ clean_up() {
     rm -rf "$sockets"
 }
 
+prepare_logins() {
+    password=''
+    # Not in TMPDIR, which on macOS is too long for a socket.
+    sockets=$(mktemp -d /tmp/picored-ssh.XXXXXX) || exit 1
+    trap clean_up EXIT
+    trap 'exit 1' HUP INT TERM
+}
+
 ask_password() {
     if [ -t 0 ]; then stty -echo; fi
     printf 'sudo password for %s: ' "$1" >&2
-    IFS= read -r password || fail "no password was given, and nothing was changed"
+    IFS= read -r password
     if [ -t 0 ]; then stty echo; fi
     echo >&2
+    [ -n "$password" ]
 }
 
-# sudo would take the export for further tries, so the password is verified by itself.
+# sudo would take a command's input for further tries, so the password is verified by itself.
 is_accepted() {
-    printf '%s\n' "$password" | remote "$1" "sudo -k -S -p '' true" > /dev/null 2>&1
+    sudo_error=$(printf '%s\n' "$password" | remote "$1" '' "sudo -k -S -p '' sh -c true 2>&1")
+}
+
+# Only sudo knows the cause, which may be the password, a rule such as requiretty, or a user without the right.
+fail_with_sudo_error() {
+    printf '%s\n' "$sudo_error" >&2
+    fail "sudo has failed on $1, and nothing was changed. Correct that, or log in as root"
 }
 
 # Finds out how to become root on server number $1, which is $2. Fails if that server is unreachable.
 log_in() {
     # shellcheck disable=SC2016
-    remote "$2" 'sh -c '\''test "$(id -u)" = 0 && exit 10; sudo -k -n true 2> /dev/null && exit 11; exit 12'\' \
-        < /dev/null > /dev/null
+    probe='[ "$(id -u)" = 0 ] && exit 10; sudo -k -n sh -c true 2>&1 && exit 11; [ $? = 127 ] && exit 12; exit 13'
+    sudo_error=$(remote "$2" '' "$probe" < /dev/null)
     case $? in
         10) eval "sudo_$1='' password_$1=''" ;;
         11) eval "sudo_$1='sudo -n' password_$1=''" ;;
-        12)
+        12) fail_with_sudo_error "$2" ;;
+        13)
             if [ -z "$password" ] || ! is_accepted "$2"; then
-                ask_password "$2"
-                is_accepted "$2" || fail "sudo on $2 has refused the password, and nothing was changed"
+                { ask_password "$2" && is_accepted "$2"; } || fail_with_sudo_error "$2"
             fi
             eval "sudo_$1=\"sudo -k -S -p ''\" password_$1=\$password"
             ;;
-        *) return 1 ;;
+        *)
+            # A cloud image may answer with the name of the user who is allowed to log in.
+            if [ -n "$sudo_error" ]; then printf '%s\n' "$sudo_error" >&2; fi
+            return 1
+            ;;
     esac
 }
 
+# Runs the commands $3 as root on server number $1, which is $2.
+# shellcheck disable=SC2016,SC2154
+as_root() {
+    eval "sudo=\$sudo_$1 secret=\$password_$1"
+    if [ -z "$secret" ]; then
+        remote "$2" "$sudo" "$3"
+        return
+    fi
+
+    # sudo-rs 0.2.5 reads up to 8 KiB with the password. So spaces follow it, and the input begins after a marked line.
+    skip='line=; until [ "$line" = picored-input ]; do read -r line || exit 1; done'
+    { printf '%s\n%9000s\npicored-input\n' "$secret" '' && cat; } | remote "$2" "$sudo" "$skip; $3"
+}
+# End of the logins.
+
 # Runs `picored config $3` as root on server number $1, which is $2. Its input is the export, once there is one.
 config() {
-    eval "sudo=\$sudo_$1 secret=\$password_$1"
-    # shellcheck disable=SC2154
-    printf '%s\n' ${secret:+"$secret"} ${bundle:+"$bundle"} | remote "$2" "$sudo picored config $3"
+    printf '%s\n' ${bundle:+"$bundle"} | as_root "$1" "$2" "picored config $3"
 }
 
 # Explains the exit code $1 of picored on the server $2.
@@ -79,7 +122,7 @@ explain() {
     esac
 }
 
-flags='' is_dry_run=false password='' bundle=''
+flags='' is_dry_run=false bundle=''
 while [ $# -gt 0 ]; do
     case $1 in
         --dry-run) is_dry_run=true ;;
@@ -99,10 +142,7 @@ for server; do
     case $server in -*) usage ;; esac
 done
 
-# Not in TMPDIR, which on macOS is too long for a socket.
-sockets=$(mktemp -d /tmp/picored-push.XXXXXX) || exit 1
-trap clean_up EXIT
-trap 'exit 1' HUP INT TERM
+prepare_logins
 
 # The source comes last, so that a failure elsewhere never undoes the edit.
 source=$1

@@ -64,6 +64,11 @@ pub(crate) fn source_towards(target: IpAddr) -> Option<IpAddr> {
     route(any, target)
 }
 
+/// Whether this machine has the address `own`, but would send to `target` from another one of that family.
+pub(crate) fn would_send_from_another(own: IpAddr, target: IpAddr) -> bool {
+    own.is_ipv4() == target.is_ipv4() && is_local(own) && source_towards(target).is_some_and(|source| source != own)
+}
+
 /// The source address of the route. Connecting a UDP socket only looks it up, and sends nothing.
 fn route(from: IpAddr, to: IpAddr) -> Option<IpAddr> {
     let socket = std::net::UdpSocket::bind((from, 0)).ok()?;

@@ -189,7 +189,7 @@ def tasks(site: PushSite) -> None:
 def join_with_a_wrong_password(site: PushSite) -> None:
     before = site.files()
     result = site.computer.attempt("sh join.sh", USER, "wrong\n")
-    assert result.returncode == 1 and "has refused the password" in result.stdout and site.files() == before, result.stdout
+    assert result.returncode == 1 and "incorrect password" in result.stdout and site.files() == before, result.stdout
 
 
 def refuse_edit(site: PushSite, edit: str, reason: str, server: Machine | None = None) -> str:
@@ -221,7 +221,7 @@ def refuse_in_the_dry_run(site: PushSite) -> None:
     site.web3.run("mv /usr/local/bin/new /usr/local/bin/picored")
 
     wrong = site.computer.attempt("sh picored-push web1 web2 web3", USER, stdin="wrong\n")
-    assert wrong.returncode == 1 and "has refused the password" in wrong.stdout, wrong.stdout
+    assert wrong.returncode == 1 and "incorrect password" in wrong.stdout, wrong.stdout
 
 
 def restore_after_a_failure(site: PushSite) -> None:

@@ -97,10 +97,17 @@ impl Drop for Tunnel {
     }
 }
 
-/// The command line for the server's shell.
+/// The command line for the server's shell, which may be fish.
+///
+/// The `PATH` of Red Hat's sudo lacks `/usr/local/bin`, so sudo gets the program's full path. It gets no shell to run, because its
+/// rules may allow only picored.
 fn remote_command(sudo: bool, socket: Option<&Path>) -> String {
-    let socket = socket.map(|path| format!(" --socket={}", shell_word(path)));
-    format!("{}picored admin-bridge{}", if sudo { "sudo -n " } else { "" }, socket.unwrap_or_default())
+    let program = match sudo {
+        true => r#"sudo -n "$(PATH=/usr/local/bin:/usr/bin:$PATH; command -v picored || echo picored)""#,
+        false => "picored",
+    };
+    let socket = socket.map(|path| format!(" --socket={}", shell_word(path))).unwrap_or_default();
+    format!(r#"sh -c 'PATH=$PATH:/usr/local/bin; exec {program} "$@"' sh admin-bridge{socket}"#)
 }
 
 /// Copies the server's errors without control characters, with which it could redraw what the operator is asked to sign.
@@ -154,6 +161,6 @@ mod tests {
     #[test]
     fn socket_path_stays_one_word_in_the_remote_shell() {
         let command = remote_command(true, Some(Path::new("/run/it's $(here)")));
-        assert_eq!(command, r#"sudo -n picored admin-bridge --socket="/run/it's "'$(here)'"#);
+        assert!(command.ends_with(r#"' sh admin-bridge --socket="/run/it's "'$(here)'"#), "{command}");
     }
 }

@@ -15,6 +15,7 @@ use picored_core::types::standby::{PAGES_APP, PRIMARY_SUFFIX};
 
 use super::{Args, seeds};
 use crate::cli::config::server::gossip_address;
+use crate::net::interfaces::would_send_from_another;
 
 /// A warning if this server's own drop-in has settings that the new server will lack.
 pub(super) fn left_behind(file: &ConfigFile, here: &Config) -> Option<String> {
@@ -72,7 +73,7 @@ pub(super) fn text(
     let mut lines = vec!["[node]".to_owned()];
     lines.extend(args.name.iter().map(|name| format!("name = \"{name}\"")));
     let listen = match (here.node.bind.ip(), args.address) {
-        (bound, new) if !bound.is_unspecified() => new,
+        (bound, new) if is_restriction(bound, new) => new,
         (IpAddr::V4(_), IpAddr::V4(_)) => Ipv4Addr::UNSPECIFIED.into(),
         _ => Ipv6Addr::UNSPECIFIED.into(),
     };
@@ -131,6 +132,12 @@ pub(super) fn text(
         }
     }
     Ok(lines.join("\n") + "\n")
+}
+
+/// Whether this server binds one address only to stay off its other networks. If it would otherwise send to the `new` server from
+/// another address, that says nothing about the new one, which could not bind an address of its NAT.
+fn is_restriction(bound: IpAddr, new: IpAddr) -> bool {
+    !bound.is_unspecified() && !would_send_from_another(bound, new)
 }
 
 /// The `shared` files that the new drop-in cannot override. Only `local.toml` overrides other drop-ins, and a copied file may

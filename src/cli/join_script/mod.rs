@@ -5,6 +5,7 @@
 
 mod drop_in;
 mod files;
+mod logins;
 mod refusal;
 mod script;
 mod seeds;

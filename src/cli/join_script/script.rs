@@ -1,13 +1,14 @@
 //! The text of the script: checks first, then the copies, the start, and the wait for the join.
 //!
-//! The steps form one `&&` list, so they also stop at the first failure if they are pasted into a terminal. Each step
-//! accepts its own earlier result, so the script can be run again after a failure.
+//! The steps form one `&&` list in a subshell, so they also stop at the first failure if they are pasted into a terminal, and
+//! leave no password there. Each step accepts its own earlier result, so the script can be run again after a failure.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use picored_core::types::digest::Digest;
 
+use super::logins;
 use crate::cli::common::service::{PACKAGED_UNIT, Service};
 use crate::storage::config_file;
 use crate::storage::state_dir::StateDir;
@@ -23,10 +24,8 @@ const LIBRARY_HINT: &str = match cfg!(target_feature = "crt-static") {
     false => " It needs a C library as new as that of the machine that built it, but a static build needs none.",
 };
 
-/// Defines `on_old` and `on_new`, which run their argument as root on this server and on the new one.
-const ROOT_LOGINS: &str = "on_old() { ssh \"$from\" \"$1\"; }\non_new() { ssh \"$to\" \"$1\"; }\n";
-/// The same for a user who needs `sudo`. It ends with the first step, which asks for the passwords.
-const SUDO_LOGINS: &str = include_str!("sudo.sh");
+/// The start of that key's line in the new server's drop-in.
+const BIND: &str = "bind = ";
 
 /// Stops a script that has passed through a terminal. That adds a carriage return to each line, and mixes the warnings in.
 /// The `#` hides the second line's own carriage return.
@@ -70,16 +69,15 @@ impl Script {
         if self.state_dir.is_absolute() {
             steps.push(self.mark_as_newcomer());
         }
-        steps.push(self.write_drop_in(&self.own_path, &self.own_text));
-        steps.extend(self.new_refusal.iter().map(|(path, text)| self.write_drop_in(path, text)));
+        steps.push(write_drop_in(&self.own_path, &self.own_text, &self.bind_secondary_address()));
+        steps.extend(self.new_refusal.iter().map(|(path, text)| write_drop_in(path, text, "")));
 
         let heading = match self.copied_program() {
             Some(_) => "Run this on a computer that can log in to both servers.",
             None => "Install picored on the new server, then run this on a computer that can log in to both.",
         };
-        let (from, to) = (self.login(self.from.ip()), self.login(self.to));
-        let logins = if self.user.is_some() { SUDO_LOGINS } else { ROOT_LOGINS };
-        format!("# {heading}\nfrom={from} to={to}\n\n{logins}\n{}\n\n{}\n", steps.join("\n\n"), self.start())
+        let logins = logins::text(&self.login(self.from.ip()), &self.login(self.to));
+        format!("# {heading}\n(\n{logins}\n{}\n\n{}\n)\n", steps.join("\n\n"), self.start())
     }
 
     /// Stops unless the new server is the standby. A replacement or a third server whose application runs without the data
@@ -96,12 +94,13 @@ impl Script {
         format!("on_new {probe} < /dev/null &&")
     }
 
-    /// Stops if the new server was set up with another name or other addresses.
+    /// Stops if the new server was set up with another name or other addresses. Its `bind` may have been adapted there.
     fn refuse_other_drop_in(&self) -> String {
         let path = shell_word(&self.own_path);
-        let sum = Digest::of(self.own_text.as_bytes());
+        let compared: String = self.own_text.split_inclusive('\n').filter(|line| !line.starts_with(BIND)).collect();
+        let sum = Digest::of(compared.as_bytes());
         let compare = shell_word(format!(
-            r#"if test -e {path} -o -L {path} && test "$(sha256sum {path} | cut -c -64)" != {sum}; then
+            r#"if test -e {path} -o -L {path} && test "$(sed "/^{BIND}/d" {path} | sha256sum | cut -c -64)" != {sum}; then
     echo "nothing was copied, because the new server has a different" {path}. \
       "Remove that file, or to start over, see Uninstall in: picored help install" >&2
     exit 1
@@ -210,10 +209,22 @@ impl Script {
         format!("on_old {find_owner} < /dev/null |\non_new {write} &&")
     }
 
-    fn write_drop_in(&self, path: &Path, text: &str) -> String {
-        let path = shell_word(path);
-        let write = shell_word(format!("test -e {path} || install -D -m 644 /dev/stdin {path}"));
-        format!("on_new {write} <<'END' &&\n{text}END")
+    /// Changes `bind` in the file `$new` if the new server has its address, but would send from another one. A firewall that
+    /// admits only the advertised addresses would drop that gossip.
+    fn bind_secondary_address(&self) -> String {
+        let from = self.from.ip();
+        let to = self.to;
+        if from.is_ipv4() != to.is_ipv4() {
+            return String::new();
+        }
+
+        let host = if to.is_ipv4() { to.to_string() } else { format!("[{to}]") };
+        format!(
+            r#"
+  if ip route get {to} 2> /dev/null | grep -q ^local && ip route get {from} | grep " src " | grep -qvwF "src {to}"; then
+    sed -i "s/^{BIND}.*:/{BIND}\"{host}:/" "$new"
+  fi"#
+        )
     }
 
     /// Checks the config. A service is then started, and has joined once it sees a live server besides itself.
@@ -271,4 +282,30 @@ impl Script {
     fn login(&self, address: IpAddr) -> String {
         shell_word(format!("{}@{address}", self.user.as_deref().unwrap_or("root")))
     }
+}
+
+/// Creates a drop-in, unless it exists. The commands in `adapt` may edit it as `$new`.
+///
+/// Its sum is compared first, because with an empty or partial file, the new server would start under this server's name.
+fn write_drop_in(path: &Path, text: &str, adapt: &str) -> String {
+    let folder = shell_word(path.parent().unwrap_or(path));
+    let path = shell_word(path);
+    let sum = Digest::of(text.as_bytes());
+
+    let write = shell_word(format!(
+        r#"set -e
+  if test -e {path}; then exit; fi
+  umask 022
+  mkdir -p {folder}
+  new=$(mktemp {folder}/.picored.XXXXXX)
+  trap "rm -f \"\$new\"" EXIT
+  cat > "$new"
+  if test "$(sha256sum < "$new" | cut -c -64)" != {sum}; then
+    echo {path} "was not written, because its text has changed on the way, or in this script. Save the script again" >&2
+    exit 1
+  fi{adapt}
+  chmod 644 "$new"
+  mv "$new" {path}"#
+    ));
+    format!("on_new {write} <<'END' &&\n{text}END")
 }

@@ -16,7 +16,9 @@ use super::{command, complaint};
 /// Runs commands for the first server as they are. The new one sees its own folder below `$NEW` in place of the site's,
 /// which needs root. The stand-ins for programs in the site's folder stay in its `PATH`.
 const SSH: &str = r#"#!/bin/sh
-[ "$1" != -n ] || shift
+printf '%s\n' "$*" | grep -e ^-a >> "$SITE/logins"
+while [ "$1" != -- ]; do shift; done
+shift
 [ "$1" != root@127.0.0.1 ] || exec sh -c "$2"
 mkdir -p "$NEW$SITE"
 exec 3< "$SITE"
@@ -146,6 +148,40 @@ fn failure_before_the_end_of_the_copy_leaves_no_file() {
         assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains(reason), "{output:?}");
         let there = new.path().join(site.dir.path().strip_prefix("/").unwrap());
         assert_eq!(fs::read_dir(there).unwrap().count(), 0, "{stand_in}");
+    }
+}
+
+#[test]
+fn drop_in_that_arrives_incomplete_is_not_installed() {
+    if !needs::is_root() {
+        return;
+    }
+    let site = Site::new();
+    let new = tempfile::tempdir().unwrap();
+    let (script, _) = join_script(&site.config(&site.good()), &["127.0.0.4", "--name", "web4"]);
+
+    let output = run(&script.replace("name = \"web4\"\n", ""), &site, new.path());
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && said.contains("local.toml was not written"), "{output:?}");
+    let drop_ins = new.path().join(site.at("picored.d").strip_prefix("/").unwrap());
+    assert_eq!(fs::read_dir(drop_ins).unwrap().count(), 0);
+}
+
+#[test]
+fn logins_share_a_connection_except_on_windows() {
+    if !needs::is_root() {
+        return;
+    }
+    for (system, is_shared) in [("Darwin", true), ("MINGW64_NT-10.0", false), ("MSYS_NT-10.0", false)] {
+        let site = Site::new();
+        let new = tempfile::tempdir().unwrap();
+        let (script, _) = join_script(&site.config(&site.good()), &["127.0.0.4", "--name", "web4"]);
+        write_script(site.at("uname").as_ref(), &format!("#!/bin/sh\necho {system}\n"));
+
+        let output = run(&script, &site, new.path());
+        assert!(output.status.success(), "{output:?}");
+        let logins = fs::read_to_string(site.at("logins")).unwrap();
+        assert!(!logins.is_empty() && logins.lines().all(|it| it.contains("ControlPath") == is_shared), "{logins}");
     }
 }
 
