@@ -17,6 +17,7 @@ pub(crate) mod verdict;
 pub(crate) mod when;
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 
 use picored_core::types::status::{
     DeployStatus, HandlerStatus, MemberStatus, ProblemKind, ProblemStatus, Protection, ProtectionStatus, ReceiptStatus,
@@ -352,7 +353,8 @@ fn no_majority(status: &Status) -> Option<String> {
         state::Node::Joining
             if unseen.is_empty() && !status.problems.iter().any(|problem| problem.kind == ProblemKind::Seed) =>
         {
-            Some(format!("{counts}; it is starting, and changes nothing while it looks for other servers."))
+            let advice = gossip_advice(status).unwrap_or_default();
+            Some(format!("{counts}; it is starting, and changes nothing while it looks for other servers.{advice}"))
         }
         state::Node::Joining if unseen.is_empty() && *size == 2 => Some(format!(
             "{counts}; changes nothing until one of its seeds answers. To go on alone after the other server was stopped, \
@@ -401,6 +403,20 @@ fn no_majority(status: &Status) -> Option<String> {
             forget(status)
         )),
     }
+}
+
+/// Advice for a starting node that has learned of other members, but gets no answer from them. That lasts for good if it sends
+/// from another address than it advertises, and their firewalls admit only the advertised one.
+fn gossip_advice(status: &Status) -> Option<String> {
+    status.members.iter().find(|member| matches!(member.state, state::Member::Suspect | state::Member::Down))?;
+    let own = status.members.iter().find(|member| member.name == status.node)?;
+    let address: SocketAddr = own.address.parse().ok()?;
+
+    Some(format!(
+        " If they run, check that their firewalls open port {} to this server, for UDP and TCP. If it has several addresses, \
+         set `bind = \"{address}\"` and restart picored.",
+        address.port()
+    ))
 }
 
 /// Whether the config has a witness that decides nothing, because only two servers need one.

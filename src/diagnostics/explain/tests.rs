@@ -206,7 +206,12 @@ fn a_node_without_a_majority_says_how_many_members_it_sees() {
     assert!(told(&status).contains("run `picored forget web2 web3 web4`"));
     status.state = "joining".into();
     let starting = "web1 sees 1 of 2 servers; it is starting, and changes nothing while it looks for other servers.";
-    assert_eq!(told(&status), starting, "no seed is known to be silent");
+    let said = told(&status);
+    assert!(said.starts_with(starting), "no seed is known to be silent: {said}");
+    assert!(said.contains("port 7946") && said.contains("`bind = \"192.0.2.1:7946\"`"), "{said}");
+    let others = status.members.split_off(1);
+    assert_eq!(told(&status), starting, "no other server is known");
+    status.members.extend(others);
     status.problems = vec![ProblemStatus { kind: "seed".into(), ..Default::default() }];
     assert_eq!(
         told(&status),
