@@ -95,7 +95,7 @@ ANSWERS = {
 
 # The file with a server's address as its name has the id of a process in its namespaces.
 SSH = """#!/bin/sh
-[ "$1" != -n ] || shift
+case $1 in -*) while [ "$1" != -- ]; do shift; done; shift ;; esac
 exec nsenter --mount --net --uts --target "$(cat "$LAB/${1#root@}")" sh -c "$2"
 """
 SCP = """#!/bin/bash
@@ -228,7 +228,7 @@ def prepare(lab: Path, handler: type[Services] = Services) -> None:
 
 
 def check_line(url: str) -> str:
-    return f'check = {{ http = "{url}", headers = {{ Host = "{NAME}" }}, follow_redirects = true }}\n'
+    return f'check = {{ http = "{url}", headers = {{ Host = "{NAME}" }} }}\n'
 
 
 def start_proxies(setup: Setup, scheme: str, servers: list[Server]) -> None:

@@ -133,7 +133,7 @@ def try_scripted_init(internet: Internet, server: Machine) -> None:
     server.run("cat > dns-token", USER, stdin=internet.dns_token)
     Reader.type(server, block)
     assert CHECK in server.run("picored check && cat /etc/picored.toml")
-    server.run("rm -r /etc/picored /etc/picored.toml /etc/systemd/system/picored*")
+    server.run("rm -r /etc/picored /etc/picored.d /etc/picored.toml /etc/systemd/system/picored*")
 
 
 def follow_tutorial(internet: Internet, reader: Reader, servers: list[Machine]) -> None:

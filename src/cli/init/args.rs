@@ -70,6 +70,14 @@ pub(in crate::cli) struct Args {
     /// wherever DNS leads
     #[arg(long, value_name = "URL", conflicts_with = "check")]
     pub(super) check_site: Option<String>,
+    /// The port that the clients use, or `none`. Write 80 if they come through a web server at ports 80 and 443 [default:
+    /// asked at a terminal if the check has another port, otherwise none]
+    #[arg(long, value_name = "PORT")]
+    pub(super) port: Option<String>,
+    /// Make this server a backend with this application, which stays out of the site's DNS record [default for a backend:
+    /// api, or a name such as port-5432 for a TCP check of a port that is not usual for HTTP]
+    #[arg(long, value_name = "NAME", requires = "seed", conflicts_with_all = ["record", "check_site"])]
+    pub(super) app: Option<String>,
     /// How many servers there will be. DNS changes only while more than half of them see each other
     #[arg(long, value_name = "NUMBER")]
     pub(super) expect: Option<u16>,

@@ -22,13 +22,12 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 
 pub(super) use self::args::Args;
-use self::files::answers::Answers;
 use self::files::new_files::{NewFiles, check_folder, is_free};
 use self::files::service::{self, Service};
 use self::files::{drop_ins, providers, text};
 use self::next::Next;
 use self::next::here::Here;
-use self::probes::provider_trial;
+use self::probes::{own_address, provider_trial};
 use self::questions::Questions;
 use self::questions::plan::Plan;
 use self::questions::prompt::Asker;
@@ -55,9 +54,11 @@ pub(super) fn dns_choices() -> impl Iterator<Item = &'static str> {
 
 pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     if !is_free(&args.out) {
+        let chat = drop_ins::chat_path(&args.out);
+        let with_chat = if is_free(&chat) { String::new() } else { format!(" and {},", chat.display()) };
         bail!(
-            "{} is there already and stays as it is. To start again, delete that file and repeat this command. To keep it, \
-             name another file with --out",
+            "{} is there already and stays as it is. To start again, delete that file{with_chat} and repeat this command. To \
+             keep it, name another file with --out",
             args.out.display()
         );
     }
@@ -77,7 +78,7 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
 
     let group = service.as_ref().map(Service::group).transpose()?;
     let mut files = NewFiles::of_group(group);
-    let mut done = vec![format!("wrote {}", args.out.display()), key(&args, answers, has_key, &mut files)?];
+    let mut done = vec![format!("wrote {}", args.out.display()), key(&args, &plan, has_key, &mut files)?];
     let token_file = answers.dns.as_ref().map(|dns| &dns.token_file);
     let chat_file = answers.chat.as_ref().and_then(|chat| chat.secret_file.as_ref());
     for (what, file, secret) in [("the token", token_file, token), ("the chat's secret", chat_file, chat_secret)] {
@@ -92,6 +93,9 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     }
     // A handler's section may get secrets.
     files.write(&args.out, &text::config(answers), 0o640)?;
+    if let Some(chat) = text::chat(answers) {
+        done.push(drop_ins::write_chat(&args.out, &chat, &mut files)?);
+    }
     if let Some(ports) = plan.refused_ports() {
         done.push(drop_ins::write_refusal(&args.out, ports, &mut files)?);
     }
@@ -147,17 +151,23 @@ fn dialogue(args: &Args) -> anyhow::Result<Dialogue> {
     let mut plan = questions.plan()?;
     questions.review(&mut plan)?;
     plan.answers = questions.operator(plan.answers)?;
+    plan.answers.binds_first_address = own_address::needs_binding(&plan.answers);
     Ok(Dialogue { plan, notes: ask.notes(), has_asked_pipe: ask.has_asked_pipe() })
 }
 
 /// Creates the cluster's key if this is its first node, and returns instructions about the key.
-fn key(args: &Args, answers: &Answers, has_key: bool, files: &mut NewFiles) -> anyhow::Result<String> {
+fn key(args: &Args, plan: &Plan, has_key: bool, files: &mut NewFiles) -> anyhow::Result<String> {
     let path = args.key.display();
     if has_key {
         return Ok(format!("the key {path} is there already"));
     }
     let folder = files.folder_of(&args.key);
-    if !answers.seeds.is_empty() {
+    let is_joining = !plan.answers.seeds.is_empty();
+    if is_joining && plan.service.is_some() {
+        // The service could not read a key with mode 0600, so the next steps have the commands.
+        return Ok(format!("there is no key {path} yet"));
+    }
+    if is_joining {
         // If the folder cannot be made, the copy of the key will need it first.
         // A key made here would cut this node off from the others, which have theirs.
         return Ok(format!(

@@ -9,7 +9,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-use picored_core::config::Config;
+use picored_core::config::{Config, ConfigFile};
 use picored_testkit::http::{self, Recorder, response};
 use rustix::net::{AddressFamily, SocketType, bind, getsockname, socket};
 
@@ -30,6 +30,8 @@ pub(super) const DATA: &str = "uploads or a database on this server";
 pub(super) const VISITORS: &str = "get the website's visitors";
 /// The question about refusing connections. A dialogue without it answers by flag.
 pub(super) const ONLY_SITE: &str = "the only one on port";
+/// The question for a check of an unusual port. A dialogue without it answers by flag.
+pub(super) const CLIENT_PORT: &str = "port that the clients use";
 
 /// A website, and at the same address the API of a PowerDNS that has the zone example.org and this [`KEY`].
 pub(super) struct Server {
@@ -104,6 +106,9 @@ pub(super) fn at_terminal(dir: &Path, args: &[&str], answers: &[(&str, &str)]) -
     if answers.iter().all(|(prompt, _)| *prompt != ONLY_SITE) {
         command.arg("--refuse-connections=no");
     }
+    if answers.iter().all(|(prompt, _)| *prompt != CLIENT_PORT) {
+        command.arg("--port=none");
+    }
 
     let mut terminal = Terminal::start(&mut command);
     for (prompt, answer) in answers {
@@ -113,7 +118,8 @@ pub(super) fn at_terminal(dir: &Path, args: &[&str], answers: &[(&str, &str)]) -
 }
 
 pub(super) fn written(dir: &Path) -> Config {
-    Config::parse(&fs::read_to_string(dir.join("p.toml")).unwrap()).unwrap()
+    let read = |name: &str| Some(ConfigFile { name: name.into(), text: fs::read_to_string(dir.join(name)).ok()? });
+    Config::from_files(&Vec::from_iter(["p.toml", "p.d/chat.toml"].into_iter().filter_map(read)), "host").unwrap()
 }
 
 /// The text in one line, with single spaces.
@@ -462,6 +468,7 @@ fn webhook_secret_goes_only_into_its_file() {
     assert!(said.lines().any(|line| line.contains("scp -p") && line.contains("/etc/slack-webhook ")), "{said}");
     let (config, file) = (dir.path().join("p.toml"), dir.path().join("etc/slack-webhook"));
     assert!(!said.contains("hunter") && !fs::read_to_string(&config).unwrap().contains("hunter"), "{said}");
+    assert!(!fs::read_to_string(dir.path().join("p.d/chat.toml")).unwrap().contains("hunter"));
     assert_eq!(fs::metadata(&file).unwrap().mode() & 0o7777, 0o600);
     let first = written(dir.path());
     assert_eq!((first.handlers.len(), first.secrets.len()), (2, 2));
@@ -476,6 +483,24 @@ fn webhook_secret_goes_only_into_its_file() {
     let refused = run("different");
     assert!(String::from_utf8_lossy(&refused.stderr).contains("holds a different secret"), "{refused:?}");
     assert_eq!((config.exists(), fs::read_to_string(&file).unwrap().as_str()), (false, "hunter222\n"));
+}
+
+#[test]
+fn chat_gets_a_drop_in_and_another_one_there_is_not_taken_for_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let run = |topic: &str| {
+        let url = format!("--chat-url=https://ntfy.example.org/{topic}");
+        init(dir.path(), "", &[&ALL_BUT_CHAT[..], &["--yes", "--chat=ntfy", &url]].concat())
+    };
+    let main = dir.path().join("p.toml");
+    assert!(run("old").status.success());
+    assert!(!fs::read_to_string(&main).unwrap().contains("ntfy"));
+    assert!(String::from_utf8_lossy(&run("new").stderr).contains("delete that file and p.d/chat.toml"));
+
+    fs::remove_file(&main).unwrap();
+    let refused = run("new");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("chat.toml is there already"), "{refused:?}");
+    assert!(!main.exists() && fs::read_to_string(dir.path().join("p.d/chat.toml")).unwrap().contains("/old"));
 }
 
 #[test]

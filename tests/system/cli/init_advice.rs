@@ -50,6 +50,7 @@ fn neither_a_backend_nor_a_complete_command_is_asked_about_data() {
         let mut terminal = Terminal::start(&mut installed(dir.path(), &Vec::from_iter(flags.split(' '))));
         if has_plan {
             terminal.answer(VISITORS, "no");
+            terminal.answer("this server's application", "");
             terminal.answer(PLAN, "");
         }
 
@@ -141,6 +142,6 @@ fn covered_trouble_waits_for_a_pager_and_a_chat_gets_the_comment() {
 
         assert_eq!(String::from_utf8_lossy(&output.stdout).contains("need a chat too"), chat == "pagerduty");
         assert_eq!(written(dir.path()).handlers[0].notify_after.as_secs(), seconds);
-        assert!(fs::read_to_string(dir.path().join("p.toml")).unwrap().contains("notify_after = \"5m\"\n"));
+        assert!(fs::read_to_string(dir.path().join("p.d/chat.toml")).unwrap().contains("notify_after = \"5m\"\n"));
     }
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use picored_testkit::http::{self, Recorder, response};
 use picored_testkit::tcp::Listener;
 
-use super::init::{ACCEPT, PLAN, init, silent, talk, unwrapped, written};
+use super::init::{ACCEPT, CLIENT_PORT, PLAN, init, silent, talk, unwrapped, written};
 
 const FLAGS: [&str; 5] = ["--name=web1", "--publish=203.0.113.5", "--seed=none", "--expect=3", "--dns=none"];
 
@@ -29,7 +29,7 @@ fn written_check(dir: &Path) -> String {
 
 fn site_check(name: &str, server: &Recorder, path: &str) -> String {
     let (origin, port) = (server.origin(), server.address().port());
-    format!("{{ http = \"{origin}{path}\", headers = {{ Host = \"{name}:{port}\" }}, follow_redirects = true }}")
+    format!("{{ http = \"{origin}{path}\", headers = {{ Host = \"{name}:{port}\" }} }}")
 }
 
 fn url(name: &str, server: &Recorder, path: &str) -> String {
@@ -90,8 +90,8 @@ fn try_no_contacts_nothing() {
 }
 
 #[test]
-fn untried_check_has_the_records_name_and_follows_redirects() {
-    let expected = r#"{ http = "http://127.0.0.1/", headers = { Host = "example.org" }, follow_redirects = true }"#;
+fn untried_check_has_the_records_name_and_the_default_for_redirects() {
+    let expected = r#"{ http = "http://127.0.0.1/", headers = { Host = "example.org" } }"#;
     for names in [&["--record=example.org", "--record=www"][..], &["--record=* @", "--zone=example.org"]] {
         assert_eq!(with_flags(&[names, &["--try=no"]].concat()), (expected.to_owned(), String::new()));
     }
@@ -107,6 +107,7 @@ fn typed_url_of_the_site_tests_this_server_and_so_does_the_next_servers_command(
         ("name that visitors use", "www.example.org"),
         (PLAN, "6"),
         ("HOST:PORT [http://www.example.org/]", &typed),
+        (CLIENT_PORT, ""),
         ACCEPT,
     ];
     let ended = talk(dir.path(), &flags, &answers);
@@ -164,7 +165,7 @@ fn redirect_that_leaves_the_site_or_never_ends_is_not_followed() {
     for location in [url("login.example.net", &login, "/"), "/again".to_owned()] {
         let front = redirecting(location);
         let (check, warnings) = with_flags(&["--check-site", &url("www.example.org", &front, "/")]);
-        assert_eq!(check, site_check("www.example.org", &front, "/").replace(", follow_redirects = true", ""));
+        assert_eq!(check, site_check("www.example.org", &front, "/"));
         assert!(warnings.contains("only gets a redirect") && !warnings.contains("fails now"), "{warnings}");
         assert!(warnings.contains("needs no login") && !warnings.contains("Host = "), "{warnings}");
     }
@@ -252,4 +253,39 @@ fn check_has_the_default_pace_and_only_a_tight_rate_limit_is_questioned() {
     let app = written(dir.path()).apps.remove(0);
     assert_eq!(written_check(dir.path()), format!("{{ http = \"{health}\" }}"));
     assert_eq!((app.interval, app.retry_interval), (Duration::from_secs(5), None));
+}
+
+#[test]
+fn refusal_behind_a_redirect_is_no_good_check() {
+    let server = Recorder::start(|request| match http::path(request) {
+        "/" => response(302, "location: /login\r\n", ""),
+        _ => response(401, "", ""),
+    });
+    let (_, warnings) = with_flags(&["--check-site", &url("www.example.org", &server, "/")]);
+    assert!(warnings.contains("only gets status 401") && warnings.contains("add auth = {"), "{warnings}");
+}
+
+#[test]
+fn terminal_asks_for_the_clients_port_if_the_check_has_an_unusual_one() {
+    for (check, answers, expected) in [
+        ("http://127.0.0.1:9000/", &[(CLIENT_PORT, "0"), (CLIENT_PORT, "9000")][..], Some(9000)),
+        ("http://127.0.0.1:9000/", &[(CLIENT_PORT, "")], Some(80)),
+        ("127.0.0.1:25", &[(CLIENT_PORT, "")], Some(25)),
+        ("127.0.0.1:25", &[(CLIENT_PORT, ""), (PLAN, "6"), ("a URL, or HOST:PORT", "http://127.0.0.1/")], None),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let flags = [&FLAGS[..], &["--try=no", "--chat=none", "--check", check]].concat();
+        let ended = talk(dir.path(), &flags, &[answers, &[ACCEPT]].concat());
+        assert_eq!(written(dir.path()).apps[0].port, expected, "{}", ended.shown);
+        assert!(expected.is_none_or(|port| ended.result.contains(&format!(" --port {port} "))), "{}", ended.result);
+    }
+}
+
+#[test]
+fn script_gets_a_port_only_with_the_flag() {
+    for (flag, expected) in [("--web=no", None), ("--port=9000", Some(9000))] {
+        let dir = tempfile::tempdir().unwrap();
+        init(dir.path(), "", &[&FLAGS[..], &["--yes", "--try=no", "--check=http://127.0.0.1:9000/", flag]].concat());
+        assert_eq!(written(dir.path()).apps[0].port, expected);
+    }
 }

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use picored_core::config::Config;
 
-use super::init::init;
+use super::init::{init, written};
 
 const FLAGS: &str = "--yes --try no --service no --name web1 --publish 203.0.113.1 --check-site http://www.example.org/ \
     --expect 2 --witness api.hetzner.cloud:443 --dns hetzner --zone example.org --record www.example.org \
@@ -20,7 +20,6 @@ fn the_simulated_config_is_that_of_init() {
     let output = init(dir.path(), "", &Vec::from_iter(FLAGS.split(' ')));
     assert!(output.status.success(), "{output:?}");
 
-    let written = Config::parse(&fs::read_to_string(dir.path().join("p.toml")).unwrap()).unwrap();
     let simulated = Config::parse(include_str!("../../storms/life/init.toml")).unwrap();
-    assert_eq!(written, simulated);
+    assert_eq!(written(dir.path()), simulated);
 }

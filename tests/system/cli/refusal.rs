@@ -7,7 +7,7 @@ use picored_testkit::needs;
 
 use super::check::Site;
 use super::complaint;
-use super::init::{ACCEPT, DATA, ONLY_SITE, PLAN, init, installed, talk};
+use super::init::{ACCEPT, CLIENT_PORT, DATA, ONLY_SITE, PLAN, init, installed, talk};
 use super::join_script::{join_script, run};
 use super::terminal::Terminal;
 
@@ -96,6 +96,7 @@ fn question_is_not_asked_where_refusing_cannot_help() {
         let dir = with_token();
         let mut terminal =
             Terminal::start(&mut installed(dir.path(), &words(&format!("--service=no {SERVER} {flags}"))));
+        terminal.answer(CLIENT_PORT, "");
         terminal.answer(DATA, has_data);
         terminal.answer(PLAN, "");
 
@@ -109,10 +110,17 @@ fn question_is_not_asked_for_a_port_that_may_be_behind_a_web_server() {
     let dir = with_token();
     let flags = format!("--service=no --local-data=no {SERVER} {DNS} --check=127.0.0.1:1883");
     let mut terminal = Terminal::start(&mut installed(dir.path(), &words(&flags)));
+    terminal.answer(CLIENT_PORT, "none");
     terminal.answer(PLAN, "");
 
     let ended = terminal.end();
     assert!(!ended.shown.contains(ONLY_SITE) && drop_in(dir.path()).is_none(), "{}", ended.shown);
+}
+
+#[test]
+fn port_that_the_clients_use_is_the_one_that_is_refused() {
+    let (written, _) = scripted(&format!("{DNS} {WEB} --port=8080 --refuse-connections"));
+    assert!(written.unwrap().contains("\"--ports\", \"8080\""));
 }
 
 /// The new server's drop-in, if this server has `own` as its own.

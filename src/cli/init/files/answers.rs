@@ -15,6 +15,7 @@ use super::dns::Dns;
 use super::operator::OperatorAnswers;
 use super::site_check::SiteCheck;
 use super::text;
+use crate::cli::common::refusal::WEB_PORTS;
 
 /// The port that nodes gossip on.
 pub(crate) const PORT: u16 = 7946;
@@ -24,8 +25,8 @@ pub(crate) const PAGE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHO
 pub(crate) const NONE: &str = "none";
 /// The check if the site's name is unknown.
 pub(crate) const UNNAMED_CHECK: &str = "http://127.0.0.1:80/";
-/// The application of a server that gets no visitors from DNS.
-pub(crate) const BACKEND_APP: &str = "api";
+/// The application of a server that gets visitors from DNS.
+pub(crate) const WEBSITE_APP: &str = "www";
 /// How many nodes a site should have: one may fail, and the others are still a majority.
 pub(crate) const GOOD_SIZE: u16 = 3;
 
@@ -47,6 +48,19 @@ impl Check {
         }
     }
 
+    pub(crate) fn port(&self) -> Option<u16> {
+        target(self.answer())?.port_or_known_default()
+    }
+
+    pub(crate) fn is_tcp(&self) -> bool {
+        !is_url(self.answer())
+    }
+
+    /// Whether it asks for a page, or connects to a port that is usual for HTTP.
+    pub(crate) fn may_be_http(&self) -> bool {
+        !self.is_tcp() || matches!(self.port(), Some(80 | 443 | 8000 | 8080 | 8443))
+    }
+
     pub(crate) fn is_https(&self) -> bool {
         self.answer().starts_with("https://") || self.answer().ends_with(":443")
     }
@@ -61,6 +75,8 @@ pub(crate) struct Answers {
     pub(crate) publish: Vec<IpAddr>,
     /// `auto` or interfaces, for addresses that change. Without a fixed address, other nodes reach it at the first.
     pub(crate) publish_from: Vec<String>,
+    /// Whether the first fixed address must be bound, so that gossip is sent from it.
+    pub(crate) binds_first_address: bool,
     /// Other nodes, each with a port. None on the first server.
     pub(crate) seeds: Vec<String>,
     /// None on a node without the website.
@@ -69,8 +85,12 @@ pub(crate) struct Answers {
     pub(crate) timeout: Option<u64>,
     /// Whether the check runs each second, if that was decided for this check.
     pub(crate) has_fast_checks: Option<bool>,
-    /// Whether a server that may be a backend gets the website's visitors.
-    pub(crate) gets_visitors: Option<bool>,
+    /// The status code with which the service of a TCP check greets while it works.
+    pub(crate) greeting: Option<u16>,
+    /// The port that the clients use, if it was answered.
+    pub(crate) port: Option<u16>,
+    /// The application of a server that may be a backend, once that is answered.
+    pub(crate) app: Option<String>,
     /// The cluster's name.
     pub(crate) cluster: String,
     /// The file of the cluster's key.
@@ -97,15 +117,27 @@ impl Answers {
     /// # Errors
     /// What is wrong with the answer that was given last, and what to answer instead.
     pub(crate) fn config(&self) -> Result<Config, String> {
-        Config::parse(&text::config(self)).map_err(|errors| {
+        let text = text::config(self) + &text::chat(self).unwrap_or_default();
+        Config::parse(&text).map_err(|errors| {
             let errors = errors.iter().map(|error| format!("{}: {}", error.message, error.help));
             errors.collect::<Vec<_>>().join("\n")
         })
     }
 
-    /// Whether its application is [`BACKEND_APP`]. A DNS handler always needs the website.
+    /// The name of its application. A DNS handler always needs the website.
+    pub(crate) fn app(&self) -> &str {
+        self.app.as_deref().filter(|_| self.dns.is_none()).unwrap_or(WEBSITE_APP)
+    }
+
+    /// Whether it stays out of the website's DNS record.
     pub(crate) fn is_backend(&self) -> bool {
-        self.gets_visitors == Some(false) && self.dns.is_none()
+        self.app() != WEBSITE_APP
+    }
+
+    /// The check's port, unless that leaves no doubt about the clients' port. A backend's clients are proxies, which use the same.
+    pub(crate) fn doubtful_port(&self) -> Option<u16> {
+        let port = self.check.as_ref()?.port()?;
+        (!WEB_PORTS.contains(&port) && !self.is_backend()).then_some(port)
     }
 
     /// The files of all secrets in the config, each with a description of its content.

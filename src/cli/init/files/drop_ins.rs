@@ -1,6 +1,6 @@
-//! The drop-ins beside the new config: for a site whose data is on one server, and for refusing connections.
+//! The drop-ins beside the new config: for the chat, for a site whose data is on one server, and for refusing connections.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
 use picored_core::config::ConfigFile;
@@ -8,6 +8,29 @@ use picored_core::config::ConfigFile;
 use super::new_files::{NewFiles, is_free};
 use crate::cli::common::refusal::{self, spoken};
 use crate::cli::common::standby;
+use crate::storage::config_file::DropIns;
+
+/// The chat's drop-in for the config at `main`. A push leaves the main file of a backend as it is, so a chat in there would keep
+/// its old URL on the servers that may be the majority.
+pub(crate) fn chat_path(main: &Path) -> PathBuf {
+    DropIns::directory_of(main).join("chat.toml")
+}
+
+/// Writes the chat's drop-in beside the config at `main`, and returns a line about it.
+pub(crate) fn write_chat(main: &Path, text: &str, files: &mut NewFiles) -> anyhow::Result<String> {
+    let path = chat_path(main);
+    if is_free(&path) {
+        files.drop_in(&path, text)?;
+        return Ok(format!("wrote {}", path.display()));
+    }
+
+    ensure!(
+        std::fs::read_to_string(&path).is_ok_and(|found| found == text),
+        "nothing was written, because {} is there already, with other settings. Delete that file, or keep it with --chat none",
+        path.display()
+    );
+    Ok(format!("{} is there already and stays as it is", path.display()))
+}
 
 /// Fails unless `standby set-up` has prepared this server, whose config will be at `main`.
 pub(crate) fn require_standby(main: &Path) -> anyhow::Result<()> {

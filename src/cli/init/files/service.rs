@@ -131,9 +131,10 @@ impl Service {
 
 /// Lets the service read files that were there before, and enter their folders.
 pub(crate) fn open_to_service(group: u32, files: &[&Path]) -> anyhow::Result<()> {
-    for file in files.iter().filter(|file| !is_free(file)) {
+    for file in files {
+        // The folder of a file that the operator adds later must be open too, also after a strict umask.
         let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
-        for path in folder.into_iter().chain([*file]) {
+        for path in folder.into_iter().chain([*file]).filter(|path| !is_free(path)) {
             open_to_group(path, group)
                 .with_context(|| format!("cannot let the user {USER} read {}", path.display()))?;
         }

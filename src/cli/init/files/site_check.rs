@@ -15,7 +15,7 @@ pub(crate) struct SiteCheck {
     pub(crate) url: Url,
     /// Where the check connects.
     pub(crate) address: IpAddr,
-    /// A proxy redirects even if its application is dead, so this is off only if the redirects lead away from the site.
+    /// Whether the site's redirects stay within it, so that the check follows them by default.
     pub(crate) follows_redirects: bool,
     /// The certificate has the site's name, but this machine does not know its issuer.
     pub(crate) skips_verification: bool,
@@ -28,13 +28,12 @@ impl SiteCheck {
     pub(crate) fn keys(&self) -> String {
         let mut local = self.url.clone();
         local.set_ip_host(self.address).expect("an HTTP URL has a host");
-        let follow = if self.follows_redirects { ", follow_redirects = true" } else { "" };
         let skip = if self.skips_verification { ", tls_skip_verify = true" } else { "" };
         let mut headers = format!("Host = {}", toml_string(&self.url[Position::BeforeHost..Position::AfterPort]));
         if self.is_forwarded {
             headers += &format!(", {} = {}", FORWARDED.0, toml_string(FORWARDED.1));
         }
-        format!("http = {}, headers = {{ {headers} }}{follow}{skip}", toml_string(local.as_str()))
+        format!("http = {}, headers = {{ {headers} }}{skip}", toml_string(local.as_str()))
     }
 
     /// Explains an unusual key of the check.

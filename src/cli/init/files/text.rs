@@ -5,25 +5,29 @@ use std::net::{IpAddr, SocketAddr};
 use picored_core::config::DEFAULT_ADMIN_SOCKET;
 use picored_core::types::quoting::toml_string;
 
-use super::answers::{Answers, BACKEND_APP, Check, PAGE, PORT, is_url};
+use super::answers::{Answers, Check, PAGE, PORT, is_url};
 
-/// The whole file.
+/// The main file.
 pub(crate) fn config(answers: &Answers) -> String {
     let app = answers.check.as_ref().map(|check| app(answers, check)).unwrap_or_default();
     let dns = answers.dns.as_ref().map_or_else(|| LATER.to_owned(), |dns| dns.section());
     let name = &answers.name;
     let head =
         format!("# picored on {name}. After a change: `picored check` finds mistakes, `picored reload` applies it.\n");
-    let site = answers.dns.as_ref().and_then(|dns| dns.records.first()).map(String::as_str);
-    let chat = answers.chat.as_ref().map(|chat| format!("\n{}", chat.section(site))).unwrap_or_default();
     let operator = answers.operator.as_ref().map(|operator| operator.section()).unwrap_or_default();
-    [head, node(answers), cluster(answers), app, page(answers), dns + &chat + &operator].join("\n")
+    [head, node(answers), cluster(answers), app, page(answers), dns + &operator].join("\n")
 }
 
-fn node(Answers { name, publish, publish_from, .. }: &Answers) -> String {
+/// The drop-in for the chat, if there is one.
+pub(crate) fn chat(answers: &Answers) -> Option<String> {
+    let site = answers.dns.as_ref().and_then(|dns| dns.records.first()).map(String::as_str);
+    Some(answers.chat.as_ref()?.section(site))
+}
+
+fn node(Answers { name, publish, publish_from, binds_first_address, .. }: &Answers) -> String {
     let (any_v4, any_v6) = (IpAddr::from([0_u8; 4]), IpAddr::from([0_u16; 8]));
     let (bind, advertise) = match publish.first().copied() {
-        Some(first) if first.is_loopback() => (first, SocketAddr::new(first, PORT).to_string()),
+        Some(first) if first.is_loopback() || *binds_first_address => (first, SocketAddr::new(first, PORT).to_string()),
         Some(first) => (if first.is_ipv4() { any_v4 } else { any_v6 }, SocketAddr::new(first, PORT).to_string()),
         None => (if publish_from[0].contains("/ipv6") { any_v6 } else { any_v4 }, publish_from[0].clone()),
     };
@@ -92,15 +96,19 @@ fn app(answers: &Answers, check: &Check) -> String {
         Check::Given(url) if is_url(url) => ("", format!("http = {}", toml_string(url))),
         Check::Given(place) => ("", format!("tcp = {}", toml_string(place))),
     };
+    let greeting = answers.greeting.map(|code| format!(", expect_body = \"{code}\"")).unwrap_or_default();
+    let port =
+        answers.port.map(|port| format!("# The port that the clients use.\nport = {port}\n")).unwrap_or_default();
     let timeout = match answers.timeout {
         Some(seconds) => format!("# Several times as long as the page took at setup.\ntimeout = \"{seconds}s\""),
         None => "# timeout = \"2s\"".to_owned(),
     };
     let (overlap, interval) =
         if answers.has_fast_checks == Some(true) { (", overlap = true", FAST_CHECKS) } else { ("", USUAL_CHECKS) };
-    let (name, purpose) = match answers.is_backend() {
-        true => (BACKEND_APP, "A backend. It stays out of the website's DNS record, which has the servers of `www`."),
-        false => ("www", "The website. Its addresses stay in DNS while the check succeeds."),
+    let name = answers.app();
+    let purpose = match answers.is_backend() {
+        true => "A backend. It stays out of the website's DNS record, which has the servers of `www`.",
+        false => "The website. Its addresses stay in DNS while the check succeeds.",
     };
     format!(
         "\
@@ -110,7 +118,7 @@ fn app(answers: &Answers, check: &Check) -> String {
 [[app]]
 name = \"{name}\"
 publish = [{}]
-{comment}check = {{ {keys}{overlap} }}
+{port}{comment}check = {{ {keys}{greeting}{overlap} }}
 {interval}
 {timeout}
 # How many checks in a row must succeed before it is up, and fail before it is down.

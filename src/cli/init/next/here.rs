@@ -28,8 +28,8 @@ impl Here {
         let lacks_rights = !service::is_root() && existing.is_none_or(|it| access(it, Access::WRITE_OK).is_err());
         let path = std::env::var_os("PATH").unwrap_or_default();
         let found = std::env::split_paths(&path).find_map(|folder| folder.join("picored").canonicalize().ok());
-        // `sudo` replaces the user's `PATH` with the system's.
-        let is_found = found.as_deref() == Some(program) && (!lacks_rights || program.starts_with("/usr"));
+        // `sudo` replaces the user's `PATH` with the system's, which on Red Hat lacks /usr/local/bin.
+        let is_found = found.as_deref() == Some(program) && (!lacks_rights || program.starts_with("/usr/bin"));
         let picored = if is_found { "picored".to_owned() } else { shell_word(program) };
         Self { has_service, needs_sudo: user.is_some() || lacks_rights, user, picored }
     }

@@ -52,7 +52,8 @@ impl Next<'_> {
         let Self { args, plan, program, here, .. } = self;
         let Plan { answers, has_local_data, .. } = plan;
 
-        let mut steps = Vec::from_iter(self.secrets());
+        let mut steps = Vec::from_iter(self.key());
+        steps.extend(self.secrets());
         steps.push(self.preparation());
         steps.push(self.start());
 
@@ -90,15 +91,36 @@ impl Next<'_> {
             _ => "their files. Paste each",
         };
 
-        let mut step = Step::new(format!("Write {} to {place}, then press Enter and Ctrl-D:", names.join(" and ")));
-        let rights = if self.here.has_service { "-m 640 -g picored" } else { "-m 600" };
-        for file in files {
-            let has_folder = file.parent().is_none_or(|folder| folder.as_os_str().is_empty() || folder.exists());
-            let create = if has_folder { "" } else { "-D " };
-            step =
-                step.command(format!("{}install {create}{rights} /dev/stdin {}", self.here.sudo(), shell_word(file)));
+        let step = Step::new(format!("Write {} to {place}, then press Enter and Ctrl-D:", names.join(" and ")));
+        Some(step.commands(files.into_iter().map(|file| self.install_secret(file))))
+    }
+
+    /// The step for a server that joins without the cluster's key.
+    fn key(&self) -> Option<Step> {
+        let key = &self.args.key;
+        if key.exists() {
+            return None;
         }
-        Some(step)
+
+        let install = self.install_secret(key);
+        let step = Step::new(format!(
+            "Copy the cluster's key from another server, where `sudo cat {}` prints it. Paste it, then press Enter and Ctrl-D:",
+            shell_word(key)
+        ));
+        let keygen = format!("{} keygen | {install}", self.here.picored);
+        Some(
+            step.command(install)
+                .text("Only if no server has a key yet, make one for all of them instead:")
+                .command(keygen),
+        )
+    }
+
+    /// The command that writes its input to a file that only the daemon can read.
+    fn install_secret(&self, file: &Path) -> String {
+        let rights = if self.here.has_service { "-m 640 -g picored" } else { "-m 600" };
+        let has_folder = file.parent().is_none_or(|folder| folder.as_os_str().is_empty() || folder.exists());
+        let create = if has_folder { "" } else { "-D " };
+        format!("{}install {create}{rights} /dev/stdin {}", self.here.sudo(), shell_word(file))
     }
 
     fn preparation(&self) -> Step {

@@ -152,6 +152,11 @@ fn flags(args: &Args, answers: &Answers) -> Vec<String> {
         Some(Check::Given(text)) if target(text).as_ref().and_then(address_of).is_some_and(is_own) => {}
         Some(Check::Given(text)) => add("--check", text),
     }
+    match answers.port {
+        Some(port) if answers.check.is_some() => add("--port", &port.to_string()),
+        None if answers.doubtful_port().is_some() => add("--port", NONE),
+        _ => {}
+    }
     add("--chat", answers.chat.as_ref().map_or(NONE, |chat| chat.service.name()));
     if let Some(chat) = &answers.chat {
         chat.own_url().into_iter().for_each(|url| add("--chat-url", url));

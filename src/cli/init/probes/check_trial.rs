@@ -44,7 +44,8 @@ pub(crate) fn run(answers: &mut Answers) -> Result<(), String> {
     if let Err(why) = verdict {
         return Err(match &check {
             Check::Site(site) => {
-                let advice = advice(site, response.as_ref(), &why.kind).map(|it| format!(". {it}")).unwrap_or_default();
+                let advice =
+                    advice(site, response.as_ref(), Some(&why.kind)).map(|it| format!(". {it}")).unwrap_or_default();
                 format!("the check fails now for {} at {}: {why}{advice}", site.url, site.address)
             }
             Check::Given(_) => format!("the check fails now: {why}"),
@@ -92,6 +93,15 @@ fn reaches_application(site: &SiteCheck, last: Option<&Response>) -> Result<(), 
         ));
     }
 
+    // Behind a redirect, the check passes with any status below 500.
+    if let Some(Response { url, status, .. }) = last.filter(|response| (400..500).contains(&response.status)) {
+        let advice = advice(site, last, None).map(|it| format!(". {it}")).unwrap_or_default();
+        return Err(format!(
+            "the check only gets status {status} from {}, which may also come while the application is down{advice}",
+            url.origin().ascii_serialization()
+        ));
+    }
+
     if site.may_miss_https_site() {
         return Err(format!(
             "{} may be the web server's default site. HTTPS shows another page, but its certificate lacks this name. If \
@@ -110,12 +120,12 @@ fn reaches_application(site: &SiteCheck, last: Option<&Response>) -> Result<(), 
     Ok(())
 }
 
-/// The likely cause of a failure, and its remedy. `kind` is that of the check's own failure.
-fn advice(site: &SiteCheck, last: Option<&Response>, kind: &FailureKind) -> Option<String> {
+/// The likely cause of a failure, and its remedy. `kind` is that of the check's own failure, if it has failed.
+fn advice(site: &SiteCheck, last: Option<&Response>, kind: Option<&FailureKind>) -> Option<String> {
     // nginx completes the handshake, and then refuses with a page.
     let page_asks =
         last.is_some_and(|it| it.status == 400 && String::from_utf8_lossy(&it.body).contains("certificate"));
-    if page_asks || *kind == FailureKind::NoClientCertificate {
+    if page_asks || kind == Some(&FailureKind::NoClientCertificate) {
         return Some(format!(
             "The web server wants a client certificate. Check {OWN_PORT}, or add client_cert = \"FILE\" to the check: \
              {SEE_SECRETS}"
@@ -134,7 +144,7 @@ fn advice(site: &SiteCheck, last: Option<&Response>, kind: &FailureKind) -> Opti
         Some(404 | 421) => "The web server seems to lack this name or this page: check a page that exists".to_owned(),
         Some(429) => "The page has a rate limit: check a page without one".to_owned(),
         Some(502..=504) => "The application behind the web server seems to be down".to_owned(),
-        Some(200..=299) if matches!(kind, FailureKind::Certificate { .. }) => {
+        Some(200..=299) if matches!(kind, Some(FailureKind::Certificate { .. })) => {
             "If only a CDN sees this certificate, and accepts it, add tls_skip_verify = true to the check".to_owned()
         }
         None if site.url.scheme() == "https" => format!("If a CDN provides HTTPS for this server, check {OWN_PORT}"),

@@ -3,12 +3,14 @@
 //! They end up in DNS and in the config, so they must last. The kernel prefers temporary IPv6 addresses (RFC 8981) for
 //! outgoing traffic, which expire within days; a stable address of the same interface replaces them. Nothing is sent.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use picored_core::permissions::policy::closed_range;
 use picored_core::types::address::{InterfaceAddress, Lifetime};
 
-use crate::net::interfaces::{self, source_towards};
+use super::trial::is_internal;
+use crate::cli::init::files::answers::Answers;
+use crate::net::interfaces::{self, source_towards, would_send_from_another};
 
 // Addresses for documentation, to which only a default route leads.
 const REMOTE_IPV4: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
@@ -27,6 +29,30 @@ pub(crate) fn public() -> Vec<IpAddr> {
 /// Those of `addresses` that this machine has, unlike the public address of a NAT.
 pub(crate) fn local(addresses: &[IpAddr]) -> Vec<IpAddr> {
     addresses.iter().copied().filter(|address| interfaces::is_local(*address)).collect()
+}
+
+/// Whether this machine has the address that it advertises, but would send gossip from another one. A firewall that admits only
+/// the advertised addresses would drop that.
+pub(crate) fn needs_binding(answers: &Answers) -> bool {
+    let Some(&own) = answers.publish.first() else { return false };
+    let seeds = answers.seeds.iter().filter_map(|seed| seed.parse().ok());
+    let mut peers = Vec::from_iter(seeds.map(|seed: SocketAddr| seed.ip()));
+    if peers.is_empty() {
+        peers = likely_peers(own);
+    }
+
+    // A socket that is bound to one address cannot reach the other family.
+    let has_one_family = peers.iter().all(|peer| peer.is_ipv4() == own.is_ipv4());
+    has_one_family && peers.into_iter().any(|peer| would_send_from_another(own, peer))
+}
+
+/// Stand-ins for the servers that will join one at `own`: a neighbour, and for a public address, a server on the internet.
+fn likely_peers(own: IpAddr) -> Vec<IpAddr> {
+    let (neighbour, remote): (IpAddr, IpAddr) = match own {
+        IpAddr::V4(own) => (Ipv4Addr::from_bits(own.to_bits() ^ 1).into(), REMOTE_IPV4.into()),
+        IpAddr::V6(own) => (Ipv6Addr::from_bits(own.to_bits() ^ 1).into(), REMOTE_IPV6.into()),
+    };
+    if is_internal(own) { vec![neighbour] } else { vec![neighbour, remote] }
 }
 
 /// IP addresses, `auto` and this machine's interfaces, with spaces or commas between. Returns the addresses and the rest.

@@ -264,8 +264,7 @@ mod tests {
     #[test]
     fn the_first_name_that_is_no_wildcard_is_checked() {
         for (records, host) in [("*.example.org example.org", "example.org"), ("*.example.org", "www.example.org")] {
-            let expected =
-                format!("http = \"http://127.0.0.1/\", headers = {{ Host = \"{host}\" }}, follow_redirects = true");
+            let expected = format!("http = \"http://127.0.0.1/\", headers = {{ Host = \"{host}\" }}");
             assert_eq!(Site::named(&names(records)).untried().keys(), expected);
         }
     }

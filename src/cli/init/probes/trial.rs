@@ -85,8 +85,11 @@ fn app(keys: &str) -> Option<App> {
 /// The private addresses that the name in this URL stands for. It is only looked up: nothing is sent there.
 pub(crate) fn private_addresses(target: &Target) -> Vec<IpAddr> {
     let Host::Name(name) = target.host() else { return Vec::new() };
-    let is_internal = |address: &IpAddr| closed_range(*address).is_some_and(|range| INTERNAL.contains(&range));
-    lookup(name.as_str()).into_iter().filter(is_internal).collect()
+    lookup(name.as_str()).into_iter().filter(|address| is_internal(*address)).collect()
+}
+
+pub(super) fn is_internal(address: IpAddr) -> bool {
+    closed_range(address).is_some_and(|range| INTERNAL.contains(&range))
 }
 
 /// The addresses of a host name, in order and each once. Empty if the lookup fails.

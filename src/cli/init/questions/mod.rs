@@ -8,6 +8,7 @@ mod dns;
 mod local_data;
 mod operator;
 pub(super) mod plan;
+mod port;
 pub(super) mod prompt;
 mod refusal;
 mod review;
@@ -22,7 +23,7 @@ use self::prompt::{Asker, Question};
 use self::witness::two_server_warning;
 use crate::cli::common::arguments::UsageError;
 use crate::cli::init::args::{Args, Choice};
-use crate::cli::init::files::answers::{Answers, GOOD_SIZE, seeds};
+use crate::cli::init::files::answers::{Answers, GOOD_SIZE, NONE, seeds};
 use crate::cli::init::files::service::{self, Service};
 use crate::cli::init::probes::trial;
 use crate::diagnostics::config_lint;
@@ -48,11 +49,14 @@ impl Questions<'_> {
             name: host_name(),
             publish: vec![IpAddr::from([127, 0, 0, 1])],
             publish_from: Vec::new(),
+            binds_first_address: false,
             seeds: Vec::new(),
             check: None,
             timeout: None,
             has_fast_checks: None,
-            gets_visitors: None,
+            greeting: None,
+            port: None,
+            app: None,
             cluster: args.cluster.clone(),
             key: args.key.clone(),
             expect: args.expect,
@@ -147,16 +151,28 @@ impl Questions<'_> {
     /// How many nodes there will be.
     pub(super) fn size(&self, mut answers: Answers) -> anyhow::Result<Answers> {
         if self.args.expect.is_none() && self.args.witness.is_none() && self.ask.talks() {
+            // A guess would be wrong for most clusters that exist already.
+            let is_joining = !answers.seeds.is_empty() || self.args.seed.iter().any(|seed| seed != NONE);
+            if is_joining {
+                self.ask.say(
+                    "Give the `expect` of the other servers. With none, this one learns the number when it joins.",
+                )?;
+            }
+            let known = if answers.has_small_node { Some(2) } else { answers.expect };
+            let default = if is_joining { known } else { known.or(Some(GOOD_SIZE)) };
             let question = Question {
                 flag: "--expect",
                 text: "How many servers the site will have",
-                default: Some(if answers.has_small_node { 2 } else { answers.expect.unwrap_or(GOOD_SIZE) }.to_string()),
+                default: Some(default.map(|count| count.to_string()).unwrap_or_default()),
                 given: None,
             };
             let read = |text: &str| {
-                let expect =
-                    text.parse().ok().filter(|count| *count > 0).ok_or("type a number of servers, such as 2 or 3")?;
-                answers.with(|it| (it.expect, it.witness) = (Some(expect), None))
+                let expect = text.parse().ok().filter(|count| *count > 0);
+                let is_left_open = is_joining && matches!(text, "" | NONE);
+                if expect.is_none() && !is_left_open {
+                    return Err("type a number of servers, such as 2 or 3".to_owned());
+                }
+                answers.with(|it| (it.expect, it.witness) = (expect, None))
             };
             answers = self.ask.ask(question, read, |_| Ok(()))?;
             let offers_third = !self.proposes && answers.expect == Some(2) && answers.check.is_some();

@@ -111,6 +111,7 @@ impl Questions<'_> {
         plan.answers.page = self.page(false)?;
         self.set_chat(&mut plan)?;
         self.set_visitors(&mut plan)?;
+        plan.answers.port = self.port(&plan.answers)?;
         plan.has_local_data = self.has_local_data(&plan.answers)?;
         self.set_refusal(&mut plan)?;
         Ok(plan)

@@ -73,7 +73,7 @@ impl Questions<'_> {
             return Ok(());
         };
 
-        let found = self.site_ports(check);
+        let found = self.site_ports(check, plan.answers.port);
         let is_in_doubt = found.is_none();
         let ports = found.unwrap_or(WEB_PORTS.to_vec());
         let is_answered = plan.refusal.as_ref().is_some_and(|refusal| refusal.ports == ports);
@@ -101,8 +101,9 @@ impl Questions<'_> {
     }
 
     /// The ports to which the site's visitors connect. `None` if that is in doubt.
-    fn site_ports(&self, check: &Check) -> Option<Vec<u16>> {
+    fn site_ports(&self, check: &Check, answered: Option<u16>) -> Option<Vec<u16>> {
         let own_port = match check {
+            _ if answered.is_some() => answered,
             Check::Site(check) => check.url.port(),
             // Such a check leads to the web server, or to the application behind it.
             Check::Given(text) if is_url(text) => None,

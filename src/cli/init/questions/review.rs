@@ -11,7 +11,7 @@ use super::witness::{RISK, may_be_self_hosted};
 use super::{Questions, RECORD_QUESTION, joined};
 use crate::cli::common::refusal::spoken;
 use crate::cli::init::args::Args;
-use crate::cli::init::files::answers::{Answers, BACKEND_APP, Check, NONE, PAGE};
+use crate::cli::init::files::answers::{Answers, Check, NONE, PAGE};
 use crate::cli::init::files::dns;
 use crate::cli::init::probes::site::{self, Site};
 use crate::terminal::{Screen, Style};
@@ -63,7 +63,8 @@ impl Questions<'_> {
             return self.report_to_script(plan);
         }
 
-        let mut args = self.args.clone();
+        // The plan has the application by now, and a change may make this server no backend.
+        let mut args = Args { app: None, ..self.args.clone() };
         loop {
             let has_witness = plan.answers.witness.is_some() || self.asks_for_witness(&plan.answers);
             let mut lines = LINES.to_vec();
@@ -75,12 +76,16 @@ impl Questions<'_> {
 
             line.clear_flags(&mut args);
             let questions = Questions { args: &args, ..*self };
+            let old_port = plan.answers.doubtful_port();
             questions.change(plan, line)?;
             questions.select_names(plan);
             if matches!(line, Line::Names | Line::Check) {
                 questions.warn_of_other_sites(plan)?;
             }
             questions.set_visitors(plan)?;
+            if line == Line::Check || plan.answers.doubtful_port() != old_port {
+                plan.answers.port = questions.port(&plan.answers)?;
+            }
             questions.set_refusal(plan)?;
         }
     }
@@ -126,7 +131,7 @@ impl Questions<'_> {
         match line {
             Line::Names => self.change_names(plan)?,
             Line::Provider => self.change_provider(plan)?,
-            Line::Changes if plan.may_be_backend() => plan.answers.gets_visitors = None,
+            Line::Changes if plan.may_be_backend() => plan.answers.app = None,
             Line::Changes => match &mut plan.answers.dns {
                 Some(dns) => {
                     let text = "Only show what picored would write, without any failover yet";
@@ -226,7 +231,7 @@ impl Line {
             Self::Changes => {}
             Self::Server => args.name = None,
             Self::Addresses => args.publish.clear(),
-            Self::Check => (args.check, args.check_site) = (None, None),
+            Self::Check => (args.check, args.check_site, args.port) = (None, None, None),
             Self::Size => (args.expect, args.witness) = (None, None),
             Self::Seeds => args.seed.clear(),
             Self::Chat => (args.chat, args.chat_url, args.chat_id, args.chat_secret_file) = (None, None, None, None),
@@ -252,12 +257,19 @@ impl Line {
             Self::Addresses => answers.published().join(" "),
             Self::Check => {
                 let timeout = answers.timeout.map(|it| format!(", with a timeout of {it} s")).unwrap_or_default();
-                match answers.check.as_ref()? {
+                let greeting =
+                    answers.greeting.map(|code| format!(", which must greet with {code}")).unwrap_or_default();
+                let check = match answers.check.as_ref()? {
                     Check::Site(check) => format!("{} at {}{timeout}", check.url, check.address),
-                    Check::Given(text) => format!("{text}{timeout}"),
-                }
+                    Check::Given(text) => format!("{text}{greeting}{timeout}"),
+                };
+                let port = answers.port.map(|port| format!("the clients use port {port}"));
+                return Some([check].into_iter().chain(port).collect());
             }
             Self::Size if answers.has_small_node => "2, and a third one without the website".to_owned(),
+            Self::Size if answers.expect.is_none() && !answers.seeds.is_empty() => {
+                "as many as the others know".to_owned()
+            }
             Self::Size => answers.expect.unwrap_or(2).to_string(),
             Self::Seeds => joined(&answers.seeds).unwrap_or_else(|| "none: this is the first server".to_owned()),
             Self::Chat => {
@@ -297,7 +309,7 @@ fn changes(plan: &Plan) -> Option<Vec<String>> {
 /// What the cluster does with a server that has no DNS handler itself.
 fn changes_by_others(answers: &Answers) -> Option<String> {
     if answers.is_backend() {
-        return Some(format!("none: this server is a backend, with the application {BACKEND_APP}"));
+        return Some(format!("none: this server is a backend, with the application {}", answers.app()));
     }
 
     let joins_site = !answers.seeds.is_empty() && answers.check.is_some();

@@ -23,7 +23,12 @@ impl Questions<'_> {
     /// The answer to `--record`. A terminal is asked now if the check depends on it, and may answer `none`.
     pub(super) fn record(&self) -> anyhow::Result<Option<String>> {
         let (args, given) = (self.args, joined(&self.args.record));
-        if given.is_some() || !self.ask.talks() || args.check.is_some() || args.check_site.is_some() {
+        if given.is_some()
+            || !self.ask.talks()
+            || args.check.is_some()
+            || args.check_site.is_some()
+            || args.app.is_some()
+        {
             return Ok(given);
         }
         let is_optional = args.dns.as_deref().is_none_or(|dns| dns == NONE);
@@ -188,7 +193,12 @@ impl Questions<'_> {
                 true => Some(proposed.clone()),
                 false => self.read_check(text, answers, records)?,
             };
-            let mut answers = answers.with(|it| (it.check, it.timeout, it.has_fast_checks) = (check, None, None))?;
+            let mut answers = answers.with(|it| {
+                it.check = check;
+                it.timeout = None;
+                it.has_fast_checks = None;
+                it.greeting = None;
+            })?;
             let verdict = if self.tries() { check_trial::run(&mut answers) } else { Ok(()) };
             Ok::<_, String>((answers, verdict))
         };
