@@ -7,6 +7,7 @@
 
 mod status;
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,9 +15,8 @@ use http_body_util::Full;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
 use picored_core::types::status::{ProblemStatus, Status};
-use prometheus::{
-    Encoder, HistogramOpts, HistogramVec, IntCounterVec, IntGaugeVec, Opts, Registry, TextEncoder, core::Collector,
-};
+use prometheus::core::{Collector, MetricVec, MetricVecBuilder};
+use prometheus::{Encoder, HistogramOpts, HistogramVec, IntCounterVec, IntGaugeVec, Opts, Registry, TextEncoder};
 use tokio::net::TcpListener;
 
 use crate::sys::memory::{self, Memory};
@@ -122,6 +122,19 @@ impl Metrics {
             .chain(of_process())
     }
 
+    /// Drops the series of removed applications and handlers, which dashboards would otherwise show until a restart. A reload
+    /// would be too early for that, because a check or a run that is under way creates its series again.
+    fn remove_stale_series(&self, status: &Status) {
+        let Collected { runs, waits, checks, http_errors, list_problems: _ } = &*self.collected;
+        let handlers: Vec<_> = status.handlers.iter().map(|handler| handler.name.as_str()).collect();
+        let apps: Vec<_> = status::own_apps(status).map(|app| app.name.as_str()).collect();
+
+        retain_series(runs, "handler", &handlers);
+        retain_series(waits, "handler", &handlers);
+        retain_series(http_errors, "handler", &handlers);
+        retain_series(checks, "app", &apps);
+    }
+
     /// Returns every metric's name and label names, including metrics without samples.
     pub fn names(&self) -> Vec<(String, Vec<String>)> {
         let collectors = self.collectors(&Status::default());
@@ -133,6 +146,8 @@ impl Metrics {
 
     /// Renders all metrics in the text format.
     pub fn text(&self, status: &Status) -> Vec<u8> {
+        self.remove_stale_series(status);
+
         let registry = Registry::new();
         let add = |collector| registry.register(collector).expect("no name is there twice");
         self.collectors(status).for_each(add);
@@ -159,6 +174,17 @@ impl HandlerMetrics {
     pub fn http_error(&self, kind: &str) {
         debug_assert!(HTTP_ERROR_KINDS.contains(&kind), "add {kind} to HTTP_ERROR_KINDS");
         self.metrics.collected.http_errors.with_label_values(&[&*self.handler, kind]).inc();
+    }
+}
+
+/// Keeps only the series of `metric` whose `label` has one of the `values`.
+fn retain_series<T: MetricVecBuilder>(metric: &MetricVec<T>, label: &str, values: &[&str]) {
+    for series in metric.collect().iter().flat_map(|family| family.get_metric()) {
+        let labels: HashMap<_, _> = series.get_label().iter().map(|pair| (pair.name(), pair.value())).collect();
+        if !values.contains(&labels[label]) {
+            // Another scrape may have removed it already.
+            let _ = metric.remove(&labels);
+        }
     }
 }
 
@@ -293,13 +319,29 @@ mod tests {
     }
 
     #[test]
+    fn removed_application_and_handler_lose_their_series() {
+        let metrics = Metrics::default();
+        metrics.checked("www", Duration::ZERO);
+        metrics.checked("removed", Duration::ZERO);
+        metrics.run_began("removed", Duration::ZERO);
+        metrics.run_ended("removed", Duration::ZERO);
+        metrics.of_handler("removed").http_error("tls");
+
+        let text = String::from_utf8(metrics.text(&status())).unwrap();
+        assert!(!text.contains("\"removed\""), "{text}");
+        assert!(text.contains("picored_check_seconds_count{app=\"www\"} 1"), "{text}");
+    }
+
+    #[test]
     fn metrics_show_the_status_and_the_counters() {
         let metrics = Metrics::default();
         metrics.clone().run_ended("dns", Duration::from_millis(3));
         metrics.run_began("dns", Duration::ZERO);
         metrics.checked("www", Duration::from_secs(2));
         metrics.of_handler("dns").http_error("denied");
-        let text = String::from_utf8(metrics.text(&status())).unwrap();
+        let mut with_dns = status();
+        with_dns.handlers.push(HandlerStatus { name: "dns".into(), ..Default::default() });
+        let text = String::from_utf8(metrics.text(&with_dns)).unwrap();
         for line in [
             "picored_joined 1",
             "picored_quorum 1",

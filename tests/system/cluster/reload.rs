@@ -8,10 +8,12 @@ use picored_core::types::status::{HandlerStatus, Status};
 use picored_testkit::components::{variant, version};
 use picored_testkit::node::{Line, Node, has_ended, is, is_event};
 use picored_testkit::site::{Setup, Site, fixture};
+use picored_testkit::tcp::exchange;
 use picored_testkit::warm_cache::precompile;
 use picored_testkit::website::{Answer, Website};
 use rustix::process::Signal;
 use serde_json::Value;
+use tokio::net::UnixStream;
 
 use super::upgrade::{rollback, upgrade};
 
@@ -47,6 +49,24 @@ fn is_refused(line: &Line) -> bool {
 
 fn names(status: &Status) -> Vec<&str> {
     status.handlers.iter().map(|handler: &HandlerStatus| handler.name.as_str()).collect()
+}
+
+#[tokio::test]
+async fn removed_application_loses_its_metrics() {
+    let site = Site::cold();
+    let website = Website::start(|_| Answer::Good).await;
+    let bare = site.setup("n1", "127.0.0.1:0");
+    let node = site.start(&bare.clone().app(&website, "192.0.2.1", APP));
+    node.joined().await;
+    let metrics =
+        async || exchange(UnixStream::connect(node.socket()).await.unwrap(), "GET /metrics HTTP/1.0\r\n\r\n").await;
+    assert!(metrics().await.contains("picored_check_seconds_count{app=\"www\"}"));
+
+    site.write(&bare);
+    assert_eq!(node.reload(&[]).await.0, Some(0));
+    node.shows("no application", |status| published(status).is_empty().then_some(())).await;
+    let text = metrics().await;
+    assert!(!text.contains("picored_check_seconds"), "{text}");
 }
 
 #[tokio::test]
