@@ -12,7 +12,8 @@ The parts run on one site, in the order given:
   replace   a server is replaced and forgotten, and all restart with the old seeds
   growth    prints the time of a push to 3, 10 and 30 servers, beside that of one ssh login with sudo to each
 
-If PICORED_OLD names the program of the last release, that sets the site up, and the parts follow an upgrade.
+If PICORED_OLD names the program of the last release, that sets the site up. The parts then follow an upgrade, during which
+each release pushes to the other.
 """
 
 import os
@@ -24,7 +25,7 @@ from pathlib import Path
 
 from machines import USER, Machine, network, on_each, report, wait_for
 from pages import sections
-from push_site import MAIN, PASSWORD, TOKEN, PushSite, own_values, status
+from push_site import MAIN, PASSWORD, TOKEN, PushSite, own_values, set_interval, status
 from shown import assert_shown
 
 KILLS = 20
@@ -63,10 +64,6 @@ source = "builtin:on-change"
 values = ["release"]
 actions = ["deploy"]
 """
-
-
-def set_interval(server: Machine, milliseconds: int) -> None:
-    server.run(f"sed -i -E 's/^(# )?interval = .*/interval = \"{milliseconds}ms\"/' {MAIN}")
 
 
 def assert_everywhere(site: PushSite, *paths: str) -> None:

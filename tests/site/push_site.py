@@ -65,17 +65,35 @@ class PushSite:
         self.wait_until_well()
         if released:
             self.upgrade()
-        self.computer.run("ssh web1 picored help push.sh > picored-push", USER)
+        self.save_script(self.web1)
+
+    def save_script(self, server: Machine) -> None:
+        self.computer.run(f"ssh {server.name} picored help push.sh > picored-push", USER)
 
     def upgrade(self) -> None:
-        """Each mix of the releases lasts longer than a server needs to warn of a config that was left behind."""
+        """Each mix of the releases gets a push, and then lasts longer than a server needs to warn of a config that was left behind."""
+        sources = {self.web1.name: self.web1, self.web2.name: self.web3}
         with self.undisturbed():
-            for server in self.servers:
+            for number, server in enumerate(self.servers):
                 server.run("install /mnt/picored /usr/local/bin; systemctl restart picored")
-                time.sleep(15 if server is self.servers[-1] else DRIFT_SECONDS)
+                source = sources.get(server.name)
+                if source:
+                    self.push_between_releases(source, 4100 + number)
+                time.sleep(DRIFT_SECONDS if source else 15)
                 for it in self.servers:
                     it.run("picored status --check")
         report("all servers said OK beside the last release")
+
+    def push_between_releases(self, source: Machine, milliseconds: int) -> None:
+        self.wait_until_well()
+        self.save_script(source)
+        set_interval(source, milliseconds)
+        receivers = [server.name for server in self.servers if server is not source]
+
+        said = self.push(" ".join([source.name, *receivers]))
+        assert said.count(": reloaded") == 3, said
+        assert all(f"{milliseconds}ms" in server.run(f"cat {MAIN}") for server in self.servers)
+        report(f"{source.name} has pushed to the other release")
 
     def initialize(self, server: Machine, flags: str) -> None:
         server.run(f"install -D -m 600 /dev/stdin {TOKEN}", stdin=self.internet.dns_token)
@@ -162,6 +180,10 @@ class PushSite:
             visitor.join()
         assert visits and all(it == addresses for it in visits), [it for it in visits if it != addresses]
         assert self.internet.chat() == chat, self.internet.chat().removeprefix(chat)
+
+
+def set_interval(server: Machine, milliseconds: int) -> None:
+    server.run(f"sed -i -E 's/^(# )?interval = .*/interval = \"{milliseconds}ms\"/' {MAIN}")
 
 
 def secret_of(token: str) -> str:
